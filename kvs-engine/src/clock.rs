@@ -44,6 +44,15 @@ impl Clock {
         let lead_ms = wall_ms.saturating_sub(passed_ms);
         passed_ms + highest_lead_ms.fetch_max(lead_ms, Ordering::Relaxed).max(lead_ms)
     }
+
+    /// Moves the clock forward to this time, if it is behind. The members of a replicated store follow their leader's clock
+    /// in this way.
+    pub fn advance_to(&self, time: u64) {
+        match &self.source {
+            Some(source) => source.highest.fetch_max(time, Ordering::Relaxed),
+            None => MACHINE.1.fetch_max(time.saturating_sub(milliseconds(MACHINE.0.elapsed())), Ordering::Relaxed),
+        };
+    }
 }
 
 fn milliseconds(time: Duration) -> u64 {
