@@ -194,6 +194,9 @@ fn each_unsupported_command_and_script_is_logged_once_with_its_library() {
         assert!(is_error(&client.ask(&["SCRIPT", "LOAD", "return\n  2"]), "ERR this server runs no Lua"));
         assert!(is_error(&client.ask(&["SELECT", "1"]), "ERR DB index is out of range"));
         assert!(is_error(&client.ask(&["CONFIG", "SET", "save", "secret-key"]), "ERR unknown subcommand 'SET'"));
+        client.ask(&["MULTI"]);
+        assert!(error(&client.ask(&["DBSIZE"])).is_some_and(|text| text.contains("without MULTI")));
+        client.ask(&["DISCARD"]);
         client.ask(&["NONSENSE"]);
         client.ask(&["CONFIG", "NONSENSE"]);
     }
@@ -201,7 +204,7 @@ fn each_unsupported_command_and_script_is_logged_once_with_its_library() {
     for script in ["return 1", "return 2"] {
         assert_eq!(log.matches(&format!(r#""script":"{script}""#)).count(), 1, "{log}");
     }
-    for command in ["hgetall", "eval", "script load", "select", "config set"] {
+    for command in ["hgetall", "eval", "script load", "select", "config set", "dbsize in multi"] {
         let line = format!(r#""command":"{command}","library":"some-library""#);
         assert_eq!(log.matches(&line).count(), 1, "{log}");
     }

@@ -10,7 +10,7 @@ use super::frame::{ProtocolError, Seen, Words};
 use super::outcome::{Each, Read, invalid};
 use super::read;
 use super::reply::Reply;
-use super::transaction::Queue;
+use super::transaction::{Queue, refuse_all_keys};
 use super::unsupported::Missing;
 use crate::limits::MAX_TRANSACTION_BYTES;
 use crate::request::Verb;
@@ -148,6 +148,10 @@ impl Decoder {
                 What::Refuse(error)
             }
             Read::Unsupported(missing, error) => {
+                queue.is_broken = true;
+                What::Unsupported(missing, error)
+            }
+            Read::Ask(verb, _) if let Some((missing, error)) = refuse_all_keys(&verb) => {
                 queue.is_broken = true;
                 What::Unsupported(missing, error)
             }

@@ -5,6 +5,7 @@
 
 use super::outcome::{Read, invalid};
 use super::reply::{Reply, Steps};
+use super::unsupported::Missing;
 use crate::error_code::ErrorCode;
 use crate::limits::MAX_TRANSACTION_KEYS;
 use crate::request::Verb;
@@ -100,7 +101,7 @@ impl Queue {
                 self.verbs.push(verb);
                 self.parts.push(reply);
             }
-            _ => return Err(invalid("a command about all keys is not allowed inside a transaction")),
+            _ => return Err(invalid("this command is not allowed inside a transaction")),
         }
         Ok(())
     }
@@ -113,4 +114,19 @@ impl Queue {
         let verb = Verb::Transaction { conditions: Vec::new(), verbs: self.verbs, watched: true };
         (verb, Reply::Steps(Box::new(Steps { length: Some(self.commands), parts: self.parts, otherwise: "" })))
     }
+}
+
+/// The name of a request about all keys, for the log, and its error inside a transaction.
+pub(super) fn refuse_all_keys(verb: &Verb) -> Option<(Missing, WireError)> {
+    let command = match verb {
+        Verb::Scan { .. } => "scan in multi",
+        Verb::Keys { .. } => "keys in multi",
+        Verb::Count => "dbsize in multi",
+        Verb::Clear { .. } | Verb::ClearMatching { .. } => "flushdb in multi",
+        Verb::Info { .. } => "info in multi",
+        _ => return None,
+    };
+    let message = "a command about all keys is not allowed inside a transaction; send it without MULTI, in redis-py with \
+                   pipeline(transaction=False)";
+    Some((Missing::command(command), invalid(message)))
 }
