@@ -74,7 +74,8 @@ fn user_password_and_database_come_from_the_address_a_file_or_a_variable() {
     redis.run(&format!("AUTH {PASSWORD}\nSET zero 0\nSELECT 3\nSET three 3"));
     let (addr, file) = (redis.addr, folder.path().join("password"));
     fs::write(&file, format!("{PASSWORD}\n")).unwrap();
-    import(&server, &["--from-redis", &format!("redis://default:p%40ss%2fword@{addr}/3")]);
+    let told = import(&server, &["--from-redis", &format!("redis://default:p%40ss%2fword@{addr}/3")]);
+    assert!(told.contains("database 0 has keys") && !told.contains("database 3"), "{told}");
     server.run(["scan"]).assert_prints("three\n");
     import(&server, &["--from-redis", &format!("redis://{addr}"), "--redis-password-file", file.to_str().unwrap()]);
     server.run(["get", "zero"]).assert_prints("0\n");

@@ -46,6 +46,8 @@ pub(super) struct Redis {
     /// The number of keys so far.
     pub(super) seen: u64,
     left_out: LeftOut,
+    /// The numbers of the databases that have keys and are not read.
+    other_databases: Vec<String>,
 }
 
 impl Redis {
@@ -53,7 +55,9 @@ impl Redis {
     pub(super) async fn open(url: &str, flags: &RedisFlags, limit: Duration) -> Result<(Self, Option<u64>), Error> {
         let address = RedisAddress::parse(url)?;
         let mut connection = connect(&address, flags, limit).await?;
+        let database = address.database;
         log_in(&mut connection, address, flags.redis_password_file.as_deref()).await?;
+        let other_databases = other_databases(&mut connection, database).await?;
         let prefix = flags.prefix.as_encoded_bytes();
         let total = match connection.one(&[b"DBSIZE"]).await? {
             Reply::Number(keys) => u64::try_from(keys).ok().filter(|_| prefix.is_empty()),
@@ -61,7 +65,7 @@ impl Redis {
         };
         let (sender, groups) = channel(1);
         tokio::spawn(read_all(connection, pattern(prefix), sender));
-        Ok((Self { groups, group: Vec::new().into_iter(), seen: 0, left_out: LeftOut::new() }, total))
+        Ok((Self { groups, group: Vec::new().into_iter(), seen: 0, left_out: LeftOut::new(), other_databases }, total))
     }
 
     /// The next string; `None` at the end. This call is cancel-safe.
@@ -81,13 +85,26 @@ impl Redis {
         }
     }
 
-    /// What could not be copied, such as `3 keys were not copied, because only strings can be: 2 hash, 1 list`.
-    pub(super) fn left_out(&self) -> Option<String> {
+    /// Lines about what was not copied, such as `3 keys were not copied, because only strings can be: 2 hash, 1 list`.
+    pub(super) fn left_out(&self) -> Vec<String> {
         let count: u64 = self.left_out.values().sum();
         let kinds: Vec<_> = self.left_out.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
         let kinds = kinds.join(", ");
-        (count > 0).then(|| format!("{count} keys were not copied, because only strings can be: {kinds}"))
+        let types = (count > 0).then(|| format!("{count} keys were not copied, because only strings can be: {kinds}"));
+        let databases = self.other_databases.iter().map(|number| {
+            format!("database {number} has keys too, and was not copied; for that, use --from-redis redis://HOST:PORT/{number}")
+        });
+        types.into_iter().chain(databases).collect()
     }
+}
+
+/// The numbers of the other databases that have keys; none if the user may not run INFO.
+async fn other_databases(connection: &mut RedisConnection, own: u32) -> Result<Vec<String>, Error> {
+    let info = connection.all([vec![&b"INFO"[..], b"keyspace"]].into_iter()).await?;
+    let [Reply::Bytes(info)] = &info[..] else { return Ok(Vec::new()) };
+    let info = String::from_utf8_lossy(info);
+    let numbers = info.lines().filter_map(|line| Some(line.strip_prefix("db")?.split_once(':')?.0));
+    Ok(numbers.filter(|number| *number != own.to_string()).map(str::to_owned).collect())
 }
 
 async fn connect(address: &RedisAddress, flags: &RedisFlags, limit: Duration) -> Result<RedisConnection, Error> {

@@ -98,10 +98,8 @@ impl Source {
         if self.expired > 0 {
             say(&format!("{} entries were skipped, because they have expired", self.expired));
         }
-        if let Origin::Redis(redis) = &self.origin
-            && let Some(left_out) = redis.left_out()
-        {
-            say(&left_out);
+        if let Origin::Redis(redis) = &self.origin {
+            redis.left_out().iter().for_each(|line| say(line));
         }
     }
 }
