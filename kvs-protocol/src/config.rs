@@ -115,9 +115,12 @@ pub struct ReplicationConfig {
     /// The address of this server in that list.
     #[serde(rename = "self", skip_serializing_if = "Option::is_none")]
     pub own: Option<String>,
-    /// File with the secret that the members prove to each other, at least 32 characters.
+    /// File with the secrets with which the members authenticate: one in each line, of at least 32 characters.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_file: Option<PathBuf>,
+    /// Whether the store exists already, so that members without data must not begin an empty one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub founded: Option<bool>,
 }
 
 /// Addresses, written as a text with commas.

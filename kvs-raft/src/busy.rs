@@ -1,22 +1,33 @@
-//! Which keys have writes on their way. A read of such a key goes through the log, behind these writes, so that a client
-//! that sends several requests at once reads its own writes.
+//! `BusyKeys`: the keys that have writes in progress. A read of such a key goes through the log, behind these writes, so that
+//! a client that sends several requests at once reads its own writes.
 
 use std::hash::{DefaultHasher, Hasher as _};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use kvs_engine::Operation;
 
-/// Keys share these counters by their hash. A read of an idle key that shares one with a busy key only takes longer.
-static WRITES: [AtomicU32; 4096] = [const { AtomicU32::new(0) }; 4096];
-/// Operations with several keys, which hold back every read.
-static WIDE_WRITES: AtomicU32 = AtomicU32::new(0);
+/// Keys share this many counters by their hash. A read of an idle key that shares one with a busy key only takes longer.
+const COUNTERS: u16 = 4096;
+/// The counter of operations with several keys, which hold back every read.
+const WIDE: usize = COUNTERS as usize;
 
-/// Counts a write until it is dropped.
-#[derive(Debug)]
-pub(crate) struct Write(&'static AtomicU32);
+/// Added to a counter for each write. Its upper half counts all writes, and its lower half those in progress.
+const ONE_WRITE: u64 = (1 << 32) + 1;
 
-impl Write {
-    pub(crate) fn of(operation: &Operation) -> Self {
+/// Counts writes. Its copies share the counters.
+#[derive(Debug, Clone)]
+pub(crate) struct BusyKeys(Arc<[AtomicU64]>);
+
+impl Default for BusyKeys {
+    fn default() -> Self {
+        Self((0..=WIDE).map(|_| AtomicU64::new(0)).collect())
+    }
+}
+
+impl BusyKeys {
+    /// Counts an operation until the result is dropped.
+    pub(crate) fn begin(&self, operation: &Operation) -> Write {
         let counter = match operation {
             Operation::Set { key, .. }
             | Operation::SetIf { key, .. }
@@ -24,26 +35,34 @@ impl Write {
             | Operation::Take { key }
             | Operation::Update { key, .. }
             | Operation::Get { key } => counter_of(key),
-            Operation::Batch(_) | Operation::Transaction { .. } => &WIDE_WRITES,
+            Operation::Batch(_) | Operation::Transaction { .. } => WIDE,
         };
-        counter.fetch_add(1, Ordering::AcqRel);
-        Self(counter)
+        self.0[counter].fetch_add(ONE_WRITE, Ordering::AcqRel);
+        Write { keys: self.clone(), counter }
     }
+
+    /// A number that changes with each write of this key; `None` while one is in progress.
+    pub(crate) fn writes_so_far(&self, key: &[u8]) -> Option<u64> {
+        let [own, wide] = [counter_of(key), WIDE].map(|counter| self.0[counter].load(Ordering::Acquire));
+        ((own | wide) & u64::from(u32::MAX) == 0).then_some(own.wrapping_add(wide))
+    }
+}
+
+/// A write in progress.
+#[derive(Debug)]
+pub(crate) struct Write {
+    keys: BusyKeys,
+    counter: usize,
 }
 
 impl Drop for Write {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::AcqRel);
+        self.keys.0[self.counter].fetch_sub(1, Ordering::AcqRel);
     }
 }
 
-fn counter_of(key: &[u8]) -> &'static AtomicU32 {
+fn counter_of(key: &[u8]) -> usize {
     let mut hasher = DefaultHasher::new();
     hasher.write(key);
-    &WRITES[usize::try_from(hasher.finish() % 4096).expect("it is below 4096")]
-}
-
-/// Whether no write of this key is on its way.
-pub(crate) fn is_idle(key: &[u8]) -> bool {
-    counter_of(key).load(Ordering::Acquire) == 0 && WIDE_WRITES.load(Ordering::Acquire) == 0
+    usize::try_from(hasher.finish() % u64::from(COUNTERS)).expect("it is below the number of counters")
 }

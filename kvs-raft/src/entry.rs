@@ -21,7 +21,7 @@ struct Line {
 /// The members of a group, as they are stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Members {
-    /// Who votes. Two sets while the members change: a decision then needs a majority of both.
+    /// The voters. Two sets while the members change: a decision then needs a majority of both.
     voters: Vec<BTreeSet<u64>>,
     /// The address of each member, also of those that do not vote.
     addresses: BTreeMap<u64, String>,

@@ -3,12 +3,16 @@
 use std::sync::Arc;
 
 use kvs_engine::log::FramedLog;
-use kvs_engine::{Completion, Error, KvStore, KvsEngine as _, Mutation, Operation, Outcome};
+use kvs_engine::{Completion, Error, KvStore, KvsEngine as _, Mutation, Operation};
+use openraft::RaftMetrics;
+use tokio::sync::Notify;
 
-use crate::busy;
 use crate::leading::Leading;
 use crate::queue::{Queue, Read};
+use crate::state::POSITION;
+use crate::status::votes;
 use crate::store::CurrentStore;
+use crate::types::Types;
 
 /// What the threads of clients share with the thread of the replication.
 pub(crate) struct Front {
@@ -16,20 +20,32 @@ pub(crate) struct Front {
     pub(crate) log: FramedLog,
     pub(crate) queue: Arc<Queue>,
     pub(crate) leading: Arc<Leading>,
+    /// Asks the member to stop.
+    pub(crate) stop: Notify,
+    /// Each read holds a copy until it is confirmed.
+    unconfirmed: Arc<()>,
 }
 
 impl Front {
-    /// Reads a value from the store if this member leads and no write of the key is on its way. Puts all other operations into
-    /// the queue. On a full disk, the leader refuses what needs more space.
-    pub(crate) fn enqueue(&self, operation: Operation, completion: Completion) {
+    pub(crate) fn new(store: Arc<CurrentStore>, log: FramedLog, queue: Arc<Queue>) -> Self {
+        Self { store, log, queue, leading: Arc::default(), stop: Notify::new(), unconfirmed: Arc::default() }
+    }
+
+    /// Reads a value from the store if this member leads and no write of the key is in progress. Puts all other operations
+    /// into the queue, and reads of the position too, because every write changes it. On a full disk, the leader refuses operations that need more space.
+    pub(crate) fn enqueue(self: &Arc<Self>, operation: Operation, completion: Completion) {
+        if self.store.home.failure().is_some() {
+            return completion.complete(Err(Error::NoLeader));
+        }
         let store = self.store.get();
         let Some(term) = self.leading.term() else { return self.queue.push(&operation, 0, completion) };
         if let Operation::Get { key } = &operation
-            && busy::is_idle(key)
+            && key != POSITION
+            && self.leading.reads_in(term)
+            && let Some(writes) = self.queue.writes_so_far(key)
         {
-            let (queue, key) = (Arc::clone(&self.queue), key.clone());
-            let read =
-                move |result: kvs_engine::Result<Outcome>| queue.push_read(Read { term, key, result, completion });
+            let (front, key, unconfirmed) = (Arc::clone(self), key.clone(), Arc::clone(&self.unconfirmed));
+            let read = move |result| front.has_read(Read { term, key, writes, result, completion, unconfirmed });
             return store.submit(operation, Completion::call(read));
         }
         if !frees_space(&operation) && !self.has_space() {
@@ -38,14 +54,33 @@ impl Front {
         self.queue.push(&operation, read_bytes(&store, &operation), completion);
     }
 
+    fn has_read(&self, read: Read) {
+        if let Err(error @ Error::Corruption { .. }) = read.result {
+            // This member ends, and the next leader has the value.
+            self.store.home.fail(error);
+            return read.completion.complete(Err(Error::NoLeader));
+        }
+        self.queue.push_read(read);
+    }
+
+    pub(crate) fn has_unconfirmed_reads(&self) -> bool {
+        Arc::strong_count(&self.unconfirmed) > 1
+    }
+
     /// Whether the disk of this member has space for writes.
     pub(crate) fn has_space(&self) -> bool {
         !self.store.get().is_read_only() && !self.log.is_read_only()
     }
 
-    /// Whether this member leads, and does not stop yet.
+    /// Whether this member has caught up, takes part in decisions and has not failed.
+    pub(crate) fn is_ready(&self, metrics: &RaftMetrics<Types>) -> bool {
+        let is_voter = votes(metrics.membership_config.membership(), metrics.id);
+        is_voter && self.leading.has_joined() && self.store.home.failure().is_none()
+    }
+
+    /// Whether this member leads and serves.
     pub(crate) fn takes_operations(&self) -> bool {
-        self.leading.term().is_some() && !self.queue.is_closed()
+        self.leading.term().is_some() && !self.queue.is_closed() && self.store.home.failure().is_none()
     }
 }
 

@@ -1,22 +1,25 @@
-//! `Home`: the small file with which a member remembers who it is and for whom it voted.
+//! `Home`: the small file with the number of a member and its vote, and the reason why the member must end.
 //!
-//! Invariant: a vote and a group are durable before another member hears of them.
+//! Invariant: a vote is durable before it is sent to another member.
 
 use std::fs::{self, File};
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
+use kvs_engine::Error;
 use kvs_engine::storage::{RealStorage, Storage as _, write_file};
 use serde::{Deserialize, Serialize};
 
+use crate::group_id::GroupId;
+use crate::machine::random;
 use crate::types::{LogId, Vote};
 
 /// The directory of the replication in the data directory.
 pub(crate) const FOLDER: &str = "raft";
 pub(crate) const NAME: &str = "member.json";
 
-/// What a member must not forget.
+/// The content of the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Facts {
@@ -27,6 +30,12 @@ pub(crate) struct Facts {
     vote: Option<StoredVote>,
     /// The last entry that was removed from the log: its term and its index.
     purged: Option<(u64, u64)>,
+    /// Whether the next start is to replace the data by a copy from the leader. A start does not read enough to find damage
+    /// again.
+    #[serde(default)]
+    pub(crate) needs_rebuild: bool,
+    /// The group that the member left with `recover`.
+    pub(crate) former_group: Option<GroupId>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +71,7 @@ impl Facts {
 pub(crate) struct Home {
     folder: PathBuf,
     facts: Mutex<Facts>,
+    failure: OnceLock<Error>,
 }
 
 impl Home {
@@ -77,7 +87,7 @@ impl Home {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Facts { node: random(), ..Facts::default() },
             Err(error) => return Err(error),
         };
-        let home = Self { folder, facts: Mutex::new(facts) };
+        let home = Self { folder, facts: Mutex::new(facts), failure: OnceLock::new() };
         home.change(|_| ())?;
         Ok(home)
     }
@@ -95,12 +105,45 @@ impl Home {
         RealStorage::create(&self.folder).map_or(u64::MAX, |disk| disk.free_bytes())
     }
 
-    /// Forgets the group, and takes a new number, so that members of the old group can't mistake this one.
+    /// Leaves the group with the store in this directory. The member takes a new number, so that members of the old group
+    /// can't mistake it.
     ///
     /// # Errors
     /// As [`change`](Self::change).
-    pub(crate) fn leave_group(&self) -> io::Result<()> {
-        self.change(|facts| *facts = Facts { node: random(), store: facts.store.take(), ..Facts::default() })
+    pub(crate) fn leave_group(&self, store: Option<String>, former_group: Option<GroupId>) -> io::Result<()> {
+        self.change(|facts| *facts = Facts { node: random(), store, former_group, ..Facts::default() })
+    }
+
+    /// Why the member refuses all operations. Its process must end.
+    pub(crate) fn failure(&self) -> Option<&Error> {
+        self.failure.get()
+    }
+
+    /// Makes the member refuse all operations. Damage is recorded for the next start.
+    pub(crate) fn fail(&self, error: Error) {
+        if matches!(error, Error::Corruption { .. }) {
+            self.ask_for_rebuild();
+        }
+        let _ = self.failure.set(error);
+    }
+
+    /// Lets the next start replace the data, if the other members have all of it.
+    pub(crate) fn ask_for_rebuild(&self) {
+        if self.facts().needs_rebuild {
+            return;
+        }
+        match self.change(|facts| facts.needs_rebuild = true) {
+            Ok(()) => tracing::error!("this member needs a new copy of the store; it gets one after a restart"),
+            Err(error) => tracing::error!(%error, "can't record that this member needs a new copy of the store"),
+        }
+    }
+
+    /// Returns the result of reading the store or the log, and [fails](Self::fail) if it reports damage.
+    pub(crate) fn checked<T>(&self, result: kvs_engine::Result<T>) -> kvs_engine::Result<T> {
+        if let Err(error @ Error::Corruption { .. }) = &result {
+            self.fail(error.clone());
+        }
+        result
     }
 
     /// Changes the facts durably.
@@ -122,18 +165,12 @@ impl Home {
     }
 }
 
-/// A random number of 1 to 2^53 - 1, which every JSON reader keeps exactly.
-pub(crate) fn random() -> u64 {
-    use std::hash::{BuildHasher as _, RandomState};
-    (RandomState::new().hash_one(0) >> 11).max(1)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_member_remembers_its_number_and_its_vote() {
+    fn a_member_stores_its_number_and_its_vote() {
         let folder = tempfile::tempdir().unwrap();
         let home = Home::open(folder.path().to_owned()).unwrap();
         let vote = Vote::new_committed(7, 3);

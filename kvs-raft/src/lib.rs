@@ -9,24 +9,35 @@
 mod answer;
 mod busy;
 mod entry;
+mod founding;
 mod front;
+mod group_id;
+mod hand_over;
 mod home;
 mod leading;
 mod log;
+#[cfg_attr(test, path = "simulation/machine.rs")]
+mod machine;
+mod member;
 mod members;
 mod node;
 mod peers;
 mod queue;
+mod rebuild;
 mod recover;
 mod replicated;
 mod run;
+mod shortening;
+#[cfg(test)]
+mod simulation;
 mod snapshot;
-mod space;
 mod state;
 mod status;
 mod store;
+mod tasks;
 mod types;
 
+pub use member::Group;
 pub use recover::leave_at_next_start;
-pub use replicated::{Group, ReplicatedStore};
+pub use replicated::ReplicatedStore;
 pub use status::{MemberStatus, Role, Status};

@@ -1,6 +1,6 @@
 //! `RaftLog`: a member's log, in a [`FramedLog`] and, for the newest entries, in memory.
 //!
-//! Invariant: an entry and a vote are durable before openraft hears so.
+//! Invariant: an entry and a vote are durable before they are reported to openraft.
 
 use std::collections::VecDeque;
 use std::io;
@@ -16,10 +16,12 @@ use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 
 use crate::entry;
 use crate::home::Home;
+use crate::machine;
+use crate::tasks::sleep;
 use crate::types::{Entry, LogId, Types, Vote};
 
 /// The newest entries stay in memory up to this many bytes: members that keep up need no others.
-const RECENT_BYTES: usize = 8 * 1024 * 1024;
+const RECENT_BYTES: usize = 4 * 1024 * 1024;
 /// The most bytes of entries that are read or sent together.
 const PART_BYTES: usize = 1024 * 1024;
 /// How long an append waits if the disk is full.
@@ -91,7 +93,8 @@ impl RaftLog {
             return Ok(entries);
         }
         let records = usize::try_from(end - start).unwrap_or(usize::MAX);
-        let lines = self.log.read_appended(start + 1, ReadLimits { records, bytes: PART_BYTES }).map_err(io_error)?;
+        let lines = self.log.read_appended(start + 1, ReadLimits { records, bytes: PART_BYTES });
+        let lines = self.home.checked(lines).map_err(io_error)?;
         lines.into_iter().map(|line| entry::decode(line.sequence - 1, &line.payload)).collect()
     }
 
@@ -129,7 +132,7 @@ impl RaftLog {
     async fn append_line<T>(&self, append: impl Fn(&FramedLog) -> kvs_engine::Result<T>) -> io::Result<T> {
         loop {
             match append(&self.log) {
-                Err(Error::NoSpace | Error::TooManyFiles) => tokio::time::sleep(FULL_PAUSE).await,
+                Err(Error::NoSpace | Error::TooManyFiles) => sleep(FULL_PAUSE).await,
                 result => return result.map_err(io_error),
             }
         }
@@ -235,7 +238,7 @@ impl RaftLogStorage<Types> for RaftLog {
             self.recent().push(entry);
         }
         let durable = move |result: kvs_engine::Result<u64>| callback.io_completed(result.map(drop).map_err(io_error));
-        self.log.when_durable(self.log.last_sequence(), durable).map_err(io_error)
+        machine::sync_log(&self.log, durable).map_err(io_error)
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
@@ -244,7 +247,7 @@ impl RaftLogStorage<Types> for RaftLog {
     }
 
     async fn purge(&mut self, last: LogId) -> io::Result<()> {
-        // First, so that after a crash no entry is missing that is not known to be purged.
+        // Recorded first, so that a crash leaves no unexplained gap.
         self.home.change(|facts| facts.set_purged(&last))?;
         self.log.purge_before(last.index() + 2).map_err(io_error)
     }
@@ -277,8 +280,8 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn the_log_and_the_store_keep_what_openraft_expects_of_them() {
-        Suite::test_all(Stores).await.unwrap();
+    #[test]
+    fn the_log_and_the_store_pass_the_tests_of_openraft() {
+        machine::simulate(0, Suite::test_all(Stores)).unwrap();
     }
 }

@@ -1,45 +1,44 @@
-//! Founds the group, and changes its members until they are those of the configuration.
+//! Changes the members of the group until they are those of the configuration.
 //!
-//! Invariants: a group is founded only when every configured member answers and none belongs to a group; new members take
-//! part in decisions only when all of them have caught up, and all at once, so the group never has two voters on the way
-//! from one to three.
+//! Invariants:
+//! * addresses are added and removed only when most voters have the same list and no member has another one, so an outdated
+//!   list on one member changes nothing;
+//! * new members vote only when all of them have caught up, and all at once, so the group never has two voters on the way
+//!   from one to three.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_engine::KvsEngine as _;
-use openraft::BasicNode;
+use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use tokio::time::timeout;
+use openraft::{BasicNode, ChangeMembers};
 
-use crate::home::random;
+use crate::founding::found;
 use crate::node::{Node, has_caught_up};
 use crate::peers::Hello;
-use crate::peers::connection::Connection;
-use crate::state::GROUP;
+use crate::shortening::purge_first_entries;
+use crate::tasks::sleep;
 use crate::types::Membership;
 
 /// How often the members are compared with the configuration.
 const PAUSE: Duration = Duration::from_millis(200);
-/// How long a member may take to introduce itself.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// How many bytes are appended to the log before it is shortened, and how often that is checked.
-const LOG_BYTES: u64 = 256 * 1024 * 1024;
-/// The same, while a member gets a copy of the store.
-const MOST_LOG_BYTES: u64 = 8 * LOG_BYTES;
-const SHORTEN_PAUSE: Duration = Duration::from_secs(1);
+
+/// How the members that respond introduce themselves, by their addresses.
+type Hellos = BTreeMap<String, Hello>;
 
 /// The next change of the members.
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
     /// Sends the log to a new member, which does not vote yet.
     Add(u64, String),
-    /// Makes these the voters, and removes all others.
+    /// Makes these the voters, and removes all other voters.
     Vote(BTreeSet<u64>),
+    /// Removes a member that never became a voter.
+    Remove(u64),
 }
 
-/// The next step from the members that are there to those that are wanted. `None` if there is nothing to do at present.
+/// The next step from the present members to the configured ones. `None` if there is nothing to do at present.
 fn next_step(
     members: &Membership,
     wanted: &BTreeMap<u64, String>,
@@ -53,13 +52,17 @@ fn next_step(
         return Some(Step::Add(*node, address.clone()));
     }
     let voters: BTreeSet<u64> = wanted.keys().copied().collect();
-    let is_done = members.voter_ids().eq(voters.iter().copied()) && members.nodes().count() == voters.len();
-    (!is_done && voters.iter().all(|node| has_caught_up(*node))).then_some(Step::Vote(voters))
+    if voters.is_empty() || !voters.iter().all(|node| has_caught_up(*node)) {
+        return None;
+    }
+    if members.voter_ids().eq(voters.iter().copied()) {
+        return members.learner_ids().next().map(Step::Remove);
+    }
+    Some(Step::Vote(voters))
 }
 
 /// Runs until the member stops.
 pub(crate) async fn converge(node: Arc<Node>) {
-    let own = node.own.home.facts().node;
     if !node.own.members.contains(&node.own.address) {
         tracing::warn!(
             address = node.own.address,
@@ -69,11 +72,11 @@ pub(crate) async fn converge(node: Arc<Node>) {
     let mut last = None;
     loop {
         let obstacle = if node.front.leading.term().is_some() {
-            change(&node, own).await
+            change(&node).await.err()
         } else if node.hello().has_group {
             None
         } else {
-            found(&node, own).await
+            found(&node).await.err()
         };
         if obstacle != last {
             if let Some(obstacle) = &obstacle {
@@ -81,80 +84,75 @@ pub(crate) async fn converge(node: Arc<Node>) {
             }
             last = obstacle;
         }
-        tokio::time::sleep(PAUSE).await;
+        sleep(PAUSE).await;
     }
 }
 
-async fn ask(node: &Node, address: &str) -> Option<Hello> {
-    let asked = timeout(PATIENCE, Connection::open(address, &node.own, None)).await;
-    Some(asked.ok()?.ok()?.1)
-}
-
-/// Founds the group, if no member belongs to one: the member that has data, or else the first one, begins alone. Returns what
-/// a user must change first.
-async fn found(node: &Node, own: u64) -> Option<String> {
-    let mut with_data = Vec::new();
-    for address in &node.own.members {
-        let hello = if *address == node.own.address { node.hello() } else { ask(node, address).await? };
-        if hello.has_group {
-            // It will add this member to its group, unless that group has lost most of its members.
-            let is_stuck = node.hello().has_data;
-            return is_stuck
-                .then(|| format!("{address} belongs to another group; if that is lost, empty its data directory"));
-        }
-        if hello.members != node.own.members {
-            return Some(format!("{address} has another list of members; all must have the same one"));
-        }
-        with_data.extend(hello.has_data.then_some(address));
-    }
-    if let [first, second, ..] = with_data[..] {
-        return Some(format!("{first} and {second} have data; empty the data directory of all members but one"));
-    }
-    if with_data.first().copied().or(node.own.members.first()) != Some(&node.own.address) {
-        return None;
-    }
-    let members = BTreeMap::from([(own, BasicNode::new(&node.own.address))]);
-    let store = node.front.store.get();
-    // Durable before the group is: after a power failure, the store must not have the position in the log of a former group.
-    let begun = store.set(GROUP, random().to_string()).and_then(|()| store.flush());
-    match begun {
-        Ok(()) => node.raft.initialize(members).await.err().map(|error| format!("can't found the group: {error}")),
-        Err(error) => Some(format!("can't found the group: {error}")),
-    }
-}
-
-/// Takes the next step towards the configured members. Returns what a user must change first.
-async fn change(node: &Node, own: u64) -> Option<String> {
+/// Takes the next step towards the configured members. The error says what a user must change first.
+async fn change(node: &Node) -> Result<(), String> {
     let metrics = node.raft.metrics().borrow_watched().clone();
-    let (members, purged) = (metrics.membership_config.membership().clone(), metrics.purged);
-    let mut missing = None;
-    let group = node.hello().group;
-    let (mut wanted, mut answering) = (BTreeMap::new(), BTreeSet::new());
-    for address in &node.own.members {
-        let present = members.nodes().find(|(_, at)| at.addr == *address).map(|(node, _)| *node);
-        let hello = if *address == node.own.address { Some(node.hello()) } else { ask(node, address).await };
-        if hello.as_ref().is_some_and(|hello| hello.group.is_some() && hello.group != group) {
-            return Some(format!("{address} has the data of another group; empty its data directory"));
-        }
-        if hello.as_ref().is_some_and(|hello| hello.has_data && !hello.has_group) {
-            return Some(format!("{address} has data that the group does not know; empty its data directory"));
-        }
-        let found = hello.map(|hello| hello.node);
-        answering.extend(found);
-        // A member that does not answer stays.
-        match found.or(present) {
-            Some(found) => drop(wanted.insert(found, address.clone())),
-            None => missing = Some(format!("{address} does not answer yet")),
+    let members = metrics.membership_config.membership();
+    let hellos = ask_all(node, members).await;
+    let agreed = check_lists(&node.own.members, members, &hellos);
+    // If the lists differ, the voters keep their addresses, so that a lost disk is still replaced.
+    let addresses = if agreed.is_ok() { node.own.members.clone() } else { voter_addresses(members) };
+    let mut wanted = BTreeMap::new();
+    for address in &addresses {
+        if let Some(hello) = hellos.get(address) {
+            check_data(node, address, hello)?;
+            wanted.insert(hello.node, address.clone());
         }
     }
-    // Until every new member answers, no member is removed.
-    let has_caught_up = |member: u64| {
-        missing.is_none() && answering.contains(&member) && (member == own || has_caught_up(&metrics, member))
-    };
-    let Some(step) = next_step(&members, &wanted, has_caught_up) else { return missing };
-    let done = match step {
+    // Until every member responds, the voters stay as they are.
+    let silent = addresses.iter().find(|address| !hellos.contains_key(*address));
+    let has_caught_up = |member: u64| silent.is_none() && (member == metrics.id || has_caught_up(&metrics, member));
+    if let Some(step) = next_step(members, &wanted, has_caught_up) {
+        take(node, step, members).await.map_err(|error| format!("can't change the members yet: {error}"))?;
+    }
+    match silent {
+        // Asks again, for the cause.
+        Some(address) => node.ask(address).await.map(drop),
+        None => agreed,
+    }
+}
+
+/// Asks the configured members and the present ones.
+async fn ask_all(node: &Node, members: &Membership) -> Hellos {
+    let addresses: BTreeSet<&String> = members.nodes().map(|(_, at)| &at.addr).chain(&node.own.members).collect();
+    let asked = addresses.into_iter().map(async |address| Some((address.clone(), node.ask(address).await.ok()?)));
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+fn voter_addresses(members: &Membership) -> Vec<String> {
+    members.voter_ids().filter_map(|voter| Some(members.get_node(&voter)?.addr.clone())).collect()
+}
+
+/// Checks that most voters have this list, and that no member has another one.
+fn check_lists(list: &[String], members: &Membership, hellos: &Hellos) -> Result<(), String> {
+    if let Some((address, _)) = hellos.iter().find(|(_, hello)| hello.members != list) {
+        return Err(format!("{address} has another list of members; the members change when all have the same one"));
+    }
+    let voters = voter_addresses(members);
+    let agreeing = voters.iter().filter(|address| hellos.contains_key(*address)).count();
+    if agreeing > voters.len() / 2 { Ok(()) } else { Err("most members do not respond".to_owned()) }
+}
+
+/// Refuses a member whose data the group would overwrite.
+fn check_data(node: &Node, address: &str, hello: &Hello) -> Result<(), String> {
+    if hello.group.is_some() && hello.group != node.front.store.group() {
+        return Err(format!("{address} has the data of another group; empty its data directory"));
+    }
+    if hello.has_data && !hello.has_group {
+        return Err(format!("{address} has data that the group does not have; empty its data directory"));
+    }
+    Ok(())
+}
+
+async fn take(node: &Node, step: Step, members: &Membership) -> Result<(), String> {
+    let has_purged = node.own.home.facts().purged().is_some();
+    match step {
         // The store can be older than the group: new members get a copy of it, and only then the log.
-        Step::Add(..) if purged.is_none() => purge_first_entries(node).await,
+        Step::Add(..) if !has_purged => purge_first_entries(node).await,
         Step::Add(member, address) => {
             tracing::info!(member, address, "a new member gets the data");
             let added = node.raft.add_learner(member, BasicNode::new(address), false).await;
@@ -162,55 +160,21 @@ async fn change(node: &Node, own: u64) -> Option<String> {
         }
         // A member that stays takes over and makes the change, so that writes go on.
         Step::Vote(voters)
-            if !voters.contains(&own)
+            if !voters.contains(node.raft.node_id())
                 && let Some(next) = members.voter_ids().find(|voter| voters.contains(voter)) =>
         {
             tracing::info!(next, "another member takes over, because this one leaves the group");
-            node.raft.trigger().transfer_leader(next).await.map_err(|error| error.to_string())
+            node.transfer_leader(next).await
+        }
+        Step::Remove(member) => {
+            let removed = node.raft.change_membership(ChangeMembers::RemoveNodes([member].into()), false).await;
+            removed.map(drop).map_err(|error| error.to_string())
         }
         Step::Vote(voters) => {
             tracing::info!(?voters, "changing the members that vote");
             node.raft.change_membership(voters, false).await.map(drop).map_err(|error| error.to_string())
         }
-    };
-    done.err().map(|error| format!("can't change the members yet: {error}"))
-}
-
-/// Removes the entries with which the group began from the log.
-async fn purge_first_entries(node: &Node) -> Result<(), String> {
-    let snapshot = node.raft.metrics().borrow_watched().snapshot;
-    let done = match snapshot {
-        None => node.raft.trigger().snapshot().await,
-        Some(last) => node.raft.trigger().purge_log(last.index()).await,
-    };
-    done.map_err(|error| error.to_string())
-}
-
-/// Keeps the log short: what the store has on the disk need not stay there. Runs until the member stops.
-pub(crate) async fn shorten_log(node: Arc<Node>) {
-    let mut shortened_at = 0;
-    loop {
-        tokio::time::sleep(SHORTEN_PAUSE).await;
-        let appended = node.front.log.stats().appended_bytes;
-        // A member that gets a copy of the store needs the entries after it. On a small disk, the store needs the space more.
-        let limit = if is_copying(&node) { MOST_LOG_BYTES } else { LOG_BYTES };
-        let limit = limit.min(node.own.home.free_bytes() / 2).max(1);
-        if appended - shortened_at < limit {
-            continue;
-        }
-        shortened_at = appended;
-        // openraft then removes all entries but the newest.
-        if let Err(error) = node.raft.trigger().snapshot().await {
-            tracing::warn!(%error, "can't shorten the log");
-        }
     }
-}
-
-/// Whether a member lacks entries that the log does not have any more.
-fn is_copying(node: &Node) -> bool {
-    let metrics = node.raft.metrics();
-    let metrics = metrics.borrow_watched();
-    metrics.replication.iter().flatten().any(|(_, last)| last.as_ref() < metrics.purged.as_ref())
 }
 
 #[cfg(test)]
@@ -236,6 +200,7 @@ mod tests {
         assert_eq!(next_step(&members(&[1], &[2, 3]), &wanted(&[1, 2, 3]), all), Some(Step::Vote(three)));
         assert_eq!(next_step(&members(&[1, 2, 3], &[]), &wanted(&[1, 2, 3]), all), None);
         assert_eq!(next_step(&members(&[1, 2, 3], &[]), &wanted(&[1]), all), Some(Step::Vote(BTreeSet::from([1]))));
+        assert_eq!(next_step(&members(&[1], &[2]), &wanted(&[1]), all), Some(Step::Remove(2)), "it never voted");
 
         let (one, two) = (BTreeSet::from([1]), BTreeSet::from([1, 2, 3]));
         let nodes: BTreeMap<u64, BasicNode> = two.iter().map(|node| (*node, BasicNode::new(node))).collect();

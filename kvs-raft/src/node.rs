@@ -1,70 +1,53 @@
 //! `Node`: the member's part of the group. It runs on a thread of its own, so that no work of clients delays a heartbeat.
 
 use std::io;
-use std::ops::Deref;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_engine::{Clock, Error, KvsEngine as _, Operation};
+use kvs_engine::{Error, KvsEngine as _, Operation};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::ClientWriteError;
 use openraft::{Config, Instant as _, Raft, RaftMetrics, ReadPolicy, SnapshotPolicy};
-use tokio::time::timeout;
 
 use crate::front::Front;
+use crate::leading::LAG;
 use crate::log::RaftLog;
 use crate::peers::Hello;
 use crate::peers::client::Peers;
 use crate::peers::connection::Own;
 use crate::queue::{Group, Read};
-use crate::state::{GROUP, State};
+use crate::state::State;
+use crate::tasks::{sleep, timeout};
 use crate::types::{Batch, Callback, Proposal, Types};
 
-/// A member has caught up if it lacks at most this many entries.
-const LAG: u64 = 100;
-/// How long a leader counts as one without an answer from most members.
+/// A leader counts as lost after this long without responses from a majority.
 const QUORUM_PATIENCE: Duration = Duration::from_secs(1);
 /// How long other members may take to confirm that this one leads.
 const CONFIRM_PATIENCE: Duration = Duration::from_secs(1);
 
-/// What the thread of the replication needs.
-pub(crate) struct Member {
-    pub(crate) front: Arc<Front>,
-    pub(crate) own: Arc<Own>,
-    /// Why the replication can't go on.
-    pub(crate) failure: Arc<OnceLock<Error>>,
-    pub(crate) max_value_bytes: usize,
-    pub(crate) clock: Clock,
-}
-
 /// A member of a group.
 pub(crate) struct Node {
     pub(crate) raft: Raft<Types, State>,
-    pub(crate) member: Member,
+    pub(crate) front: Arc<Front>,
+    pub(crate) own: Arc<Own>,
+    /// Each request with operations of another member holds a copy until it is answered.
+    pub(crate) forwarded: Arc<()>,
 }
 
-impl Deref for Node {
-    type Target = Member;
-
-    fn deref(&self) -> &Member {
-        &self.member
-    }
-}
-
-/// Who leads the group.
+/// The leader of the group.
 pub(crate) enum Leader {
     Here,
     There { node: u64, address: String },
     Nobody,
 }
 
-/// Whether another member has nearly all entries, as the leader knows it.
+/// Whether another member has nearly all entries, according to the leader.
 pub(crate) fn has_caught_up(metrics: &RaftMetrics<Types>, member: u64) -> bool {
     let matched = metrics.replication.as_ref().and_then(|members| members.get(&member)?.as_ref());
     matched.is_some_and(|matched| matched.index() + LAG >= metrics.last_log_index.unwrap_or(0))
 }
 
-/// A leader that most members can't reach is none: they may have another one.
+/// A leader that most members can't reach does not count: they may have another one.
 pub(crate) fn leader(metrics: &RaftMetrics<Types>) -> Leader {
     match metrics.current_leader {
         None => Leader::Nobody,
@@ -88,7 +71,9 @@ fn config() -> Config {
         heartbeat_interval: 60,
         election_timeout_min: 200,
         election_timeout_max: 400,
+        // shortening.rs does both, by bytes.
         snapshot_policy: SnapshotPolicy::Never,
+        max_in_snapshot_log_to_keep: u64::MAX,
         broadcast_submitted_on_append: Some(true),
         enable_pre_vote: Some(true),
         // A leader that lost entries in a power failure would use their numbers again.
@@ -102,13 +87,18 @@ fn config() -> Config {
 impl Node {
     /// # Errors
     /// The cause why the member can't start.
-    pub(crate) async fn start(member: Member, log: RaftLog) -> io::Result<Arc<Self>> {
+    pub(crate) async fn start(front: Arc<Front>, own: Arc<Own>) -> io::Result<Arc<Self>> {
         let config = Arc::new(config().validate().map_err(io::Error::other)?);
-        let state = State::open(Arc::clone(&member.front.store), Arc::clone(&member.front.leading))?;
-        let id = member.own.home.facts().node;
-        let peers = Peers(Arc::clone(&member.own));
-        let raft = Raft::new(id, config, peers, log, state).await.map_err(io::Error::other)?;
-        Ok(Arc::new(Self { raft, member }))
+        let state = State::open(Arc::clone(&front.store), Arc::clone(&front.leading))?;
+        let log = RaftLog::new(front.log.clone(), Arc::clone(&own.home));
+        let peers = Peers { own: Arc::clone(&own), store: Arc::clone(&front.store) };
+        let raft = Raft::new(own.home.facts().node, config, peers, log, state).await.map_err(io::Error::other)?;
+        Ok(Arc::new(Self { raft, front, own, forwarded: Arc::default() }))
+    }
+
+    /// Whether another member waits for the results of its operations.
+    pub(crate) fn has_forwarded_operations(&self) -> bool {
+        Arc::strong_count(&self.forwarded) > 1
     }
 
     pub(crate) fn leader(&self) -> Leader {
@@ -117,23 +107,36 @@ impl Node {
 
     /// How this member introduces itself.
     pub(crate) fn hello(&self) -> Hello {
-        let has_group = {
+        let (has_group, leads) = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();
-            metrics.last_log_index.is_some() || metrics.current_term > 0
+            let leads = matches!(leader(&metrics), Leader::Here) && self.front.takes_operations();
+            let voters = metrics.membership_config.membership().voter_ids().filter(|_| leads).collect();
+            (metrics.last_log_index.is_some() || metrics.current_term > 0, voters)
         };
-        let store = self.front.store.get();
-        let has_data = store.stats().keys > 0;
-        // After an error of the store, the member counts as one without data.
-        let group = store.get(GROUP).ok().flatten().map(|group| String::from_utf8_lossy(&group).into_owned());
         Hello {
-            node: self.own.home.facts().node,
+            node: *self.raft.node_id(),
             has_group,
-            group,
-            has_data,
+            group: self.front.store.group(),
+            has_data: self.front.store.get().stats().keys > 0,
             has_space: self.front.has_space(),
             members: self.own.members.clone(),
+            leads,
         }
+    }
+
+    /// As [`Own::ask`], also for the address of this member.
+    pub(crate) async fn ask(&self, address: &str) -> Result<Hello, String> {
+        if address == self.own.address { Ok(self.hello()) } else { self.own.ask(address).await }
+    }
+
+    /// Asks another member to lead. Reads that wait for their confirmation get it first.
+    pub(crate) async fn transfer_leader(&self, next: u64) -> Result<(), String> {
+        self.front.leading.end_reads();
+        while self.front.has_unconfirmed_reads() {
+            sleep(Duration::from_millis(1)).await;
+        }
+        self.raft.trigger().transfer_leader(next).await.map_err(|error| error.to_string())
     }
 
     /// Keeps [`Leading`](crate::leading::Leading) up to date.
@@ -153,7 +156,7 @@ impl Node {
                 }
                 if let Err(error) = &metrics.running_state {
                     let reason = format!("the replication has stopped: {error}");
-                    let _ = self.failure.set(Error::Poisoned { reason });
+                    self.own.home.fail(Error::Poisoned { reason });
                 }
                 (metrics.current_leader == Some(metrics.id)).then_some(metrics.current_term)
             };
@@ -166,18 +169,18 @@ impl Node {
 
     /// Appends operations to the log of all members. Their results come when this member has applied them.
     pub(crate) async fn propose(&self, group: Group) {
-        let Group { operations, .. } = &group;
+        let options = &self.front.store.options;
         let proposal = Proposal::new(&Batch {
-            at: self.clock.now(),
-            max_value_bytes: self.max_value_bytes,
-            operations: operations.iter().map(|operation| &**operation).collect(),
+            at: options.clock.now(),
+            max_value_bytes: options.limits.value_bytes,
+            operations: group.operations.iter().map(|operation| &**operation).collect(),
         });
         let (queue, ticket) = (Arc::clone(&self.front.queue), self.front.queue.send(group));
         let answer = Callback(Box::new(move |result: openraft::raft::ClientWriteResult<Types>| {
             let Some(group) = ticket.take() else { return };
             match result {
                 Ok(response) => group.answer(response.data.of_operations),
-                // Not appended: another member leads, or nobody.
+                // Not appended, because this member does not lead any more.
                 Err(ClientWriteError::ForwardToLeader(_)) => queue.put_back(group),
                 Err(_) => group.refuse(&Error::OutcomeUnknown),
             }
@@ -187,17 +190,21 @@ impl Node {
         }
     }
 
-    /// Makes sure that this member leads, and then shows the values that were read before.
+    /// Confirms that this member leads, and then returns the values that were read before.
     pub(crate) async fn confirm_reads(self: Arc<Self>) {
         while let Some(reads) = self.front.queue.next_reads().await {
             let confirmed = timeout(CONFIRM_PATIENCE, self.raft.get_read_linearizer(ReadPolicy::ReadIndex)).await;
             let term = confirmed.ok().and_then(Result::ok).map(|read| **read.read_log_id().committed_leader_id());
-            for Read { term: read_in, key, result, completion } in reads {
+            for Read { term: read_in, key, writes, result, completion, unconfirmed } in reads {
                 if term == Some(read_in) {
                     completion.complete(result);
-                } else {
+                } else if self.front.queue.writes_so_far(&key) == Some(writes) {
                     self.front.queue.push(&Operation::Get { key }, 0, completion);
+                } else {
+                    // Another attempt could return a write that the client sent after this read.
+                    completion.complete(Err(Error::NoLeader));
                 }
+                drop(unconfirmed);
             }
             self.front.queue.kick();
         }

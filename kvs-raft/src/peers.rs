@@ -1,4 +1,4 @@
-//! What members say to each other: lines of JSON over TCP, each request with one response, in order.
+//! The messages between members: lines of JSON over TCP, each request with one response, in order.
 
 pub(crate) mod client;
 pub(crate) mod connection;
@@ -19,9 +19,10 @@ use serde_json::value::RawValue;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use crate::answer::Answer;
+use crate::group_id::GroupId;
 use crate::types::{Types, Vote};
 
-/// The version of the messages. A member refuses a version that it does not know.
+/// The version of the messages. A member refuses a version that it does not support.
 pub(crate) const VERSION: u32 = 1;
 
 /// How a member introduces itself.
@@ -31,16 +32,16 @@ pub(crate) struct Hello {
     pub(crate) node: u64,
     /// Whether it belongs to a group already.
     pub(crate) has_group: bool,
-    /// The number of that group, once the member has its data.
-    #[serde(default)]
-    pub(crate) group: Option<String>,
+    /// The name of that group, once the member has its data.
+    pub(crate) group: Option<GroupId>,
     /// Whether its store has keys.
     pub(crate) has_data: bool,
     /// Whether its disk has space for writes.
-    #[serde(default)]
     pub(crate) has_space: bool,
     /// The addresses of all members, as its configuration has them.
     pub(crate) members: Vec<String>,
+    /// The numbers of the voters, if it is the leader.
+    pub(crate) leads: Vec<u64>,
 }
 
 #[derive(Serialize, Deserialize)]

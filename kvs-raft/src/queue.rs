@@ -1,22 +1,24 @@
-//! `Queue`: what clients submitted and the thread of the replication has not taken yet.
+//! `Queue`: the operations of clients that the thread of the replication has not taken yet.
 //!
 //! Invariant: operations leave the queue in the order in which they came.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kvs_engine::{Completion, Error, Operation, Outcome, Result};
+use openraft::Instant as _;
 use serde_json::value::{RawValue, to_raw_value};
 use tokio::sync::Notify;
 
-use crate::busy::Write;
+use crate::busy::{BusyKeys, Write};
+use crate::tasks::Instant;
 
 /// The most operations and bytes of one log entry.
 const MOST_OPERATIONS: usize = 1024;
 const MOST_BYTES: usize = 256 * 1024;
 
-/// Operations for one log entry, and who waits for their results.
+/// Operations for one log entry, and the completions for their results.
 #[derive(Debug)]
 pub(crate) struct Group {
     pub(crate) operations: Vec<Box<RawValue>>,
@@ -25,7 +27,7 @@ pub(crate) struct Group {
     /// Whether it can be sent again without a change of the result.
     pub(crate) only_reads: bool,
     pub(crate) since: Instant,
-    /// Whether nobody took it the last time.
+    /// Whether the last attempt to send it found no leader.
     pub(crate) is_back: bool,
     /// Its place in the queue.
     number: u64,
@@ -44,7 +46,7 @@ impl Group {
         }
     }
 
-    /// Passes each result to the one who waits for it.
+    /// Completes each operation with its result.
     pub(crate) fn answer(self, results: Vec<Result<Outcome>>) {
         for ((completion, write), result) in self.waiting.into_iter().zip(results) {
             // First, because the client may send its next request at once.
@@ -60,18 +62,14 @@ impl Group {
     }
 }
 
-/// A group on its way through the log, until somebody answers it or it has waited for too long.
+/// A group on its way through the log, until it is answered or times out.
 #[derive(Debug, Clone)]
 pub(crate) struct Ticket(Arc<Mutex<Option<Group>>>);
 
 impl Ticket {
-    /// The group, for the one who answers it; `None` if it was answered already.
+    /// Takes the group in order to answer it; `None` if it was answered already.
     pub(crate) fn take(&self) -> Option<Group> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
-    }
-
-    fn is_waiting(&self) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).is_some()
     }
 }
 
@@ -79,8 +77,12 @@ impl Ticket {
 pub(crate) struct Read {
     pub(crate) term: u64,
     pub(crate) key: Vec<u8>,
+    /// The writes of the key before the read; see [`Queue::writes_so_far`].
+    pub(crate) writes: u64,
     pub(crate) result: Result<Outcome>,
     pub(crate) completion: Completion,
+    /// Counts the read until it is dropped.
+    pub(crate) unconfirmed: Arc<()>,
 }
 
 #[derive(Default)]
@@ -96,6 +98,7 @@ struct State {
 #[derive(Default)]
 pub(crate) struct Queue {
     state: Mutex<State>,
+    busy: BusyKeys,
     group_came: Notify,
     read_came: Notify,
 }
@@ -110,7 +113,7 @@ impl Queue {
     pub(crate) fn push(&self, operation: &Operation, more_bytes: usize, completion: Completion) {
         // Without the lock, because it takes most of the time.
         let text = to_raw_value(operation).expect("keys, values and numbers can be written as JSON");
-        let write = Write::of(operation);
+        let write = self.busy.begin(operation);
         let mut state = self.lock();
         if state.is_closed {
             drop(state);
@@ -216,14 +219,12 @@ impl Queue {
         self.lock().is_closed
     }
 
-    /// Whether nobody waits for results any more.
-    pub(crate) fn is_done(&self) -> bool {
-        let mut state = self.lock();
-        state.sent.retain(|(_, ticket)| ticket.is_waiting());
-        state.sent.is_empty()
+    /// See [`BusyKeys::writes_so_far`].
+    pub(crate) fn writes_so_far(&self, key: &[u8]) -> Option<u64> {
+        self.busy.writes_so_far(key)
     }
 
-    /// Answers everybody who still waits, when no result comes any more.
+    /// Answers the groups that were sent, when the member has stopped.
     pub(crate) fn end(&self) {
         let sent = std::mem::take(&mut self.lock().sent);
         sent.into_iter().filter_map(|(_, ticket)| ticket.take()).for_each(|group| group.refuse(&Error::OutcomeUnknown));

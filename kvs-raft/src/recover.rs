@@ -1,7 +1,7 @@
-//! Leaves a group that has lost most of its members, with everything that this member knows.
+//! Leaves a group that has lost most of its members, with all data of this member.
 //!
-//! A running member can be asked, so the order is a file, which the next start carries out. A crash at any point leaves the
-//! order or its result.
+//! The command can run beside the server, so it writes an order into a file, which the next start carries out. A crash at any
+//! point leaves the order or its result.
 
 use std::fs::{self, File};
 use std::io;
@@ -11,15 +11,16 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures::StreamExt as _;
-use kvs_engine::KvsEngine as _;
-use kvs_engine::log::{FramedLog, LogOptions};
+use kvs_engine::log::FramedLog;
+use kvs_engine::{Error, Result};
 use openraft::RaftLogReader as _;
 
-use crate::home::{FOLDER, Home, NAME};
+use crate::home::{FOLDER, NAME};
 use crate::leading::Leading;
-use crate::log::{RaftLog, io_error};
+use crate::log::RaftLog;
+use crate::machine;
 use crate::state::State;
-use crate::store::{CurrentStore, PREFIX};
+use crate::store::CurrentStore;
 
 /// The file with the order.
 const ORDER: &str = "LEAVE";
@@ -36,34 +37,29 @@ pub fn leave_at_next_start(data: &Path) -> io::Result<()> {
 }
 
 /// Carries out the order, if there is one.
-pub(crate) fn leave_if_ordered(
+pub(crate) async fn leave_if_ordered(
     folder: &Path,
-    options: LogOptions,
-    home: &Arc<Home>,
+    open_log: impl FnOnce() -> Result<FramedLog>,
     store: &Arc<CurrentStore>,
-) -> io::Result<()> {
+) -> Result<()> {
     let order = folder.join(ORDER);
     if !order.exists() {
         return Ok(());
     }
-    let log_folder = folder.join("log");
-    let log = FramedLog::open(&log_folder, options).map_err(io_error)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(apply_rest(RaftLog::new(log.clone(), Arc::clone(home)), Arc::clone(store)))?;
-    store.get().flush().map_err(io_error)?;
-    log.close().map_err(io_error)?;
-    // Each start removes directories with such names, so it does not matter how much of this one is left.
-    let old = folder.join(format!("{PREFIX}log"));
-    fs::rename(&log_folder, &old)?;
-    File::open(folder)?.sync_all()?;
-    fs::remove_dir_all(&old)?;
-    home.leave_group()?;
-    fs::remove_file(order)?;
-    tracing::warn!("this member has left its group, with its data");
-    Ok(())
+    let failed = |error| Error::io(format!("leaving the group of {}", folder.display()), error);
+    let facts = store.home.facts();
+    if facts.vote().is_some() {
+        let log = open_log()?;
+        apply_rest(RaftLog::new(log.clone(), Arc::clone(&store.home)), Arc::clone(store)).await.map_err(failed)?;
+        machine::sync_store(&store.get())?;
+        log.close()?;
+        store.home.leave_group(facts.store, store.group()).map_err(failed)?;
+        tracing::warn!("this member has left its group, with its data");
+    }
+    fs::remove_file(order).and_then(|()| File::open(folder)?.sync_all()).map_err(failed)
 }
 
-/// Applies the entries that the store lacks. Most members may not have them, but any of them can be an acknowledged write.
+/// Applies all remaining entries, because any of them may have been acknowledged.
 async fn apply_rest(mut log: RaftLog, store: Arc<CurrentStore>) -> io::Result<()> {
     let mut state = State::open(store, Arc::new(Leading::default()))?;
     let start = state.applied().map_or(Bound::Unbounded, |last| Bound::Excluded(last.index()));

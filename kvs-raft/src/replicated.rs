@@ -1,50 +1,28 @@
 //! `ReplicatedStore`: a store whose members keep the same data, as an engine like any other.
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use kvs_engine::backup::Backup;
-use kvs_engine::limits::HIGHEST_MAX_PAYLOAD_BYTES;
-use kvs_engine::log::{FramedLog, LogOptions};
-use kvs_engine::storage::{RealStorage, Storage};
-use kvs_engine::{
-    Completion, Error, KvStore, KvsEngine, Limits, Operation, Options, Outcome, Page, Result, Scan, Stats, SyncPolicy,
-};
+use kvs_engine::storage::Storage;
+use kvs_engine::{Completion, Error, KvStore, KvsEngine, Operation, Options, Outcome, Page, Result, Scan, Stats};
 use openraft::async_runtime::watch::WatchReceiver as _;
 
 use crate::front::Front;
-use crate::home::{FOLDER, Home};
-use crate::leading::Leading;
-use crate::log::{RaftLog, last_entry};
-use crate::node::{Leader, Member, Node, leader};
-use crate::peers::connection::Own;
-use crate::peers::secure::Security;
-use crate::queue::Queue;
-use crate::recover::leave_if_ordered;
+use crate::log::last_entry;
+use crate::machine::Listener;
+use crate::member::{Group, Member};
+use crate::node::{Leader, Node, leader};
 use crate::run::run;
 use crate::state::{POSITION, Position, RESERVED};
-use crate::status::{Metrics, Role, Status};
-use crate::store::CurrentStore;
+use crate::status::{Metrics, Status};
 
 /// How long a scan waits until this member has the newest entries, and how often it checks that.
 const CATCH_UP_PATIENCE: Duration = Duration::from_secs(5);
 const CATCH_UP_CHECK: Duration = Duration::from_micros(200);
-
-/// The members of a store.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Group {
-    /// The addresses at which the members reach each other.
-    pub members: Vec<String>,
-    /// The address of this member.
-    pub own: String,
-    /// What the members prove to each other; at least 32 bytes. Without it, everybody who reaches the addresses can change
-    /// the data.
-    pub secret: Option<Vec<u8>>,
-}
 
 /// A store whose members keep the same data: a handle that is cheap to clone.
 #[derive(Clone)]
@@ -54,9 +32,6 @@ pub struct ReplicatedStore {
 
 struct Shared {
     front: Arc<Front>,
-    limits: Limits,
-    /// Why the replication can't go on.
-    failure: Arc<OnceLock<Error>>,
     metrics: Metrics,
     /// Whether the group is to go on without this member.
     is_leaving: bool,
@@ -66,58 +41,31 @@ struct Shared {
 }
 
 impl ReplicatedStore {
-    /// Opens this member's data, and joins the other members.
+    /// Opens this member's data, and joins the other members. Damaged data is deleted if they can replace it.
     ///
     /// # Errors
     /// As [`KvStore::open_with`], and I/O errors if the address can't be used.
     pub fn open(folder: &Path, options: Options, group: Group) -> Result<Self> {
-        let raft_folder = folder.join(FOLDER);
-        let (queue, leading) = (Arc::new(Queue::default()), Arc::new(Leading::default()));
-        let (limits, clock) = (options.limits, options.clock.clone());
-        let expired = Arc::clone(&queue);
-        let options = Options {
-            // The log of the replication is durable, and has what the store lost.
-            sync: SyncPolicy::Os,
-            remove_expired: Some(Arc::new(move |operation, completion| {
-                expired.push(&operation, 0, completion);
-                expired.kick();
-            })),
-            ..options
-        };
-        let failed = |what: &str| {
-            let context = format!("{what} {}", raft_folder.display());
-            move |error| Error::io(context, error)
-        };
-        RealStorage::create(folder).and_then(|_| RealStorage::create(&raft_folder)).map_err(failed("creating"))?;
-        let home = Arc::new(Home::open(raft_folder.clone()).map_err(failed("opening"))?);
-        let store = Arc::new(CurrentStore::open(folder, &raft_folder, options, Arc::clone(&home))?);
-        leave_if_ordered(&raft_folder, log_options(), &home, &store).map_err(failed("leaving the group of"))?;
-        if home.facts().vote().is_none() {
-            // It belongs to no group yet, but its data may come from the backup of one.
-            store.get().leave_group()?;
-        }
-        let log = FramedLog::open(raft_folder.join("log"), log_options())?;
-        let security = Security::new(group.secret.as_deref()).map_err(failed("securing"))?;
         let is_leaving = !group.members.contains(&group.own);
-        let own = Arc::new(Own { home: Arc::clone(&home), address: group.own, security, members: group.members });
-        let listener = listen(&own.address)?;
-        let raft_log = RaftLog::new(log.clone(), home);
-        let front = Arc::new(Front { store, log, queue, leading });
-        let failure = Arc::new(OnceLock::new());
-        let member = Member {
-            front: Arc::clone(&front),
-            own,
-            failure: Arc::clone(&failure),
-            max_value_bytes: limits.value_bytes,
-            clock,
+        let (sender, started) = mpsc::channel();
+        let folder = folder.to_owned();
+        let serve = async move {
+            match start(&folder, &options, group).await {
+                Ok((node, listener)) => {
+                    let _ = sender.send(Ok((Arc::clone(&node.front), node.raft.metrics())));
+                    run(node, listener).await;
+                }
+                Err(error) => drop(sender.send(Err(error))),
+            }
         };
-        let (thread, metrics) = start(member, raft_log, listener).map_err(failed("starting the replication of"))?;
-        let thread = Mutex::new(Some(thread));
-        let shared = Shared { front, limits, failure, metrics, is_leaving, thread, closed: OnceLock::new() };
-        Ok(Self { shared: Arc::new(shared) })
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(not_started)?;
+        let thread = thread::Builder::new().name("kvs-raft".to_owned()).spawn(move || runtime.block_on(serve));
+        let thread = Mutex::new(Some(thread.map_err(not_started)?));
+        let (front, metrics) = started.recv().map_err(|_| not_started(io::Error::other("its thread ended")))??;
+        Ok(Self { shared: Arc::new(Shared { front, metrics, is_leaving, thread, closed: OnceLock::new() }) })
     }
 
-    /// What this member knows of its group.
+    /// The state of the group, as this member has it.
     #[must_use]
     pub fn status(&self) -> Status {
         let Shared { front, metrics, .. } = &*self.shared;
@@ -132,11 +80,11 @@ impl ReplicatedStore {
     /// Whether clients should use this member: it takes part in decisions and is to stay in the group.
     #[must_use]
     pub fn is_ready(&self) -> bool {
-        let Shared { front, is_leaving, .. } = &*self.shared;
-        front.leading.has_joined() && !is_leaving && self.status().role != Role::Learner
+        let Shared { front, metrics, is_leaving, .. } = &*self.shared;
+        !is_leaving && front.is_ready(&metrics.borrow_watched())
     }
 
-    /// Waits until this member has applied every write that was acknowledged before the call.
+    /// Waits until this member has applied every write that was acknowledged, or submitted here, before the call.
     fn catch_up(&self) -> Result<()> {
         let (completion, waiter) = mpsc::channel();
         let read = Operation::Get { key: POSITION.to_vec() };
@@ -146,7 +94,8 @@ impl ReplicatedStore {
         let position: Position = serde_json::from_slice(&position)
             .map_err(|error| Error::io("reading the leader's position", io::Error::from(error)))?;
         let begin = Instant::now();
-        while self.shared.front.leading.index() < position.index {
+        // The read is in the entry after that position.
+        while self.shared.front.leading.index() <= position.index {
             if begin.elapsed() > CATCH_UP_PATIENCE {
                 return Err(Error::NoLeader);
             }
@@ -155,9 +104,15 @@ impl ReplicatedStore {
         Ok(())
     }
 
+    /// Reads the store of this member.
+    fn read<T>(&self, read: impl FnOnce(&KvStore) -> Result<T>) -> Result<T> {
+        let store = &self.shared.front.store;
+        store.home.checked(read(&store.get()))
+    }
+
     /// Refuses operations that are too large, and those with the replication's own keys.
     fn check(&self, operation: &Operation) -> Result<()> {
-        self.shared.limits.check_operation(operation)?;
+        self.shared.front.store.options.limits.check_operation(operation)?;
         let is_reserved = match operation {
             Operation::Get { key } | Operation::Set { key, .. } => key.starts_with(RESERVED),
             operation => operation.keys().iter().any(|key| key.starts_with(RESERVED)),
@@ -169,41 +124,13 @@ impl ReplicatedStore {
     }
 }
 
-fn log_options() -> LogOptions {
-    // The longest value fits, even if its JSON text is several times as long. On a full disk, the leader refuses what needs
-    // more space, and removals still go through the log.
-    LogOptions { payload_bytes: HIGHEST_MAX_PAYLOAD_BYTES, uses_reserve: true, ..LogOptions::default() }
+async fn start(folder: &Path, options: &Options, group: Group) -> Result<(Arc<Node>, Listener)> {
+    let Member { front, own, listener } = Member::open(folder, options, group).await?;
+    Ok((Node::start(front, own).await.map_err(not_started)?, listener))
 }
 
-/// Listens on an IP address. For a host name, listens on all addresses, because the name may not be known yet.
-fn listen(address: &str) -> Result<TcpListener> {
-    let port = address.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or_default();
-    let own = address.parse().unwrap_or_else(|_| SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)));
-    let listener = TcpListener::bind(own).and_then(|listener| {
-        listener.set_nonblocking(true)?;
-        Ok(listener)
-    });
-    listener.map_err(|error| Error::io(format!("listening on {address} for the other members"), error))
-}
-
-/// Starts the thread of the replication, and waits until it has read its log.
-fn start(member: Member, log: RaftLog, listener: TcpListener) -> io::Result<(JoinHandle<()>, Metrics)> {
-    let (sender, started) = mpsc::channel();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let thread = thread::Builder::new().name("kvs-raft".to_owned()).spawn(move || {
-        runtime.block_on(async {
-            let started = async { Ok((Node::start(member, log).await?, tokio::net::TcpListener::from_std(listener)?)) };
-            match started.await {
-                Ok((node, listener)) => {
-                    let _ = sender.send(Ok(node.raft.metrics()));
-                    run(node, listener).await;
-                }
-                Err(error) => drop(sender.send(Err(error))),
-            }
-        });
-    })?;
-    let metrics = started.recv().unwrap_or_else(|_| Err(io::Error::other("its thread ended")))?;
-    Ok((thread, metrics))
+fn not_started(error: io::Error) -> Error {
+    Error::io("starting the replication", error)
 }
 
 impl KvsEngine for ReplicatedStore {
@@ -233,14 +160,15 @@ impl KvsEngine for ReplicatedStore {
         self.shared.front.store.get().value_bytes_at_most(key)
     }
 
-    /// If this member lags behind the leader, the number may be outdated. A transaction that depends on it fails then.
+    /// Blocks until this member has the newest entries.
     fn version(&self, key: &[u8]) -> Result<u64> {
-        self.shared.front.store.get().version(key)
+        self.catch_up()?;
+        self.read(|store| store.version(key))
     }
 
     fn scan(&self, scan: &Scan) -> Result<Page> {
         self.catch_up()?;
-        let mut page = self.shared.front.store.get().scan(scan)?;
+        let mut page = self.read(|store| store.scan(scan))?;
         page.entries.retain(|entry| !entry.key.starts_with(RESERVED));
         Ok(page)
     }
@@ -248,7 +176,7 @@ impl KvsEngine for ReplicatedStore {
     /// The backup has every write that was acknowledged before the call.
     fn backup_into(&self, target: &dyn Storage, also: &[&str]) -> Result<Backup> {
         self.catch_up()?;
-        self.shared.front.store.get().backup_into(target, also)
+        self.read(|store| store.backup_into(target, also))
     }
 
     fn stats(&self) -> Stats {
@@ -273,9 +201,9 @@ impl KvsEngine for ReplicatedStore {
 
     fn close(&self) -> Result<()> {
         let Shared { front, thread, closed, .. } = &*self.shared;
-        let Front { store, log, queue, .. } = &**front;
+        let Front { store, log, stop, .. } = &**front;
         let mut thread = thread.lock().unwrap_or_else(PoisonError::into_inner);
-        queue.close();
+        stop.notify_one();
         if let Some(thread) = thread.take() {
             // A panic was reported when it happened.
             let _ = thread.join();
@@ -284,8 +212,7 @@ impl KvsEngine for ReplicatedStore {
     }
 
     fn fatal(&self) -> Option<Error> {
-        let Shared { front, failure, .. } = &*self.shared;
-        let Front { store, log, .. } = &**front;
-        store.get().fatal().or_else(|| log.fatal()).or_else(|| failure.get().cloned())
+        let Front { store, log, .. } = &*self.shared.front;
+        store.get().fatal().or_else(|| log.fatal()).or_else(|| store.home.failure().cloned())
     }
 }

@@ -1,16 +1,17 @@
 //! `Snapshot`: a copy of the store for a member that lacks entries which the log does not have any more.
 //!
-//! Nothing is copied before a member needs it. The copy may be newer than openraft knows: a member leaves out the entries
+//! Nothing is copied before a member needs it. The copy may be newer than its metadata says: a member leaves out the entries
 //! that its store contains already.
 
 use std::io;
 use std::sync::Arc;
 
-use kvs_engine::{KvStore, KvsEngine as _};
+use kvs_engine::KvStore;
 use openraft::RaftSnapshotBuilder;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 
 use crate::log::io_error;
+use crate::machine;
 use crate::store::{CurrentStore, Temporary};
 use crate::types::Types;
 
@@ -36,16 +37,18 @@ impl Snapshot {
             Self::Received(folder) => return Ok(folder),
             Self::Here(store) => store,
         };
-        let copying = tokio::task::spawn_blocking(move || {
+        machine::blocking(move || {
             let folder = store.new_folder()?;
-            KvStore::clone(&store.get()).backup_linked(folder.path(), &[IDENTITY]).map_err(io_error)?;
+            // The copy is verified, so no damage reaches another member.
+            let copied = KvStore::clone(&store.get()).backup_linked(folder.path(), &[IDENTITY]);
+            store.home.checked(copied).map_err(io_error)?;
             Ok(folder)
-        });
-        copying.await.map_err(io::Error::other)?
+        })
+        .await
     }
 }
 
-/// Makes everything durable that the log will not have any more.
+/// Fsyncs the store before the log is purged.
 pub(crate) struct Builder {
     pub(crate) store: Arc<CurrentStore>,
     pub(crate) meta: SnapshotMetaOf<Types>,
@@ -56,8 +59,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
 
     async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, Snapshot>> {
         let store = Arc::clone(&self.store);
-        let flushed = tokio::task::spawn_blocking(move || store.get().flush()).await;
-        flushed.map_err(io::Error::other)?.map_err(io_error)?;
+        machine::blocking(move || machine::sync_store(&store.get()).map_err(io_error)).await?;
         Ok(SnapshotOf::<Types, _> { meta: self.meta.clone(), snapshot: Snapshot::Here(Arc::clone(&self.store)) })
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt as _};
 use kvs_engine::backup::GROUP_KEYS;
-use kvs_engine::{Error, KvStore, KvsEngine as _, Limits, Operation};
+use kvs_engine::{Error, KvsEngine as _, Limits, Operation};
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder as _};
@@ -19,16 +19,16 @@ use serde::{Deserialize, Serialize};
 use crate::entry::Members;
 use crate::leading::Leading;
 use crate::log::io_error;
+use crate::machine;
 use crate::snapshot::{Builder, Snapshot};
 use crate::store::CurrentStore;
+use crate::tasks::sleep;
 use crate::types::{Batch, Entry, LogId, Results, StoredMembership, Types};
 
 /// Keys that begin with this are the replication's own. Clients can neither see nor change them.
 pub(crate) const RESERVED: &[u8] = b"\0raft/";
 /// Holds the [`Position`].
 pub(crate) const POSITION: &[u8] = GROUP_KEYS[1];
-/// Holds the number of the group, which all members get from the first one with its data.
-pub(crate) const GROUP: &[u8] = GROUP_KEYS[2];
 /// Holds the [`Group`].
 const MEMBERS: &[u8] = GROUP_KEYS[0];
 /// How long applying waits if the disk is full.
@@ -59,8 +59,8 @@ pub(crate) struct State {
     leading: Arc<Leading>,
 }
 
-fn read<T: for<'a> Deserialize<'a>>(store: &KvStore, key: &[u8]) -> io::Result<Option<T>> {
-    let value = store.get(key).map_err(io_error)?;
+fn read<T: for<'a> Deserialize<'a>>(store: &CurrentStore, key: &[u8]) -> io::Result<Option<T>> {
+    let value = store.home.checked(store.get().get(key)).map_err(io_error)?;
     Ok(value.map(|value| serde_json::from_slice(&value)).transpose()?)
 }
 
@@ -79,12 +79,12 @@ impl State {
     }
 
     fn read_position(&mut self) -> io::Result<()> {
-        let store = self.store.get();
-        self.position = read(&store, POSITION)?;
-        if let Some(Position { term, index, .. }) = self.position {
+        self.position = read(&self.store, POSITION)?;
+        if let Some(Position { term, index, at }) = self.position {
+            self.store.options.clock.advance_to(at);
             self.leading.applied(term, index);
         }
-        if let Some(Group { term, index, members }) = read(&store, MEMBERS)? {
+        if let Some(Group { term, index, members }) = read(&self.store, MEMBERS)? {
             self.members = StoredMembership::new(Some(LogId::new_term_index(term, index)), members.try_into()?);
         }
         Ok(())
@@ -101,7 +101,7 @@ impl State {
     pub(crate) async fn apply_one(&mut self, entry: &Entry) -> io::Result<Results> {
         let (term, index) = (**entry.log_id.committed_leader_id(), entry.log_id.index());
         if self.position.is_some_and(|position| index <= position.index) {
-            // A snapshot can be newer than openraft knows.
+            // A snapshot can be newer than its metadata says.
             self.leading.applied(term, index);
             return Ok(Results::default());
         }
@@ -123,11 +123,13 @@ impl State {
             };
             operations.push(set(POSITION, &position));
             match self.store.get().apply(operations, position.at, limits) {
-                Err(Error::NoSpace | Error::TooManyFiles) => tokio::time::sleep(FULL_PAUSE).await,
-                applied => break applied.map_err(io_error)?,
+                Err(Error::NoSpace | Error::TooManyFiles) => sleep(FULL_PAUSE).await,
+                applied => break self.store.home.checked(applied).map_err(io_error)?,
             }
         };
         self.position = Some(position);
+        // Otherwise a member whose clock is behind would give new keys an expiry that has passed for the group.
+        self.store.options.clock.advance_to(position.at);
         if let EntryPayload::Membership(members) = &entry.payload {
             self.members = StoredMembership::new(Some(entry.log_id), members.clone());
         }
@@ -157,7 +159,7 @@ impl RaftStateMachine<Types> for State {
                 responder.send(results);
             }
         }
-        self.store.get().kick();
+        machine::write_store(&self.store.get());
         Ok(())
     }
 
@@ -168,8 +170,7 @@ impl RaftStateMachine<Types> for State {
     async fn install_snapshot(&mut self, _: &SnapshotMetaOf<Types>, snapshot: Snapshot) -> io::Result<()> {
         let received = snapshot.into_folder().await?;
         let store = Arc::clone(&self.store);
-        let replaced = tokio::task::spawn_blocking(move || store.replace(received)).await;
-        replaced.map_err(io::Error::other)?.map_err(io_error)?;
+        machine::blocking(move || store.replace(received).map_err(io_error)).await?;
         self.read_position()
     }
 

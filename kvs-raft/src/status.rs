@@ -1,11 +1,16 @@
-//! `Status`: what a member knows of its group.
+//! `Status`: the state of a group, as one member has it.
 
-use openraft::ServerState;
+use std::time::Duration;
+
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::type_config::alias::WatchReceiverOf;
+use openraft::{Instant as _, ServerState};
 use serde::Serialize;
 
-use crate::types::{LogId, Types};
+use crate::types::{LogId, Membership, Types};
+
+/// How long a member may leave heartbeats unanswered before it counts as lost.
+const SILENCE: Duration = Duration::from_secs(2);
 
 pub(crate) type Metrics = WatchReceiverOf<Types, openraft::RaftMetrics<Types>>;
 
@@ -21,7 +26,7 @@ pub enum Role {
     Learner,
 }
 
-/// What a member knows of its group.
+/// The state of a group, as one member has it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
@@ -29,10 +34,12 @@ pub struct Status {
     pub role: Role,
     /// The address of the leader, if there is one.
     pub leader: Option<String>,
-    /// The number of the last election that this member knows of.
+    /// The number of the last election that reached this member.
     pub term: u64,
     /// The term and the index of the last log entry that this member has.
     pub last_entry: Option<(u64, u64)>,
+    /// How many more voters may fail before the store stops. Only the leader reports this.
+    pub spare_members: Option<usize>,
     /// The members of the group.
     pub members: Vec<MemberStatus>,
 }
@@ -45,8 +52,15 @@ pub struct MemberStatus {
     pub address: String,
     /// Whether it takes part in decisions.
     pub votes: bool,
-    /// How many log entries it lacks. Only the leader knows this.
+    /// How many log entries it lacks. Only the leader reports this.
     pub missing_entries: Option<u64>,
+}
+
+/// Whether a member takes part in decisions. While the members change, a decision needs a majority of the old and of the new
+/// voters, so a new member can't replace an old one yet.
+pub(crate) fn votes(members: &Membership, node: u64) -> bool {
+    let sets = members.get_joint_config();
+    !sets.is_empty() && sets.iter().all(|voters| voters.contains(&node))
 }
 
 impl Status {
@@ -54,13 +68,17 @@ impl Status {
     pub(crate) fn of(metrics: &Metrics, has_leader: bool, last: Option<LogId>) -> Self {
         let metrics = metrics.borrow_watched();
         let members = metrics.membership_config.membership();
-        // While the members change, a decision needs a majority of both sets.
-        let votes = |node: &u64| members.get_joint_config().iter().all(|voters| voters.contains(node));
         let end = metrics.last_log_index.map_or(0, |index| index + 1);
         let missing = |node: &u64| {
             let matched = metrics.replication.as_ref()?.get(node)?;
             Some(end.saturating_sub(matched.as_ref().map_or(0, |last| last.index() + 1)))
         };
+        let spare_members = metrics.heartbeat.as_ref().map(|responses| {
+            let last_response = |voter: &u64| responses.get(voter).copied().flatten();
+            let responds = |voter: &u64| last_response(voter).is_some_and(|at| at.into_inner().elapsed() < SILENCE);
+            let responding = members.voter_ids().filter(|voter| *voter == metrics.id || responds(voter)).count();
+            responding.saturating_sub(members.voter_ids().count() / 2 + 1)
+        });
         let role = match metrics.state {
             ServerState::Leader => Role::Leader,
             ServerState::Follower | ServerState::Candidate => Role::Follower,
@@ -74,11 +92,12 @@ impl Status {
                 .and_then(|node| Some(members.get_node(&node)?.addr.clone())),
             term: metrics.current_term,
             last_entry: last.map(|last| (**last.committed_leader_id(), last.index())),
+            spare_members,
             members: members
                 .nodes()
                 .map(|(node, at)| MemberStatus {
                     address: at.addr.clone(),
-                    votes: votes(node),
+                    votes: votes(members, *node),
                     missing_entries: missing(node),
                 })
                 .collect(),

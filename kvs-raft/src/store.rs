@@ -6,25 +6,34 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::thread;
 
 use arc_swap::ArcSwap;
+use kvs_engine::backup::GROUP_KEYS;
 use kvs_engine::{Error, KvStore, KvsEngine as _, Options, Result};
 
-use crate::home::{Home, random};
+use crate::group_id::GroupId;
+use crate::home::Home;
+use crate::machine::{self, random};
 
 /// Directories of received stores begin with this.
-pub(crate) const PREFIX: &str = "store-";
+const PREFIX: &str = "store-";
+/// Holds the [`GroupId`], which all members get from the first one with its data.
+pub(crate) const GROUP: &[u8] = GROUP_KEYS[2];
+
+/// The name of a directory for another store.
+pub(crate) fn new_name() -> String {
+    format!("{PREFIX}{:013x}", random())
+}
 
 /// The store, and how to open the next one.
 pub(crate) struct CurrentStore {
     current: ArcSwap<KvStore>,
     /// The data directory, which has the first store.
-    data: PathBuf,
+    pub(crate) data: PathBuf,
     /// The directory of the replication, which has all others.
     raft: PathBuf,
-    options: Options,
-    home: Arc<Home>,
+    pub(crate) options: Options,
+    pub(crate) home: Arc<Home>,
 }
 
 impl CurrentStore {
@@ -53,12 +62,18 @@ impl CurrentStore {
         self.current.load()
     }
 
+    /// The group whose data the store has; `None` also if the store can't be read.
+    pub(crate) fn group(&self) -> Option<GroupId> {
+        let name = self.home.checked(self.get().get(GROUP)).ok()??;
+        Some(GroupId(String::from_utf8_lossy(&name).into_owned()))
+    }
+
     /// A new, empty directory for a store that another member sends, or for one that is sent.
     ///
     /// # Errors
     /// I/O errors.
     pub(crate) fn new_folder(&self) -> io::Result<Temporary> {
-        let folder = self.raft.join(format!("{PREFIX}{:013x}", random()));
+        let folder = self.raft.join(new_name());
         kvs_engine::storage::create_directory(&folder, &self.raft)?;
         Ok(Temporary(Some(folder)))
     }
@@ -107,8 +122,8 @@ impl Temporary {
 impl Drop for Temporary {
     fn drop(&mut self) {
         if let Some(folder) = self.0.take() {
-            // On a thread of its own, because thousands of files would delay heartbeats. The next start removes what is left.
-            let _ = thread::Builder::new().name("kvs-raft-remove".to_owned()).spawn(move || fs::remove_dir_all(folder));
+            // Thousands of files would delay heartbeats. The next start removes what is left.
+            machine::in_background(move || drop(fs::remove_dir_all(folder)));
         }
     }
 }

@@ -51,6 +51,7 @@ pub(crate) struct Handler {
     slow_log: SlowLog,
     /// Runs requests that may wait for the disk.
     slow: SharedQueuePool,
+    is_replicated: bool,
 }
 
 impl Handler {
@@ -69,6 +70,7 @@ impl Handler {
             clear_lock: ClearLock::default(),
             slow_log: SlowLog::default(),
             slow,
+            is_replicated: false,
         })
     }
 
@@ -107,10 +109,16 @@ impl Handler {
         });
     }
 
-    /// Whether a request may wait for the disk, or take long.
-    pub(crate) const fn is_slow(verb: &Verb) -> bool {
+    /// The same handler for a store that is replicated, or is not.
+    pub(crate) fn replicated(self, is_replicated: bool) -> Self {
+        Self { is_replicated, ..self }
+    }
+
+    /// Whether a request may wait for the disk or for other members, or take long.
+    pub(crate) const fn is_slow(&self, verb: &Verb) -> bool {
+        let asks_the_leader = self.is_replicated && matches!(verb, Verb::Watch { .. });
         let is_clear = matches!(verb, Verb::Clear { .. } | Verb::ClearMatching { .. });
-        is_clear || matches!(verb, Verb::Scan { .. } | Verb::Count | Verb::Keys { .. })
+        asks_the_leader || is_clear || matches!(verb, Verb::Scan { .. } | Verb::Count | Verb::Keys { .. })
     }
 
     /// Runs a job on a thread that may wait for the disk. If the queue of those threads is full, the job is dropped.

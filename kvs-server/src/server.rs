@@ -71,8 +71,13 @@ pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), Server
     match folder.engine {
         #[cfg(feature = "replication")]
         EngineName::Kvs if let Some(settings) = server.0.settings.replication.clone() => {
-            let secret = settings.secret()?;
-            let group = kvs_raft::Group { members: settings.members, own: settings.own, secret };
+            let secrets = settings.secrets()?;
+            let group = kvs_raft::Group {
+                members: settings.members,
+                own: settings.own,
+                secrets,
+                is_founded: settings.is_founded,
+            };
             let open = move || kvs_raft::ReplicatedStore::open(&path, options, group);
             let Some(engine) = open_or_end(&server.0.runtime, stop, open)? else { return Ok(()) };
             let member = engine.clone();

@@ -230,13 +230,14 @@ impl Settings {
                 client_ca: clients.as_ref().map(|(authorities, _)| name(authorities)),
                 client_certificates: clients.as_ref().map(|(_, mode)| *mode),
             }),
-            replication: self.replication.as_ref().map(|ReplicationSettings { members, own, secret_file }| {
-                ReplicationConfig {
+            replication: self.replication.as_ref().map(
+                |ReplicationSettings { members, own, secret_file, is_founded }| ReplicationConfig {
                     members: Some(MemberList(members.clone())),
                     own: Some(own.clone()),
                     secret_file: secret_file.as_ref().map(name),
-                }
-            }),
+                    founded: Some(*is_founded),
+                },
+            ),
             limits: Some(LimitsConfig {
                 connections: count(connections),
                 pipeline_requests: count(pipeline_requests),

@@ -1,6 +1,6 @@
 //! `Peer`: the connection that openraft uses to talk to another member.
 //!
-//! Invariants: a message reaches the member that it is for, or nobody: an address can belong to another member by now;
+//! Invariants: a message reaches only the member that it is for, although its address can belong to another one;
 //! every failure counts as "unreachable", so that openraft pauses before it tries again.
 
 use std::collections::VecDeque;
@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt as _, stream};
+use kvs_engine::Error;
 use openraft::alias::SnapshotOf;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
@@ -19,12 +20,13 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{BasicNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
-use tokio::time::timeout;
 
 use super::connection::{Connection, Own, unexpected};
 use super::snapshot::send_snapshot;
-use super::{Request, Response};
+use super::{Hello, Request, Response};
 use crate::snapshot::Snapshot;
+use crate::store::CurrentStore;
+use crate::tasks::timeout;
 use crate::types::{LogId, Types, Vote};
 
 /// How long a member may take to answer. Its disk may be busy for a while.
@@ -36,7 +38,7 @@ const APPENDS_IN_FLIGHT: usize = 16;
 pub(crate) struct Peer {
     node: u64,
     address: String,
-    own: Arc<Own>,
+    peers: Peers,
     connection: Option<Connection>,
 }
 
@@ -45,7 +47,8 @@ impl Peer {
         if let Some(connection) = self.connection.take() {
             return Ok(connection);
         }
-        let (connection, hello) = Connection::open(&self.address, &self.own, None).await?;
+        let (connection, hello) = Connection::open(&self.address, &self.peers.own, None).await?;
+        self.peers.end_if_replaced(&self.address, &hello);
         if hello.node != self.node {
             let cause = format!("{} is member {}, not {}", self.address, hello.node, self.node);
             return Err(io::Error::other(cause));
@@ -60,7 +63,7 @@ impl Peer {
             self.connection = Some(connection);
             io::Result::Ok(response)
         };
-        let response = timeout(PATIENCE, calling).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+        let response = timeout(PATIENCE, calling).await.flatten();
         match response {
             Ok(Response::Refused(cause)) => Err(Unreachable::from_string(cause)),
             response => response.map_err(|error| Unreachable::new(&error)),
@@ -148,6 +151,7 @@ impl RaftNetworkV2<Types> for Peer {
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let connection = self.connect().await.map_err(|error| Unreachable::new(&error))?;
         tokio::select! {
+            biased;
             sent = send_snapshot(connection, vote, snapshot.meta, snapshot.snapshot) => {
                 sent.map_err(|error| Unreachable::new(&error).into())
             }
@@ -204,7 +208,7 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<'_, S> {
             tokio::select! {
                 biased;
                 response = timeout(PATIENCE, open.receive()), if !sent.is_empty() => {
-                    let response = response.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+                    let response = response.flatten();
                     if response.is_err() {
                         *connection = None;
                     }
@@ -230,12 +234,28 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<'_, S> {
 }
 
 /// Makes the connections of openraft.
-pub(crate) struct Peers(pub(crate) Arc<Own>);
+#[derive(Clone)]
+pub(crate) struct Peers {
+    pub(crate) own: Arc<Own>,
+    pub(crate) store: Arc<CurrentStore>,
+}
+
+impl Peers {
+    /// Ends this member if `recover` has replaced its group. Each election connects to all voters, so former members that
+    /// come back do not serve as a second store.
+    fn end_if_replaced(&self, address: &str, hello: &Hello) {
+        if hello.group.as_ref().zip(self.store.group()).is_some_and(|(theirs, ours)| theirs.replaces(&ours)) {
+            let cause =
+                format!("`recover` has replaced its group; empty this directory to join the group of {address}");
+            self.own.home.fail(Error::io(self.store.data.display().to_string(), io::Error::other(cause)));
+        }
+    }
+}
 
 impl RaftNetworkFactory<Types> for Peers {
     type Network = Peer;
 
     async fn new_client(&mut self, node: u64, at: &BasicNode) -> Peer {
-        Peer { node, address: at.addr.clone(), own: Arc::clone(&self.0), connection: None }
+        Peer { node, address: at.addr.clone(), peers: self.clone(), connection: None }
     }
 }

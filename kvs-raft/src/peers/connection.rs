@@ -5,23 +5,33 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{BufReader, ReadHalf, WriteHalf, split};
-use tokio::net::TcpStream;
-use tokio::time::timeout;
 
 use super::secure::{Link, Security};
 use super::{Hello, Request, Response, VERSION, read_message, write_line};
 use crate::home::Home;
+use crate::machine;
+use crate::tasks::timeout;
 
 /// How long another member may take to introduce itself.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// What other members know of this one.
+/// The identity and the configuration of this member.
 pub(crate) struct Own {
     pub(crate) home: Arc<Home>,
     pub(crate) address: String,
     pub(crate) security: Security,
     /// The addresses of all members that the group should have.
     pub(crate) members: Vec<String>,
+    /// See [`Group::is_founded`](crate::Group::is_founded).
+    pub(crate) is_founded: bool,
+}
+
+impl Own {
+    /// How another member introduces itself. The error says for users why it does not.
+    pub(crate) async fn ask(&self, address: &str) -> Result<Hello, String> {
+        let opened = Connection::open(address, self, None).await;
+        opened.map(|(_, hello)| hello).map_err(|error| format!("{address} does not respond: {error}"))
+    }
 }
 
 pub(crate) type Reader = BufReader<ReadHalf<Box<dyn Link>>>;
@@ -45,9 +55,7 @@ impl Connection {
     }
 
     async fn connect(address: &str, own: &Own, patience: Option<Duration>) -> io::Result<(Self, Hello)> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
-        socket2::SockRef::from(&stream).set_tcp_user_timeout(patience)?;
+        let stream = machine::connect(address, patience).await?;
         let (reader, writer) = split(own.security.connect(stream).await?);
         let mut connection = Self { reader: BufReader::new(reader), writer, line: Vec::new() };
         match connection.call(&Request::Hello { version: VERSION }).await? {

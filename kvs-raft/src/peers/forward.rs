@@ -13,13 +13,12 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use serde::Serialize;
 use serde_json::value::RawValue;
 use tokio::io::AsyncWriteExt as _;
-use tokio::task::JoinHandle;
-use tokio::time::timeout;
 
 use super::Response;
 use super::connection::{Connection, Own, Reader, Writer, receive};
 use crate::queue::{Group, Queue, Ticket};
 use crate::status::Metrics;
+use crate::tasks::{Task, sleep, timeout};
 
 /// [`Request::Submit`](super::Request::Submit), without a copy of the operations.
 #[derive(Serialize)]
@@ -45,12 +44,11 @@ struct Link {
     leader: u64,
     writer: Writer,
     sent: Arc<Mutex<Sent>>,
-    receiving: JoinHandle<()>,
+    _receiving: Task,
 }
 
 impl Drop for Link {
     fn drop(&mut self) {
-        self.receiving.abort();
         self.end();
     }
 }
@@ -77,8 +75,8 @@ struct Sent {
 }
 
 impl Sent {
-    /// Ends the waiting, because no answer comes any more. Puts groups back into the queue if they were not done for sure,
-    /// or change nothing. Returns whether there was one, also in an earlier call.
+    /// Puts refused and read-only groups back into the queue; the others fail with `OutcomeUnknown`. Returns whether a
+    /// group went back, also in an earlier call.
     fn end(&mut self, are_refused: bool) -> bool {
         self.is_broken = true;
         for group in self.groups.drain(..).filter_map(|ticket| ticket.take()) {
@@ -141,6 +139,7 @@ impl Forwarder {
 
     async fn connect(&mut self, leader: u64, address: &str) -> io::Result<Link> {
         let (connection, hello) = tokio::select! {
+            biased;
             opened = Connection::open(address, &self.own, Some(NETWORK_PATIENCE)) => opened?,
             _ = self.metrics.wait_until(|metrics| metrics.current_leader != Some(leader)) => {
                 return Err(io::Error::other("it does not lead any more"));
@@ -157,10 +156,10 @@ impl Forwarder {
         let replaced = async move {
             let _ = metrics.wait_until(|metrics| metrics.current_leader.is_some_and(|other| other != leader)).await;
             // A leader that stops still answers what it has begun.
-            tokio::time::sleep(NETWORK_PATIENCE).await;
+            sleep(NETWORK_PATIENCE).await;
         };
-        let receiving = tokio::spawn(receive_all(reader, replaced, Arc::clone(&sent)));
-        Ok(Link { leader, writer, sent, receiving })
+        let receiving = Task::spawn(receive_all(reader, replaced, Arc::clone(&sent)));
+        Ok(Link { leader, writer, sent, _receiving: receiving })
     }
 }
 
@@ -170,6 +169,7 @@ async fn receive_all(mut reader: Reader, replaced: impl Future<Output = ()>, sen
     let mut replaced = pin!(replaced);
     loop {
         let response = tokio::select! {
+            biased;
             response = receive(&mut reader, &mut line) => response,
             () = &mut replaced => Err(io::ErrorKind::TimedOut.into()),
         };

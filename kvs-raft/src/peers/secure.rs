@@ -1,7 +1,7 @@
 //! `Link`: a connection between two members, encrypted if they share a secret.
 //!
-//! Each connection uses TLS 1.3 with certificates that nobody signed. Then each end proves that it knows the secret, by a
-//! code over the secret and a number that only the two ends of this TLS session know. So a third party in the middle can
+//! Each connection uses TLS 1.3 with self-signed certificates. Then each end proves that it has a secret, by a
+//! code over the secret and a number that only the two ends of this TLS session have. So a third party in the middle can
 //! neither read nor answer, and no certificate has to be made, distributed or renewed.
 
 use std::io;
@@ -13,7 +13,6 @@ use rustls::crypto::{CryptoProvider, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, ServerConfig, SignatureScheme};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 /// The shortest secret, in bytes.
@@ -32,7 +31,8 @@ impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Link for T {}
 pub(crate) struct Security(Option<Arc<Shared>>);
 
 struct Shared {
-    secret: hmac::Key,
+    /// This member uses the first one, and accepts all of them.
+    secrets: Vec<hmac::Key>,
     connector: TlsConnector,
     acceptor: TlsAcceptor,
 }
@@ -42,15 +42,14 @@ fn failed(error: impl std::error::Error + Send + Sync + 'static) -> io::Error {
 }
 
 impl Security {
-    /// Without a secret, connections are not encrypted, and everybody who reaches the address is a member.
+    /// Without a secret, connections are not encrypted, and every client that reaches the address counts as a member.
     ///
     /// # Errors
-    /// `InvalidInput` if the secret is too short to be safe.
-    pub(crate) fn new(secret: Option<&[u8]>) -> io::Result<Self> {
-        let Some(secret) = secret else { return Ok(Self(None)) };
-        if secret.len() < SHORTEST_SECRET {
-            let cause =
-                format!("the secret of the members has {} bytes; it needs at least {SHORTEST_SECRET}", secret.len());
+    /// `InvalidInput` if a secret is too short to be safe.
+    pub(crate) fn new(secrets: &[Vec<u8>]) -> io::Result<Self> {
+        let Some(shortest) = secrets.iter().map(Vec::len).min() else { return Ok(Self(None)) };
+        if shortest < SHORTEST_SECRET {
+            let cause = format!("a secret of the members has {shortest} bytes; it needs at least {SHORTEST_SECRET}");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, cause));
         }
         let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -62,15 +61,15 @@ impl Security {
         let client = ClientConfig::builder_with_provider(Arc::clone(&provider)).with_protocol_versions(versions);
         let client = client.map_err(failed)?.dangerous().with_custom_certificate_verifier(Arc::new(Anyone(provider)));
         Ok(Self(Some(Arc::new(Shared {
-            secret: hmac::Key::new(hmac::HMAC_SHA256, secret),
+            secrets: secrets.iter().map(|secret| hmac::Key::new(hmac::HMAC_SHA256, secret)).collect(),
             connector: TlsConnector::from(Arc::new(client.with_no_client_auth())),
             acceptor: TlsAcceptor::from(Arc::new(server.map_err(failed)?)),
         }))))
     }
 
     /// # Errors
-    /// I/O errors, and `PermissionDenied` if the other end does not know the secret.
-    pub(crate) async fn connect(&self, stream: TcpStream) -> io::Result<Box<dyn Link>> {
+    /// I/O errors, and `PermissionDenied` if the other end has another secret.
+    pub(crate) async fn connect(&self, stream: impl Link + 'static) -> io::Result<Box<dyn Link>> {
         let Some(shared) = &self.0 else { return Ok(Box::new(stream)) };
         let name = ServerName::try_from("member").expect("it is a valid name");
         let mut stream = shared.connector.connect(name, stream).await?;
@@ -83,7 +82,7 @@ impl Security {
 
     /// # Errors
     /// As [`connect`](Self::connect).
-    pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<Box<dyn Link>> {
+    pub(crate) async fn accept(&self, stream: impl Link + 'static) -> io::Result<Box<dyn Link>> {
         let Some(shared) = &self.0 else { return Ok(Box::new(stream)) };
         let mut stream = shared.acceptor.accept(stream).await?;
         let number = stream.get_ref().1.export_keying_material([0; PROOF_BYTES], LABEL, None).map_err(failed)?;
@@ -97,18 +96,24 @@ impl Security {
 
 impl Shared {
     fn proof(&self, end: &[u8], number: &[u8]) -> hmac::Tag {
-        hmac::sign(&self.secret, &[end, number].concat())
+        hmac::sign(&self.secrets[0], &[end, number].concat())
     }
 
     async fn check(&self, stream: &mut (impl AsyncRead + Unpin), end: &[u8], number: &[u8]) -> io::Result<()> {
         let mut proof = [0; PROOF_BYTES];
-        stream.read_exact(&mut proof).await?;
-        let checked = hmac::verify(&self.secret, &[end, number].concat(), &proof);
-        checked.map_err(|_| io::Error::new(io::ErrorKind::PermissionDenied, "the other member has another secret"))
+        // The server closes the connection if it does not accept the secret of the client.
+        let is_read = stream.read_exact(&mut proof).await.is_ok();
+        let is_known =
+            is_read && self.secrets.iter().any(|secret| hmac::verify(secret, &[end, number].concat(), &proof).is_ok());
+        if is_known {
+            Ok(())
+        } else {
+            Err(io::Error::new(io::ErrorKind::PermissionDenied, "it has another secret, or closed the connection"))
+        }
     }
 }
 
-/// Accepts every certificate, because the secret shows who the other end is.
+/// Accepts every certificate, because the secret authenticates the other end.
 #[derive(Debug)]
 struct Anyone(Arc<CryptoProvider>);
 
@@ -149,25 +154,19 @@ impl ServerCertVerifier for Anyone {
 
 #[cfg(test)]
 mod tests {
-    use tokio::net::TcpListener;
-
     use super::*;
 
-    async fn connect(
-        client: Option<&[u8]>,
-        server: Option<&[u8]>,
-    ) -> (io::Result<Box<dyn Link>>, io::Result<Box<dyn Link>>) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        let (client, server) = (Security::new(client).unwrap(), Security::new(server).unwrap());
-        let accepted = listener.accept().await.unwrap().0;
+    /// Connects two members with the secrets that consist of these bytes.
+    async fn connect(client: &[u8], server: &[u8]) -> (io::Result<Box<dyn Link>>, io::Result<Box<dyn Link>>) {
+        let security = |bytes: &[u8]| Security::new(&bytes.iter().map(|byte| vec![*byte; 32]).collect::<Vec<_>>());
+        let (client, server) = (security(client).unwrap(), security(server).unwrap());
+        let (stream, accepted) = tokio::io::duplex(64 * 1024);
         tokio::join!(client.connect(stream), server.accept(accepted))
     }
 
     #[tokio::test]
     async fn only_members_with_the_same_secret_connect() {
-        let (secret, other) = ([1; 32], [2; 32]);
-        let (client, server) = connect(Some(&secret), Some(&secret)).await;
+        let (client, server) = connect(&[1], &[1]).await;
         let (mut client, mut server) = (client.unwrap(), server.unwrap());
         client.write_all(b"hello").await.unwrap();
         client.flush().await.unwrap();
@@ -175,9 +174,20 @@ mod tests {
         server.read_exact(&mut bytes).await.unwrap();
         assert_eq!(&bytes, b"hello");
 
-        let (client, server) = connect(Some(&secret), Some(&other)).await;
+        let (client, server) = connect(&[1], &[2]).await;
         assert_eq!(server.err().unwrap().kind(), io::ErrorKind::PermissionDenied);
         assert!(client.is_err());
-        assert!(Security::new(Some(b"short")).is_err());
+        assert!(Security::new(&[b"short".to_vec()]).is_err());
+    }
+
+    #[tokio::test]
+    async fn members_connect_in_each_step_of_a_rotation() {
+        let steps: [&[u8]; 4] = [&[1], &[1, 2], &[2, 1], &[2]];
+        for pair in steps.windows(2) {
+            for (client, server) in [(pair[0], pair[1]), (pair[1], pair[0])] {
+                let connected = connect(client, server).await;
+                assert!(matches!(connected, (Ok(_), Ok(_))), "{client:?} to {server:?}");
+            }
+        }
     }
 }

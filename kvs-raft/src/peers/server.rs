@@ -13,32 +13,32 @@ use openraft::alias::SnapshotOf;
 use openraft::raft::AppendEntriesResponse;
 use serde_json::value::RawValue;
 use tokio::io::{BufReader, split};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::timeout;
 
 use super::snapshot::receive_files;
 use super::{Request, Response, VERSION, read_message, write_line};
 use crate::answer::Answer;
+use crate::machine::{Listener, Stream};
 use crate::node::Node;
 use crate::snapshot::Snapshot;
+use crate::tasks::{sleep, spawn, timeout};
 use crate::types::Types;
 
 /// The most requests of one connection that are not answered yet.
 const REQUESTS_IN_FLIGHT: usize = 64;
 
-/// How long another member may take to show that it knows the secret.
+/// How long another member may take to authenticate.
 const HANDSHAKE_PATIENCE: Duration = Duration::from_secs(5);
 
 type Answering = Pin<Box<dyn Future<Output = Response> + Send>>;
 
-/// Accepts connections until the runtime ends.
-pub(crate) async fn accept(listener: TcpListener, node: Arc<Node>) {
+/// Accepts connections until the member stops.
+pub(crate) async fn accept(mut listener: Listener, node: Arc<Node>) {
     loop {
         match listener.accept().await {
-            Ok((stream, _)) => {
+            Ok(stream) => {
                 let node = Arc::clone(&node);
-                tokio::spawn(async move {
+                spawn(async move {
                     if let Err(error) = serve(stream, &node).await {
                         tracing::debug!(%error, "the connection of another member broke");
                     }
@@ -46,18 +46,17 @@ pub(crate) async fn accept(listener: TcpListener, node: Arc<Node>) {
             }
             Err(error) => {
                 tracing::warn!(%error, "can't accept a connection of another member");
-                tokio::time::sleep(Duration::from_millis(100)).await;
+                sleep(Duration::from_millis(100)).await;
             }
         }
     }
 }
 
-async fn serve(stream: TcpStream, node: &Arc<Node>) -> io::Result<()> {
-    stream.set_nodelay(true)?;
-    let stream = timeout(HANDSHAKE_PATIENCE, node.own.security.accept(stream)).await.map_err(io::Error::from)??;
+async fn serve(stream: Stream, node: &Arc<Node>) -> io::Result<()> {
+    let stream = timeout(HANDSHAKE_PATIENCE, node.own.security.accept(stream)).await??;
     let (reader, writer) = split(stream);
     let (sender, mut answers) = mpsc::channel::<Answering>(REQUESTS_IN_FLIGHT);
-    tokio::spawn(async move {
+    spawn(async move {
         let mut writer = writer;
         while let Some(answer) = answers.recv().await {
             if write_line(&mut writer, &answer.await).await.is_err() {
@@ -101,7 +100,7 @@ fn begin(request: Request, node: &Arc<Node>) -> Answering {
     let (raft, front) = (node.raft.clone(), Arc::clone(&node.front));
     // A task begins at once, and tasks begin in their order.
     let spawned = |answer: Answering| -> Answering {
-        let task = tokio::spawn(answer);
+        let task = spawn(answer);
         Box::pin(async move { task.await.unwrap_or_else(|error| Response::Refused(error.to_string())) })
     };
     match request {
@@ -114,9 +113,10 @@ fn begin(request: Request, node: &Arc<Node>) -> Answering {
             Box::pin(std::future::ready(answer))
         }
         Request::Append(request) => spawned(Box::pin(async move {
+            let committed = request.leader_commit.map_or(0, |last| last.index());
             let appended = raft.append_entries(request).await;
             if appended.as_ref().is_ok_and(AppendEntriesResponse::is_success) {
-                front.leading.heard();
+                front.leading.heard(committed);
             }
             appended.map_or_else(|error| refused(&error), Response::Append)
         })),
@@ -151,9 +151,12 @@ fn submit(texts: &[Box<RawValue>], node: &Node) -> Result<Answering, String> {
     }
     node.front.queue.kick();
     node.front.store.get().kick();
-    Ok(Box::pin(
-        async move { Response::Submit(answered.await.unwrap_or_else(|_| vec![Answer::OutcomeUnknown; missing])) },
-    ))
+    let forwarded = Arc::clone(&node.forwarded);
+    Ok(Box::pin(async move {
+        let answers = answered.await.unwrap_or_else(|_| vec![Answer::OutcomeUnknown; missing]);
+        drop(forwarded);
+        Response::Submit(answers)
+    }))
 }
 
 /// Collects the results of forwarded operations.

@@ -1,24 +1,28 @@
 //! Sends and receives copies of a store.
 //!
-//! A transfer may take as long as it needs, but both ends give up when no byte has moved for a while.
+//! A transfer may take as long as it needs, but both ends give up if one part takes too long.
 
-use std::io;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::os::unix::fs::FileExt as _;
+use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_engine::Error;
 use kvs_engine::storage::write_file;
 use openraft::alias::SnapshotMetaOf;
 use openraft::raft::SnapshotResponse;
-use tokio::fs::File;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::time::timeout;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::connection::{Connection, receive, unexpected};
 use super::{Request, Response, write_line};
+use crate::machine::blocking;
 use crate::snapshot::Snapshot;
 use crate::store::{CurrentStore, Temporary};
+use crate::tasks::timeout;
 use crate::types::{Types, Vote};
 
-/// How long no byte may move.
+/// How long one part may take.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// How long the other member may take to open the copy.
 const OPENING_PATIENCE: Duration = Duration::from_secs(600);
@@ -33,17 +37,22 @@ pub(super) async fn send_snapshot(
 ) -> io::Result<SnapshotResponse<Types>> {
     let folder = snapshot.into_folder().await?;
     let mut files = Vec::new();
-    for entry in std::fs::read_dir(folder.path())? {
+    for entry in fs::read_dir(folder.path())? {
         let entry = entry?;
         files.push((entry.file_name().to_string_lossy().into_owned(), entry.metadata()?.len()));
     }
     let (mut reader, mut writer) = connection.split();
     write_line(&mut writer, &Request::Snapshot { vote, meta, files: files.clone() }).await?;
     for (name, bytes) in &files {
-        copy(&mut File::open(folder.path().join(name)).await?, &mut writer, *bytes).await?;
+        let file = Arc::new(File::open(folder.path().join(name))?);
+        for (offset, mut part) in parts(*bytes) {
+            let file = Arc::clone(&file);
+            let part = blocking(move || file.read_exact_at(&mut part, offset).map(|()| part)).await?;
+            timeout(PATIENCE, writer.write_all(&part)).await??;
+        }
     }
-    let response = timeout(OPENING_PATIENCE, receive(&mut reader, &mut Vec::new())).await;
-    match response.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))? {
+    timeout(PATIENCE, writer.flush()).await??;
+    match timeout(OPENING_PATIENCE, receive(&mut reader, &mut Vec::new())).await?? {
         Response::Snapshot(response) => Ok(response),
         other => Err(unexpected(other)),
     }
@@ -51,37 +60,40 @@ pub(super) async fn send_snapshot(
 
 /// Receives the files of a copy into a new directory.
 pub(super) async fn receive_files(
-    reader: &mut (impl AsyncRead + Unpin),
+    reader: &mut (impl AsyncRead + Send + Unpin),
     files: &[(String, u64)],
     store: &CurrentStore,
 ) -> io::Result<Temporary> {
+    let (bytes, free_bytes) = (files.iter().map(|(_, bytes)| bytes).sum::<u64>(), store.home.free_bytes());
+    if bytes > free_bytes {
+        let cause = format!("a copy of the store needs {bytes} bytes, and {free_bytes} are free");
+        let error = || io::Error::new(io::ErrorKind::StorageFull, cause.as_str());
+        if store.group().is_some() {
+            // The outdated store makes room.
+            store.home.ask_for_rebuild();
+        }
+        store.home.fail(Error::io("catching up with the leader", error()));
+        return Err(error());
+    }
     let folder = store.new_folder()?;
     for (name, bytes) in files {
         if name.contains('/') || name.starts_with('.') {
             return Err(io::Error::new(io::ErrorKind::InvalidData, format!("a file can't have the name {name}")));
         }
-        let mut file = File::from_std(write_file(&folder.path().join(name), &[])?);
-        copy(reader, &mut file, *bytes).await?;
-        file.sync_all().await?;
+        let mut file = write_file(&folder.path().join(name), &[])?;
+        for (_, mut part) in parts(*bytes) {
+            timeout(PATIENCE, reader.read_exact(&mut part)).await??;
+            file = blocking(move || file.write_all(&part).map(|()| file)).await?;
+        }
+        blocking(move || file.sync_all()).await?;
     }
-    File::open(folder.path()).await?.sync_all().await?;
+    let names = File::open(folder.path())?;
+    blocking(move || names.sync_all()).await?;
     Ok(folder)
 }
 
-async fn copy(from: &mut (impl AsyncRead + Unpin), to: &mut (impl AsyncWrite + Unpin), bytes: u64) -> io::Result<()> {
-    let mut part = vec![0; PART_BYTES];
-    let mut left = bytes;
-    while left > 0 {
-        let wanted = part.len().min(usize::try_from(left).unwrap_or(usize::MAX));
-        let moved = timeout(PATIENCE, async {
-            let read = from.read(&mut part[..wanted]).await?;
-            to.write_all(&part[..read]).await?;
-            io::Result::Ok(read)
-        });
-        match moved.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))? {
-            0 => return Err(io::ErrorKind::UnexpectedEof.into()),
-            read => left -= read as u64,
-        }
-    }
-    to.flush().await
+/// The offset of each part of a file, and a buffer of its length.
+fn parts(bytes: u64) -> impl Iterator<Item = (u64, Vec<u8>)> {
+    let length = move |offset: u64| usize::try_from(bytes - offset).map_or(PART_BYTES, |left| left.min(PART_BYTES));
+    (0..bytes).step_by(PART_BYTES).map(move |offset| (offset, vec![0; length(offset)]))
 }

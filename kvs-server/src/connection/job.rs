@@ -40,7 +40,7 @@ impl Job {
             let mut has_room = self.responses.has_room();
             while has_room && let Some((number, verb)) = self.begun.pop_front() {
                 self.current = Some(number);
-                if Handler::is_slow(&verb) {
+                if self.handler.is_slow(&verb) {
                     return self.run_slowly(number, verb);
                 }
                 if is_first {

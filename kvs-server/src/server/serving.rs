@@ -219,7 +219,7 @@ fn share(server: &Bound, store: &Arc<dyn Store>) -> Result<Arc<Shared>, ServerEr
     let store_id = state.identity.get().map(|identity| identity.store_id.clone());
     let about =
         ServerInfo::new(state.labels, state.started, Arc::clone(&state.metrics), settings.threads).of_store(store_id);
-    let handler = Handler::new(Arc::clone(store), about)?;
+    let handler = Handler::new(Arc::clone(store), about)?.replicated(settings.replication.is_some());
     let pool = ChosenPool::open(settings.pool, options)?;
     Ok(Shared::new(handler, pool, limits, Arc::clone(&state.metrics), Arc::clone(&server.commit_groups)))
 }

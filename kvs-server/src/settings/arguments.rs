@@ -50,7 +50,9 @@ impl Args for Arguments {
                 .help(format!("{}{default}", field.meaning))
                 .value_parser(StringValueParser::new().try_map(|text| value_of(field, &text)));
             match field.path {
-                "allowUnauthenticated" => argument.num_args(0..=1).default_missing_value("true"),
+                "allowUnauthenticated" | "replication.founded" => {
+                    argument.num_args(0..=1).default_missing_value("true")
+                }
                 path if path.starts_with("limits.") => argument.help_heading("Limits"),
                 _ => argument,
             }
@@ -157,7 +159,7 @@ fn value_name(path: &str) -> &'static str {
         "terminationLog" | "replication.secretFile" | "authTokens" | "tls.cert" | "tls.key" | "tls.clientCa" => "FILE",
         "replication.members" => "IP:PORT,...",
         "replication.self" => "IP:PORT",
-        "allowUnauthenticated" => "BOOL",
+        "allowUnauthenticated" | "replication.founded" => "BOOL",
         "log.level" => "FILTER",
         "log.format" => "FORMAT",
         _ if path.ends_with("Ms") => "MS",

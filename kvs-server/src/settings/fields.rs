@@ -107,7 +107,12 @@ pub const FIELDS: &[Field] = &[
     fixed(
         "replication.secretFile",
         "none",
-        "file with a secret of at least 32 characters that all members have; needed if their addresses are not loopback addresses",
+        "file with a secret of at least 32 characters that all members have; needed if their addresses are not loopback addresses. Secrets in further lines are accepted too",
+    ),
+    fixed(
+        "replication.founded",
+        "false",
+        "the store exists already: if all members have empty data directories, they refuse to begin an empty store",
     ),
     fixed("limits.connections", "10000", "maximum number of client connections; further clients wait in the listen backlog").within(1, 1 << 20),
     reloads("limits.pipelineRequests", "1024", "maximum number of pending requests per connection").within(1, 1 << 20),
@@ -281,6 +286,7 @@ mod tests {
                 members: Some(MemberList(vec!["127.0.0.1:1".into()])),
                 own: Some("127.0.0.1:1".into()),
                 secret_file: Some("s".into()),
+                founded: None,
             }),
             limits: Some(LimitsConfig::default()),
             ..ServerConfig::default()

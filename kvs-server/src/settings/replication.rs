@@ -19,29 +19,33 @@ pub struct ReplicationSettings {
     pub members: Vec<String>,
     /// The address of this server.
     pub own: String,
-    /// The file with the secret that all members have.
+    /// The file with the secrets of the members.
     pub secret_file: Option<PathBuf>,
+    /// Whether the store exists already, so that members without data must not begin an empty one.
+    pub is_founded: bool,
 }
 
 #[cfg(feature = "replication")]
 impl ReplicationSettings {
-    /// Reads the secret. A line break at its end does not count.
+    /// Reads the secrets, one from each line.
     ///
     /// # Errors
-    /// [`ServerError::Configuration`] if the file can't be read, or if the secret is too short.
-    pub(crate) fn secret(&self) -> Result<Option<Vec<u8>>, ServerError> {
-        let Some(path) = &self.secret_file else { return Ok(None) };
-        let secret = std::fs::read(path).map_err(|error| wrong(format!("{}: {error}", path.display())))?;
-        let secret = secret.trim_ascii_end();
-        if secret.len() < SHORTEST_SECRET {
+    /// [`ServerError::Configuration`] if the file can't be read, or if a secret is too short.
+    pub(crate) fn secrets(&self) -> Result<Vec<Vec<u8>>, ServerError> {
+        let Some(path) = &self.secret_file else { return Ok(Vec::new()) };
+        let text = std::fs::read(path).map_err(|error| wrong(format!("{}: {error}", path.display())))?;
+        let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).filter(|line| !line.is_empty());
+        let secrets: Vec<Vec<u8>> = lines.map(<[u8]>::to_vec).collect();
+        let shortest = secrets.iter().map(Vec::len).min().unwrap_or(0);
+        if shortest < SHORTEST_SECRET {
             let cause = format!(
-                "{}: the secret has {} characters and needs at least {SHORTEST_SECRET}; `openssl rand -hex 32` makes one",
+                "{}: each line is a secret and needs at least {SHORTEST_SECRET} characters, not {shortest}; `openssl rand \
+                 -hex 32` makes one",
                 path.display(),
-                secret.len()
             );
             return Err(wrong(cause));
         }
-        Ok(Some(secret.to_vec()))
+        Ok(secrets)
     }
 }
 
@@ -51,12 +55,14 @@ fn wrong(cause: String) -> ServerError {
 
 /// Converts and checks the settings of the members.
 pub(super) fn group(config: ReplicationConfig) -> Result<Option<ReplicationSettings>, ServerError> {
-    let ReplicationConfig { members, own, secret_file } = config;
+    let ReplicationConfig { members, own, secret_file, founded } = config;
     let Some(MemberList(members)) = members else {
-        if own.is_none() && secret_file.is_none() {
+        if own.is_none() && secret_file.is_none() && founded.is_none() {
             return Ok(None);
         }
-        return Err(wrong("replication-self and replication-secret-file need replication-members".into()));
+        return Err(wrong(
+            "replication-self, replication-secret-file and replication-founded need replication-members".into(),
+        ));
     };
     if ![1, 3, 5].contains(&members.len()) {
         let cause = format!("replication-members must be 1, 3 or 5 addresses, not {}", members.len());
@@ -77,7 +83,7 @@ pub(super) fn group(config: ReplicationConfig) -> Result<Option<ReplicationSetti
         }
     }
     let own = own.map_or_else(|| named_like(&members, &this_machine()), Ok)?;
-    Ok(Some(ReplicationSettings { members, own, secret_file }))
+    Ok(Some(ReplicationSettings { members, own, secret_file, is_founded: founded == Some(true) }))
 }
 
 /// The name of this machine, without its domain.

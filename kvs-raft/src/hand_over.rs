@@ -1,0 +1,66 @@
+//! Lets another member lead when the leader stops or its disk is full. Writes then pause for a few milliseconds instead of
+//! an election.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use openraft::async_runtime::watch::WatchReceiver as _;
+
+use crate::node::{Node, has_caught_up};
+use crate::tasks::{sleep, timeout};
+
+/// How often a leader checks its disk.
+const SPACE_CHECK: Duration = Duration::from_millis(200);
+/// How long a leader that stops waits for the next one, and for the operations that it has begun.
+const PATIENCE: Duration = Duration::from_secs(2);
+/// How long a former leader goes on refusing operations of other members. They send refused operations to the next leader,
+/// while a closed connection would leave the outcome unknown.
+const LINGER: Duration = Duration::from_millis(100);
+
+/// Runs until the member stops.
+pub(crate) async fn when_full(node: Arc<Node>) {
+    loop {
+        sleep(SPACE_CHECK).await;
+        if node.front.leading.term().is_none() || node.front.has_space() {
+            continue;
+        }
+        let Some(next) = successor(&node).await else { continue };
+        tracing::warn!(next, "the disk is full, and another member takes over");
+        if let Err(error) = node.transfer_leader(next).await {
+            tracing::warn!(%error, "can't hand over yet");
+        }
+    }
+}
+
+/// Hands over if this member leads, and completes the operations that other members have forwarded.
+pub(crate) async fn before_stop(node: &Node) {
+    let handed_over = async {
+        let next = successor(node).await?;
+        node.transfer_leader(next).await.ok()?;
+        let own = *node.raft.node_id();
+        let mut metrics = node.raft.metrics();
+        metrics.wait_until(|metrics| metrics.current_leader.is_some_and(|leader| leader != own)).await.ok()?;
+        sleep(LINGER).await;
+        while node.has_forwarded_operations() {
+            sleep(LINGER).await;
+        }
+        Some(())
+    };
+    if timeout(PATIENCE, handed_over).await.is_err() {
+        tracing::warn!("no other member took over in time");
+    }
+}
+
+/// Selects a voter that responds, has caught up and has space. Members that stay in the group come first.
+async fn successor(node: &Node) -> Option<u64> {
+    let metrics = node.raft.metrics().borrow_watched().clone();
+    let members = metrics.membership_config.membership();
+    let voters = members.voter_ids().filter(|voter| *voter != metrics.id && has_caught_up(&metrics, *voter));
+    let asked = voters.map(|voter| async move {
+        let address = &members.get_node(&voter)?.addr;
+        let hello = node.own.ask(address).await.ok().filter(|hello| hello.node == voter && hello.has_space)?;
+        Some((hello.members.contains(address), voter))
+    });
+    join_all(asked).await.into_iter().flatten().max().map(|(_, voter)| voter)
+}

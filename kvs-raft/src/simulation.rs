@@ -1,0 +1,319 @@
+//! Runs real members on a simulated machine, with random faults, and checks that their clients get linearizable results.
+//!
+//! Invariant: one seed gives one history. `KVS_SEED=7 cargo test -p kvs-raft --lib simulation` repeats a failure, and
+//! `KVS_TORTURE=full` runs many more seeds.
+
+#[path = "../../kvs-engine/tests/contract/history.rs"]
+#[allow(dead_code, reason = "the engine's tests use the rest")]
+mod history;
+mod servers;
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread;
+use std::time::Duration;
+
+use futures::future::{join, join_all};
+use kvs_engine::{Condition, Error, Expected, Operation, Outcome};
+
+use crate::machine::{self, random, simulate};
+use crate::tasks::sleep;
+use history::{Action, Event, is_explained};
+use servers::{MACHINES, Servers, address};
+
+const SEEDS: u64 = 10;
+const SEEDS_IN_FULL: u64 = 500;
+const CLIENTS: usize = 4;
+/// The rounds of faults in one history.
+const ROUNDS: usize = 6;
+/// The clients go on to another key after this many operations, which limits the search of the checker.
+const OPERATIONS_OF_KEY: u64 = 40;
+const ADD_ONE: kvs_engine::Action = kvs_engine::Action::Add { by: 1 };
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Fault {
+    Kill,
+    Stop,
+    Pause,
+    PowerLoss,
+    PowerLossOfAll,
+    Isolation,
+    RandomCuts,
+    ShortLog,
+    LostDisk,
+    Damage,
+    OtherList,
+}
+
+/// The faults that can come at any time.
+const FAULTS: [Fault; 8] = {
+    use Fault::*;
+    [Kill, Stop, Pause, PowerLoss, PowerLossOfAll, Isolation, RandomCuts, ShortLog]
+};
+
+/// What happened with one seed.
+#[derive(Debug, Default)]
+struct History {
+    /// Counts the calls and results of operations.
+    clock: Cell<u64>,
+    operations: Cell<u64>,
+    is_over: Cell<bool>,
+    events: RefCell<BTreeMap<u64, Vec<Event>>>,
+    faults: RefCell<Vec<Fault>>,
+}
+
+fn below(limit: usize) -> usize {
+    usize::try_from(random()).unwrap() % limit
+}
+
+async fn wait_up_to(milliseconds: u64) {
+    sleep(Duration::from_micros(random() % (milliseconds * 1000))).await;
+}
+
+impl History {
+    fn of(seed: u64) -> Self {
+        let history = Self::default();
+        simulate(seed, async {
+            let servers = Servers::new([1, 3, 3, 5][below(4)]);
+            let clients = join_all((0..CLIENTS).map(|_| history.work(&servers)));
+            join(clients, history.disturb(&servers)).await;
+            let keys: Vec<u64> = history.events.borrow().keys().copied().collect();
+            for key in keys {
+                while !history.act(&servers, 0, key, Operation::Get { key: key.to_string().into() }).await {
+                    wait_up_to(100).await;
+                }
+            }
+            servers.compare_stores().await;
+            for machine in 0..MACHINES {
+                servers.kill(machine).await;
+            }
+        });
+        for (key, events) in &*history.events.borrow() {
+            assert!(is_explained(events), "key {key}: no order explains {events:#?}");
+        }
+        history
+    }
+
+    /// Sends random operations to random members. Each second key is a counter, so a write that is applied twice shows.
+    async fn work(&self, servers: &Servers) {
+        while !self.is_over.get() {
+            let number = self.operations.replace(self.operations.get() + 1);
+            let (name, value) = (number / OPERATIONS_OF_KEY, number.to_string().into_bytes());
+            let key = name.to_string().into_bytes();
+            let operation = match below(5) {
+                0 | 1 => Operation::Get { key },
+                _ if name.is_multiple_of(2) => {
+                    Operation::Update { key, condition: Expected::Anything, action: ADD_ONE }
+                }
+                2 => Operation::Set { key, value },
+                3 => Operation::SetIf { key, value, condition: Condition::Missing, old: false },
+                _ => Operation::Take { key },
+            };
+            // Sometimes also to a server that has left the group.
+            let machine = below(if below(50) == 0 { MACHINES } else { servers.listed.get() });
+            self.act(servers, machine, name, operation).await;
+            wait_up_to(60).await;
+        }
+    }
+
+    /// Records an operation. Returns whether it had a result.
+    async fn act(&self, servers: &Servers, machine: usize, key: u64, operation: Operation) -> bool {
+        let tick = || self.clock.replace(self.clock.get() + 1);
+        let called = tick();
+        let outcome = match servers.ask(machine, operation.clone()).await {
+            Some(Ok(outcome)) => Some(outcome),
+            Some(Err(Error::NoLeader | Error::Closed)) => return false,
+            Some(Err(Error::OutcomeUnknown)) | None => None,
+            Some(Err(error)) => panic!("{operation:?}: {error}"),
+        };
+        let is_answered = outcome.is_some();
+        let action = match (operation, outcome) {
+            (Operation::Get { .. }, None) => return false,
+            (Operation::Get { .. }, Some(Outcome::Value(value))) => Action::Got(value),
+            (Operation::Set { value, .. }, _) => Action::Set(value),
+            (Operation::SetIf { value, condition, .. }, outcome) => {
+                Action::SetIf(condition, value, outcome != Some(Outcome::Stored(false)))
+            }
+            (Operation::Take { .. }, Some(Outcome::Value(value))) => Action::Took(value),
+            (Operation::Take { .. }, None) => Action::Cleared,
+            (Operation::Update { .. }, Some(Outcome::Number(sum))) => Action::Added(1, Some(sum)),
+            (Operation::Update { .. }, None) => Action::Added(1, None),
+            other => panic!("{other:?}"),
+        };
+        // Without a result, the operation can take effect at any later time.
+        let answered = if is_answered { tick() } else { u64::MAX };
+        let event = Event { called, answered, step: vec![("key", action)], optional: !is_answered };
+        self.events.borrow_mut().entry(key).or_default().push(event);
+        is_answered
+    }
+
+    /// Causes a few faults at a time, and ends them.
+    async fn disturb(&self, servers: &Servers) {
+        for _ in 0..ROUNDS {
+            for machine in 0..MACHINES {
+                servers.start(machine).await;
+            }
+            if below(2) == 0 {
+                // One at a time, because two of them can destroy a majority. The other faults hit them in progress.
+                servers.settle().await;
+                let faults = [Fault::OtherList, Fault::LostDisk, Fault::Damage];
+                self.cause(servers, faults[below(if servers.listed.get() > 1 { 3 } else { 1 })]).await;
+            }
+            wait_up_to(1_500).await;
+            for _ in 0..=below(3) {
+                self.cause(servers, FAULTS[below(FAULTS.len())]).await;
+                wait_up_to([10, 1_500][below(2)]).await;
+            }
+            machine::cut(BTreeSet::new());
+        }
+        servers.settle().await;
+        self.is_over.set(true);
+    }
+
+    async fn cause(&self, servers: &Servers, fault: Fault) {
+        self.faults.borrow_mut().push(fault);
+        let victim = servers.leader().filter(|_| below(3) > 0).unwrap_or_else(|| below(servers.listed.get()));
+        let cut = |is_cut: &dyn Fn(usize, usize) -> bool| {
+            let ways = (0..MACHINES).flat_map(|from| (0..MACHINES).map(move |to| (from, to)));
+            machine::cut(
+                ways.filter(|(from, to)| is_cut(*from, *to)).map(|(from, to)| (address(from), address(to))).collect(),
+            );
+        };
+        match fault {
+            Fault::Kill => servers.kill(victim).await,
+            Fault::Stop => servers.stop(victim).await,
+            Fault::Pause => servers.pause(victim),
+            Fault::PowerLoss => {
+                servers.cut_power(victim).await;
+                servers.start(victim).await;
+            }
+            Fault::PowerLossOfAll => drop(join_all((0..MACHINES).map(|machine| servers.cut_power(machine))).await),
+            Fault::Isolation => cut(&|from, to| from == victim || to == victim),
+            Fault::RandomCuts => cut(&|_, _| below(3) == 0),
+            Fault::ShortLog => (0..MACHINES).for_each(|machine| servers.shorten_log(machine)),
+            Fault::LostDisk => {
+                servers.lose_disk(victim).await;
+                servers.start(victim).await;
+            }
+            Fault::Damage => {
+                servers.damage(victim).await;
+                servers.start(victim).await;
+            }
+            Fault::OtherList => {
+                let others: Vec<usize> = [1, 3, 5].into_iter().filter(|size| *size != servers.listed.get()).collect();
+                servers.listed.set(others[below(2)]);
+                // In half of the cases, one server keeps the old list for a while.
+                let outdated = below(2 * MACHINES);
+                for machine in (0..MACHINES).filter(|machine| *machine != outdated) {
+                    servers.stop(machine).await;
+                    servers.start(machine).await;
+                }
+            }
+        }
+    }
+}
+
+/// Names the seed of a history that fails.
+struct Seed(u64);
+
+impl Drop for Seed {
+    fn drop(&mut self) {
+        if thread::panicking() {
+            eprintln!("KVS_SEED={} repeats this failure", self.0);
+        }
+    }
+}
+
+#[test]
+fn results_are_linearizable_under_random_faults() {
+    if let Ok(seed) = std::env::var("KVS_SEED") {
+        return drop(History::of(seed.parse().unwrap()));
+    }
+    let seeds = if std::env::var("KVS_TORTURE").is_ok_and(|form| form == "full") { SEEDS_IN_FULL } else { SEEDS };
+    let (next, found) = (AtomicU64::new(0), Mutex::new((0, BTreeMap::<Fault, u64>::new())));
+    let run_seeds = || {
+        while let seed = Seed(next.fetch_add(1, Ordering::Relaxed))
+            && seed.0 < seeds
+        {
+            let history = History::of(seed.0);
+            let (answered, faults) = &mut *found.lock().unwrap();
+            *answered += history.events.take().values().flatten().filter(|event| !event.optional).count() as u64;
+            history.faults.take().into_iter().for_each(|fault| *faults.entry(fault).or_default() += 1);
+        }
+    };
+    let cores = thread::available_parallelism().unwrap().get();
+    thread::scope(|scope| (0..cores).for_each(|_| drop(scope.spawn(run_seeds))));
+    let (answered, faults) = found.into_inner().unwrap();
+    eprintln!("{seeds} histories, {answered} results, {faults:?}");
+    assert_eq!(faults.len(), FAULTS.len() + 3, "each fault happened");
+    assert!(answered > 200 * seeds, "the members served between the faults");
+}
+
+#[test]
+fn one_seed_gives_one_history() {
+    let [first, again, other] = [1, 1, 2].map(|seed| format!("{:?}", History::of(seed)));
+    assert!(first == again && first != other);
+}
+
+/// The operations count, so none of them could be repeated after an unknown outcome.
+#[test]
+fn no_operation_fails_while_members_stop_one_after_the_other() {
+    for seed in (0..SEEDS).map(Seed) {
+        simulate(seed.0, async {
+            let servers = Servers::new(3);
+            let (stopping, is_over, sum) = (Cell::new(None), Cell::new(false), Cell::new(0));
+            // A server completes the requests of its own clients before it stops its member.
+            let in_progress = [0; 3].map(Cell::new);
+            let add = Operation::Update { key: b"sum".into(), condition: Expected::Anything, action: ADD_ONE };
+            let work = async || {
+                while !is_over.get() {
+                    let machine = below(3);
+                    if stopping.get() != Some(machine) {
+                        in_progress[machine].update(|count| count + 1);
+                        let result = servers.ask(machine, add.clone()).await;
+                        assert!(matches!(result, Some(Ok(_))), "{result:?}");
+                        in_progress[machine].update(|count| count - 1);
+                        sum.update(|sum| sum + 1);
+                    }
+                    wait_up_to(10).await;
+                }
+            };
+            let restart = async {
+                for _ in 0..4 {
+                    let machine = servers.leader().filter(|_| below(4) > 0).unwrap_or_else(|| below(3));
+                    stopping.set(Some(machine));
+                    while in_progress[machine].get() > 0 {
+                        wait_up_to(2).await;
+                    }
+                    servers.stop(machine).await;
+                    servers.settle().await;
+                    wait_up_to(200).await;
+                }
+                is_over.set(true);
+            };
+            servers.settle().await;
+            join(join_all((0..CLIENTS).map(|_| work())), restart).await;
+            assert_eq!(servers.ask(0, add).await, Some(Ok(Outcome::Number(sum.get() + 1))));
+        });
+    }
+}
+
+#[test]
+fn a_new_group_survives_the_loss_of_its_leader_as_soon_as_its_members_are_ready() {
+    for seed in (0..SEEDS).map(Seed) {
+        simulate(seed.0, async {
+            let servers = Servers::new(3);
+            for machine in 0..3 {
+                servers.start(machine).await;
+            }
+            while !servers.are_ready() {
+                sleep(Duration::from_micros(100)).await;
+            }
+            servers.kill(0).await;
+            let read = servers.ask(1, Operation::Get { key: b"key".into() }).await;
+            assert_eq!(read, Some(Ok(Outcome::Value(None))));
+        });
+    }
+}

@@ -1,0 +1,288 @@
+//! The machine of members in unit tests: one thread, a virtual clock, and random numbers from a seed. It has the functions
+//! of `machine.rs`, and lets a test kill and pause processes and cut the network.
+//!
+//! The stores are real. A member blocks until their threads are done, so these threads never decide the order of events.
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::{pending, poll_fn};
+use std::io;
+use std::panic::AssertUnwindSafe;
+use std::path::PathBuf;
+use std::pin::pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use futures::future::{AbortHandle, abortable};
+use kvs_engine::log::FramedLog;
+use kvs_engine::{KvStore, KvsEngine as _, Result};
+use openraft::AsyncRuntime;
+use openraft_rt_sim::SimRuntime;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream, duplex, split};
+use tokio::sync::mpsc;
+
+pub(crate) type Stream = DuplexStream;
+
+const BUFFER_BYTES: usize = 64 * 1024;
+
+#[derive(Default)]
+struct World {
+    random: u64,
+    /// The process whose task runs.
+    current: Option<Arc<Process>>,
+    listeners: BTreeMap<String, mpsc::UnboundedSender<Stream>>,
+    /// Packets from the first address to the second one are lost.
+    cuts: BTreeSet<(String, String)>,
+    has_panicked: bool,
+}
+
+thread_local! {
+    static WORLD: RefCell<World> = RefCell::default();
+}
+
+/// Runs a test in a new world. Fails if a task panics.
+pub(crate) fn simulate<T>(seed: u64, test: impl Future<Output = T>) -> T {
+    WORLD.set(World { random: seed, ..World::default() });
+    let result = SimRuntime::with_seed(seed).block_on(test);
+    assert!(!WORLD.take().has_panicked, "seed {seed}: a task panicked");
+    result
+}
+
+/// The tasks of one server, from its start to its end.
+#[derive(Default)]
+pub(crate) struct Process {
+    address: String,
+    /// The directory with a copy of the store as of its last fsync.
+    pub(crate) synced_store: PathBuf,
+    /// The last sequence of the log whose fsync was reported.
+    pub(crate) synced_sequence: AtomicU64,
+    tasks: Mutex<Vec<AbortHandle>>,
+    /// While the process is paused, the tasks that would run.
+    paused: Mutex<Option<Vec<Waker>>>,
+}
+
+impl Process {
+    pub(crate) fn new(address: String, synced_store: PathBuf) -> Arc<Self> {
+        Arc::new(Self { address, synced_store, ..Self::default() })
+    }
+
+    /// Runs work as a task of this process. The result is `None` if the process is killed first.
+    pub(crate) fn run<F: Future>(self: &Arc<Self>, work: F) -> impl Future<Output = Option<F::Output>> + use<F> {
+        let process = Arc::clone(self);
+        let (work, handle) = abortable(async move {
+            let mut work = pin!(work);
+            poll_fn(|context| {
+                if let Some(waiting) = &mut *process.paused.lock().unwrap() {
+                    waiting.push(context.waker().clone());
+                    return Poll::Pending;
+                }
+                WORLD.with_borrow_mut(|world| world.current = Some(Arc::clone(&process)));
+                let polled = work.as_mut().poll(context);
+                WORLD.with_borrow_mut(|world| world.current = None);
+                polled
+            })
+            .await
+        });
+        self.tasks.lock().unwrap().push(handle);
+        work.map(std::result::Result::ok)
+    }
+
+    pub(crate) fn kill(&self) {
+        self.tasks.lock().unwrap().drain(..).for_each(|task| task.abort());
+    }
+
+    pub(crate) fn pause(&self) {
+        self.paused.lock().unwrap().get_or_insert_default();
+    }
+
+    pub(crate) fn resume(&self) {
+        self.paused.lock().unwrap().take().into_iter().flatten().for_each(Waker::wake);
+    }
+}
+
+fn current() -> Option<Arc<Process>> {
+    WORLD.with_borrow(|world| world.current.clone())
+}
+
+/// The simulated runtime, in which a new task belongs to the process that spawns it.
+#[derive(Debug)]
+pub(crate) struct Runtime(SimRuntime);
+
+impl AsyncRuntime for Runtime {
+    type JoinError = <SimRuntime as AsyncRuntime>::JoinError;
+    type JoinHandle<T: Send + 'static> = <SimRuntime as AsyncRuntime>::JoinHandle<T>;
+    type Sleep = <SimRuntime as AsyncRuntime>::Sleep;
+    type Instant = <SimRuntime as AsyncRuntime>::Instant;
+    type TimeoutError = <SimRuntime as AsyncRuntime>::TimeoutError;
+    type Timeout<R, T: Future<Output = R> + Send> = <SimRuntime as AsyncRuntime>::Timeout<R, T>;
+    type ThreadLocalRng = <SimRuntime as AsyncRuntime>::ThreadLocalRng;
+    type Mpsc = <SimRuntime as AsyncRuntime>::Mpsc;
+    type Watch = <SimRuntime as AsyncRuntime>::Watch;
+    type Oneshot = <SimRuntime as AsyncRuntime>::Oneshot;
+    type Mutex<T: Send + 'static> = <SimRuntime as AsyncRuntime>::Mutex<T>;
+
+    fn spawn<T: Future<Output: Send + 'static> + Send + 'static>(work: T) -> Self::JoinHandle<T::Output> {
+        let work = current().unwrap_or_default().run(work);
+        SimRuntime::spawn(async {
+            match AssertUnwindSafe(work).catch_unwind().await {
+                Ok(Some(result)) => return result,
+                Ok(None) => {}
+                Err(_) => WORLD.with_borrow_mut(|world| world.has_panicked = true),
+            }
+            pending().await
+        })
+    }
+
+    fn sleep(duration: Duration) -> Self::Sleep {
+        SimRuntime::sleep(duration)
+    }
+
+    fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
+        SimRuntime::sleep_until(deadline)
+    }
+
+    fn timeout<R, F: Future<Output = R> + Send>(duration: Duration, work: F) -> Self::Timeout<R, F> {
+        SimRuntime::timeout(duration, work)
+    }
+
+    fn timeout_at<R, F: Future<Output = R> + Send>(deadline: Self::Instant, work: F) -> Self::Timeout<R, F> {
+        SimRuntime::timeout_at(deadline, work)
+    }
+
+    fn is_panic(error: &Self::JoinError) -> bool {
+        SimRuntime::is_panic(error)
+    }
+
+    fn thread_rng() -> Self::ThreadLocalRng {
+        SimRuntime::thread_rng()
+    }
+
+    fn new(threads: usize) -> Self {
+        Self(SimRuntime::new(threads))
+    }
+
+    fn block_on<F: Future<Output = T>, T>(&mut self, work: F) -> T {
+        self.0.block_on(work)
+    }
+}
+
+/// The next number of the seed, by SplitMix64.
+pub(crate) fn random() -> u64 {
+    WORLD.with_borrow_mut(|world| {
+        world.random = world.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (world.random ^ (world.random >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        ((mixed ^ (mixed >> 31)) >> 11).max(1)
+    })
+}
+
+/// Waits for up to this many microseconds, and once in a hundred calls for a hundred times as long.
+async fn delay(usual_us: u64) {
+    let most_us = if random().is_multiple_of(100) { 100 * usual_us } else { usual_us };
+    SimRuntime::sleep(Duration::from_micros(1 + random() % most_us)).await;
+}
+
+pub(crate) async fn blocking<T>(work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    delay(2_000).await;
+    work()
+}
+
+pub(crate) fn in_background(work: impl FnOnce()) {
+    work();
+}
+
+pub(crate) fn sync_log(log: &FramedLog, durable: impl FnOnce(Result<u64>) + Send + 'static) -> Result<()> {
+    log.flush()?;
+    let (sequence, process) = (log.last_sequence(), current().unwrap_or_default());
+    drop(Runtime::spawn(async move {
+        delay(4_000).await;
+        process.synced_sequence.fetch_max(sequence, Ordering::Relaxed);
+        durable(Ok(sequence));
+    }));
+    Ok(())
+}
+
+pub(crate) fn write_store(store: &KvStore) {
+    store.flush().unwrap();
+}
+
+pub(crate) fn sync_store(store: &KvStore) -> Result<()> {
+    store.flush()?;
+    let Some(process) = current().filter(|process| !process.address.is_empty()) else { return Ok(()) };
+    let _ = std::fs::remove_dir_all(&process.synced_store);
+    store.backup(&process.synced_store, &[]).map(drop)
+}
+
+/// Loses the packets from the first address of each pair to the second one, and delivers all others.
+pub(crate) fn cut(pairs: BTreeSet<(String, String)>) {
+    WORLD.with_borrow_mut(|world| world.cuts = pairs);
+}
+
+/// Waits until a packet has arrived. TCP sends it again while the way is cut, unless `patience` ends first.
+async fn travel(way: &(String, String), patience: Option<Duration>) -> io::Result<()> {
+    let arrived = async {
+        while WORLD.with_borrow(|world| world.cuts.contains(way)) {
+            SimRuntime::sleep(Duration::from_millis(200)).await;
+        }
+    };
+    SimRuntime::timeout(patience.unwrap_or(Duration::from_secs(900)), arrived).await.map_err(io::Error::other)?;
+    delay(500).await;
+    Ok(())
+}
+
+async fn carry(
+    mut from: impl AsyncRead + Unpin,
+    mut to: impl AsyncWrite + Unpin,
+    way: &(String, String),
+    patience: Option<Duration>,
+) -> io::Result<()> {
+    let mut packet = vec![0; BUFFER_BYTES];
+    loop {
+        let length = from.read(&mut packet).await?;
+        travel(way, patience).await?;
+        if length == 0 {
+            return Ok(());
+        }
+        to.write_all(&packet[..length]).await?;
+    }
+}
+
+pub(crate) async fn connect(address: &str, patience: Option<Duration>) -> io::Result<Stream> {
+    let own = current().unwrap().address.clone();
+    let (there, back) = ((own.clone(), address.to_owned()), (address.to_owned(), own));
+    travel(&there, None).await?;
+    travel(&back, None).await?;
+    let ((client, near), (far, server)) = (duplex(BUFFER_BYTES), duplex(BUFFER_BYTES));
+    let is_accepted = WORLD.with_borrow(|world| world.listeners.get(address).is_some_and(|to| to.send(server).is_ok()));
+    if !is_accepted {
+        return Err(io::ErrorKind::ConnectionRefused.into());
+    }
+    // The network belongs to no process. When one direction ends, the connection is reset.
+    drop(SimRuntime::spawn(async move {
+        let ((from_client, to_client), (from_server, to_server)) = (split(near), split(far));
+        tokio::select! {
+            biased;
+            _ = carry(from_client, to_server, &there, patience) => {}
+            _ = carry(from_server, to_client, &back, None) => {}
+        }
+    }));
+    Ok(client)
+}
+
+pub(crate) struct Listener(mpsc::UnboundedReceiver<Stream>);
+
+impl Listener {
+    pub(crate) async fn bind(address: &str) -> io::Result<Self> {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        WORLD.with_borrow_mut(|world| world.listeners.insert(address.to_owned(), sender));
+        Ok(Self(receiver))
+    }
+
+    pub(crate) async fn accept(&mut self) -> io::Result<Stream> {
+        self.0.recv().await.ok_or_else(|| io::ErrorKind::NotConnected.into())
+    }
+}

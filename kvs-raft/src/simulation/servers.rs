@@ -1,0 +1,246 @@
+//! `Servers`: five simulated machines with a member each, of which the first ones are listed as the group.
+
+use std::cell::{Cell, RefCell};
+use std::fs;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use kvs_engine::{Completion, KvStore, KvsEngine as _, Operation, Options, Outcome, Result, Scan};
+use openraft::async_runtime::watch::WatchReceiver as _;
+use tempfile::TempDir;
+use tokio::sync::{Notify, oneshot};
+
+use crate::home::FOLDER;
+use crate::machine::{self, Process, random};
+use crate::member::{Group, Member};
+use crate::node::{Leader, Node};
+use crate::run::run;
+use crate::shortening::purge_first_entries;
+use crate::tasks::{sleep, spawn, timeout};
+
+pub(super) const MACHINES: usize = 5;
+/// How long the members may take to reach a state without faults, on the virtual clock.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// A running member.
+#[derive(Clone)]
+struct Server {
+    process: Arc<Process>,
+    node: Arc<Node>,
+    /// The directory of its store when it started.
+    first_store: Option<String>,
+    stopped: Arc<Notify>,
+}
+
+pub(super) struct Servers {
+    folder: TempDir,
+    /// The number of members in the list, for servers that start.
+    pub(super) listed: Cell<usize>,
+    running: RefCell<[Option<Server>; MACHINES]>,
+}
+
+pub(super) fn address(machine: usize) -> String {
+    format!("machine-{machine}")
+}
+
+impl Servers {
+    pub(super) fn new(listed: usize) -> Self {
+        // In memory, because the simulation decides what an fsync keeps.
+        let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+        Self { folder, listed: Cell::new(listed), running: RefCell::default() }
+    }
+
+    fn data(&self, machine: usize) -> PathBuf {
+        self.folder.path().join(address(machine))
+    }
+
+    fn server(&self, machine: usize) -> Option<Server> {
+        self.running.borrow()[machine].clone()
+    }
+
+    fn list(&self) -> Vec<String> {
+        (0..self.listed.get()).map(address).collect()
+    }
+
+    /// Starts the server of a machine, or resumes it.
+    pub(super) async fn start(&self, machine: usize) {
+        if let Some(server) = self.server(machine) {
+            return server.process.resume();
+        }
+        let process = Process::new(address(machine), self.data(machine).with_extension("synced"));
+        let group = Group { members: self.list(), own: address(machine), secrets: Vec::new(), is_founded: false };
+        let options = Options { segment_bytes: 64 * 1024, compaction_threshold_bytes: u64::MAX, ..Options::default() };
+        let started = process.run(async {
+            let Member { front, own, listener } = Member::open(&self.data(machine), &options, group).await.unwrap();
+            machine::sync_store(&front.store.get()).unwrap();
+            process.synced_sequence.store(front.log.last_sequence(), Ordering::Relaxed);
+            let node = Node::start(front, own).await.unwrap();
+            let (first_store, stopped) = (node.own.home.facts().store, Arc::new(Notify::new()));
+            let server = Server { process: Arc::clone(&process), node, first_store, stopped };
+            let Server { node, stopped, .. } = server.clone();
+            drop(spawn(async move {
+                run(node, listener).await;
+                stopped.notify_one();
+            }));
+            server
+        });
+        let server = started.await;
+        self.running.borrow_mut()[machine] = server;
+    }
+
+    pub(super) fn pause(&self, machine: usize) {
+        self.server(machine).inspect(|server| server.process.pause());
+    }
+
+    /// Stops a server as SIGTERM does.
+    pub(super) async fn stop(&self, machine: usize) {
+        let Some(server) = self.server(machine) else { return };
+        server.process.resume();
+        server.node.front.stop.notify_one();
+        timeout(PATIENCE, server.stopped.notified()).await.expect("a server stops");
+        self.kill(machine).await;
+    }
+
+    /// Kills a server. Its machine keeps everything that it has written.
+    pub(super) async fn kill(&self, machine: usize) {
+        self.end(machine, |_| ()).await;
+    }
+
+    /// Kills a server. Its log and its store lose some or all of what was written after their last fsync.
+    pub(super) async fn cut_power(&self, machine: usize) {
+        let shorten_log = |server: &Server| {
+            let log = &server.node.front.log;
+            let kept = server.process.synced_sequence.load(Ordering::Relaxed).max(log.first_sequence() - 1);
+            log.truncate_after((kept + random() % 2).min(log.last_sequence())).unwrap();
+        };
+        let Some(server) = self.end(machine, shorten_log).await else { return };
+        let store = server.node.own.home.facts().store;
+        if store != server.first_store || random().is_multiple_of(3) {
+            return;
+        }
+        let folder = store.map_or_else(|| self.data(machine), |name| self.data(machine).join(FOLDER).join(name));
+        KvStore::remove_from(&folder).unwrap();
+        for file in fs::read_dir(&server.process.synced_store).unwrap().map(std::io::Result::unwrap) {
+            fs::copy(file.path(), folder.join(file.file_name())).unwrap();
+        }
+    }
+
+    pub(super) async fn lose_disk(&self, machine: usize) {
+        self.kill(machine).await;
+        fs::remove_dir_all(self.data(machine)).unwrap();
+    }
+
+    /// Kills a server that has found damage.
+    pub(super) async fn damage(&self, machine: usize) {
+        self.end(machine, |server| server.node.own.home.ask_for_rebuild()).await;
+    }
+
+    async fn end(&self, machine: usize, before_closing: impl FnOnce(&Server)) -> Option<Server> {
+        let server = self.running.borrow_mut()[machine].take()?;
+        assert_eq!(server.node.own.home.failure(), None, "machine {machine}");
+        server.process.kill();
+        // The runtime drops the tasks meanwhile.
+        sleep(Duration::from_micros(1)).await;
+        before_closing(&server);
+        server.node.front.store.get().close().and(server.node.front.log.close()).unwrap();
+        Some(server)
+    }
+
+    /// Removes all applied entries from the log of a member, so that members that lag need a copy of the store.
+    pub(super) fn shorten_log(&self, machine: usize) {
+        let Some(Server { process, node, .. }) = self.server(machine) else { return };
+        drop(spawn(process.run(async move {
+            node.raft.trigger().snapshot().await.ok()?;
+            sleep(Duration::from_millis(20)).await;
+            purge_first_entries(&node).await.ok()
+        })));
+    }
+
+    /// The result of an operation; `None` if the server is not running, or ends or hangs meanwhile.
+    pub(super) async fn ask(&self, machine: usize, operation: Operation) -> Option<Result<Outcome>> {
+        let Some(Server { process, node, .. }) = self.server(machine) else {
+            return Some(Err(kvs_engine::Error::Closed));
+        };
+        let asked = spawn(process.run(async move {
+            let (sender, result) = oneshot::channel();
+            node.front.enqueue(operation, Completion::call(move |result| drop(sender.send(result))));
+            node.front.queue.kick();
+            result.await.ok()
+        }));
+        timeout(Duration::from_secs(3), asked).await.ok()?.ok()??
+    }
+
+    /// The machine of the leader with the highest term.
+    pub(super) fn leader(&self) -> Option<usize> {
+        let leaders = (0..MACHINES).filter_map(|machine| {
+            let node = self.server(machine)?.node;
+            Some((node.front.leading.term().filter(|_| matches!(node.leader(), Leader::Here))?, machine))
+        });
+        leaders.max().map(|(_, machine)| machine)
+    }
+
+    /// Whether all listed members are ready.
+    pub(super) fn are_ready(&self) -> bool {
+        self.listed_nodes().all(|node| node.front.is_ready(&node.raft.metrics().borrow_watched()))
+    }
+
+    /// Gives all servers the present list, and waits until the listed ones are the voters.
+    pub(super) async fn settle(&self) {
+        for machine in 0..MACHINES {
+            if self.server(machine).is_some_and(|server| server.node.own.members != self.list()) {
+                self.stop(machine).await;
+            }
+            self.start(machine).await;
+        }
+        self.wait_until("the listed members are the voters", || {
+            let mut wanted: Vec<u64> = self.listed_nodes().map(|node| *node.raft.node_id()).collect();
+            wanted.sort_unstable();
+            let has_applied = |node: Arc<Node>| {
+                let metrics = node.raft.metrics().borrow_watched().clone();
+                let members = &metrics.membership_config;
+                *members.log_id() <= metrics.last_applied
+                    && members.membership().get_joint_config().len() == 1
+                    && members.membership().learner_ids().next().is_none()
+                    && members.membership().voter_ids().eq(wanted.iter().copied())
+            };
+            self.leader().is_some() && self.listed_nodes().all(has_applied)
+        })
+        .await;
+    }
+
+    /// Checks that all listed members have the same keys and values.
+    pub(super) async fn compare_stores(&self) {
+        self.wait_until("all members have applied the same entries", || {
+            let indexes: Vec<u64> = self.listed_nodes().map(|node| node.front.leading.index()).collect();
+            indexes.iter().all(|index| *index == indexes[0])
+        })
+        .await;
+        let content = |node: Arc<Node>| {
+            let page = node.front.store.get().scan(&Scan { max_keys: 10_000, ..Scan::default() }).unwrap();
+            assert!(page.next.is_none());
+            let mut entries: Vec<_> = page.entries.into_iter().map(|entry| (entry.key, entry.value)).collect();
+            entries.sort();
+            entries
+        };
+        let stores: Vec<_> = self.listed_nodes().map(content).collect();
+        assert!(stores.iter().all(|store| *store == stores[0]), "the stores differ");
+    }
+
+    fn listed_nodes(&self) -> impl Iterator<Item = Arc<Node>> {
+        (0..self.listed.get()).map(|machine| self.server(machine).unwrap().node)
+    }
+
+    async fn wait_until(&self, what: &str, is_done: impl Fn() -> bool) {
+        for _ in 0..PATIENCE.as_millis() / 50 {
+            if is_done() {
+                return;
+            }
+            sleep(Duration::from_millis(50)).await;
+        }
+        let states = (0..MACHINES).filter_map(|machine| self.server(machine));
+        let states: Vec<_> = states.map(|server| server.node.raft.metrics().borrow_watched().to_string()).collect();
+        panic!("timed out with {} listed members: {what}\n{}", self.listed.get(), states.join("\n"));
+    }
+}

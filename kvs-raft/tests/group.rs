@@ -1,0 +1,150 @@
+//! `Members`: the members of a store in one process, each with its own directory.
+
+use std::net::TcpListener;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use kvs_engine::{Clock, Error, KvStore, KvsEngine as _, Options, Result};
+use kvs_raft::{Group, ReplicatedStore, Role};
+use tempfile::TempDir;
+
+/// Members that reach each other through the loopback interface.
+pub(crate) struct Members {
+    pub(crate) folder: TempDir,
+    /// The list for members that are opened.
+    pub(crate) addresses: Vec<String>,
+    pub(crate) is_founded: bool,
+    /// The time of each member's machine, in milliseconds.
+    pub(crate) times: Vec<Arc<AtomicU64>>,
+    /// The clock of each member's present process.
+    pub(crate) clocks: Vec<Clock>,
+    stores: Vec<Option<ReplicatedStore>>,
+}
+
+impl Members {
+    pub(crate) fn start(count: usize) -> Self {
+        let mut members = Self::new(count);
+        (0..count).for_each(|number| members.open(number));
+        members
+    }
+
+    pub(crate) fn new(count: usize) -> Self {
+        let listeners: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
+        let addresses = listeners.iter().map(|listener| listener.local_addr().unwrap().to_string()).collect();
+        drop(listeners);
+        Self {
+            folder: tempfile::tempdir().unwrap(),
+            addresses,
+            is_founded: false,
+            times: (0..count).map(|_| Arc::default()).collect(),
+            clocks: vec![Clock::default(); count],
+            stores: vec![None; count],
+        }
+    }
+
+    pub(crate) fn data(&self, number: usize) -> PathBuf {
+        self.folder.path().join(number.to_string())
+    }
+
+    /// Members of which the first has data from a time without replication.
+    pub(crate) fn over(data: impl FnOnce(&KvStore)) -> Self {
+        let mut members = Self::new(3);
+        let store = KvStore::open(members.data(0)).unwrap();
+        data(&store);
+        store.close().unwrap();
+        (0..3).for_each(|number| members.open(number));
+        members
+    }
+
+    pub(crate) fn open(&mut self, number: usize) {
+        let own = self.addresses[number].clone();
+        self.open_at(number, &own);
+    }
+
+    pub(crate) fn open_at(&mut self, number: usize, own: &str) {
+        self.try_open_at(number, own).unwrap();
+    }
+
+    pub(crate) fn try_open_at(&mut self, number: usize, own: &str) -> Result<()> {
+        let (members, secrets) = (self.addresses.clone(), vec![vec![7; 32]]);
+        let group = Group { members, own: own.to_owned(), secrets, is_founded: self.is_founded };
+        let time = Arc::clone(&self.times[number]);
+        self.clocks[number] = Clock::new(move || time.load(Ordering::SeqCst));
+        let options = Options { clock: self.clocks[number].clone(), ..Options::default() };
+        self.stores[number] = Some(ReplicatedStore::open(&self.data(number), options, group)?);
+        Ok(())
+    }
+
+    /// The running member that leads.
+    pub(crate) fn leader(&self) -> usize {
+        let leads =
+            |store: &Option<ReplicatedStore>| store.as_ref().is_some_and(|store| store.status().role == Role::Leader);
+        loop {
+            wait_for("a member leads", || self.stores.iter().any(leads));
+            if let Some(leader) = self.stores.iter().position(leads) {
+                return leader;
+            }
+        }
+    }
+
+    /// Restarts leaders until this member leads.
+    pub(crate) fn let_lead(&mut self, number: usize) {
+        for _ in 0..100 {
+            self.wait_until_complete();
+            if self.leader() == number {
+                return;
+            }
+            // The member with the longest log takes over.
+            let leader = self.leader();
+            let other = (0..3).find(|other| ![leader, number].contains(other)).unwrap_or(leader);
+            if other != leader && leader != number {
+                self.stop(other);
+                with_leader(|| self.store(number).set("newest", "value"));
+                self.stop(leader);
+                self.open(other);
+                self.open(leader);
+            }
+        }
+        panic!("member {number} never leads");
+    }
+
+    /// Waits until all members take part in decisions.
+    pub(crate) fn wait_until_complete(&self) {
+        wait_for("all members vote", || {
+            let mut states = self.stores.iter().flatten().map(ReplicatedStore::status);
+            states.all(|status| {
+                let voters = status.members.iter().filter(|member| member.votes).count();
+                status.role != Role::Learner && voters == self.addresses.len()
+            })
+        });
+    }
+
+    pub(crate) fn stop(&mut self, number: usize) {
+        self.stores[number].take().unwrap().close().unwrap();
+    }
+
+    pub(crate) fn store(&self, number: usize) -> &ReplicatedStore {
+        self.stores[number].as_ref().unwrap()
+    }
+}
+
+pub(crate) fn wait_for(what: &str, is_done: impl Fn() -> bool) {
+    let begin = Instant::now();
+    while !is_done() {
+        assert!(begin.elapsed() < Duration::from_secs(30), "timed out: {what}");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+/// Repeats an operation while the members have no leader. On a busy machine, the leader can change at any time.
+pub(crate) fn with_leader<T>(mut act: impl FnMut() -> Result<T>) -> T {
+    let begin = Instant::now();
+    loop {
+        match act() {
+            Err(Error::NoLeader | Error::OutcomeUnknown) if begin.elapsed() < Duration::from_secs(20) => {}
+            result => return result.unwrap(),
+        }
+    }
+}

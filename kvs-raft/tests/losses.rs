@@ -1,0 +1,129 @@
+//! Members whose data is damaged, and groups that lose most or all of their disks.
+
+use std::fs;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+use kvs_engine::{Error, KvsEngine as _};
+use kvs_raft::leave_at_next_start;
+
+use crate::group::{Members, wait_for, with_leader};
+
+const VALUE: &[u8] = b"the value that is damaged";
+
+/// Three members with one key. The first one has its store in the data directory.
+fn with_a_key() -> Members {
+    let members = Members::over(|store| store.set("key", VALUE).unwrap());
+    members.wait_until_complete();
+    members
+}
+
+/// Changes a byte of the value in the store of this directory. Returns the file.
+fn damage(folder: &Path) -> PathBuf {
+    let files = fs::read_dir(folder).unwrap().map(|file| file.unwrap().path());
+    let mut segments = files.filter(|file| file.extension().is_some_and(|end| end == "log"));
+    let found = segments.find_map(|file| {
+        let offset = fs::read(&file).unwrap().windows(VALUE.len()).position(|bytes| bytes == VALUE)?;
+        Some((file, offset))
+    });
+    let (file, offset) = found.unwrap();
+    fs::OpenOptions::new().write(true).open(&file).unwrap().write_all_at(b"T", offset as u64).unwrap();
+    file
+}
+
+/// Checks that the first member has the value in its own store.
+fn is_rebuilt(members: &mut Members) {
+    wait_for("the member is back", || members.store(0).is_ready());
+    members.let_lead(0);
+    assert_eq!(with_leader(|| members.store(0).get("key")).as_deref(), Some(VALUE));
+}
+
+#[test]
+fn a_member_that_finds_damage_refuses_to_serve_and_is_rebuilt_at_its_next_start() {
+    let mut members = with_a_key();
+    members.let_lead(0);
+    damage(&members.data(0));
+    wait_for("the member reads the record", || {
+        let read = members.store(0).get("key");
+        assert!(read.is_err() || read.unwrap().as_deref() == Some(VALUE));
+        members.store(0).fatal().is_some() || members.store(0).scan(&Default::default()).is_err()
+    });
+    assert!(matches!(members.store(0).fatal(), Some(Error::Corruption { .. })));
+    assert_eq!(members.store(0).set("other", "value"), Err(Error::NoLeader));
+    assert!(!members.store(0).is_ready());
+    members.stop(0);
+    assert_eq!(with_leader(|| members.store(1).get("key")).as_deref(), Some(VALUE));
+    members.open(0);
+    is_rebuilt(&mut members);
+}
+
+#[test]
+fn damaged_data_is_deleted_only_while_the_other_members_have_a_majority() {
+    let mut members = with_a_key();
+    (0..2).for_each(|number| members.stop(number));
+    let file = damage(&members.data(0));
+    // Without it, the start reads every record.
+    let _ = fs::remove_file(members.data(0).join("CHECKPOINT"));
+    let own = members.addresses[0].clone();
+    assert!(matches!(members.try_open_at(0, &own), Err(Error::Corruption { .. })));
+    assert!(file.exists());
+    members.open(1);
+    with_leader(|| members.store(1).set("other", "value"));
+    members.open(0);
+    is_rebuilt(&mut members);
+}
+
+#[test]
+fn a_damaged_leader_sends_no_copy_to_a_new_member() {
+    let mut members = with_a_key();
+    members.let_lead(0);
+    members.stop(1);
+    damage(&members.data(0));
+    fs::remove_dir_all(members.data(1)).unwrap();
+    members.open(1);
+    // On a busy machine, the third member may take over before the copy begins.
+    wait_for("the leader reads its store", || members.store(0).fatal().is_some() || members.store(1).is_ready());
+    if members.store(1).is_ready() {
+        assert_eq!(with_leader(|| members.store(1).scan(&Default::default())).entries[0].value.as_deref(), Some(VALUE));
+    } else {
+        assert!(matches!(members.store(0).fatal(), Some(Error::Corruption { .. })));
+        assert_eq!(members.store(1).stats().keys, 0);
+    }
+}
+
+#[test]
+fn the_last_member_begins_a_new_group_and_two_former_members_that_come_back_do_not_serve() {
+    let mut members = Members::start(3);
+    members.wait_until_complete();
+    (0..100).for_each(|number| with_leader(|| members.store(2).set(format!("{number}"), "value")));
+    with_leader(|| members.store(2).count());
+    (0..3).for_each(|number| members.stop(number));
+    let away = |number: usize| members.folder.path().join(format!("away {number}"));
+    let away = [away(0), away(1)];
+    (0..2).for_each(|number| fs::rename(members.data(number), &away[number]).unwrap());
+    leave_at_next_start(&members.data(2)).unwrap();
+    members.is_founded = true;
+    (0..3).for_each(|number| members.open(number));
+    members.wait_until_complete();
+    assert_eq!(with_leader(|| members.store(0).count()), 100);
+
+    for (number, away) in away.iter().enumerate() {
+        members.stop(number);
+        fs::remove_dir_all(members.data(number)).unwrap();
+        fs::rename(away, members.data(number)).unwrap();
+    }
+    (0..2).for_each(|number| members.open(number));
+    wait_for("a former member ends", || (0..2).any(|number| members.store(number).fatal().is_some()));
+    for number in 0..2 {
+        assert_eq!(members.store(number).set("key", "lost"), Err(Error::NoLeader));
+    }
+}
+
+#[test]
+fn members_that_have_all_lost_their_data_begin_no_empty_store() {
+    let mut members = Members::new(3);
+    members.is_founded = true;
+    (0..3).for_each(|number| members.open(number));
+    wait_for("the first member ends", || members.store(0).fatal().is_some());
+    assert_eq!(members.store(1).get("key"), Err(Error::NoLeader));
+}
