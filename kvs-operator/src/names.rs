@@ -24,6 +24,8 @@ pub const APPLIED_HASH: &str = "kvs.aryavarth.io/applied-hash";
 pub const TEMPLATE_HASH: &str = "kvs.aryavarth.io/template-hash";
 /// The annotation of a StatefulSet, and of the first member's PVC, with the number of pods. Only with replication.
 pub const MEMBERS: &str = "kvs.aryavarth.io/members";
+/// The annotation of a StatefulSet whose members have formed their group.
+pub const FOUNDED: &str = "kvs.aryavarth.io/founded";
 /// The annotation of a pod with a hash of the configuration that the server reads when it starts.
 pub const CONFIG_HASH: &str = "kvs.aryavarth.io/config-hash";
 /// The label of a Job and its pods that names their KvsBackup.

@@ -32,6 +32,8 @@ pub const PEERS_MOUNT: &str = "/etc/kvs-peers";
 pub const PEERS_VOLUME: &str = "kvs-peers";
 /// The key of the Secret between members, and the name of its file.
 pub const PEERS_KEY: &str = "key";
+/// The key that the ConfigMap has once the members have formed their group.
+pub const FOUNDED_KEY: &str = "founded";
 /// The volume of the data, and the prefix of its PVCs.
 pub const DATA_VOLUME: &str = "data";
 /// The mount path of the data volume.

@@ -23,7 +23,8 @@ fn group(leader: u8, members: &[u8], missing_entries: u64) -> Option<Group> {
     let address = |ordinal: u8| format!("orders-{ordinal}.orders-peers.shop.svc:4001");
     let member = |ordinal: &u8| json!({"address": address(*ordinal), "votes": true, "missingEntries": missing_entries});
     let members: Vec<_> = members.iter().map(member).collect();
-    serde_json::from_value(json!({"leader": address(leader), "members": members})).unwrap()
+    serde_json::from_value(json!({"leader": address(leader), "spareMembers": members.len() / 2, "members": members}))
+        .unwrap()
 }
 
 fn template(set: Option<&StatefulSet>) -> String {
@@ -73,6 +74,21 @@ fn a_store_has_at_least_as_many_pods_as_its_group_has_members() {
 }
 
 #[test]
+fn a_group_stays_founded_while_no_member_responds_and_that_restarts_no_pod() {
+    let is_founded = |world: &World| next_members(wanted("{replicas: 3}"), &world.0).is_founded;
+    let mut world = World::default();
+    world.apply("{replicas: 3}");
+    assert!(!is_founded(&world));
+    let before = template(world.0.stateful_set.as_ref());
+    world.0.group = group(0, &[0], 0);
+    world.apply("{replicas: 3}");
+    assert_eq!(template(world.0.stateful_set.as_ref()), before);
+    world.0.group = None;
+    world.apply("{replicas: 3, desiredState: Hibernated}");
+    assert!(is_founded(&world));
+}
+
+#[test]
 fn the_first_member_serves_until_the_others_have_started() {
     let store = wanted("{replicas: 3}");
     let mut set = stateful_set(&store, &Observed::default());
@@ -81,6 +97,8 @@ fn the_first_member_serves_until_the_others_have_started() {
     pods[2].status = None;
     let mut observed = Observed { stateful_set: Some(set), pods, ..Observed::default() };
     assert_eq!(next_restart(&store, &observed), None, "a pod has no node yet");
+    let undone = ValidStore { members: 3, group: Some(1), ..wanted("{replicas: 1}") };
+    assert_eq!(next_restart(&undone, &observed).map(ResourceExt::name_any).as_deref(), Some("orders-0"));
     observed.pods[2] = pod(2, "new", false);
     assert_eq!(next_restart(&store, &observed).map(ResourceExt::name_any).as_deref(), Some("orders-0"));
 }
@@ -136,6 +154,8 @@ fn pods_are_replaced_one_at_a_time_and_the_leader_last() {
     assert_eq!(next(&store, [old, old, old], group(0, &all, 0)).as_deref(), Some("orders-1"));
     assert_eq!(next(&store, [old, ("new", false), old], group(0, &all, 0)), None, "it starts");
     assert_eq!(next(&store, [old, new, old], group(0, &all, 5_000)), None, "it lacks entries");
+    let with_a_lost_node = group(0, &all, 0).map(|group| Group { spare_members: Some(0), ..group });
+    assert_eq!(next(&store, [old, old, old], with_a_lost_node), None, "a member does not respond");
     assert_eq!(next(&store, [old, new, old], group(0, &all, 5)).as_deref(), Some("orders-2"));
     assert_eq!(next(&store, [old, new, new], group(0, &all, 0)).as_deref(), Some("orders-0"));
     assert_eq!(next(&store, [new, new, new], group(1, &all, 0)), None);

@@ -13,7 +13,6 @@ mod server_image;
 mod services;
 mod stateful_set;
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -31,7 +30,7 @@ use server_image::RESTARTED_AT;
 use super::observe::Observed;
 use super::validate::ValidStore;
 use crate::names;
-use crate::pod_layout::CONFIG_FILE;
+use crate::pod_layout::{CONFIG_FILE, FOUNDED_KEY};
 
 /// The kinds of a store's managed resources.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -162,11 +161,12 @@ fn service_account(store: &ValidStore) -> ServiceAccount {
     }
 }
 
-/// The server's configuration file.
+/// The server's configuration file, and whether its group exists.
 fn config_map(store: &ValidStore) -> ConfigMap {
+    let founded = store.is_founded.then(|| (FOUNDED_KEY.to_owned(), "true".to_owned()));
     ConfigMap {
         metadata: store.metadata(names::config_map(&store.name)),
-        data: Some(BTreeMap::from([(CONFIG_FILE.to_owned(), store.config.to_yaml())])),
+        data: Some([(CONFIG_FILE.to_owned(), store.config.to_yaml())].into_iter().chain(founded).collect()),
         ..ConfigMap::default()
     }
 }

@@ -15,6 +15,8 @@ const LAG: u64 = 100;
 pub struct Group {
     /// The address of the leader, if there is one.
     pub leader: Option<String>,
+    /// How many more members may fail. Only the leader reports this.
+    pub spare_members: Option<usize>,
     /// The members.
     pub members: Vec<GroupMember>,
 }
@@ -54,10 +56,12 @@ impl Group {
         })
     }
 
-    /// Whether every member takes part in decisions and has nearly all entries.
+    /// Whether every member responds, takes part in decisions and has nearly all entries.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        self.leader.is_some() && self.members.iter().all(GroupMember::has_caught_up)
+        // The pod on a lost node stays ready for a while, and on an idle store it lacks no entries.
+        let all_respond = self.spare_members >= Some(self.members.len().saturating_sub(1) / 2);
+        self.leader.is_some() && all_respond && self.members.iter().all(GroupMember::has_caught_up)
     }
 
     /// Whether all members are among the first `count` pods of the store.

@@ -3,7 +3,7 @@
 //! The members change their group themselves, as soon as their command lists other ones. Invariants:
 //! * a pod starts as a member or alone as its own template says, so no pod ever serves an empty store beside the others;
 //! * there are at least as many pods as the group has members, so that a majority can always answer;
-//! * a group stays a group, even with one member.
+//! * a group stays a group, even with one member, and does not begin again after the loss of all volumes.
 
 use k8s_openapi::api::apps::v1::StatefulSetSpec;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -65,7 +65,8 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
         _ if is_held || is_restoring(observed) || former_claims(&store.name, observed).next().is_some() => (1, None),
         _ => (store.members, store.group),
     };
-    ValidStore { members, group, ..store }
+    let is_founded = observed.group.is_some() || set.is_some_and(|set| set.annotations().contains_key(names::FOUNDED));
+    ValidStore { members, group, is_founded, ..store }
 }
 
 fn is_restoring(observed: &Observed) -> bool {

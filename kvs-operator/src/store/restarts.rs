@@ -59,7 +59,11 @@ pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'
     let staying = store.group.unwrap_or(store.members);
     let leaves =
         |pod: &Pod| (staying..store.members).any(|ordinal| pod.name_any() == names::member(&store.name, ordinal));
-    let is_quiet = |pod: &Pod| has_started(pod) && (is_ready(pod) || leaves(pod) || role(pod).is_none());
+    let is_quiet = |pod: &Pod| match role(pod) {
+        Some(_) => has_started(pod) && (is_ready(pod) || leaves(pod)),
+        // A pod that never found a node must not block the way back.
+        None => has_started(pod) || leaves(pod),
+    };
     let may_stop = match &observed.group {
         // The first member has the data and is not in a group yet. The others wait for it.
         None => observed.pods.iter().filter(|pod| is_ready(pod)).count() == 1,

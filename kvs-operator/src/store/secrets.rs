@@ -115,7 +115,8 @@ impl Secrets {
     }
 }
 
-/// Creates the Secret that the members of a store prove to each other, if it does not exist yet. Only the members read it.
+/// Creates the Secret with which the members of a store authenticate, if it does not exist yet. An administrator may change
+/// it.
 ///
 /// # Errors
 /// When the API server refuses the Secret or does not respond.
@@ -132,7 +133,6 @@ pub async fn create_peers_secret(cluster: &Cluster, store: &ValidStore) -> Resul
     let secret = Secret {
         metadata: store.metadata(name.clone()),
         string_data: Some([(PEERS_KEY.to_owned(), text)].into()),
-        immutable: Some(true),
         ..Secret::default()
     };
     secrets.create(&name, &secret).await

@@ -72,6 +72,7 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
         owner: owner(store),
         members,
         group: (members > 1).then_some(members),
+        is_founded: false,
         warnings: [engine.warning(), image::warning(&image)].into_iter().flatten().collect(),
         image_pull_policy: spec.image_pull_policy.unwrap_or_else(|| image::default_pull_policy(&image)),
         image,

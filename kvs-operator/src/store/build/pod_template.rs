@@ -4,8 +4,9 @@
 //! template changes only if the pod must restart, because any change restarts the pod.
 
 use k8s_openapi::api::core::v1::{
-    ConfigMapVolumeSource, Container, ContainerPort, EnvVar, EnvVarSource, HTTPGetAction, Lifecycle, LifecycleHandler,
-    ObjectFieldSelector, PodSpec, PodTemplateSpec, Probe, SleepAction, TopologySpreadConstraint, Volume, VolumeMount,
+    ConfigMapKeySelector, ConfigMapVolumeSource, Container, ContainerPort, EnvVar, EnvVarSource, HTTPGetAction,
+    Lifecycle, LifecycleHandler, ObjectFieldSelector, PodSpec, PodTemplateSpec, Probe, SleepAction,
+    TopologySpreadConstraint, Volume, VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -16,9 +17,9 @@ use crate::crd::Spread;
 use crate::names;
 use crate::pod_layout::{
     ADMIN_PORT_NAME, AUTH_FILE, AUTH_MOUNT, AUTH_VOLUME, CA_KEY, CERTIFICATE_KEY, CLIENT_PORT_NAME, CONFIG_FILE,
-    CONFIG_MOUNT, CONFIG_VOLUME, DATA_MOUNT, DATA_VOLUME, PEER_PORT_NAME, PEERS_KEY, PEERS_MOUNT, PEERS_VOLUME,
-    PRIVATE_KEY_KEY, SERVER_BINARY, SERVER_CONTAINER, TERMINATION_LOG, TLS_MOUNT, TLS_VOLUME, container_security,
-    mount, mount_read_only, pod_security, secret_volume,
+    CONFIG_MOUNT, CONFIG_VOLUME, DATA_MOUNT, DATA_VOLUME, FOUNDED_KEY, PEER_PORT_NAME, PEERS_KEY, PEERS_MOUNT,
+    PEERS_VOLUME, PRIVATE_KEY_KEY, SERVER_BINARY, SERVER_CONTAINER, TERMINATION_LOG, TLS_MOUNT, TLS_VOLUME,
+    container_security, mount, mount_read_only, pod_security, secret_volume,
 };
 use crate::store::members::{self, MEMBERS_FLAG};
 use crate::store::validate::{ServerTls, ValidStore};
@@ -75,7 +76,7 @@ fn container(store: &ValidStore) -> Container {
         image: Some(store.image.clone()),
         image_pull_policy: Some(store.image_pull_policy.as_str().to_owned()),
         command: Some(command(store)),
-        env: store.group.map(|_| vec![pod_name()]),
+        env: store.group.map(|_| vec![pod_name(), founded(store)]),
         ports: Some(vec![
             port(CLIENT_PORT_NAME, CLIENT_PORT),
             port(PEER_PORT_NAME, PEER_PORT),
@@ -120,7 +121,15 @@ fn pod_name() -> EnvVar {
     EnvVar { name: NAME_VARIABLE.to_owned(), value: None, value_from }
 }
 
-/// Keeps the server running until every node knows that new connections go to the other members.
+/// Tells a server at its start whether its group exists. The value is in the ConfigMap, so that it restarts no pod.
+fn founded(store: &ValidStore) -> EnvVar {
+    let (name, key) = (names::config_map(&store.name), FOUNDED_KEY.to_owned());
+    let config_map_key_ref = Some(ConfigMapKeySelector { name, key, optional: Some(true) });
+    let value_from = Some(EnvVarSource { config_map_key_ref, ..EnvVarSource::default() });
+    EnvVar { name: "KVS_REPLICATION_FOUNDED".to_owned(), value: None, value_from }
+}
+
+/// Keeps the server running until every node sends new connections to the other members.
 fn stop_late() -> Lifecycle {
     let sleep = SleepAction { seconds: UNLISTED_SECONDS };
     Lifecycle {

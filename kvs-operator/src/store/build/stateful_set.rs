@@ -25,7 +25,9 @@ const REVISION_HISTORY_LIMIT: i32 = 10;
 
 pub(super) fn build(store: &ValidStore, config_hash: &str, live: Option<&StatefulSet>) -> StatefulSet {
     let mut metadata = store.metadata(store.name.clone());
-    metadata.annotations = store.group.map(|_| [(names::MEMBERS.to_owned(), store.members.to_string())].into());
+    let founded = store.is_founded.then(|| (names::FOUNDED.to_owned(), "true".to_owned()));
+    let members = (names::MEMBERS.to_owned(), store.members.to_string());
+    metadata.annotations = store.group.map(|_| [members].into_iter().chain(founded).collect());
     StatefulSet {
         metadata,
         spec: Some(StatefulSetSpec {

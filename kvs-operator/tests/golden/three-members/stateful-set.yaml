@@ -2,9 +2,9 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: e6e4c7a64a39efc5
+    kvs.aryavarth.io/applied-hash: ed0e0a69cbc815d0
     kvs.aryavarth.io/members: '3'
-    kvs.aryavarth.io/template-hash: 9a235ecb22b79f39
+    kvs.aryavarth.io/template-hash: 3e8964109d0a9e05
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders
@@ -66,6 +66,12 @@ spec:
             fieldRef:
               apiVersion: v1
               fieldPath: metadata.name
+        - name: KVS_REPLICATION_FOUNDED
+          valueFrom:
+            configMapKeyRef:
+              key: founded
+              name: orders-config
+              optional: true
         image: localhost/aryavarth/kvs-server:0.1.0
         imagePullPolicy: IfNotPresent
         lifecycle:
