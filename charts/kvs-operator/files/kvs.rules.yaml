@@ -81,6 +81,15 @@ groups:
       description: Reads and writes on {{ if $labels.pod }}{{ $labels.namespace }}/{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} have failed for 2 minutes because most members of the store are down or unreachable.
       runbook_url: docs/runbooks.md#kvsnoleader
       summary: A replicated store has no leader.
+  - alert: KvsQuorumAtRisk
+    expr: min by (cluster, namespace, kvsstore) (kvs_replication_spare_members and kvs_replication_members > 1) == 0
+    for: 10m
+    labels:
+      severity: warning
+    annotations:
+      description: For 10 minutes, {{ $labels.namespace }}/{{ $labels.kvsstore }} has had only as many working members as it needs for a majority.
+      runbook_url: docs/runbooks.md#kvsquorumatrisk
+      summary: A replicated store stops if it loses another member.
   - alert: KvsMemberBehind
     expr: max by (cluster, namespace, kvsstore, member) (kvs_replication_missing_entries) > 1000
     for: 10m

@@ -340,6 +340,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 15m
@@ -526,6 +529,9 @@ tests:
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsMemberBehind
@@ -757,6 +763,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 40m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 40m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 40m
@@ -985,6 +994,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 440m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 440m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 440m
@@ -1173,6 +1185,9 @@ tests:
     exp_alerts: []
   - eval_time: 40m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 40m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 40m
     alertname: KvsMemberBehind
@@ -1656,6 +1671,212 @@ tests:
   - eval_time: 6m
     alertname: KvsNoLeader
     exp_alerts: []
+- name: KvsQuorumAtRisk fires
+  interval: 1m
+  input_series:
+  - series: kvs_replication_members{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090"}
+    values: 3x30
+  - series: kvs_replication_spare_members{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090"}
+    values: '0x30'
+  - series: up{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090"}
+    values: 1x5000
+  - series: up{job="kvs-operator",namespace="kvs-system",pod="kvs-operator-0",instance="10.0.0.2:9090"}
+    values: 1x5000
+  - series: kvs_operator_leader{job="kvs-operator",namespace="kvs-system",pod="kvs-operator-0",instance="10.0.0.2:9090"}
+    values: 1x5000
+  alert_rule_test:
+  - eval_time: 15m
+    alertname: KvsQuorumAtRisk
+    exp_alerts:
+    - exp_labels:
+        kvsstore: orders
+        namespace: shop
+        severity: warning
+      exp_annotations:
+        description: For 10 minutes, shop/orders has had only as many working members as it needs for a majority.
+        runbook_url: docs/runbooks.md#kvsquorumatrisk
+        summary: A replicated store stops if it loses another member.
+  - eval_time: 15m
+    alertname: KvsMetricsAbsent
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsStoreUnwatched
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsErrorBudgetBurn
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsErrorBudgetSlowBurn
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsLatencyBudgetBurn
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsLatencyBudgetSlowBurn
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsRequestsHang
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsFsyncSlow
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsFsyncVerySlow
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsWriteStalls
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsStoreFailed
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsCorruption
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsInternalErrors
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsReadOnly
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsDataFilesMissing
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsDiskSpaceLow
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsDiskWillFill
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsCompactionFailing
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsCompactionStuck
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsSpaceAmplification
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsPoolSaturated
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsPoolRejectingWork
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsPoolPanics
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsCpuSaturated
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsConnectionsNearLimit
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsConnectionsExhausted
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsAcceptErrors
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsDescriptorsLow
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsLargeRequestsFillMemory
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsAuthFailures
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsRequestsForbidden
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsHandshakesFailing
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsCertificateExpiresSoon
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsCertificateExpires
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsConfigReloadFailed
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsRestarting
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsRestartsOften
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsScrapesFailing
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsVersionSkew
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsOperatorDown
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsOperatorNoLeader
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsOperatorTwoLeaders
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsStoreNotReady
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsOperatorReconcileErrors
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsOperatorStoresFailing
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsOperatorWatchErrors
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsBackupFailed
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsBackupStoreReplaced
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsBackupLate
+    exp_alerts: []
+- name: 'KvsQuorumAtRisk stays quiet: a rolling update'
+  interval: 1m
+  input_series:
+  - series: kvs_replication_members{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090"}
+    values: 3x30
+  - series: kvs_replication_spare_members{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090"}
+    values: 0x6 1 0x6 1 0x15
+  - series: up{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090"}
+    values: 1x5000
+  - series: up{job="kvs-operator",namespace="kvs-system",pod="kvs-operator-0",instance="10.0.0.2:9090"}
+    values: 1x5000
+  - series: kvs_operator_leader{job="kvs-operator",namespace="kvs-system",pod="kvs-operator-0",instance="10.0.0.2:9090"}
+    values: 1x5000
+  alert_rule_test:
+  - eval_time: 15m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+- name: 'KvsQuorumAtRisk stays quiet: a store that has one member again'
+  interval: 1m
+  input_series:
+  - series: kvs_replication_members{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090"}
+    values: 1x30
+  - series: kvs_replication_spare_members{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090"}
+    values: '0x30'
+  - series: up{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090"}
+    values: 1x5000
+  - series: up{job="kvs-operator",namespace="kvs-system",pod="kvs-operator-0",instance="10.0.0.2:9090"}
+    values: 1x5000
+  - series: kvs_operator_leader{job="kvs-operator",namespace="kvs-system",pod="kvs-operator-0",instance="10.0.0.2:9090"}
+    values: 1x5000
+  alert_rule_test:
+  - eval_time: 15m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
 - name: KvsMemberBehind fires
   interval: 1m
   input_series:
@@ -2051,6 +2272,9 @@ tests:
     alertname: KvsStoreUnwatched
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 15m
@@ -2216,6 +2440,9 @@ tests:
     alertname: KvsStoreUnwatched
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 15m
@@ -2345,6 +2572,9 @@ tests:
     exp_alerts: []
   - eval_time: 115m
     alertname: KvsStoreUnwatched
+    exp_alerts: []
+  - eval_time: 115m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 115m
     alertname: KvsMemberBehind
@@ -2478,6 +2708,9 @@ tests:
     exp_alerts: []
   - eval_time: 70m
     alertname: KvsStoreUnwatched
+    exp_alerts: []
+  - eval_time: 70m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 70m
     alertname: KvsMemberBehind
@@ -2651,6 +2884,9 @@ tests:
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsNotReady
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsMemberBehind
@@ -2835,6 +3071,9 @@ tests:
     alertname: KvsNotReady
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 15m
@@ -2981,6 +3220,9 @@ tests:
     exp_alerts: []
   - eval_time: 70m
     alertname: KvsNotReady
+    exp_alerts: []
+  - eval_time: 70m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 70m
     alertname: KvsMemberBehind
@@ -3164,6 +3406,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 10m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 10m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 10m
@@ -3329,6 +3574,9 @@ tests:
     exp_alerts: []
   - eval_time: 20m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 20m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 20m
     alertname: KvsMemberBehind
@@ -3544,6 +3792,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 20m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 20m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 20m
@@ -3751,6 +4002,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 20m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 20m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 20m
@@ -3918,6 +4172,9 @@ tests:
     exp_alerts: []
   - eval_time: 5m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 5m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 5m
     alertname: KvsMemberBehind
@@ -4118,6 +4375,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 10m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 10m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 10m
@@ -4308,6 +4568,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 30m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 30m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 30m
@@ -4481,6 +4744,9 @@ tests:
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsMemberBehind
@@ -4673,6 +4939,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 10m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 10m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 10m
@@ -4834,6 +5103,9 @@ tests:
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsMemberBehind
@@ -5031,6 +5303,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 20m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 20m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 20m
@@ -5204,6 +5479,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 60m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 60m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 60m
@@ -5373,6 +5651,9 @@ tests:
     exp_alerts: []
   - eval_time: 30m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 30m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 30m
     alertname: KvsMemberBehind
@@ -5556,6 +5837,9 @@ tests:
     exp_alerts: []
   - eval_time: 40m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 40m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 40m
     alertname: KvsMemberBehind
@@ -5744,6 +6028,9 @@ tests:
     exp_alerts: []
   - eval_time: 60m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 60m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 60m
     alertname: KvsMemberBehind
@@ -5950,6 +6237,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 20m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 20m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 20m
@@ -6132,6 +6422,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 20m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 20m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 20m
@@ -6306,6 +6599,9 @@ tests:
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsMemberBehind
@@ -6499,6 +6795,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 20m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 20m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 20m
@@ -6681,6 +6980,9 @@ tests:
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsMemberBehind
@@ -6880,6 +7182,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 15m
@@ -7073,6 +7378,9 @@ tests:
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsMemberBehind
@@ -7273,6 +7581,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 15m
@@ -7465,6 +7776,9 @@ tests:
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsMemberBehind
@@ -7662,6 +7976,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 20m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 20m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 20m
@@ -7856,6 +8173,9 @@ tests:
     exp_alerts: []
   - eval_time: 20m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 20m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 20m
     alertname: KvsMemberBehind
@@ -8056,6 +8376,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 20m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 20m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 20m
@@ -8248,6 +8571,9 @@ tests:
     exp_alerts: []
   - eval_time: 30m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 30m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 30m
     alertname: KvsMemberBehind
@@ -8461,6 +8787,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 30m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 30m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 30m
@@ -8670,6 +8999,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 15m
@@ -8853,6 +9185,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 15m
@@ -9027,6 +9362,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 15m
@@ -9178,6 +9516,9 @@ tests:
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsMemberBehind
@@ -9353,6 +9694,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 15m
@@ -9521,6 +9865,9 @@ tests:
     exp_alerts: []
   - eval_time: 170m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 170m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 170m
     alertname: KvsMemberBehind
@@ -9696,6 +10043,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 25m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 25m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 25m
@@ -9866,6 +10216,9 @@ tests:
     exp_alerts: []
   - eval_time: 80m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 80m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 80m
     alertname: KvsMemberBehind
@@ -10062,6 +10415,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 10m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 10m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 10m
@@ -10245,6 +10601,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 10m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 10m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 10m
@@ -10415,6 +10774,9 @@ tests:
     exp_alerts: []
   - eval_time: 30m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 30m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 30m
     alertname: KvsMemberBehind
@@ -10613,6 +10975,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 10m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 10m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 10m
@@ -10789,6 +11154,9 @@ tests:
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsMemberBehind
@@ -11009,6 +11377,9 @@ tests:
     exp_alerts: []
   - eval_time: 14m
     alertname: KvsStoreUnwatched
+    exp_alerts: []
+  - eval_time: 14m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 14m
     alertname: KvsMemberBehind
@@ -11372,6 +11743,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 30m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 30m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 30m
@@ -11546,6 +11920,9 @@ tests:
     exp_alerts: []
   - eval_time: 30m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 30m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 30m
     alertname: KvsMemberBehind
@@ -11725,6 +12102,9 @@ tests:
     exp_alerts: []
   - eval_time: 40m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 40m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 40m
     alertname: KvsMemberBehind
@@ -11931,6 +12311,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 10m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 10m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 10m
@@ -12117,6 +12500,9 @@ tests:
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsMemberBehind
@@ -12311,6 +12697,9 @@ tests:
     alertname: KvsNoLeader
     exp_alerts: []
   - eval_time: 70m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 70m
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 70m
@@ -12495,6 +12884,9 @@ tests:
     exp_alerts: []
   - eval_time: 70m
     alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 70m
+    alertname: KvsQuorumAtRisk
     exp_alerts: []
   - eval_time: 70m
     alertname: KvsMemberBehind

@@ -103,6 +103,22 @@ KvsNoLeader:
 - at: 6m
   series:
     'kvs_request_errors_total{S,code="no_leader"}': 0x4 50x20
+KvsQuorumAtRisk:
+- at: 15m
+  fires: {kvsstore: orders, namespace: shop}
+  series:
+    'kvs_replication_members{S}': '3x30'
+    'kvs_replication_spare_members{S}': '0x30'
+- what: a rolling update
+  at: 15m
+  series:
+    'kvs_replication_members{S}': '3x30'
+    'kvs_replication_spare_members{S}': 0x6 1 0x6 1 0x15
+- what: a store that has one member again
+  at: 15m
+  series:
+    'kvs_replication_members{S}': '1x30'
+    'kvs_replication_spare_members{S}': '0x30'
 KvsMemberBehind:
 - at: 15m
   fires: {kvsstore: orders, member: orders-2, namespace: shop}

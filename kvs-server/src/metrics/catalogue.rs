@@ -208,10 +208,13 @@ catalogue! {
         "Do writes arrive faster than the disk can handle?");
 
     REPLICATION_MEMBERS = gauge("kvs_replication_members", Count, &[],
-        "Members that vote, as far as this member knows. Only servers that replicate their data have the metrics kvs_replication_*.",
-        "How many members can the store lose?");
+        "Members that vote, according to this member. Only servers that replicate their data have the metrics kvs_replication_*.",
+        "How many members does the store have?");
     REPLICATION_LEADER = gauge("kvs_replication_leader", Flag, &[],
-        "1 while this member is the leader, as far as it knows.", "Which member leads?");
+        "1 while this member acts as the leader.", "Which member leads?");
+    REPLICATION_SPARE_MEMBERS = gauge("kvs_replication_spare_members", Count, &[],
+        "Members that may still fail before the store stops. Only the leader has this metric.",
+        "How many members can the store lose?");
     REPLICATION_MISSING_ENTRIES = gauge("kvs_replication_missing_entries", Count, &["member"],
         "Log entries that another member lacks, by the name of its pod or its address. Only the leader has this metric.",
         "Which member is behind the others?");

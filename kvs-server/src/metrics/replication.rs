@@ -14,6 +14,7 @@ use super::{catalogue, int};
 pub(crate) struct ReplicationMetrics {
     members: IntGaugeVec,
     leader: IntGaugeVec,
+    spare_members: IntGaugeVec,
     missing_entries: IntGaugeVec,
 }
 
@@ -22,6 +23,7 @@ impl ReplicationMetrics {
         Self {
             members: builder.gauges(&catalogue::REPLICATION_MEMBERS),
             leader: builder.gauges(&catalogue::REPLICATION_LEADER),
+            spare_members: builder.gauges(&catalogue::REPLICATION_SPARE_MEMBERS),
             missing_entries: builder.gauges(&catalogue::REPLICATION_MISSING_ENTRIES),
         }
     }
@@ -32,6 +34,10 @@ impl ReplicationMetrics {
         let set = |gauge: &IntGaugeVec, value| gauge.with_label_values::<&str>(&[]).set(value);
         set(&self.members, int(voters));
         set(&self.leader, (status["role"] == "leader").into());
+        self.spare_members.reset();
+        if let Some(spare) = status["spareMembers"].as_u64() {
+            set(&self.spare_members, int(spare));
+        }
         self.missing_entries.reset();
         let addresses: Vec<&str> = members.iter().filter_map(|member| member["address"].as_str()).collect();
         for (member, name) in members.iter().zip(names(&addresses)) {

@@ -159,9 +159,13 @@ const PANELS: &[Panel] = &[
             Count,
             &[
                 ("max by (namespace, kvsstore) (kvs_replication_members{S})", "members: {{namespace}}/{{kvsstore}}"),
+                (
+                    "min by (namespace, kvsstore) (kvs_replication_spare_members{S})",
+                    "may fail: {{namespace}}/{{kvsstore}}",
+                ),
                 ("max by (namespace, pod) (kvs_replication_leader{S}) > 0", "leader: {{namespace}}/{{pod}}"),
             ],
-            "How many members does each store have, and which one leads?",
+            "How many members does each store have, how many of them may fail, and which one leads?",
         )
     },
     Panel {

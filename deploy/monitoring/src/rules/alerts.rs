@@ -155,6 +155,7 @@ pub const ALERTS: &[Alert] = &[
         summary: "A replicated store has no leader.",
         description: "Reads and writes on {target} have failed for 2 minutes because most members of the store are down or unreachable.",
         with: &[
+            "KvsQuorumAtRisk",
             "KvsMemberBehind",
             "KvsDown",
             "KvsNotReady",
@@ -165,6 +166,17 @@ pub const ALERTS: &[Alert] = &[
             "KvsLatencyBudgetBurn",
             "KvsLatencyBudgetSlowBurn",
         ],
+    },
+    Alert {
+        name: "KvsQuorumAtRisk",
+        severity: Ticket,
+        by: Store,
+        // A member is missing for less time in a rolling update.
+        expression: "min by (%store) (kvs_replication_spare_members and kvs_replication_members > 1) == 0",
+        wait: "10m",
+        summary: "A replicated store stops if it loses another member.",
+        description: "For 10 minutes, {{ $labels.namespace }}/{{ $labels.kvsstore }} has had only as many working members as it needs for a majority.",
+        with: &["KvsMemberBehind", "KvsDown", "KvsNotReady", "KvsStoreDegraded"],
     },
     Alert {
         name: "KvsMemberBehind",

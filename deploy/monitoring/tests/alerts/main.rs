@@ -57,7 +57,7 @@ const OF_NO_SERVER: [&str; 13] = [
     "KvsBackupLate",
 ];
 /// Alerts of replicated stores. members.rs tests them.
-const OF_GROUPS: [&str; 2] = ["KvsNoLeader", "KvsMemberBehind"];
+const OF_GROUPS: [&str; 3] = ["KvsNoLeader", "KvsQuorumAtRisk", "KvsMemberBehind"];
 /// Alerts that fire correctly if the disk of the test machine is nearly full.
 const OF_THE_MACHINE: [&str; 2] = ["KvsDiskSpaceLow", "KvsDiskWillFill"];
 /// Servers whose data is on a separate volume.

@@ -29,6 +29,7 @@ fn members_in_trouble_raise_their_alerts() {
     let writes = Background::start(leader.addr, Wire::JsonLines, vec![Group::sets(4, 1, 1_000)]);
     paused.signal(Signal::STOP);
     until("a member is behind", || is_firing("KvsMemberBehind").then_some(()));
+    until("the quorum is at risk", || is_firing("KvsQuorumAtRisk").then_some(()));
     drop(writes);
 
     killed.kill();
