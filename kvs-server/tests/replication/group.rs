@@ -1,8 +1,9 @@
-//! `Members`: three servers with the same data.
+//! `Members`: servers with the same data, usually three.
 #![allow(clippy::unwrap_used, reason = "a test ends at the unexpected")]
 
 use std::net::{SocketAddr, TcpListener};
 use std::sync::RwLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -14,7 +15,7 @@ pub(crate) const MEMBERS: usize = 3;
 /// A member has caught up if it lacks at most this many entries, because clients always write.
 const LAG: u64 = 100;
 
-/// Three members, each with its directory and its two addresses.
+/// Members, each with its directory and its two addresses.
 pub(crate) struct Members {
     /// Each member has its data in the directory with its number.
     pub(crate) folder: TempDir,
@@ -23,6 +24,8 @@ pub(crate) struct Members {
     /// For the other members.
     pub(crate) peers: Vec<SocketAddr>,
     pub(crate) processes: Vec<RwLock<Option<Process>>>,
+    /// The number of members in the list of servers that start. With 0, they do not replicate.
+    pub(crate) listed: AtomicUsize,
     /// Without it, the members use loopback addresses.
     pub(crate) network: Option<Network>,
 }
@@ -33,36 +36,51 @@ impl Members {
     }
 
     pub(crate) fn start_in(folder: TempDir, network: Option<Network>) -> Self {
-        let mut addrs: Vec<SocketAddr> = match &network {
-            Some(_) => {
-                [4000, 5000].iter().flat_map(|port| (0..MEMBERS).map(|n| (Network::address(n), *port).into())).collect()
-            }
-            None => {
-                let free: Vec<_> = (0..2 * MEMBERS).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-                free.iter().map(|listener| listener.local_addr().unwrap()).collect()
-            }
-        };
-        let peers = addrs.split_off(MEMBERS);
-        std::fs::write(folder.path().join("secret"), "a secret of the members of a test").unwrap();
-        let processes = (0..MEMBERS).map(|_| RwLock::default()).collect();
-        let members = Self { folder, addrs, peers, processes, network };
+        let members = Self::new(folder, network, MEMBERS);
         (0..MEMBERS).for_each(|number| members.start_one(number));
-        until("all members take part in decisions", || {
-            (0..MEMBERS).all(|number| members.is_ready(number)).then_some(())
-        });
+        members.wait_until_ready();
         members
     }
 
+    /// Chooses addresses for this many servers, and starts none.
+    pub(crate) fn new(folder: TempDir, network: Option<Network>, count: usize) -> Self {
+        let mut addrs: Vec<SocketAddr> = match &network {
+            Some(_) => {
+                [4000, 5000].iter().flat_map(|port| (0..count).map(|n| (Network::address(n), *port).into())).collect()
+            }
+            None => {
+                let free: Vec<_> = (0..2 * count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
+                free.iter().map(|listener| listener.local_addr().unwrap()).collect()
+            }
+        };
+        let peers = addrs.split_off(count);
+        std::fs::write(folder.path().join("secret"), "a secret of the members of a test").unwrap();
+        let processes = (0..count).map(|_| RwLock::default()).collect();
+        Self { folder, addrs, peers, processes, listed: count.into(), network }
+    }
+
+    pub(crate) fn wait_until_ready(&self) {
+        until("all listed members take part in decisions", || {
+            (0..self.listed.load(Ordering::SeqCst)).all(|number| self.is_ready(number)).then_some(())
+        });
+    }
+
     pub(crate) fn start_one(&self, number: usize) {
-        let list: Vec<String> = self.peers.iter().map(SocketAddr::to_string).collect();
+        let list: Vec<String> =
+            self.peers[..self.listed.load(Ordering::SeqCst)].iter().map(SocketAddr::to_string).collect();
         let addr = self.addrs[number];
         let mut command = crate::support::command();
         command.current_dir(&self.folder).args(["--data-dir", &number.to_string(), "--addr", &addr.to_string()]);
-        command.args(["--admin-addr", &format!("{}:0", addr.ip()), "--replication-members", &list.join(",")]);
-        command.args(["--replication-self", &list[number]]);
+        command.args(["--admin-addr", &format!("{}:0", addr.ip())]);
+        // So that a copy of the store is not much larger than its values.
+        command.args(["--compaction-dead-percent", "12"]);
+        if !list.is_empty() {
+            command.args(["--replication-members", &list.join(","), "--replication-secret-file", "secret"]);
+            command.args(["--replication-self", &self.peers[number].to_string()]);
+        }
         let process = match &self.network {
             Some(network) => {
-                command.args(["--allow-unauthenticated", "--replication-secret-file", "secret"]);
+                command.arg("--allow-unauthenticated");
                 network.inside(number, || Process::spawn(&mut command))
             }
             None => Process::spawn(&mut command),
@@ -87,7 +105,7 @@ impl Members {
         process.as_ref().unwrap().metric("kvs_engine_read_only") > 0.0
     }
 
-    /// The member that leads. One that lost the others may not know yet that it does not.
+    /// The member that leads. A former leader that lost the others has a lower term.
     pub(crate) fn leader(&self) -> usize {
         until("a member leads", || {
             let leaders = (0..MEMBERS).map(|number| (self.status(number), number));

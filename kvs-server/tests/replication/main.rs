@@ -1,7 +1,8 @@
 //! The tests with several servers, in a program of their own: they need both cores for a minute.
 
+mod changes;
 mod clients;
-mod full_disk;
+mod disks;
 mod group;
 #[path = "../../../kvs-engine/tests/contract/history.rs"]
 #[allow(dead_code, reason = "the engine's tests use the rest")]

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use kvs_protocol::ErrorCode;
 use rustix::process::Signal;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::clients::work_during;
+use crate::clients::{Client, work_during};
 use crate::group::{MEMBERS, Members};
 use crate::support::document::assert_documented;
 use crate::support::{Wire, is_full, output, say, until};
@@ -107,6 +107,25 @@ fn the_data_of_a_member_opens_only_as_a_member() {
         let (code, _, error) = output(crate::support::command().current_dir(&members.folder).args(arguments));
         assert!(code == Some(2) && error.contains("replicated store"), "{code:?}: {error}");
     }
+}
+
+#[test]
+fn recover_lets_the_last_member_go_on_with_its_data() {
+    let members = Members::start();
+    let ask = |request: Value| until("a request is done", || Client::new(&members, 0).ask(&request));
+    ask(json!({"set": {"key": "k", "value": "v"}}));
+    let last = members.leader();
+    (0..MEMBERS).for_each(|number| members.take(number).kill());
+    for lost in (0..MEMBERS).filter(|number| *number != last) {
+        std::fs::remove_dir_all(members.folder.path().join(lost.to_string())).unwrap();
+    }
+    let mut recover = crate::support::command();
+    let (code, _, error) =
+        output(recover.current_dir(&members.folder).args(["recover", "--data-dir", &last.to_string()]));
+    assert_eq!(code, Some(0), "{error}");
+    (0..MEMBERS).for_each(|number| members.start_one(number));
+    members.wait_until_ready();
+    assert_eq!(ask(json!({"get": {"key": "k"}})), "v");
 }
 
 /// The page uses fixed ports, like its readers.

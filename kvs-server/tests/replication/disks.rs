@@ -1,4 +1,4 @@
-//! The disk of one of three members is full for a while, and clients write.
+//! The disk of one of three members is full for a while or loses its power, and clients write.
 #![allow(clippy::unwrap_used, reason = "a test ends at the unexpected")]
 
 use std::fs::File;
@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use kvs_torture::{FileSystem, LoopMount};
+use rustix::process::Signal;
 use serde_json::json;
 
 use crate::clients::{Client, work_during};
@@ -62,4 +63,56 @@ fn what_three_members_answer_is_linearizable_while_a_disk_is_full() {
             ));
         }
     });
+}
+
+#[test]
+fn what_three_members_answer_is_linearizable_while_one_loses_its_power() {
+    if !is_full() {
+        return say("power losses: only with KVS_TORTURE=full");
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let mut disks: Vec<_> = (0..MEMBERS).map(|number| disk_for(&folder.path().join(number.to_string()))).collect();
+    let members = Members::start_in(folder, None);
+    work_during(&members, |histories| {
+        // The leader twice as often as a follower.
+        for place in [0, 1, 0, 0, 2, 0] {
+            histories.wait_for_writes(WRITES);
+            let victim = (members.leader() + place) % MEMBERS;
+            let process = members.take(victim);
+            // A machine without power sends no response about its failed disk.
+            process.signal(Signal::STOP);
+            disks[victim].cut_power().unwrap();
+            process.kill();
+            histories.wait_for_writes(WRITES);
+            disks[victim].unmount().and_then(|()| disks[victim].mount()).unwrap();
+            members.start_one(victim);
+            members.wait_until_ready();
+            members.catch_up();
+        }
+    });
+}
+
+#[test]
+fn a_member_without_space_for_a_copy_deletes_its_outdated_store() {
+    if !is_full() {
+        return say("a copy on a small disk: only with KVS_TORTURE=full");
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let _disk = disk_for(&folder.path().join("1"));
+    let members = Members::start_in(folder, None);
+    let (mut client, large) = (Client::new(&members, 0), "v".repeat(128 * 1024));
+    let mut write = |keys: std::ops::Range<u32>| {
+        keys.for_each(|key| drop(client.ask(&json!({"set": {"key": (key % 1_000).to_string(), "value": large}}))));
+    };
+    // Half of the small disk.
+    write(0..1_000);
+    members.take(1).stop();
+    // The leader shortens its log several times meanwhile.
+    write(0..2_500);
+    members.start_one(1);
+    let (status, log) = members.take(1).wait();
+    assert!(!status.success() && log.contains("a copy of the store needs"), "{log}");
+    members.start_one(1);
+    members.wait_until_ready();
+    members.catch_up();
 }
