@@ -131,6 +131,13 @@ impl Cluster {
         program.args([Path::new("--state"), state]).args([node])
     }
 
+    /// The file of a node's network namespace.
+    #[must_use]
+    pub fn network_of(&self, node: &str) -> String {
+        let name = self.settings.kubeconfig.parent().and_then(Path::file_name).unwrap_or_default();
+        format!("/run/netns/kvs-{}-{node}", name.display())
+    }
+
     /// A shell command as a user types it in the top directory of this repository. kubectl, helm and kvs-client are on
     /// the path, and this cluster is the current context.
     #[must_use]

@@ -42,6 +42,14 @@ pub(super) async fn among_secrets_and_backups(namespace: Namespace) -> Told {
 
 async fn each(parent: &Namespace, name: &str, undisturbed: &Undisturbed, nth: u64, verdict: Verdict) -> Told {
     let ground = Ground::new(parent, name).await?;
+    let begins = kill_at(&ground, nth, verdict);
+    undisturbed.again(&ground, begins).await?;
+    was_killed(&ground, name);
+    ground.leave().await
+}
+
+/// Kills each operator at its write with this number. The result must be called at each start of an operator.
+pub(super) fn kill_at(ground: &Ground, nth: u64, verdict: Verdict) -> impl Fn() + use<'_> {
     // The number of writes before the current process started.
     let base = Arc::new(AtomicU64::new(0));
     let judged = Arc::clone(&base);
@@ -49,12 +57,14 @@ async fn each(parent: &Namespace, name: &str, undisturbed: &Undisturbed, nth: u6
         let own = asked.writes.saturating_sub(judged.load(Ordering::Relaxed));
         if is_counted(asked) && own >= nth { verdict.clone() } else { Verdict::Pass }
     });
-    let begins = || base.store(ground.proxy.writes().len() as u64, Ordering::Relaxed);
-    undisturbed.again(&ground, begins).await?;
+    move || base.store(ground.proxy.writes().len() as u64, Ordering::Relaxed)
+}
+
+/// Checks that the operator was killed often.
+pub(super) fn was_killed(ground: &Ground, name: &str) {
     let ends = ground.ends.get();
     eprintln!("    {name}: the operator was killed {ends} times");
     assert!(ends >= 10, "it was killed {ends} times only");
-    ground.leave().await
 }
 
 /// Runs the whole sequence once for each write, and kills the operator only before or after that write. The short

@@ -5,12 +5,12 @@
 //! the scale test (`KVS_TORTURE=scale`). To run tests manually, pass a part of their names:
 //!
 //! ```text
-//! KVS_E2E_STATE=.cluster/test KVS_E2E_TOOLS=~/.cache/aryavarth-kvs/tools \
+//! KVS_E2E_STATE=.cluster/test KVS_E2E_TOOLS=~/.cache/aryavarth-kvs/tools nsenter --net=/run/netns/kvs-test \
 //!   cargo test -p kvs-e2e --features cluster --test faults -- crash
 //! ```
 //!
-//! The operator is a local process that manages one namespace, behind a proxy if faults are needed. No pods run there,
-//! because these tests only check the operator's writes.
+//! The operator is a local process that manages one namespace, behind a proxy if faults are needed. Most tests only check
+//! the operator's writes, so no pods run there. `nsenter` lets the operator reach the pods of the other tests.
 //!
 //! Invariants: no other operator is running at the same time. After any fault, a store reaches the same state as
 //! without it.
@@ -22,6 +22,7 @@ mod ground;
 mod handover;
 mod hostile;
 mod lifetime;
+mod members;
 mod mending;
 mod scale;
 mod silence;
@@ -67,6 +68,10 @@ fn stories() -> Vec<Story> {
         Story::new("every_field_that_is_ours_is_restored_and_no_other", mending::every_field),
         Story::new("a_field_that_may_not_stand_beside_ours_is_taken_away", beside::taken_away),
     ];
+    if is_torture() || std::env::var_os("KVS_E2E_LONG").is_some() {
+        let name = "an_operator_killed_while_members_come_and_go_loses_nothing";
+        stories.insert(0, Story::new(name, members::come_and_go).within(TORTURE_LIMIT));
+    }
     if upgrade::previous().is_some() {
         stories.push(Story::new("the_previous_operator_this_one_and_back_restart_no_pod", upgrade::there_and_back));
     } else {

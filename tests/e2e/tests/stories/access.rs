@@ -17,7 +17,8 @@ use super::mishaps::is_told;
 /// The time limit until a server has reloaded a changed Secret. The kubelet updates the mounted files about once a
 /// minute.
 const TAKE_OVER_LIMIT: Duration = Duration::from_secs(180);
-const SPEC: &str = "{auth: {mode: Token, tokenSecretRef: {name: orders-token, key: token}}, tls: {mode: Server, secretName: orders-tls}}";
+/// The spec of a store with a token and TLS.
+pub(super) const SECURED: &str = "{auth: {mode: Token, tokenSecretRef: {name: orders-token, key: token}}, tls: {mode: Server, secretName: orders-tls}}";
 const MUTUAL: &str = "{auth: {mode: Token, tokenSecretRef: {name: orders-token, key: token}}, tls: {mode: Mutual, secretName: orders-tls}}";
 
 /// A store waits for its Secrets and reports this. kvs-client then finds the token and the CA by itself. The running
@@ -25,7 +26,7 @@ const MUTUAL: &str = "{auth: {mode: Token, tokenSecretRef: {name: orders-token, 
 /// not stop the server. With Mutual, kvs-client presents a client certificate.
 pub(super) async fn token_and_tls(namespace: Namespace) -> Told {
     let store = namespace.store("orders");
-    store.apply(SPEC).await?;
+    store.apply(SECURED).await?;
     let message = is_told(&store, "SecretMissing").await?;
     assert!(message.contains("orders-token"), "{message}");
     assert_eq!(condition(&store.read().await?, "Ready")["reason"], "SecretMissing");
@@ -45,7 +46,7 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> Told {
     let pod = store.pod().await?.uid().unwrap_or_default();
     secret(&namespace, "orders-token", &[("token", "second-token-of-this-story")]).await?;
     certificate(&namespace, "orders").await?;
-    store.apply(&SPEC.replacen('{', "{logging: {level: debug}, ", 1)).await?;
+    store.apply(&SECURED.replacen('{', "{logging: {level: debug}, ", 1)).await?;
     until("the server has taken the new Secrets and the new level over", TAKE_OVER_LIMIT, async || {
         // A change of the pod makes the kubelet update the files at once instead of within two minutes.
         namespace
@@ -132,6 +133,8 @@ fn issue(store: &str, namespace: &str) -> Result<(String, String, String), Failu
     let failed = |error: rcgen::Error| Failure::Unexpected(format!("making a certificate: {error}"));
     let mut params = CertificateParams::new(Vec::new()).map_err(failed)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    // OpenSSL takes a certificate with the name of its issuer for a self-signed one.
+    params.distinguished_name.push(rcgen::DnType::CommonName, "CA of this story");
     let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().map_err(failed)?).map_err(failed)?;
     let key = KeyPair::generate().map_err(failed)?;
     let params = CertificateParams::new(vec![format!("{store}.{namespace}.svc")]).map_err(failed)?;
@@ -140,7 +143,7 @@ fn issue(store: &str, namespace: &str) -> Result<(String, String, String), Failu
 }
 
 /// Decodes base64, which kubectl prints for the data of a Secret.
-fn decode(text: &str) -> Result<Vec<u8>, Failure> {
+pub(super) fn decode(text: &str) -> Result<Vec<u8>, Failure> {
     let bytes = serde_json::from_value::<k8s_openapi::ByteString>(json!(text.trim()));
     bytes.map(|bytes| bytes.0).map_err(|error| Failure::Unexpected(format!("no base64: {error}")))
 }

@@ -6,18 +6,25 @@ use futures::try_join;
 use kvs_e2e::namespace::Namespace;
 use kvs_e2e::runner::Told;
 use kvs_e2e::server_process::ServerProcess;
-use kvs_e2e::store::{READY_LIMIT, Store};
+use kvs_e2e::store::{READY_LIMIT, Store, condition};
 use kvs_e2e::{Failure, NotYet, until};
-use serde_json::Value;
+use serde_json::{Value, json};
 
-/// A store gets two more members, loses its leader, the pod of each member and a volume, and has one member again. No write
-/// fails meanwhile, and every acknowledged key is there at the end.
+use super::access::{SECURED, certificate, decode, secret};
+use super::doctor::plugin;
+use super::mishaps::is_told;
+
+/// A store with a token and TLS gets two more members, loses its leader, the pod of each member and a volume, and has one
+/// member again. No write fails meanwhile, and every acknowledged key is there at the end.
 pub(super) async fn members_come_and_go(namespace: Namespace) -> Told {
     let store = namespace.store("orders");
-    store.apply("{}").await?;
+    secret(&namespace, "orders-token", &[("token", "token-of-this-story")]).await?;
+    certificate(&namespace, "orders").await?;
+    let apply = async |more: &str| store.apply(&SECURED.replacen('{', more, 1)).await;
+    apply("{").await?;
     store.ready().await?;
     store.set("order", "kept").await?;
-    store.apply("{replicas: 3}").await?;
+    apply("{replicas: 3, ").await?;
     store.ready().await?;
 
     let is_over = Cell::new(false);
@@ -31,10 +38,10 @@ pub(super) async fn members_come_and_go(namespace: Namespace) -> Told {
     };
     let changes = async {
         lose_leader(&store).await?;
-        store.apply("{replicas: 3, threadPool: {strategy: rayon}}").await?;
+        apply("{replicas: 3, threadPool: {strategy: rayon}, ").await?;
         store.ready().await?;
         lose_volume(&store).await?;
-        store.apply("{threadPool: {strategy: rayon}}").await?;
+        apply("{threadPool: {strategy: rayon}, ").await?;
         store.ready().await?;
         is_over.set(true);
         Ok(())
@@ -48,13 +55,97 @@ pub(super) async fn members_come_and_go(namespace: Namespace) -> Told {
     Ok(())
 }
 
+/// A store has five members, is hibernated, and resumes with three.
+pub(super) async fn hibernates_between_scales(namespace: Namespace) -> Told {
+    let store = with_three_members(&namespace).await?;
+    namespace.kubectl(["scale", "kvsstore/orders", "--replicas=5"]).succeed().await?;
+    has_voters(&store, 5).await?;
+    store.apply("{replicas: 3, desiredState: Hibernated}").await?;
+    until("the store is hibernated", READY_LIMIT, async || {
+        let ready = condition(&store.read().await?, "Ready");
+        if ready["reason"] == "Hibernated" { Ok(()) } else { Err(NotYet(ready.to_string())) }
+    })
+    .await?;
+    store.apply("{replicas: 3}").await?;
+    has_voters(&store, 3).await?;
+    assert_eq!(store.get("order").await?, "kept");
+    Ok(())
+}
+
+/// The members get another secret and larger volumes, by the steps of the documents. No write fails meanwhile.
+pub(super) async fn rotates_and_grows(namespace: Namespace) -> Told {
+    let store = with_three_members(&namespace).await?;
+    let name = namespace.kubectl(["get", "secret", "--output=name"]).succeed().await?.trim().to_owned();
+    let old = decode(&namespace.kubectl(["get", &name, "--output=jsonpath={.data.key}"]).succeed().await?)?;
+    let (old, new) = (String::from_utf8_lossy(&old), "another secret of the members of this story");
+    store.apply("{replicas: 3, storage: {size: 96Mi}}").await?;
+    let is_over = Cell::new(false);
+    let writes = async {
+        while !is_over.get() {
+            store.set("order", "new").await?;
+        }
+        Ok::<_, Failure>(())
+    };
+    let changes = async {
+        for secrets in [format!("{old}\n{new}"), format!("{new}\n{old}"), new.to_owned()] {
+            let patch = json!({"stringData": {"key": secrets}}).to_string();
+            namespace.kubectl(["patch", &name, "--patch", &patch]).succeed().await?;
+            let leader = first(&store, "Leader").await?;
+            let pod = ["get", "pod", &leader, "--output=jsonpath={.metadata.uid}"];
+            let before = namespace.kubectl(pod).succeed().await?;
+            namespace.kubectl(["rollout", "restart", "statefulset/orders"]).succeed().await?;
+            until("the leader's pod is replaced", READY_LIMIT, async || {
+                let uid = namespace.kubectl(pod).succeed().await?;
+                if uid == before { Err(NotYet(uid)) } else { Ok(()) }
+            })
+            .await?;
+            has_voters(&store, 3).await?;
+        }
+        is_over.set(true);
+        Ok(())
+    };
+    try_join!(writes, changes)?;
+    let members = members(&store).await?;
+    assert!(members.iter().all(|member| member["volumeCapacity"] == "96Mi"), "{members:?}");
+    plugin(&store, "doctor", &["orders"]).succeed().await.map(drop)
+}
+
+/// After the loss of all volumes, the store reports the loss instead of serving without data.
+pub(super) async fn loses_all_volumes(namespace: Namespace) -> Told {
+    let store = with_three_members(&namespace).await?;
+    namespace.kubectl(["delete", "pvc", "--all", "--wait=false"]).succeed().await?;
+    namespace.kubectl(["delete", "pod", "--all"]).succeed().await?;
+    let message = is_told(&store, "ServerFailed").await?;
+    assert!(message.contains("lost their data"), "{message}");
+    store.client(["--timeout", "3", "get", "order"]).fail().await.map(drop)
+}
+
+async fn with_three_members(namespace: &Namespace) -> Result<Store, Failure> {
+    let store = namespace.store("orders");
+    store.apply("{replicas: 3}").await?;
+    has_voters(&store, 3).await?;
+    store.set("order", "kept").await?;
+    Ok(store)
+}
+
+/// Waits until the store is ready with this number of members, and all of them vote.
+async fn has_voters(store: &Store, count: usize) -> Told {
+    until(format!("{count} members vote"), 2 * READY_LIMIT, async || {
+        store.ready().await?;
+        let members = members(store).await?;
+        let votes = |member: &Value| member["role"] == "Leader" || member["role"] == "Follower";
+        if members.len() == count && members.iter().all(votes) { Ok(()) } else { Err(NotYet(format!("{members:?}"))) }
+    })
+    .await
+}
+
 /// The members in the status.
-async fn members(store: &Store) -> Result<Vec<Value>, Failure> {
+pub(super) async fn members(store: &Store) -> Result<Vec<Value>, Failure> {
     Ok(store.read().await?.data["status"]["members"].as_array().cloned().unwrap_or_default())
 }
 
 /// The name of the first member with this role.
-async fn first(store: &Store, role: &str) -> Result<String, Failure> {
+pub(super) async fn first(store: &Store, role: &str) -> Result<String, Failure> {
     until(format!("a member is {role}"), READY_LIMIT, async || {
         let members = members(store).await?;
         let found = members.iter().find(|member| member["role"] == role).and_then(|member| member["name"].as_str());

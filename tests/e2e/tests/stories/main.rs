@@ -7,7 +7,7 @@
 //! KVS_E2E_STATE=.cluster/test KVS_E2E_TOOLS=~/.cache/aryavarth-kvs/tools \
 //!   cargo test -p kvs-e2e --features cluster -- strategy
 //! ```
-//! `make test-long` runs more tests (`KVS_E2E_LONG=1`), and `make torture-operator` also those that disturb nodes
+//! `make test-long` runs more tests (`KVS_E2E_LONG=1`), and `make torture-operator` also those that wait minutes for nodes
 //! (`KVS_TORTURE=full`). `KVS_E2E_KEEP=1` keeps the namespaces of failed tests. The infrastructure is in the library of
 //! this crate.
 //!
@@ -25,6 +25,7 @@ mod group;
 mod growth;
 mod helm;
 mod life;
+mod maintenance;
 mod metrics;
 mod mishaps;
 mod monitoring;
@@ -101,6 +102,9 @@ fn longer_act() -> Vec<Story> {
         return Vec::new();
     }
     vec![
+        Story::new("a_group_of_five_hibernates_between_two_changes_of_its_size", group::hibernates_between_scales),
+        Story::new("a_group_rotates_its_secrets_and_grows_its_volumes", group::rotates_and_grows),
+        Story::new("a_group_that_loses_all_volumes_begins_no_empty_store", group::loses_all_volumes),
         Story::new("a_store_that_sleeps_in_a_paused_rollout_wakes_whole", life::paused_rollout_sleeps),
         Story::new("a_volume_that_goes_with_its_store_grows_first", life::volume_that_goes_with_its_store_grows),
         Story::new("a_store_that_sleeps_keeps_its_volume_when_told_to", retention::sleeping_store_keeps_its_volume),
@@ -117,15 +121,22 @@ fn is_torture() -> bool {
     std::env::var("KVS_TORTURE").is_ok_and(|word| word == "full")
 }
 
-/// The tests that must run alone. Only in the longest version.
+/// The tests that must run alone. Only in the long versions.
 fn long_act() -> Vec<Story> {
-    if !is_torture() {
-        return Vec::new();
+    let mut stories = Vec::new();
+    if is_long() {
+        stories.extend([
+            Story::new("a_group_fails_no_request_in_a_rolling_update_and_in_drains", maintenance::no_request_fails),
+            Story::new("a_group_serves_kvs_client_when_a_node_is_lost", maintenance::node_is_lost),
+        ]);
     }
-    vec![
-        Story::new("a_drained_node_keeps_the_volume_and_gives_the_member_back", nodes::drained),
-        Story::new("a_node_that_is_cut_off_is_told_and_gives_the_member_back", nodes::cut_off),
-    ]
+    if is_torture() {
+        stories.extend([
+            Story::new("a_drained_node_keeps_the_volume_and_gives_the_member_back", nodes::drained),
+            Story::new("a_node_that_is_cut_off_is_told_and_gives_the_member_back", nodes::cut_off),
+        ]);
+    }
+    stories
 }
 
 /// The tests that need the results of all others, and those that uninstall the operator.
