@@ -1,5 +1,6 @@
 //! The figures, one file each, in the order of a whole run: who needs the loaded servers comes before who ends them.
 
+pub mod counter;
 pub mod durable_sets;
 pub mod gets;
 pub mod json_by_resp;
@@ -22,6 +23,7 @@ pub fn all() -> Vec<Box<dyn Figure>> {
         Box::new(durable_sets::DurableSets { clients: 8, pipeline: 1 }),
         Box::new(durable_sets::DurableSets { clients: 64, pipeline: 1 }),
         Box::new(durable_sets::DurableSets { clients: 64, pipeline: 16 }),
+        Box::new(counter::Counter),
         Box::new(json_by_resp::JsonByResp),
         Box::new(open_loop::OpenLoop),
         Box::new(readers_beside_writers::ReadersBesideWriters { slow_disk: false }),

@@ -10,7 +10,7 @@ use kvs_load::keys::VALUE_BYTES;
 /// One way to run it.
 #[derive(Debug, Clone, Copy)]
 pub struct Shape {
-    /// `set` or `get`.
+    /// `set`, `get` or `incr`.
     pub test: &'static str,
     pub clients: u64,
     /// Requests that a client sends at once.

@@ -1,0 +1,107 @@
+"""Measures three members on loopback: how long writes pause when the leader ends, and the memory for a million keys.
+
+    failover.py SERVER DIRECTORY    tests/bin/bench-replication runs it
+"""
+
+import json
+import signal
+import socket
+import statistics
+import subprocess
+import sys
+import time
+import urllib.request
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+
+SERVER, DIRECTORY = sys.argv[1:]
+MEMBERS = (1, 2, 3)
+ENDS = 50
+KEYS = 1_000_000
+PIPELINE = 500
+PATIENCE_S = 30
+
+
+def start(number: int, is_member: bool = True) -> subprocess.Popen:
+    command = [SERVER, "--addr", f"127.0.0.1:430{number}", "--admin-addr", f"127.0.0.1:630{number}"]
+    command += ["--data-dir", f"{DIRECTORY}/{number}"]
+    if is_member:
+        command += ["--replication-members", ",".join(f"127.0.0.1:530{member}" for member in MEMBERS)]
+        command += ["--replication-self", f"127.0.0.1:530{number}"]
+    return subprocess.Popen(command, stderr=subprocess.DEVNULL)
+
+
+@contextmanager
+def running(servers: dict[int, subprocess.Popen]) -> Iterator[dict[int, subprocess.Popen]]:
+    try:
+        yield servers
+    finally:
+        for server in servers.values():
+            server.kill()
+            server.wait()
+
+
+def admin(number: int, path: str) -> bytes:
+    """Waits until the admin port of a server responds with success."""
+    deadline = time.monotonic() + PATIENCE_S
+    while True:
+        try:
+            with urllib.request.urlopen(f"http://127.0.0.1:630{number}{path}") as response:
+                return response.read()
+        except OSError:
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(0.02)
+
+
+def leader() -> int:
+    for member in MEMBERS:
+        admin(member, "/readyz")
+    return next(member for member in MEMBERS if json.loads(admin(member, "/status"))["replication"]["role"] == "leader")
+
+
+def connect(number: int):
+    return closing(socket.create_connection(("127.0.0.1", 4300 + number), PATIENCE_S).makefile("rwb"))
+
+
+def set_keys(stream, keys: range) -> bool:
+    """Returns whether all writes were acknowledged."""
+    stream.write(b"".join(b'{"set":{"key":"%024d","value":"%s"}}\n' % (key, b"v" * 150) for key in keys))
+    stream.flush()
+    return all([stream.readline().startswith(b'{"ok"') for _ in keys])
+
+
+def longest_pause_ms(servers: dict[int, subprocess.Popen], how: signal.Signals) -> float:
+    """Ends the leader while one client writes to a follower, and starts it again."""
+    time.sleep(0.3)
+    ended = leader()
+    with connect(ended % len(MEMBERS) + 1) as stream:
+        set_keys(stream, range(1))
+        servers[ended].send_signal(how)
+        times = [time.monotonic()]
+        while len(times) < 10 or servers[ended].poll() is None:
+            if set_keys(stream, range(1)):
+                times.append(time.monotonic())
+            assert time.monotonic() - times[0] < PATIENCE_S, "no member leads"
+    servers[ended] = start(ended)
+    return 1000 * max(later - earlier for earlier, later in zip(times, times[1:]))
+
+
+def memory_mib(servers: dict[int, subprocess.Popen], number: int) -> list[int]:
+    """Writes the keys, and returns the memory of each process without the page cache."""
+    with connect(number) as stream:
+        for first in range(0, KEYS, PIPELINE):
+            assert set_keys(stream, range(first, first + PIPELINE))
+    time.sleep(2)
+    lines = (line for server in servers.values() for line in open(f"/proc/{server.pid}/status"))
+    return [int(line.split()[1]) // 1024 for line in lines if line.startswith("RssAnon")]
+
+
+with running({member: start(member) for member in MEMBERS}) as group:
+    print(f"MiB with {KEYS} keys, each member: {memory_mib(group, leader())}")
+    for end in (signal.SIGKILL, signal.SIGTERM):
+        pauses = [longest_pause_ms(group, end) for _ in range(ENDS)]
+        print(f"pause after {ENDS} times {end.name}: median {statistics.median(pauses):.0f} ms, longest {max(pauses):.0f} ms")
+with running({4: start(4, is_member=False)}) as alone:
+    admin(4, "/readyz")
+    print(f"MiB with {KEYS} keys, a server alone: {memory_mib(alone, 4)}")
