@@ -37,14 +37,24 @@ impl BusyKeys {
             | Operation::Get { key } => counter_of(key),
             Operation::Batch(_) | Operation::Transaction { .. } => WIDE,
         };
-        self.0[counter].fetch_add(ONE_WRITE, Ordering::AcqRel);
+        // A read in the queue holds back later reads, but changes no value.
+        let count = if matches!(operation, Operation::Get { .. }) { 1 } else { ONE_WRITE };
+        self.0[counter].fetch_add(count, Ordering::AcqRel);
         Write { keys: self.clone(), counter }
     }
 
-    /// A number that changes with each write of this key; `None` while one is in progress.
-    pub(crate) fn writes_so_far(&self, key: &[u8]) -> Option<u64> {
-        let [own, wide] = [counter_of(key), WIDE].map(|counter| self.0[counter].load(Ordering::Acquire));
-        ((own | wide) & u64::from(u32::MAX) == 0).then_some(own.wrapping_add(wide))
+    /// Whether no operation on this key is in progress.
+    pub(crate) fn is_idle(&self, key: &[u8]) -> bool {
+        self.counters(key).iter().all(|counter| counter & u64::from(u32::MAX) == 0)
+    }
+
+    /// A number that changes with each write of this key.
+    pub(crate) fn writes_so_far(&self, key: &[u8]) -> u64 {
+        self.counters(key).iter().map(|counter| counter >> 32).sum()
+    }
+
+    fn counters(&self, key: &[u8]) -> [u64; 2] {
+        [counter_of(key), WIDE].map(|counter| self.0[counter].load(Ordering::Acquire))
     }
 }
 

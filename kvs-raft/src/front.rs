@@ -42,8 +42,9 @@ impl Front {
         if let Operation::Get { key } = &operation
             && key != POSITION
             && self.leading.reads_in(term)
-            && let Some(writes) = self.queue.writes_so_far(key)
+            && self.queue.busy.is_idle(key)
         {
+            let writes = self.queue.busy.writes_so_far(key);
             let (front, key, unconfirmed) = (Arc::clone(self), key.clone(), Arc::clone(&self.unconfirmed));
             let read = move |result| front.has_read(Read { term, key, writes, result, completion, unconfirmed });
             return store.submit(operation, Completion::call(read));

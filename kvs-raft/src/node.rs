@@ -107,21 +107,23 @@ impl Node {
 
     /// How this member introduces itself.
     pub(crate) fn hello(&self) -> Hello {
-        let (has_group, leads) = {
+        let (has_group, leads, learners) = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();
             let leads = matches!(leader(&metrics), Leader::Here) && self.front.takes_operations();
-            let voters = metrics.membership_config.membership().voter_ids().filter(|_| leads).collect();
-            (metrics.last_log_index.is_some() || metrics.current_term > 0, voters)
+            let members = metrics.membership_config.membership();
+            let voters = members.voter_ids().filter(|_| leads).collect();
+            (metrics.last_log_index.is_some() || metrics.current_term > 0, voters, members.learner_ids().collect())
         };
         Hello {
             node: *self.raft.node_id(),
             has_group,
             group: self.front.store.group(),
-            has_data: self.front.store.get().stats().keys > 0,
+            has_data: self.front.store.get().stats().keys > 0 || self.own.home.facts().former_group.is_some(),
             has_space: self.front.has_space(),
             members: self.own.members.clone(),
             leads,
+            learners,
         }
     }
 
@@ -198,7 +200,7 @@ impl Node {
             for Read { term: read_in, key, writes, result, completion, unconfirmed } in reads {
                 if term == Some(read_in) {
                     completion.complete(result);
-                } else if self.front.queue.writes_so_far(&key) == Some(writes) {
+                } else if self.front.queue.busy.writes_so_far(&key) == writes {
                     self.front.queue.push(&Operation::Get { key }, 0, completion);
                 } else {
                     // Another attempt could return a write that the client sent after this read.

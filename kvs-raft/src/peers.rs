@@ -34,7 +34,7 @@ pub(crate) struct Hello {
     pub(crate) has_group: bool,
     /// The name of that group, once the member has its data.
     pub(crate) group: Option<GroupId>,
-    /// Whether its store has keys.
+    /// Whether its store has keys, or comes from a group that it left with `recover`.
     pub(crate) has_data: bool,
     /// Whether its disk has space for writes.
     pub(crate) has_space: bool,
@@ -42,6 +42,8 @@ pub(crate) struct Hello {
     pub(crate) members: Vec<String>,
     /// The numbers of the voters, if it is the leader.
     pub(crate) leads: Vec<u64>,
+    /// The numbers of the members that do not vote.
+    pub(crate) learners: Vec<u64>,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -77,7 +77,7 @@ impl Ticket {
 pub(crate) struct Read {
     pub(crate) term: u64,
     pub(crate) key: Vec<u8>,
-    /// The writes of the key before the read; see [`Queue::writes_so_far`].
+    /// The writes of the key before the read; see [`BusyKeys::writes_so_far`].
     pub(crate) writes: u64,
     pub(crate) result: Result<Outcome>,
     pub(crate) completion: Completion,
@@ -98,7 +98,7 @@ struct State {
 #[derive(Default)]
 pub(crate) struct Queue {
     state: Mutex<State>,
-    busy: BusyKeys,
+    pub(crate) busy: BusyKeys,
     group_came: Notify,
     read_came: Notify,
 }
@@ -217,11 +217,6 @@ impl Queue {
 
     pub(crate) fn is_closed(&self) -> bool {
         self.lock().is_closed
-    }
-
-    /// See [`BusyKeys::writes_so_far`].
-    pub(crate) fn writes_so_far(&self, key: &[u8]) -> Option<u64> {
-        self.busy.writes_so_far(key)
     }
 
     /// Answers the groups that were sent, when the member has stopped.

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
+use crate::peers::Hello;
 use crate::peers::connection::Own;
 use crate::store::new_name;
 use crate::tasks::{sleep, timeout};
@@ -41,7 +42,8 @@ async fn others_have_majority(own: &Own) -> bool {
     let others = own.members.iter().filter(|address| **address != own.address);
     let hellos: Vec<_> = join_all(others.map(|address| own.ask(address))).await.into_iter().flatten().collect();
     let node = own.home.facts().node;
-    hellos.iter().filter(|hello| hello.leads.contains(&node)).any(|leader| {
+    let has_this_member = |hello: &&Hello| hello.leads.contains(&node) || hello.learners.contains(&node);
+    hellos.iter().filter(has_this_member).any(|leader| {
         let responding = hellos.iter().filter(|hello| leader.leads.contains(&hello.node)).count();
         responding > leader.leads.len() / 2
     })

@@ -89,7 +89,7 @@ impl CurrentStore {
         File::open(&self.raft).and_then(|folder| folder.sync_all()).map_err(failed)?;
         let name = folder.file_name().map(|name| name.to_string_lossy().into_owned());
         let before = self.home.facts().store;
-        self.home.change(|facts| facts.store = name).map_err(failed)?;
+        self.home.change(|facts| (facts.store, facts.needs_rebuild) = (name, false)).map_err(failed)?;
         received.keep();
         let old = self.current.swap(Arc::new(store));
         // Its content does not matter any more. What stays behind is removed at the next start.
