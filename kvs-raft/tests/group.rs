@@ -1,14 +1,21 @@
 //! `Members`: the members of a store in one process, each with its own directory.
 
-use std::net::TcpListener;
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use kvs_engine::{Clock, Error, KvStore, KvsEngine as _, Options, Result};
 use kvs_raft::{Group, ReplicatedStore, Role};
 use tempfile::TempDir;
+
+/// A loopback address that no other test uses, so that the ports of a stopped member stay free.
+fn own_address() -> Ipv4Addr {
+    static LAST: AtomicU8 = AtomicU8::new(2);
+    let [.., high, low] = std::process::id().to_be_bytes();
+    Ipv4Addr::new(127, high, low, LAST.fetch_add(1, Ordering::Relaxed))
+}
 
 /// Members that reach each other through the loopback interface.
 pub(crate) struct Members {
@@ -31,9 +38,8 @@ impl Members {
     }
 
     pub(crate) fn new(count: usize) -> Self {
-        let listeners: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-        let addresses = listeners.iter().map(|listener| listener.local_addr().unwrap().to_string()).collect();
-        drop(listeners);
+        let host = own_address();
+        let addresses = (0..count).map(|number| format!("{host}:{}", 15_000 + number)).collect();
         Self {
             folder: tempfile::tempdir().unwrap(),
             addresses,

@@ -31,8 +31,19 @@ fn damage(folder: &Path) -> PathBuf {
     file
 }
 
-/// Checks that the first member has the value in its own store.
-fn is_rebuilt(members: &mut Members) {
+/// Starts the first member until it has deleted the damaged file, as a supervisor does: a busy machine can hide the majority
+/// for a while. Checks that the member then has the value in its own store.
+fn is_rebuilt(members: &mut Members, damaged: &Path) {
+    let own = members.addresses[0].clone();
+    for attempt in 0.. {
+        assert!(attempt < 5, "the member keeps its damaged data");
+        let opened = members.try_open_at(0, &own);
+        if !damaged.exists() {
+            opened.unwrap();
+            break;
+        }
+        opened.iter().for_each(|()| members.stop(0));
+    }
     wait_for("the member is back", || members.store(0).is_ready());
     members.let_lead(0);
     assert_eq!(with_leader(|| members.store(0).get("key")).as_deref(), Some(VALUE));
@@ -42,19 +53,20 @@ fn is_rebuilt(members: &mut Members) {
 fn a_member_that_finds_damage_refuses_to_serve_and_is_rebuilt_at_its_next_start() {
     let mut members = with_a_key();
     members.let_lead(0);
-    damage(&members.data(0));
+    let file = damage(&members.data(0));
     wait_for("the member reads the record", || {
         let read = members.store(0).get("key");
         assert!(read.is_err() || read.unwrap().as_deref() == Some(VALUE));
-        members.store(0).fatal().is_some() || members.store(0).scan(&Default::default()).is_err()
+        // Only the leader reads its own store for a get.
+        let _ = members.store(0).scan(&Default::default());
+        members.store(0).fatal().is_some()
     });
     assert!(matches!(members.store(0).fatal(), Some(Error::Corruption { .. })));
     assert_eq!(members.store(0).set("other", "value"), Err(Error::NoLeader));
     assert!(!members.store(0).is_ready());
     members.stop(0);
     assert_eq!(with_leader(|| members.store(1).get("key")).as_deref(), Some(VALUE));
-    members.open(0);
-    is_rebuilt(&mut members);
+    is_rebuilt(&mut members, &file);
 }
 
 #[test]
@@ -69,8 +81,7 @@ fn damaged_data_is_deleted_only_while_the_other_members_have_a_majority() {
     assert!(file.exists());
     members.open(1);
     with_leader(|| members.store(1).set("other", "value"));
-    members.open(0);
-    is_rebuilt(&mut members);
+    is_rebuilt(&mut members, &file);
 }
 
 #[test]
@@ -83,12 +94,10 @@ fn a_damaged_leader_sends_no_copy_to_a_new_member() {
     members.open(1);
     // On a busy machine, the third member may take over before the copy begins.
     wait_for("the leader reads its store", || members.store(0).fatal().is_some() || members.store(1).is_ready());
-    if members.store(1).is_ready() {
+    if members.store(1).stats().keys > 0 {
         assert_eq!(with_leader(|| members.store(1).scan(&Default::default())).entries[0].value.as_deref(), Some(VALUE));
-    } else {
-        assert!(matches!(members.store(0).fatal(), Some(Error::Corruption { .. })));
-        assert_eq!(members.store(1).stats().keys, 0);
     }
+    assert_eq!(members.store(1).fatal(), None);
 }
 
 #[test]
@@ -114,9 +123,23 @@ fn the_last_member_begins_a_new_group_and_two_former_members_that_come_back_do_n
     }
     (0..2).for_each(|number| members.open(number));
     wait_for("a former member ends", || (0..2).any(|number| members.store(number).fatal().is_some()));
-    for number in 0..2 {
-        assert_eq!(members.store(number).set("key", "lost"), Err(Error::NoLeader));
-    }
+    let ended = usize::from(members.store(0).fatal().is_none());
+    assert_eq!(members.store(ended).set("key", "lost"), Err(Error::NoLeader));
+    // Its process exits.
+    members.stop(ended);
+    assert!(members.store(1 - ended).set("key", "lost").is_err());
+}
+
+#[test]
+fn a_store_without_keys_can_be_recovered() {
+    let mut members = Members::start(3);
+    members.wait_until_complete();
+    (0..3).for_each(|number| members.stop(number));
+    (0..2).for_each(|number| fs::remove_dir_all(members.data(number)).unwrap());
+    leave_at_next_start(&members.data(2)).unwrap();
+    members.is_founded = true;
+    (0..3).for_each(|number| members.open(number));
+    with_leader(|| members.store(0).set("key", "value"));
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! `Members`: servers with the same data, usually three.
 #![allow(clippy::unwrap_used, reason = "a test ends at the unexpected")]
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::RwLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -14,6 +14,13 @@ use crate::support::{Process, until};
 pub(crate) const MEMBERS: usize = 3;
 /// A member has caught up if it lacks at most this many entries, because clients always write.
 const LAG: u64 = 100;
+
+/// A loopback address that no other test uses, so that the ports of a stopped member stay free.
+fn own_address() -> Ipv4Addr {
+    static LAST: AtomicU8 = AtomicU8::new(2);
+    let [.., high, low] = std::process::id().to_be_bytes();
+    Ipv4Addr::new(127, high, low, LAST.fetch_add(1, Ordering::Relaxed))
+}
 
 /// Members, each with its directory and its two addresses.
 pub(crate) struct Members {
@@ -44,16 +51,12 @@ impl Members {
 
     /// Chooses addresses for this many servers, and starts none.
     pub(crate) fn new(folder: TempDir, network: Option<Network>, count: usize) -> Self {
-        let mut addrs: Vec<SocketAddr> = match &network {
-            Some(_) => {
-                [4000, 5000].iter().flat_map(|port| (0..count).map(|n| (Network::address(n), *port).into())).collect()
-            }
-            None => {
-                let free: Vec<_> = (0..2 * count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-                free.iter().map(|listener| listener.local_addr().unwrap()).collect()
-            }
+        let loopback = own_address();
+        let address = |number: usize, first_port: u16| {
+            let host = if network.is_some() { Network::address(number) } else { loopback };
+            SocketAddr::from((host, first_port + u16::try_from(number).unwrap()))
         };
-        let peers = addrs.split_off(count);
+        let [addrs, peers] = [14_000, 15_000].map(|port| (0..count).map(|number| address(number, port)).collect());
         std::fs::write(folder.path().join("secret"), "a secret of the members of a test").unwrap();
         let processes = (0..count).map(|_| RwLock::default()).collect();
         Self { folder, addrs, peers, processes, listed: count.into(), network }
