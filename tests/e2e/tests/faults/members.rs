@@ -51,9 +51,7 @@ async fn is_whole(store: &Store, count: usize) -> Told {
         let status = store.ready().await?.data["status"].clone();
         let members = status["members"].as_array().cloned().unwrap_or_default();
         let leaders = members.iter().filter(|member| member["role"] == "Leader").count();
-        let is_whole = members.len() == count
-            && members.iter().all(|member| member["ready"] == true)
-            && leaders == usize::from(count > 1);
+        let is_whole = members.len() == count && members.iter().all(|member| member["ready"] == true) && leaders == 1;
         if is_whole { Ok(()) } else { Err(NotYet(status.to_string())) }
     })
     .await?;
