@@ -85,7 +85,13 @@ async fn open_files(folder: &Path, options: &Options, home: &Arc<Home>) -> Resul
             fs::remove_dir_all(&log_folder).map_err(failed("removing", &log_folder))?;
         }
     }
-    Ok(Front::new(store, open_log()?, queue))
+    let (log, facts) = (open_log()?, home.facts());
+    if log.last_sequence() == 0 && facts.vote().is_some_and(|vote| vote.leader_id().voted_for == facts.node) {
+        // The member ended while it founded its group, before the first entry was durable. It begins again.
+        home.leave_group(facts.store, facts.former_group).map_err(failed("leaving the group of", &raft))?;
+        store.get().leave_group()?;
+    }
+    Ok(Front::new(store, log, queue))
 }
 
 fn store_options(options: &Options, queue: &Arc<Queue>) -> Options {

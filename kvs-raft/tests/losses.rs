@@ -150,3 +150,13 @@ fn members_that_have_all_lost_their_data_begin_no_empty_store() {
     wait_for("the first member ends", || members.store(0).fatal().is_some());
     assert_eq!(members.store(1).get("key"), Err(Error::NoLeader));
 }
+
+#[test]
+fn a_founder_that_has_stored_its_vote_but_not_its_first_entry_founds_again() {
+    let mut members = Members::new(3);
+    let raft = members.data(0).join("raft");
+    fs::create_dir_all(&raft).unwrap();
+    fs::write(raft.join("member.json"), r#"{"node":7,"vote":{"term":1,"node":7,"won":true}}"#).unwrap();
+    (0..3).for_each(|number| members.open(number));
+    with_leader(|| members.store(1).set("key", "value"));
+}
