@@ -317,3 +317,9 @@ fn a_new_group_survives_the_loss_of_its_leader_as_soon_as_its_members_are_ready(
         });
     }
 }
+
+/// A member builds a snapshot right after it has received one that is newer than its metadata.
+#[test]
+fn a_snapshot_is_never_ahead_of_the_applied_entries() {
+    History::of(456);
+}

@@ -55,7 +55,9 @@ struct Group {
 pub(crate) struct State {
     store: Arc<CurrentStore>,
     position: Option<Position>,
-    members: StoredMembership,
+    /// The last entry that was passed to this state, and the members at that entry. The store is ahead of it after a
+    /// snapshot that was newer than its metadata.
+    meta: SnapshotMetaOf<Types>,
     leading: Arc<Leading>,
 }
 
@@ -73,8 +75,16 @@ impl State {
     /// # Errors
     /// I/O errors of the store.
     pub(crate) fn open(store: Arc<CurrentStore>, leading: Arc<Leading>) -> io::Result<Self> {
-        let mut state = Self { store, position: None, members: StoredMembership::default(), leading };
+        let last_membership = match read(&store, MEMBERS)? {
+            Some(Group { term, index, members }) => {
+                StoredMembership::new(Some(LogId::new_term_index(term, index)), members.try_into()?)
+            }
+            None => StoredMembership::default(),
+        };
+        let meta = SnapshotMetaOf::<Types> { last_log_id: None, last_membership };
+        let mut state = Self { store, position: None, meta, leading };
         state.read_position()?;
+        state.meta.last_log_id = state.applied();
         Ok(state)
     }
 
@@ -84,9 +94,6 @@ impl State {
             self.store.options.clock.advance_to(at);
             self.leading.applied(term, index);
         }
-        if let Some(Group { term, index, members }) = read(&self.store, MEMBERS)? {
-            self.members = StoredMembership::new(Some(LogId::new_term_index(term, index)), members.try_into()?);
-        }
         Ok(())
     }
 
@@ -94,12 +101,12 @@ impl State {
         self.position.map(|Position { term, index, .. }| LogId::new_term_index(term, index))
     }
 
-    fn meta(&self) -> SnapshotMetaOf<Types> {
-        SnapshotMetaOf::<Types> { last_log_id: self.applied(), last_membership: self.members.clone() }
-    }
-
     pub(crate) async fn apply_one(&mut self, entry: &Entry) -> io::Result<Results> {
         let (term, index) = (**entry.log_id.committed_leader_id(), entry.log_id.index());
+        self.meta.last_log_id = Some(entry.log_id);
+        if let EntryPayload::Membership(members) = &entry.payload {
+            self.meta.last_membership = StoredMembership::new(Some(entry.log_id), members.clone());
+        }
         if self.position.is_some_and(|position| index <= position.index) {
             // A snapshot can be newer than its metadata says.
             self.leading.applied(term, index);
@@ -130,9 +137,6 @@ impl State {
         self.position = Some(position);
         // Otherwise a member whose clock is behind would give new keys an expiry that has passed for the group.
         self.store.options.clock.advance_to(position.at);
-        if let EntryPayload::Membership(members) = &entry.payload {
-            self.members = StoredMembership::new(Some(entry.log_id), members.clone());
-        }
         self.leading.applied(term, index);
         // The last one is that of the position.
         results.pop();
@@ -145,7 +149,7 @@ impl RaftStateMachine<Types> for State {
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
-        Ok((self.applied(), self.members.clone()))
+        Ok((self.meta.last_log_id, self.meta.last_membership.clone()))
     }
 
     async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
@@ -164,13 +168,14 @@ impl RaftStateMachine<Types> for State {
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
-        Builder { store: Arc::clone(&self.store), meta: self.meta() }
+        Builder { store: Arc::clone(&self.store), meta: self.meta.clone() }
     }
 
-    async fn install_snapshot(&mut self, _: &SnapshotMetaOf<Types>, snapshot: Snapshot) -> io::Result<()> {
+    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, snapshot: Snapshot) -> io::Result<()> {
         let received = snapshot.into_folder().await?;
         let store = Arc::clone(&self.store);
         machine::blocking(move || store.replace(received).map_err(io_error)).await?;
+        self.meta = meta.clone();
         self.read_position()
     }
 
