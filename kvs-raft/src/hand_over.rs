@@ -14,7 +14,7 @@ use crate::tasks::{sleep, timeout};
 const SPACE_CHECK: Duration = Duration::from_millis(200);
 /// How long a leader that stops waits for the next one, and for the operations that it has begun.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// How long a former leader goes on refusing operations of other members. They send refused operations to the next leader,
+/// How long a former leader keeps refusing the operations of other members. They send refused operations to the next leader,
 /// while a closed connection would leave the outcome unknown.
 const LINGER: Duration = Duration::from_millis(100);
 

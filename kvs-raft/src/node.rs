@@ -71,7 +71,7 @@ fn config() -> Config {
         heartbeat_interval: 60,
         election_timeout_min: 200,
         election_timeout_max: 400,
-        // shortening.rs does both, by bytes.
+        // shortening.rs takes snapshots and purges the log, by bytes.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         broadcast_submitted_on_append: Some(true),
