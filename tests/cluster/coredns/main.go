@@ -1,0 +1,16 @@
+// Program coredns is CoreDNS with only the plugins that the test cluster uses.
+//
+// The official program includes the SDKs of several clouds, which take minutes to compile.
+package main
+
+import (
+	"github.com/coredns/coredns/coremain"
+	_ "github.com/coredns/coredns/plugin/bind"
+	_ "github.com/coredns/coredns/plugin/cache"
+	_ "github.com/coredns/coredns/plugin/errors"
+	_ "github.com/coredns/coredns/plugin/kubernetes"
+)
+
+func main() {
+	coremain.Run()
+}
