@@ -29,5 +29,5 @@ pub mod unicode;
 mod waiting;
 
 pub use failure::Failure;
-pub use settings::{Settings, repository};
+pub use settings::{Settings, is_torture, repository};
 pub use waiting::{NotYet, until};

@@ -19,6 +19,7 @@ use crate::cluster::Cluster;
 use crate::diagnosis;
 use crate::failure::Failure;
 use crate::namespace::Namespace;
+use crate::settings::is_long;
 
 /// The default time limit of a test: more than twice the duration of any test on the slowest known machine.
 const STORY_LIMIT: Duration = Duration::from_secs(360);
@@ -37,6 +38,8 @@ pub struct Story {
     lasting: Option<&'static str>,
     /// The time limit.
     limit: Duration,
+    /// Whether `make test` leaves this test to `make test-long`.
+    is_long: bool,
     tell: Box<dyn Fn(Namespace) -> LocalBoxFuture<'static, Told>>,
 }
 
@@ -46,7 +49,8 @@ impl Story {
     where
         F: Future<Output = Told> + 'static,
     {
-        Self { name, lasting: None, limit: STORY_LIMIT, tell: Box::new(move |namespace| tell(namespace).boxed_local()) }
+        let tell = Box::new(move |namespace| tell(namespace).boxed_local());
+        Self { name, lasting: None, limit: STORY_LIMIT, is_long: false, tell }
     }
 
     /// Makes this test create a namespace that other tests need.
@@ -61,10 +65,10 @@ impl Story {
         Self { limit, ..self }
     }
 
-    /// Its name.
+    /// Leaves this test to `make test-long`.
     #[must_use]
-    pub const fn name(&self) -> &'static str {
-        self.name
+    pub fn long(self) -> Self {
+        Self { is_long: true, ..self }
     }
 }
 
@@ -106,6 +110,17 @@ impl fmt::Display for Summary {
             "test result: {verdict}. {passed} passed; {failed} failed; 0 ignored; 0 measured; {left_out} filtered out"
         )
     }
+}
+
+/// Selects the tests whose names contain one of the words. Without words, selects all tests of the short or the long
+/// version.
+pub fn select(tests: Vec<Story>, words: &[String], summary: &mut Summary) -> Vec<Story> {
+    let (selected, others): (Vec<_>, Vec<_>) = tests.into_iter().partition(|test| match words {
+        [] => !test.is_long || is_long(),
+        _ => words.iter().any(|word| test.name.contains(word.as_str())),
+    });
+    summary.left_out += others.len();
+    selected
 }
 
 /// Runs the tests, at most `side_by_side` at a time. If the settings allow a second attempt, a failed test runs once
@@ -196,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_summary_is_read_by_those_who_count_tests() {
+    fn a_summary_has_the_format_of_cargo_test() {
         let failed = |story, cause: &str| vec![Failed { story, cause: cause.to_owned() }];
         let summary = Summary {
             passed: 3,

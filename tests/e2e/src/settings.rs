@@ -47,11 +47,22 @@ impl Settings {
             second_attempt: env::var_os("KVS_E2E_SECOND_ATTEMPT").is_some(),
             tools,
         };
-        for tool in ["kubectl", "helm", "helm3", "promtool"] {
+        for tool in ["kubectl", "helm", "promtool"] {
             present(settings.tools.join(tool), "build the tools with tests/bin/tools")?;
         }
         Ok(settings)
     }
+}
+
+/// Whether `make test-long` or `make torture-operator` runs the tests.
+pub(crate) fn is_long() -> bool {
+    env::var_os("KVS_E2E_LONG").is_some() || is_torture()
+}
+
+/// Whether `make torture-operator` runs the tests.
+#[must_use]
+pub fn is_torture() -> bool {
+    env::var("KVS_TORTURE").is_ok_and(|word| word == "full")
 }
 
 /// The directory in an environment variable. A relative path starts at the top of the repository.

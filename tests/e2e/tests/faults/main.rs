@@ -1,8 +1,9 @@
 //! Fault-injection tests of the operator with a real API server: kills at any call, faulty responses, suspended
 //! processes, conflicting changes, and idle periods without any change.
 //!
-//! `make test` runs the short versions, `make torture-operator` the long ones (`KVS_TORTURE=full`), and `make scale`
-//! the scale test (`KVS_TORTURE=scale`). To run tests manually, pass a part of their names:
+//! `make test-long` adds the tests marked `long`, `make torture-operator` runs all with many more faults
+//! (`KVS_TORTURE=full`), and `make scale` runs the scale test (`KVS_TORTURE=scale`). To run tests manually, pass a part
+//! of their names:
 //!
 //! ```text
 //! KVS_E2E_STATE=.cluster/test KVS_E2E_TOOLS=~/.cache/aryavarth-kvs/tools nsenter --net=/run/netns/kvs-test \
@@ -35,7 +36,7 @@ use std::time::Duration;
 use kvs_e2e::cluster::{Cluster, Helm, OPERATOR_NAMESPACE};
 use kvs_e2e::namespace::Namespace;
 use kvs_e2e::runner::{self, Story, Summary};
-use kvs_e2e::{Failure, Settings};
+use kvs_e2e::{Failure, Settings, is_torture};
 
 /// The maximum number of parallel tests. More would slow each test down without a shorter total duration.
 const SIDE_BY_SIDE: usize = 4;
@@ -50,28 +51,21 @@ fn stories() -> Vec<Story> {
         ];
     }
     let mut stories = vec![
-        Story::new("stores_that_are_well_cost_no_write", silence::nothing_is_written),
-        Story::new("an_operator_that_ends_dies_or_stops_is_followed_and_never_are_there_two", handover::handed_over),
-        Story::new("an_operator_cut_off_from_its_lease_stops_before_it_is_followed", handover::cut_off),
-        Story::new("a_hostile_api_server_changes_nothing_in_the_end", hostile::converges),
-        Story::new("an_operator_that_dies_after_each_write_ends_where_it_would_have", crash::after_each_write),
-        Story::new(
-            "an_operator_that_dies_among_secrets_and_backups_ends_where_it_would_have",
-            crash::among_secrets_and_backups,
-        ),
-        Story::new("specs_of_the_schema_are_judged_alike_and_end_in_a_store_or_a_reason", fuzzed::judged_alike),
-        Story::new(
-            "an_operator_that_dies_before_each_second_write_ends_where_it_would_have",
-            crash::before_each_second,
-        ),
-        Story::new("an_operator_that_dies_at_one_call_ends_where_it_would_have", crash::at_one_call),
-        Story::new("every_field_that_is_ours_is_restored_and_no_other", mending::every_field),
-        Story::new("a_field_that_may_not_stand_beside_ours_is_taken_away", beside::taken_away),
+        Story::new("a_killed_operator_converges_while_members_change", members::come_and_go)
+            .within(TORTURE_LIMIT)
+            .long(),
+        Story::new("healthy_stores_cost_no_write", silence::nothing_is_written).long(),
+        Story::new("a_hostile_api_server_does_not_change_the_result", hostile::converges).long(),
+        Story::new("a_crashed_operator_converges_after_each_write", crash::after_each_write),
+        Story::new("a_crashed_operator_converges_with_secrets_and_backups", crash::among_secrets_and_backups).long(),
+        Story::new("a_crashed_operator_converges_before_each_second_write", crash::before_each_second).long(),
+        Story::new("a_crashed_operator_converges_after_a_single_crash", crash::at_one_call).long(),
+        Story::new("only_fields_of_the_operator_are_restored", mending::every_field),
+        Story::new("a_field_that_conflicts_with_ours_is_removed", beside::taken_away).long(),
+        Story::new("the_lease_is_handed_over_and_never_held_twice", handover::handed_over),
+        Story::new("a_disconnected_operator_stops_before_its_lease_is_taken", handover::cut_off),
+        Story::new("generated_specs_end_in_a_store_or_a_reason", fuzzed::judged_alike).long(),
     ];
-    if is_torture() || std::env::var_os("KVS_E2E_LONG").is_some() {
-        let name = "an_operator_killed_while_members_come_and_go_loses_nothing";
-        stories.insert(0, Story::new(name, members::come_and_go).within(TORTURE_LIMIT));
-    }
     if upgrade::previous().is_some() {
         stories.push(Story::new("the_previous_operator_this_one_and_back_restart_no_pod", upgrade::there_and_back));
     } else {
@@ -114,12 +108,10 @@ async fn tell(words: &[String]) -> Result<Summary, Failure> {
     Namespace::create(Rc::clone(&cluster), OPERATOR_NAMESPACE.to_owned()).await?;
     cluster.install_operator_with(Helm::Four, &["--set=replicas=0"]).await?;
     ground::make_class(&cluster).await?;
-    let is_wanted = |story: &Story| words.is_empty() || words.iter().any(|word| story.name().contains(word.as_str()));
     let mut summary = Summary::default();
-    for (act, side_by_side) in [(stories(), SIDE_BY_SIDE), (last_stories(), 1)] {
-        let (wanted, others): (Vec<Story>, Vec<Story>) = act.into_iter().partition(is_wanted);
-        summary.left_out += others.len();
-        let wanted = wanted.into_iter().map(|story| if is_torture() { story.within(TORTURE_LIMIT) } else { story });
+    for (tests, side_by_side) in [(stories(), SIDE_BY_SIDE), (last_stories(), 1)] {
+        let wanted = runner::select(tests, words, &mut summary).into_iter();
+        let wanted = wanted.map(|test| if is_torture() { test.within(TORTURE_LIMIT) } else { test });
         runner::tell(&cluster, wanted.collect(), side_by_side, &mut summary).await;
     }
     // Deleting a thousand stores takes minutes, and `make scale` deletes the whole cluster anyway.
@@ -128,16 +120,6 @@ async fn tell(words: &[String]) -> Result<Summary, Failure> {
         ground::remove_class(&cluster).await?;
     }
     Ok(summary)
-}
-
-/// Whether `make test-long` or `make torture-operator` runs the stories.
-fn is_long() -> bool {
-    std::env::var_os("KVS_E2E_LONG").is_some() || is_torture()
-}
-
-/// Whether to run the longest version.
-fn is_torture() -> bool {
-    std::env::var("KVS_TORTURE").is_ok_and(|word| word == "full")
 }
 
 /// Whether to run only the test with a thousand stores.

@@ -27,9 +27,7 @@ const CONCURRENCY: usize = 2;
 /// The number of reconciles to trigger.
 const LOOKS: f64 = 100.0;
 /// The duration of the idle period in seconds, which includes several renewals of the Lease.
-const IDLE_S: u64 = 30;
-/// The same in `make test-long`.
-const LONG_IDLE_S: u64 = 120;
+const IDLE_S: u64 = 120;
 /// The time without a write after which the operator has finished its work.
 const CALM: Duration = Duration::from_secs(2);
 
@@ -85,8 +83,7 @@ async fn of_one_operator(ground: &Ground, address: SocketAddr) -> Told {
     let after = versions(&ground.store.namespace).await?;
     let is_as_before = |line: &String| line.starts_with("KvsStore ") || last.contains(line);
     assert!(after.iter().all(is_as_before), "a reconcile changed the version of an object: {after:?} after {last:?}");
-    let idle_s = if crate::is_long() { LONG_IDLE_S } else { IDLE_S };
-    sleep(Duration::from_secs(idle_s)).await;
+    sleep(Duration::from_secs(IDLE_S)).await;
     let asked = ground.proxy.asked().split_off(before);
     let (renewals, writes): (Vec<Asked>, Vec<Asked>) =
         asked.into_iter().filter(Asked::is_write).partition(Asked::is_lease);
@@ -94,7 +91,7 @@ async fn of_one_operator(ground: &Ground, address: SocketAddr) -> Told {
     assert!(renewals.len() >= 2, "the proxy sees writes: the Lease was renewed {} times", renewals.len());
     assert_eq!(versions(&ground.store.namespace).await?, after, "no resourceVersion moves");
     eprintln!(
-        "    {STORES} stores, {looks} looks, {idle_s} s idle: 0 writes, {} renewals of the Lease",
+        "    {STORES} stores, {looks} looks, {IDLE_S} s idle: 0 writes, {} renewals of the Lease",
         renewals.len()
     );
     Ok(())

@@ -7,9 +7,9 @@
 //! KVS_E2E_STATE=.cluster/test KVS_E2E_TOOLS=~/.cache/aryavarth-kvs/tools \
 //!   cargo test -p kvs-e2e --features cluster -- strategy
 //! ```
-//! `make test-long` runs more tests (`KVS_E2E_LONG=1`), and `make torture-operator` also those that wait minutes for nodes
-//! (`KVS_TORTURE=full`). `KVS_E2E_KEEP=1` keeps the namespaces of failed tests. The infrastructure is in the library of
-//! this crate.
+//! Tests marked `long` run with `KVS_E2E_LONG=1` (`make test-long`), or if they are selected by name. `make
+//! torture-operator` adds those that wait minutes for nodes (`KVS_TORTURE=full`). `KVS_E2E_KEEP=1` keeps the namespaces
+//! of failed tests. The infrastructure is in the library of this crate.
 //!
 //! Invariants: the operator is installed once. The tests that need it run in parallel, each in its own namespace. Tests
 //! that uninstall it run last.
@@ -46,117 +46,101 @@ use std::rc::Rc;
 
 use kvs_e2e::cluster::{Cluster, OPERATOR_NAMESPACE};
 use kvs_e2e::runner::{self, Story, Summary};
-use kvs_e2e::{Failure, Settings};
+use kvs_e2e::{Failure, Settings, is_torture};
 
 /// The maximum number of parallel tests. They mostly wait for pods, and two cores can start about this many at the same
 /// time.
 const SIDE_BY_SIDE: usize = 7;
 
 /// The test that installs the operator, and runs before all others.
-fn first_act() -> Vec<Story> {
+fn installation() -> Vec<Story> {
     vec![
         Story::new("the_chart_installs_the_operator_under_restricted_pod_security", charts::operator_installs)
             .leaves(OPERATOR_NAMESPACE),
     ]
 }
 
-/// The tests that run in parallel, the longest first.
-fn second_act() -> Vec<Story> {
+/// The tests that run in parallel, the longest first. The short version tests each capability once.
+fn parallel_tests() -> Vec<Story> {
     vec![
         Story::new("a_store_gains_and_loses_members_without_a_failed_write", group::members_come_and_go),
-        Story::new("every_acknowledged_key_survives_sigkill_and_the_pods_end", durability::acknowledged_keys_survive),
-        Story::new("what_kubectl_breaks_is_repaired_and_then_nothing_is_written", repair::broken_children_are_repaired),
-        Story::new("a_schedule_makes_backups_and_keeps_the_last", backup::schedule_makes_and_replaces),
+        Story::new("a_schedule_makes_backups_and_keeps_the_latest", backup::schedule_makes_and_replaces),
+        Story::new("acknowledged_keys_survive_sigkill_and_pod_deletion", durability::acknowledged_keys_survive),
+        Story::new("managed_resources_are_repaired_after_manual_changes", repair::broken_children_are_repaired),
         Story::new("a_backup_is_restored_into_a_new_store_or_refused", backup::backup_is_restored),
-        Story::new("a_store_with_token_and_tls_is_backed_up", backup::secured_store_is_backed_up),
-        Story::new("damage_of_acknowledged_data_is_told_and_not_served", damage::damage_is_told),
-        Story::new("the_doctor_names_what_is_wrong_with_a_volume_and_a_job_repairs_it", doctor::faults_of_volumes),
-        Story::new("the_doctor_names_what_is_wrong_with_a_spec", doctor::faults_of_specs),
-        Story::new("every_engine_and_strategy_serves", serving::every_engine_and_strategy),
-        Story::new("tokens_and_certificates_are_asked_for_and_taken_over", access::token_and_tls),
-        Story::new("pods_take_their_shape_and_keep_it", shape::taken_kept_and_refused),
-        Story::new("a_deleted_store_leaves_its_claim_to_the_next_of_its_name", retention::claim_is_adopted),
+        Story::new("a_store_with_token_and_tls_is_backed_up", backup::secured_store_is_backed_up).long(),
+        Story::new("corrupt_data_is_reported_and_not_served", damage::damage_is_told).long(),
+        Story::new("the_doctor_reports_volume_faults_and_a_job_repairs_them", doctor::faults_of_volumes).long(),
+        Story::new("the_doctor_reports_faults_in_a_spec", doctor::faults_of_specs),
+        Story::new("every_engine_and_strategy_serves", serving::every_engine_and_strategy).long(),
+        Story::new("tokens_and_certificates_are_required_and_rotated", access::token_and_tls),
+        Story::new("pod_settings_are_applied_and_kept", shape::taken_kept_and_refused).long(),
+        Story::new("a_new_store_adopts_the_pvc_of_a_deleted_store", retention::claim_is_adopted),
         Story::new("a_change_of_strategy_rolls_the_pod_and_keeps_the_data", strategy::change_keeps_the_data),
-        Story::new("a_larger_volume_grows_and_keeps_the_data", growth::volume_grows),
-        Story::new("a_claim_deleted_by_mistake_takes_no_data_with_it", mishaps::claim_deleted),
-        Story::new("a_volume_that_is_full_is_told_and_grows", mishaps::volume_full),
-        Story::new("a_configuration_that_was_spoiled_is_named_and_repaired", mishaps::configuration_spoiled),
-        Story::new("a_disk_that_fails_is_told_and_the_data_comes_back_with_it", mishaps::disk_fails),
-        Story::new("a_volume_of_another_store_is_refused_and_left_as_it_is", mishaps::foreign_volume),
-        Story::new("an_image_that_no_node_has_is_told_and_the_former_one_serves_again", mishaps::image_missing),
-        Story::new("every_query_and_every_alert_has_an_answer_in_a_real_prometheus", monitoring::every_query_answers),
-        Story::new("a_pod_that_no_node_takes_is_told", life::no_node_takes_it),
-        Story::new("a_class_that_cannot_grow_is_told_with_what_to_do", growth::class_that_cannot_grow),
-        Story::new("a_store_sleeps_and_wakes_with_its_data", sleep::store_sleeps_and_wakes),
-        Story::new("a_paused_store_is_only_looked_at", sleep::paused_store_is_looked_at),
-        Story::new("the_operators_chart_passes_its_helm_test", charts::operator_passes_its_test),
-        Story::new("the_stores_chart_makes_a_store_that_passes_its_helm_test", charts::store_passes_its_test),
-        Story::new("what_is_refused_is_refused_in_words", refusals::refused_in_words),
-        Story::new("metrics_are_what_prometheus_reads", metrics::promtool_agrees),
+        Story::new("an_expanded_volume_keeps_the_data", growth::volume_grows),
+        Story::new("a_pvc_deleted_by_mistake_loses_no_data", mishaps::claim_deleted).long(),
+        Story::new("a_full_volume_is_reported_and_can_be_expanded", mishaps::volume_full).long(),
+        Story::new("a_broken_configuration_is_reported_and_repaired", mishaps::configuration_spoiled).long(),
+        Story::new("a_failing_disk_is_reported_and_its_data_survives", mishaps::disk_fails).long(),
+        Story::new("a_volume_of_another_store_is_refused_and_left_unchanged", mishaps::foreign_volume).long(),
+        Story::new("a_missing_image_is_reported_and_can_be_rolled_back", mishaps::image_missing).long(),
+        Story::new("every_query_and_alert_has_data_in_a_real_prometheus", monitoring::every_query_answers).long(),
+        Story::new("an_unschedulable_pod_is_reported", life::no_node_takes_it).long(),
+        Story::new("a_storage_class_without_expansion_is_reported", growth::class_that_cannot_grow).long(),
+        Story::new("a_hibernated_store_resumes_with_its_data", sleep::store_sleeps_and_wakes),
+        Story::new("a_paused_store_is_observed_but_not_changed", sleep::paused_store_is_looked_at).long(),
+        Story::new("the_operator_chart_passes_its_helm_test", charts::operator_passes_its_test),
+        Story::new("the_store_chart_passes_its_helm_test", charts::store_passes_its_test),
+        Story::new("invalid_specs_are_refused_with_a_reason", refusals::refused_in_words),
+        Story::new("promtool_accepts_the_metrics", metrics::promtool_agrees),
     ]
 }
 
-/// More parallel tests, for cases that a shorter test already covers in part. Only in the long version.
-fn longer_act() -> Vec<Story> {
-    if !is_long() {
-        return Vec::new();
-    }
-    vec![
+/// A second group of parallel tests, so that the stores with several members do not all run at the same time.
+fn more_parallel_tests() -> Vec<Story> {
+    let tests = [
         Story::new("a_group_of_five_hibernates_between_two_changes_of_its_size", group::hibernates_between_scales),
-        Story::new("a_group_rotates_its_secrets_and_grows_its_volumes", group::rotates_and_grows),
-        Story::new("a_group_that_loses_all_volumes_begins_no_empty_store", group::loses_all_volumes),
-        Story::new("a_store_that_sleeps_in_a_paused_rollout_wakes_whole", life::paused_rollout_sleeps),
-        Story::new("a_volume_that_goes_with_its_store_grows_first", life::volume_that_goes_with_its_store_grows),
-        Story::new("a_store_that_sleeps_keeps_its_volume_when_told_to", retention::sleeping_store_keeps_its_volume),
-        Story::new("the_prometheus_of_make_up_answers_the_questions_that_it_prints", monitoring::make_up_answers),
-    ]
-}
-
-/// Whether `make test-long` or `make torture-operator` runs the stories.
-fn is_long() -> bool {
-    std::env::var_os("KVS_E2E_LONG").is_some() || is_torture()
-}
-
-fn is_torture() -> bool {
-    std::env::var("KVS_TORTURE").is_ok_and(|word| word == "full")
-}
-
-/// The tests that must run alone. Only in the long versions.
-fn long_act() -> Vec<Story> {
-    let mut stories = Vec::new();
-    if is_long() {
-        stories.extend([
-            Story::new("a_group_fails_no_request_in_a_rolling_update_and_in_drains", maintenance::no_request_fails),
-            Story::new("a_group_serves_kvs_client_when_a_node_is_lost", maintenance::node_is_lost),
-        ]);
-    }
-    if is_torture() {
-        stories.extend([
-            Story::new("a_drained_node_keeps_the_volume_and_gives_the_member_back", nodes::drained),
-            Story::new("a_node_that_is_cut_off_is_told_and_gives_the_member_back", nodes::cut_off),
-        ]);
-    }
-    stories
-}
-
-/// The tests that need the results of all others, and those that uninstall the operator.
-fn last_act() -> Vec<Story> {
-    let mut stories = vec![
-        Story::new("kinds_of_other_projects_are_discovered", shape::kinds_are_discovered),
-        Story::new("the_operators_rights_sufficed_so_far", rights::suffice),
-        Story::new("every_right_of_the_operator_was_used", rights::are_all_used),
-        Story::new("the_doctor_names_what_is_wrong_without_an_operator", doctor::faults_without_an_operator),
-        Story::new("stores_outlive_helm_uninstall_and_are_adopted_again", retention::stores_outlive_the_operator),
-        Story::new("the_manifests_serve_without_helm", retention::manifests_serve_without_helm),
-        Story::new("helm_4_upgrades_rolls_back_and_takes_over", helm::generation_four),
-        Story::new("an_operator_of_one_namespace_needs_no_more_than_its_role", namespaced::serves_with_a_role),
-        Story::new("the_commands_of_the_documents_work_word_for_word", commands::of_documents),
-        Story::new("the_commands_of_the_charts_work_word_for_word", commands::of_charts),
+        Story::new("a_group_rotates_its_secrets_and_expands_its_volumes", group::rotates_and_grows),
+        Story::new("a_group_that_loses_all_volumes_does_not_start_empty", group::loses_all_volumes),
+        Story::new("a_store_hibernates_and_resumes_during_a_paused_rollout", life::paused_rollout_sleeps),
+        Story::new("a_volume_that_is_deleted_with_its_store_can_expand", life::volume_that_goes_with_its_store_grows),
+        Story::new("a_hibernated_store_can_retain_its_volume", retention::sleeping_store_keeps_its_volume),
+        Story::new("the_prometheus_of_make_up_answers_the_printed_queries", monitoring::make_up_answers),
     ];
-    if is_long() {
-        stories.push(Story::new("helm_3_upgrades_rolls_back_and_takes_over", helm::generation_three));
+    tests.map(Story::long).into()
+}
+
+/// The tests that drain or disconnect nodes, and so must run alone.
+fn node_tests() -> Vec<Story> {
+    let mut tests = vec![
+        Story::new("a_group_fails_no_request_in_a_rolling_update_and_in_drains", maintenance::no_request_fails).long(),
+        Story::new("a_group_serves_kvs_client_when_a_node_is_lost", maintenance::node_is_lost).long(),
+    ];
+    if is_torture() {
+        tests.extend([
+            Story::new("a_drained_node_keeps_the_volume_and_the_member_returns", nodes::drained),
+            Story::new("a_disconnected_node_is_reported_and_the_member_returns", nodes::cut_off),
+        ]);
     }
-    stories
+    tests
+}
+
+/// The tests that need the results of all others, and those that uninstall the operator. They run one by one.
+fn final_tests() -> Vec<Story> {
+    vec![
+        Story::new("kinds_of_other_projects_are_discovered", shape::kinds_are_discovered).long(),
+        Story::new("no_request_of_the_operator_was_forbidden", rights::suffice),
+        Story::new("every_permission_of_the_operator_was_used", rights::are_all_used).long(),
+        Story::new("the_doctor_reports_faults_without_an_operator", doctor::faults_without_an_operator).long(),
+        Story::new("stores_outlive_helm_uninstall_and_are_adopted_again", retention::stores_outlive_the_operator)
+            .long(),
+        Story::new("the_manifests_work_without_helm", retention::manifests_serve_without_helm).long(),
+        Story::new("helm_4_upgrades_rolls_back_and_takes_over", helm::generation_four).long(),
+        Story::new("an_operator_for_one_namespace_needs_only_its_role", namespaced::serves_with_a_role).long(),
+        Story::new("the_commands_of_the_documents_work_word_for_word", commands::of_documents).long(),
+        Story::new("the_commands_of_the_charts_work_word_for_word", commands::of_charts).long(),
+        Story::new("helm_3_upgrades_rolls_back_and_takes_over", helm::generation_three).long(),
+    ]
 }
 
 fn main() -> ExitCode {
@@ -184,23 +168,19 @@ async fn tell(words: &[String]) -> Result<Summary, Failure> {
     let cluster = Rc::new(cluster);
     runner::remember_panics();
     let mut summary = Summary::default();
-    runner::tell(&cluster, first_act(), 1, &mut summary).await;
+    runner::tell(&cluster, installation(), 1, &mut summary).await;
     if summary.failed.is_empty() {
-        runner::tell(&cluster, chosen(second_act(), words, &mut summary), SIDE_BY_SIDE, &mut summary).await;
-        runner::tell(&cluster, chosen(longer_act(), words, &mut summary), SIDE_BY_SIDE, &mut summary).await;
-        runner::tell(&cluster, chosen(long_act(), words, &mut summary), 1, &mut summary).await;
-        runner::tell(&cluster, chosen(last_act(), words, &mut summary), 1, &mut summary).await;
+        for (tests, side_by_side) in [
+            (parallel_tests(), SIDE_BY_SIDE),
+            (more_parallel_tests(), SIDE_BY_SIDE),
+            (node_tests(), 1),
+            (final_tests(), 1),
+        ] {
+            runner::tell(&cluster, runner::select(tests, words, &mut summary), side_by_side, &mut summary).await;
+        }
     }
     if summary.failed.is_empty() || !cluster.settings.keep_failed {
         cluster.purge().await?;
     }
     Ok(summary)
-}
-
-/// Selects the tests whose name contains one of the words; all of them if there are no words.
-fn chosen(act: Vec<Story>, words: &[String], summary: &mut Summary) -> Vec<Story> {
-    let is_wanted = |story: &Story| words.is_empty() || words.iter().any(|word| story.name().contains(word.as_str()));
-    let (wanted, others): (Vec<Story>, Vec<Story>) = act.into_iter().partition(is_wanted);
-    summary.left_out += others.len();
-    wanted
 }
