@@ -1,7 +1,7 @@
-//! Backups: complete, consistent while the store serves requests, verified to the last bit, and never usable if
-//! incomplete.
+//! Tests that a backup is complete and consistent while the store serves requests, that every flipped bit is detected,
+//! and that an incomplete backup never opens.
 
-#![expect(clippy::unwrap_used, reason = "a test that stops here shows where and what")]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use crate::support;
 
@@ -80,7 +80,7 @@ fn a_backup_opens_verifies_and_restores() {
 }
 
 #[test]
-fn an_empty_store_has_a_backup_too() {
+fn empty_store_can_be_backed_up_and_restored() {
     let (disk, target, restored) = (MemoryStorage::new(), MemoryStorage::new(), MemoryStorage::new());
     let store = open(&disk).unwrap();
     assert_eq!(store.backup_storage(&target, &[]).unwrap().records, 0);
@@ -90,7 +90,7 @@ fn an_empty_store_has_a_backup_too() {
     assert!(matches!(store.backup_storage(&MemoryStorage::new(), &[]), Err(Error::Closed)));
 }
 
-/// Changes to the files of a backup never affect its source, and the other way round.
+/// Changing the files of a backup does not affect the source.
 #[test]
 fn a_backup_shares_no_file_with_its_source() {
     let here = tempfile::tempdir().unwrap();
@@ -108,10 +108,10 @@ fn a_backup_shares_no_file_with_its_source() {
     assert!(contents(&KvStore::open_with(&source, options()).unwrap()) == wanted);
 }
 
-/// With hard links, sealed segments are linked. The source then continues, compacts, restarts and writes, but the
-/// backup must not change by a single bit.
+/// A backup with hard links shares the sealed segments. It must not change when the source compacts, restarts and
+/// writes.
 #[test]
-fn links_are_never_written_again_by_the_source() {
+fn source_never_overwrites_linked_segments() {
     let here = tempfile::tempdir().unwrap();
     let (source, target) = (here.path().join("source"), here.path().join("backup"));
     let store = KvStore::open_with(&source, options()).unwrap();
@@ -121,7 +121,7 @@ fn links_are_never_written_again_by_the_source() {
     let linked =
         std::fs::read_dir(&target).unwrap().filter(|entry| entry.as_ref().unwrap().metadata().unwrap().nlink() > 1);
     let linked = linked.count() as u64;
-    // A compaction may have deleted one of the source's names since then.
+    // A compaction may have deleted one of the source's links after the backup.
     assert!(linked > 2 && linked <= backup.linked_files, "{linked} of {}", backup.linked_files);
     let wanted = contents(&store);
     store.compact().unwrap();
@@ -156,11 +156,11 @@ fn links_are_never_written_again_by_the_source() {
     assert!(contents(&KvStore::open_with(&restored, options()).unwrap()) == wanted);
 }
 
-/// A store that is opened from a backup shares files with the source. If one of the two deletes its name of a file, it
-/// may still read that file. The other one then has the only name, and must still not overwrite the file.
+/// A store opened from a linked backup shares files with the source. Either store may still read a file after it has
+/// deleted its own link. So the other store must not overwrite the file, even when it holds the last link.
 #[test]
-fn a_file_that_was_shared_is_not_written_again_when_it_has_one_name_left() {
-    for source_goes in [true, false] {
+fn formerly_shared_file_is_never_overwritten() {
+    for source_is_deleted in [true, false] {
         let here = tempfile::tempdir().unwrap();
         let (source, target) = (here.path().join("source"), here.path().join("backup"));
         let asked = || Options { compaction_threshold_bytes: u64::MAX, ..options() };
@@ -171,7 +171,7 @@ fn a_file_that_was_shared_is_not_written_again_when_it_has_one_name_left() {
         let linked = segments.filter(|path| path.metadata().unwrap().nlink() > 1);
         let held: Vec<_> =
             linked.map(|path| (std::fs::File::open(&path).unwrap(), std::fs::read(path).unwrap())).collect();
-        let store = if source_goes {
+        let store = if source_is_deleted {
             drop(store);
             std::fs::remove_dir_all(&source).unwrap();
             KvStore::open_with(&target, asked()).unwrap()
@@ -188,7 +188,7 @@ fn a_file_that_was_shared_is_not_written_again_when_it_has_one_name_left() {
             for (file, bytes) in &held {
                 let mut found = vec![0; bytes.len() + 1];
                 let count = file.read_at(&mut found, 0).unwrap();
-                assert!(found[..count] == bytes[..], "round {round}: a file that was shared was written again");
+                assert!(found[..count] == bytes[..], "round {round}: a formerly shared file was overwritten");
             }
         }
     }
@@ -197,7 +197,7 @@ fn a_file_that_was_shared_is_not_written_again_when_it_has_one_name_left() {
 /// A store that is closed during a backup keeps its directory locked until the backup ends: another process could
 /// change files that the backup still has to read.
 #[test]
-fn a_backup_keeps_its_source_until_it_is_done() {
+fn running_backup_keeps_the_source_directory_locked() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
     fill(&store, 10);
@@ -216,7 +216,7 @@ fn a_backup_keeps_its_source_until_it_is_done() {
         let _ends = SetWhenDropped(&may_end);
         let backup = scope.spawn(|| store.backup_storage(target.as_ref(), &[]));
         while !begun.load(Ordering::SeqCst) {
-            assert!(!backup.is_finished(), "the backup has not begun to write");
+            assert!(!backup.is_finished(), "the backup ended before its first write");
             std::thread::yield_now();
         }
         store.close().unwrap();
@@ -236,10 +236,10 @@ impl Drop for SetWhenDropped<'_> {
     }
 }
 
-/// If an opening would continue in a sealed segment, the backup copies that segment: here the last one, which is less
-/// than half full.
+/// A reopened store appends to its last sealed segment if that segment is less than half full. So the backup must copy
+/// the segment instead of linking it.
 #[test]
-fn the_segment_that_an_opening_goes_on_with_is_copied() {
+fn segment_that_may_be_appended_to_is_copied_not_linked() {
     let here = tempfile::tempdir().unwrap();
     let (source, target) = (here.path().join("source"), here.path().join("backup"));
     let store = KvStore::open_with(&source, options()).unwrap();
@@ -257,10 +257,10 @@ fn the_segment_that_an_opening_goes_on_with_is_copied() {
     assert!(verify(&target).unwrap().findings.is_empty(), "the source wrote into the backup");
 }
 
-/// With concurrent writes, batches and compactions, the backup must have everything that was acknowledged before, only
-/// complete batches, and for each key a value that it had.
+/// Takes backups during writes, batches and compactions. Each backup must contain all previously acknowledged writes
+/// and only complete batches.
 #[test]
-fn a_backup_beside_writers_is_consistent() {
+fn backup_is_consistent_during_concurrent_writes() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
     let (acknowledged, done) = (AtomicU64::new(0), AtomicBool::new(false));
@@ -292,11 +292,11 @@ fn a_backup_beside_writers_is_consistent() {
             assert!(report.findings.is_empty(), "round {round}: {report:?}");
             let found = open(&target).unwrap();
             let values = ["one", "two", "three"].map(|key| {
-                let value = found.get(key).unwrap().expect("it was set before");
+                let value = found.get(key).unwrap().expect("the key was set before the backup");
                 String::from_utf8(value).unwrap().parse::<u64>().unwrap()
             });
-            assert!(values[0] >= before, "round {round}: {before} was acknowledged, {} is there", values[0]);
-            assert!(values.iter().all(|value| *value == values[0]), "round {round}: half a batch: {values:?}");
+            assert!(values[0] >= before, "round {round}: {before} was acknowledged, but the backup has {}", values[0]);
+            assert!(values.iter().all(|value| *value == values[0]), "round {round}: partial batch: {values:?}");
             compactions = store.stats().compactions;
         }
         assert!(compactions > 0, "only {compactions} compactions");
@@ -306,7 +306,7 @@ fn a_backup_beside_writers_is_consistent() {
 /// While a backup copies one segment after another, compactions delete segments and write new files. They must not
 /// overwrite files that are still to be copied.
 #[test]
-fn a_backup_has_what_compactions_take_away_meanwhile() {
+fn backup_includes_segments_that_concurrent_compactions_delete() {
     let disk = MemoryStorage::new();
     let store =
         KvStore::open_storage(Arc::new(disk.clone()), Options { compaction_threshold_bytes: u64::MAX, ..options() })
@@ -327,18 +327,18 @@ fn a_backup_has_what_compactions_take_away_meanwhile() {
         })
     };
     store.backup_storage(compacting.as_ref(), &[]).unwrap();
-    assert!(rounds.load(Ordering::SeqCst) > 3, "a backup of some segments");
+    assert!(rounds.load(Ordering::SeqCst) > 3, "the backup must span several segments");
     assert!(verify_storage(&target).unwrap().findings.is_empty());
     assert!(contents(&open(&target).unwrap()) == wanted);
 }
 
-/// Flips every bit of a small backup: neither a verification nor a restore may accept it.
+/// Flips every bit of a small backup. Both verification and restore must reject each flip.
 #[test]
-fn every_flipped_bit_of_a_backup_is_noticed() {
+fn every_flipped_bit_of_a_backup_is_detected() {
     let disk = MemoryStorage::new();
     let asked = Options { compaction_threshold_bytes: u64::MAX, ..options() };
     let store = KvStore::open_storage(Arc::new(disk.clone()), asked).unwrap();
-    // One segment from a compaction and, in the long version, several more as they were appended.
+    // Write one compacted segment and, in the long version, several uncompacted ones.
     for number in 0..if is_full() { 100 } else { 6 } {
         store.set(format!("key-{}", number % 50), format!("value {number}")).unwrap();
     }
@@ -370,7 +370,7 @@ fn every_flipped_bit_of_a_backup_is_noticed() {
 }
 
 #[test]
-fn a_missing_file_of_a_backup_is_noticed() {
+fn missing_backup_file_is_detected() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
     fill(&store, 60);
@@ -380,14 +380,14 @@ fn a_missing_file_of_a_backup_is_noticed() {
         let damaged = target.after_kill();
         damaged.remove(&name).unwrap();
         assert!(restore_storage(&damaged, &MemoryStorage::new()).is_err(), "{name}");
-        // Without its list of files, it is a normal store.
+        // Without the `BACKUP` file, the directory is a normal store.
         assert_eq!(verify_storage(&damaged).unwrap().is_sound(), name == "BACKUP", "{name}");
     }
 }
 
-/// A damaged source must not give a backup, because every file is verified while it is copied.
+/// A backup verifies every file while it copies the file.
 #[test]
-fn a_damaged_store_gives_no_backup() {
+fn backup_of_a_damaged_store_fails() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
     fill(&store, 100);
@@ -400,7 +400,7 @@ fn a_damaged_store_gives_no_backup() {
 }
 
 #[test]
-fn a_folder_with_anything_in_it_is_refused() {
+fn non_empty_target_directory_is_refused() {
     let here = tempfile::tempdir().unwrap();
     let folder = |name: &str| here.path().join(name);
     let store = KvStore::open(folder("source")).unwrap();
@@ -418,10 +418,10 @@ fn a_folder_with_anything_in_it_is_refused() {
     assert!(!folder("new").exists());
 }
 
-/// A backup also has files that do not belong to the engine. A directory with only such a file would open as an empty
-/// store. So the names of the segments must be durable before a power loss could leave such a file alone.
+/// A backup also contains files that do not belong to the engine. A directory with only such a file would open as an
+/// empty store. So the directory entries of the segments must be durable before such a file is created.
 #[test]
-fn a_loss_of_power_leaves_nothing_of_a_backup_that_opens_as_an_empty_store() {
+fn backup_interrupted_by_power_loss_never_opens_as_an_empty_store() {
     const EIO: i32 = 5;
     const NOTE: &str = "identity.json";
     let disk = MemoryStorage::new();
@@ -444,7 +444,7 @@ fn a_loss_of_power_leaves_nothing_of_a_backup_that_opens_as_an_empty_store() {
                 assert!(call > 10, "{call} calls");
                 break;
             }
-            // Keep only one of the names that are not durable yet.
+            // Keep only one of the unsynced directory entries.
             for kept in 1..4 {
                 let mut asked = 0;
                 let left = target.after_power_loss(|| {
@@ -462,10 +462,10 @@ fn a_loss_of_power_leaves_nothing_of_a_backup_that_opens_as_an_empty_store() {
     }
 }
 
-/// A backup and a restore fail at each of their calls in turn, followed by a crash and a power loss. The result must be
-/// complete, empty, or impossible to open.
+/// Fails each storage call of a backup and of a restore in turn, then simulates a crash and a power loss. The target
+/// must be complete, empty, or impossible to open.
 #[test]
-fn half_a_backup_never_opens() {
+fn incomplete_backup_never_opens() {
     const EIO: i32 = 5;
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
@@ -484,8 +484,8 @@ fn half_a_backup_never_opens() {
             (target, faulty.calls(), done.is_ok())
         };
         let (mut complete, mut refused) = (0, 0);
-        // Continue until the fault is not reached: the number of calls may vary, because the store's own threads make
-        // some of them.
+        // Continue until a run ends before the fault. The number of calls varies, because background threads make some
+        // of them.
         for call in 0.. {
             // The fault is permanent, as after a crash of the process, so that nothing is cleaned up.
             let (target, calls, done) = run(Some(Fault { call, kind: FaultKind::Errno(EIO), for_ever: true }));
@@ -495,7 +495,7 @@ fn half_a_backup_never_opens() {
                 assert!(contents(&survives) == wanted, "a finished backup survives a power loss");
                 break;
             }
-            assert!(!done, "call {call} failed without an error");
+            assert!(!done, "call {call} failed, but no error was returned");
             let mut seed = call;
             let power_loss = target.after_power_loss(|| {
                 seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);

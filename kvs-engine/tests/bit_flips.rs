@@ -8,7 +8,7 @@
 //! After kill -9, a damaged complete line is corruption too. A flip in the zeros after the log is cut off, and counted.
 //! `src/log/tests/every_bit.rs` tests the reader of segments alone, with every bit of a log of 1 MiB.
 
-#![expect(clippy::unwrap_used, reason = "a test that stops here shows where and what")]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use crate::support;
 
@@ -25,17 +25,17 @@ use support::{Model, Random, content_of, data_files, figure, is_full, open_with,
 const FLIPPERS: usize = 2;
 /// Bytes of a line before its JSON.
 const PREFIX_BYTES: usize = 40;
-/// The size of the store that is shut down cleanly, in bytes, as appended. A compaction frees a third of it.
+/// Bytes appended to the store that is shut down cleanly. A compaction runs after the first third.
 const BYTES: u64 = 1_000;
 const BYTES_IN_FULL: u64 = 104 * 1024;
-/// The long version flips every bit of one line in this many, and one bit in this many of the other lines, because each
-/// flip requires reading the whole store.
+/// Each flip requires reading the whole store. So the long version flips every bit only in every `WHOLE_LINES`th line,
+/// and every `BIT_STEP`th bit in the other lines.
 const WHOLE_LINES: usize = 8;
 const BIT_STEP: usize = 31;
 /// The short version flips one in this many bits of the zeros after the log; `src/log/tests/every_bit.rs` flips all.
 const TAIL_STEP: usize = 61;
 
-/// Compacts only on request, so that the files are always the same, including a checkpoint.
+/// Options that keep the set of files constant: compaction only on request, and always a checkpoint.
 fn options() -> Options {
     Options { compaction_threshold_bytes: u64::MAX, checkpoint_bytes: 1, ..tiny() }
 }
@@ -90,14 +90,14 @@ fn lines_of(name: &str, content: &[u8]) -> Vec<Range<usize>> {
         lines.push(start..newline + 1);
         start = newline + 1;
     }
-    assert_eq!(start, end, "a file ends with a newline, or with zeros after one");
+    assert_eq!(start, end, "a file must end with a newline, optionally followed by zeros");
     lines
 }
 
 /// The bits of a line to flip.
 fn bits_of(number: usize, line: &Range<usize>) -> impl Iterator<Item = usize> {
     let step = if is_full() && !number.is_multiple_of(WHOLE_LINES) { BIT_STEP } else { 1 };
-    // Each line begins at another bit, so together they cover every position in a line.
+    // Each line starts at a different bit, so that the lines together cover every position.
     (line.start * 8 + number % step..line.end * 8).step_by(step)
 }
 
@@ -106,7 +106,7 @@ fn sequence_of(line: &[u8]) -> u64 {
     u64::from_str_radix(std::str::from_utf8(&line[18..34]).unwrap(), 16).unwrap()
 }
 
-/// The place of reported damage.
+/// The location of reported damage.
 struct Damage {
     file: PathBuf,
     offset: u64,
@@ -114,56 +114,56 @@ struct Damage {
 }
 
 impl Damage {
-    fn of(error: Error, story: &str) -> Self {
+    fn of(error: Error, context: &str) -> Self {
         match error {
             Error::Corruption { file, offset, sequence, .. } => Self { file, offset, sequence },
-            error => panic!("{story}: {error}"),
+            error => panic!("{context}: {error}"),
         }
     }
 
-    /// The report must name the damaged place.
-    fn assert_is_in(&self, name: &str, line: &Range<usize>, content: &[u8], story: &str) {
-        assert!(self.file.ends_with(name), "{story}: {} was reported", self.file.display());
+    /// Asserts that the report names the damaged file, line and sequence.
+    fn assert_is_in(&self, name: &str, line: &Range<usize>, content: &[u8], context: &str) {
+        assert!(self.file.ends_with(name), "{context}: {} was reported", self.file.display());
         if !name.ends_with(".log") {
             return;
         }
-        assert_eq!(self.offset, line.start as u64, "{story}: where the line of the flip begins");
+        assert_eq!(self.offset, line.start as u64, "{context}: the offset must be the start of the damaged line");
         if line.start > 0 {
             let number = sequence_of(&content[line.clone()]);
-            // The sequence of a damaged line can't be read. Instead, the report has the next one after the previous
-            // line, if there is one.
-            assert!((0..=number).contains(&self.sequence), "{story}: {} instead of {number}", self.sequence);
+            // The sequence of a damaged line is unreadable. The report has the previous line's sequence plus one, if
+            // there is a previous line.
+            assert!((0..=number).contains(&self.sequence), "{context}: {} instead of {number}", self.sequence);
         }
     }
 }
 
 /// Opens a damaged store, reads everything, and verifies it. Returns the reported damage; wrong data must never be
 /// returned.
-fn reported(disk: &MemoryStorage, model: &Model, story: &str) -> Option<Damage> {
+fn reported(disk: &MemoryStorage, model: &Model, context: &str) -> Option<Damage> {
     let copy = disk.after_kill();
     let store = match open_with(&copy, &options()) {
         Ok(store) => store,
-        Err(error) => return Some(Damage::of(error, story)),
+        Err(error) => return Some(Damage::of(error, context)),
     };
     let mut damage = None;
     for number in 0..12 {
         let key = format!("key-{number}");
         match store.get(key.as_str()) {
             Ok(value) => {
-                assert_eq!(value.as_deref(), model.get(&key).map(String::as_bytes), "{story}: wrong data of {key}");
+                assert_eq!(value.as_deref(), model.get(&key).map(String::as_bytes), "{context}: wrong data of {key}");
             }
-            Err(error) => damage = Some(Damage::of(error, story)),
+            Err(error) => damage = Some(Damage::of(error, context)),
         }
     }
     let report = store.verify().unwrap();
     let found = report.findings.into_iter().find(|finding| finding.kind.is_damage());
     // A verification must find all damage that reading finds, and may find more.
-    assert!(found.is_some() || damage.is_none(), "{story}: reading found damage, but verifying did not");
+    assert!(found.is_some() || damage.is_none(), "{context}: reading found damage, but verifying did not");
     found.map(|found| Damage { file: found.file, offset: found.offset, sequence: found.sequence })
 }
 
 #[test]
-fn after_a_clean_end_no_flipped_bit_is_accepted() {
+fn every_flipped_bit_is_detected_after_clean_shutdown() {
     let (disk, store, model) = example(if is_full() { BYTES_IN_FULL } else { BYTES });
     store.close().unwrap();
     drop(store);
@@ -191,7 +191,7 @@ fn after_a_clean_end_no_flipped_bit_is_accepted() {
                 for (name, content, lines) in files {
                     for (number, line) in lines.iter().enumerate() {
                         for bit in bits_of(number, line).filter(|bit| bit % FLIPPERS == flipper) {
-                            flip_and_look(&disk, name, bit, line, content, model);
+                            flip_and_check(&disk, name, bit, line, content, model);
                             flips.fetch_add(1, Ordering::Relaxed);
                         }
                     }
@@ -207,19 +207,19 @@ fn after_a_clean_end_no_flipped_bit_is_accepted() {
     assert!(reported(&disk, &model, "nothing flipped").is_none());
 }
 
-fn flip_and_look(disk: &MemoryStorage, name: &str, bit: usize, line: &Range<usize>, content: &[u8], model: &Model) {
-    let story = format!("{name}, bit {bit}");
+fn flip_and_check(disk: &MemoryStorage, name: &str, bit: usize, line: &Range<usize>, content: &[u8], model: &Model) {
+    let context = format!("{name}, bit {bit}");
     disk.flip_bit(name, bit as u64);
-    match reported(disk, model, &story) {
-        Some(damage) => damage.assert_is_in(name, line, content, &story),
-        // The checkpoint has no data that is missing in the log, and the reads above were correct.
-        None => assert_eq!(name, "CHECKPOINT", "{story}: accepted"),
+    match reported(disk, model, &context) {
+        Some(damage) => damage.assert_is_in(name, line, content, &context),
+        // A damaged checkpoint may go unreported: the log has all its data, and the reads were correct.
+        None => assert_eq!(name, "CHECKPOINT", "{context}: the flip was not detected"),
     }
     disk.flip_bit(name, bit as u64);
 }
 
 #[test]
-fn after_a_kill_only_a_line_without_its_end_is_cut() {
+fn recovery_after_kill_truncates_only_an_unterminated_line() {
     let (live, store, model) = example(if is_full() { 16 * 1024 } else { BYTES });
     // Wait for the files that the store prepares in the background, because the disk is read only once.
     wait_until("the next segment is prepared", || store.stats().segments > 1);
@@ -232,7 +232,7 @@ fn after_a_kill_only_a_line_without_its_end_is_cut() {
         let lines = lines_of(&name, &content);
         for line in &lines {
             for bit in line.start * 8..line.end * 8 {
-                flip_and_look(&disk, &name, bit, line, &content, &model);
+                flip_and_check(&disk, &name, bit, line, &content, &model);
                 in_lines += 1;
             }
         }
@@ -256,7 +256,7 @@ fn after_a_kill_only_a_line_without_its_end_is_cut() {
 
 /// Nearly all reads use memory-mapped files, which a directory in memory does not support.
 #[test]
-fn no_flipped_bit_of_a_mapped_file_is_shown() {
+fn every_flipped_bit_of_a_mapped_file_is_detected() {
     const NAME: &str = "00000001.log";
     let folder = tempfile::tempdir().unwrap();
     let store = KvStore::open_with(folder.path(), options()).unwrap();
@@ -274,9 +274,9 @@ fn no_flipped_bit_of_a_mapped_file_is_shown() {
     for bit in line.start * 8..line.end * 8 {
         let (place, byte) = ((bit / 8) as u64, content[bit / 8]);
         file.write_all_at(&[byte ^ 1 << (bit % 8)], place).unwrap();
-        let story = format!("bit {bit}");
-        let error = store.get("key-0").expect_err("its line is damaged");
-        Damage::of(error, &story).assert_is_in(NAME, line, &content, &story);
+        let context = format!("bit {bit}");
+        let error = store.get("key-0").expect_err("the key's line is damaged");
+        Damage::of(error, &context).assert_is_in(NAME, line, &content, &context);
         file.write_all_at(&[byte], place).unwrap();
     }
     assert_eq!(store.get("key-0").unwrap().as_deref(), Some(value.as_bytes()));
@@ -285,12 +285,12 @@ fn no_flipped_bit_of_a_mapped_file_is_shown() {
 /// The newline distinguishes a torn line from a damaged one: a last line without its newline, and with nothing after
 /// it, was never complete.
 #[test]
-fn the_last_line_of_a_killed_process_is_torn_at_any_length_and_damaged_at_any_bit() {
+fn last_line_after_kill_is_torn_if_truncated_and_corrupt_if_flipped() {
     let disk = MemoryStorage::new();
     let store = open_with(&disk, &options()).unwrap();
     store.set("first", "is durable and said so").unwrap();
-    // The manifest that lists this segment also says which line is durable. If it were written later, it would include
-    // the last line.
+    // The manifest that lists the next segment also records which line is durable. It must be written before the last
+    // line, or it would mark that line as durable.
     wait_until("the next segment is prepared", || store.stats().segments > 1);
     let name = "00000001.log";
     let start = lines_of(name, &content_of(&disk.after_kill(), name)).last().unwrap().end;
@@ -310,8 +310,8 @@ fn the_last_line_of_a_killed_process_is_torn_at_any_length_and_damaged_at_any_bi
     for bit in start * 8..end * 8 {
         killed.flip_bit(name, bit as u64);
         let error = open_with(&killed.after_kill(), &options()).expect_err("a complete line is damaged");
-        let story = format!("bit {bit}");
-        Damage::of(error, &story).assert_is_in(name, &(start..end), &content, &story);
+        let context = format!("bit {bit}");
+        Damage::of(error, &context).assert_is_in(name, &(start..end), &content, &context);
         killed.flip_bit(name, bit as u64);
     }
 }

@@ -1,7 +1,7 @@
-//! The power fails while a store is cleared. Afterwards, the store may only have old values, all unchanged; after
-//! `clear` has returned, none.
+//! Tests a power loss during `clear`. Any key that survives must have its old value. No key may survive once `clear`
+//! has returned.
 
-#![expect(clippy::unwrap_used, reason = "a test that stops here shows where and what")]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use crate::support;
 
@@ -20,7 +20,7 @@ fn key(number: usize) -> Vec<u8> {
     format!("key-{number}").into_bytes()
 }
 
-/// Fills and clears a store; returns the notes, and where `clear` began and returned.
+/// Fills and clears a store. Returns the recorded calls, and the positions at which `clear` began and returned.
 fn story(options: &Options) -> (Vec<Note>, usize, usize) {
     let recording = Recording::new(MemoryStorage::new());
     let store = KvStore::open_storage(Arc::new(recording.clone()), options.clone()).unwrap();
@@ -38,7 +38,7 @@ fn story(options: &Options) -> (Vec<Note>, usize, usize) {
 }
 
 #[test]
-fn a_clear_that_is_cut_leaves_old_values_and_one_that_was_answered_none() {
+fn interrupted_clear_leaves_only_old_values_and_completed_clear_is_durable() {
     let mut states = 0;
     for sync in [SyncPolicy::Always, SyncPolicy::Os] {
         let options =
@@ -71,7 +71,7 @@ fn a_clear_that_is_cut_leaves_old_values_and_one_that_was_answered_none() {
                 }
                 assert_eq!(store.count().unwrap() - u64::from(store.get("after").unwrap().is_some()), found, "{story}");
                 if played >= answered {
-                    assert_eq!(found, 0, "{story}: the clear had returned");
+                    assert_eq!(found, 0, "{story}: keys survived although `clear` had returned");
                 }
                 between |= found > 0 && found < KEYS as u64;
                 states += 1;

@@ -1,10 +1,12 @@
-//! The power fails at any moment of a small workload, and the disk keeps any part of the unsynced data. Every such
-//! state must open, have everything that was acknowledged, have no removed key, and have each batch and transaction
-//! either completely or not at all. A key that a reader found expired must be missing, although the clock goes back.
+//! Tests a power loss at any point of a small workload, where the disk keeps any subset of the unsynced data.
 //!
-//! A workload is recorded once. Then its calls are repeated one by one, and after each of them, possible states after a
-//! crash are created: everything lost, everything kept, one thing lost, one thing kept, and random choices. Some of the
-//! states are opened by a process that loses power as well.
+//! Invariants: every resulting state opens, has all acknowledged writes, has no removed key, and has each batch and
+//! transaction completely or not at all. A key that a reader found expired stays missing, even if the clock moves
+//! backwards.
+//!
+//! A workload is recorded once, and its storage calls are replayed one by one. After each call, the test creates crash
+//! states: all unsynced changes lost, all kept, one lost, one kept, and random subsets. For some states, the power
+//! fails again during recovery.
 
 use crate::support;
 
@@ -17,21 +19,21 @@ use kvs_engine::storage::{MemoryStorage, Storage};
 use kvs_engine::{KvStore, KvsEngine};
 use support::recording::{Note, Player, Promises, Recording, broken_promise};
 use support::workload::{EXPIRES_AT, apply, ask, changes, contents, expiring_key, options, options_at};
-use support::{Model, Random, content_of, figure, is_full, keep_for_a_person, open_with};
+use support::{Model, Random, content_of, figure, is_full, open_with, save_for_debugging};
 
 /// Number of states to check.
 const STATES: u64 = 10_000;
 const STATES_IN_FULL: u64 = 100_000;
-/// The most states after one call.
+/// Maximum number of states after one call.
 const STATES_PER_CALL: u64 = 12;
 /// The short version creates states after one in this many calls, so that it covers several workloads.
-const CALLS_PER_LOOK: u64 = 5;
-/// One in this many states is opened by a process that loses power as well.
+const CALLS_PER_SAMPLE: u64 = 5;
+/// For one in this many states, the power fails again during recovery.
 const SECOND_CRASHES: u64 = 8;
 const WRITERS: usize = 3;
 const STEPS: u64 = 30;
 
-/// Several writers, each with its own keys, and compactions. The store is closed, opened again and used further.
+/// Records a workload: several writers with disjoint keys, compactions, and one reopening of the store.
 fn story(seed: u64) -> Vec<Note> {
     let recording = Recording::new(MemoryStorage::new());
     let mut models = vec![Model::new(); WRITERS];
@@ -66,7 +68,7 @@ fn story(seed: u64) -> Vec<Note> {
     recording.notes()
 }
 
-/// Moves the clock on, and reads the keys that have expired.
+/// Advances the clock, and reads the keys that have expired.
 fn expire(store: &KvStore, recording: &Recording, models: &mut [Model], now: &AtomicU64) {
     let keys: Vec<_> = models.iter().enumerate().map(|(writer, model)| expiring_key(writer, model)).collect();
     let expired = || keys.iter().enumerate().filter_map(|(writer, key)| Some((writer, key.as_ref()?)));
@@ -79,18 +81,18 @@ fn expire(store: &KvStore, recording: &Recording, models: &mut [Model], now: &At
     }
 }
 
-/// How a state is chosen from all those that a crash can leave.
+/// Selects the unsynced changes that survive a crash.
 #[derive(Debug, Clone, Copy)]
 enum Choice {
     Nothing,
     Everything,
     OneLost(u64),
     OneKept(u64),
-    /// Keeps each thing with this probability, in percent.
+    /// Keeps each change with this probability, in percent.
     Random(u64),
 }
 
-/// A directory after a crash, and the number of things that could have been lost.
+/// Returns the directory after a crash, and the number of unsynced changes that could have been lost.
 fn crash(disk: &MemoryStorage, choice: Choice, random: &mut Random) -> (MemoryStorage, u64) {
     let mut asked = 0;
     let state = disk.after_power_loss(|| {
@@ -114,7 +116,7 @@ fn fingerprint(disk: &MemoryStorage) -> u64 {
     hasher.finish()
 }
 
-/// Opens a state and compares it with what was acknowledged.
+/// Opens a state and compares its contents with the acknowledged writes.
 fn check(state: &MemoryStorage, promises: &Promises, story: &str) {
     let before = state.after_kill();
     let wrong = match open_with(state, &options()).and_then(|store| contents(&store, WRITERS)) {
@@ -122,12 +124,12 @@ fn check(state: &MemoryStorage, promises: &Promises, story: &str) {
         Err(error) => Some(error.to_string()),
     };
     if let Some(wrong) = wrong {
-        let folder = keep_for_a_person(&before, "crash-state");
+        let folder = save_for_debugging(&before, "crash-state");
         panic!("{story}: {wrong}\nthe directory after the crash: {}", folder.display());
     }
 }
 
-/// Opens a state, loses power at some call of that, and opens the result.
+/// Opens a state, simulates a power loss at a random call of the recovery, and checks the result.
 fn check_second_crash(state: &MemoryStorage, promises: &Promises, random: &mut Random, story: &str) {
     let recording = Recording::new(state.after_kill());
     match KvStore::open_storage(Arc::new(recording.clone()), options()) {
@@ -150,17 +152,17 @@ fn check_second_crash(state: &MemoryStorage, promises: &Promises, random: &mut R
 }
 
 #[test]
-fn every_state_that_a_power_failure_leaves_has_what_was_acknowledged() {
+fn acknowledged_writes_survive_every_power_loss_state() {
     let wanted = if is_full() { STATES_IN_FULL } else { STATES };
-    let (states, second, stories) = (AtomicU64::new(0), AtomicU64::new(0), AtomicU64::new(0));
+    let (states, second, workloads) = (AtomicU64::new(0), AtomicU64::new(0), AtomicU64::new(0));
     let (recycled, parts) = (AtomicU64::new(0), AtomicU64::new(0));
     std::thread::scope(|scope| {
         for _ in 0..2 {
             scope.spawn(|| {
                 while states.load(Ordering::Relaxed) < wanted {
-                    let seed = stories.fetch_add(1, Ordering::Relaxed);
+                    let seed = workloads.fetch_add(1, Ordering::Relaxed);
                     let counted = Counted { second: &second, recycled: &recycled, parts: &parts };
-                    states_of_a_story(seed, || states.fetch_add(1, Ordering::Relaxed) < wanted, &counted);
+                    check_workload(seed, || states.fetch_add(1, Ordering::Relaxed) < wanted, &counted);
                 }
             });
         }
@@ -170,10 +172,10 @@ fn every_state_that_a_power_failure_leaves_has_what_was_acknowledged() {
     let parts = parts.into_inner();
     assert!(parts > 0, "no delta was appended to a checkpoint");
     figure(&format!(
-        "{wanted} states, {} crashes of a recovery, {recycled} files written again, {parts} writes behind checkpoints, \
-         {} stories",
+        "{wanted} states, {} crashes during recovery, {recycled} files reused, {parts} delta writes, \
+         {} workloads",
         second.into_inner(),
-        stories.into_inner()
+        workloads.into_inner()
     ));
 }
 
@@ -187,7 +189,7 @@ struct Counted<'a> {
 }
 
 /// Creates states after each call of a workload until `go_on` returns `false`.
-fn states_of_a_story(seed: u64, go_on: impl Fn() -> bool, counted: &Counted<'_>) {
+fn check_workload(seed: u64, go_on: impl Fn() -> bool, counted: &Counted<'_>) {
     let notes = story(seed);
     let mut random = Random(seed);
     let mut player = Player::new(MemoryStorage::new());
@@ -205,25 +207,25 @@ fn states_of_a_story(seed: u64, go_on: impl Fn() -> bool, counted: &Counted<'_>)
         if let Some(met) = met {
             met.fetch_add(1, Ordering::Relaxed);
         }
-        if !player.play(note) || !is_full() && random.below(CALLS_PER_LOOK) > 0 {
+        if !player.play(note) || !is_full() && random.below(CALLS_PER_SAMPLE) > 0 {
             continue;
         }
         let promises = player.promises();
         let mut seen = HashSet::new();
-        let (_, things) = crash(&player.disk, Choice::Everything, &mut random);
-        for kind in 0..STATES_PER_CALL.min(2 + 2 * things) {
+        let (_, unsynced) = crash(&player.disk, Choice::Everything, &mut random);
+        for kind in 0..STATES_PER_CALL.min(2 + 2 * unsynced) {
             let choice = match kind {
                 0 => Choice::Nothing,
                 1 => Choice::Everything,
-                2..=4 => Choice::OneLost(random.below(things)),
-                5..=7 => Choice::OneKept(random.below(things)),
+                2..=4 => Choice::OneLost(random.below(unsynced)),
+                5..=7 => Choice::OneKept(random.below(unsynced)),
                 _ => Choice::Random(random.below(101)),
             };
             let (state, _) = crash(&player.disk, choice, &mut random);
             if !seen.insert(fingerprint(&state)) {
                 continue;
             }
-            let story = format!("story {seed}, call {number} ({}), {choice:?}", name_of(note));
+            let story = format!("workload {seed}, call {number} ({}), {choice:?}", name_of(note));
             if random.below(SECOND_CRASHES) == 0 {
                 check_second_crash(&state, &promises, &mut random, &story);
                 counted.second.fetch_add(1, Ordering::Relaxed);
@@ -240,7 +242,7 @@ fn states_of_a_story(seed: u64, go_on: impl Fn() -> bool, counted: &Counted<'_>)
 fn name_of(note: &Note) -> String {
     match note {
         Note::Write(file, offset, bytes) => format!("write of {} bytes at {offset} of file {file}", bytes.len()),
-        Note::Asked(writer, _) => format!("writer {writer} asks"),
+        Note::Asked(writer, _) => format!("writer {writer} submits"),
         other => format!("{other:?}"),
     }
 }

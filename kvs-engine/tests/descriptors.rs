@@ -1,8 +1,8 @@
-//! The process has reached its limit of open files: reads continue, writes are refused with an error that says what to
-//! do, the store is not poisoned, and writes resume by themselves. A store must also open again with as many file
-//! descriptors as it used before.
+//! Tests a process that has reached its limit of open files. Reads continue, and writes fail with an error that names
+//! the limit. The store is not poisoned, and writes resume automatically. A store must also reopen with no more file
+//! descriptors than it used before.
 //!
-//! The limit applies to the whole process, so the tests run one after another, in a program of their own.
+//! The limit applies to the whole process, so these tests run one after another, in their own test binary.
 
 mod support;
 
@@ -40,12 +40,12 @@ fn limit(descriptors: Option<u64>) {
 }
 
 /// Whether the error names the limit, and is marked as temporary.
-fn says_so(error: &Error) -> bool {
+fn names_the_limit(error: &Error) -> bool {
     error.is_temporary() && !matches!(error, Error::NoSpace) && error.to_string().contains("limit of open files")
 }
 
 #[test]
-fn too_many_open_files_refuse_writes_for_as_long_as_they_are_too_many() {
+fn writes_fail_at_the_open_file_limit_and_resume_afterwards() {
     let _alone = LIMIT.lock().expect("the other test succeeded");
     // The number of free descriptors decides which file can't be opened: the segment, the ballast or the manifest.
     for left in [1, 2, 3] {
@@ -58,14 +58,14 @@ fn too_many_open_files_refuse_writes_for_as_long_as_they_are_too_many() {
                 Ok(()) => written += 1,
                 Err(error) => break error,
             }
-            assert!(written < 10_000, "{left} left: files are opened without a limit");
+            assert!(written < 10_000, "{left} left: the limit of open files was never reached");
         };
-        assert!(says_so(&error), "{left} left: {error}");
+        assert!(names_the_limit(&error), "{left} left: {error}");
         let removed = store.remove(key(0));
-        assert!(removed.as_ref().err().is_none_or(says_so), "{left} left: {removed:?}");
-        // `compact` waits for some time for a segment to be sealed, so test that only once.
+        assert!(removed.as_ref().err().is_none_or(names_the_limit), "{left} left: {removed:?}");
+        // `compact` waits a while for a segment to be sealed, so test it in only one round.
         let compacted = if left == 2 { store.compact() } else { Ok(()) };
-        assert!(compacted.as_ref().err().is_none_or(says_so), "{left} left: {compacted:?}");
+        assert!(compacted.as_ref().err().is_none_or(names_the_limit), "{left} left: {compacted:?}");
         for number in 1..written {
             assert!(store.get(key(number)).expect("reads still work").is_some(), "{left} left: key {number}");
         }
@@ -74,15 +74,15 @@ fn too_many_open_files_refuse_writes_for_as_long_as_they_are_too_many() {
         let mut last = Ok(());
         wait_until("writing resumes by itself", || {
             last = store.set("later", "goes on");
-            assert!(last.as_ref().err().is_none_or(says_so), "{left} left: {last:?}");
+            assert!(last.as_ref().err().is_none_or(names_the_limit), "{left} left: {last:?}");
             last.is_ok()
         });
-        wait_until("it says so", || !store.stats().read_only);
+        wait_until("the store leaves read-only mode", || !store.stats().read_only);
         let keys = store.stats().keys;
         assert_eq!(keys, written + 1 - u64::from(removed.is_ok()));
-        store.close().expect("a clean end");
+        store.close().expect("a clean shutdown");
         drop(store);
-        let store = KvStore::open_with(folder.path(), options()).expect("a sound store");
+        let store = KvStore::open_with(folder.path(), options()).expect("the store reopens");
         assert_eq!(store.stats().keys, keys, "{left} left");
     }
 }
@@ -90,7 +90,7 @@ fn too_many_open_files_refuse_writes_for_as_long_as_they_are_too_many() {
 /// Records after the checkpoint belong to keys that have older records in every segment. Comparing them must not need a
 /// second file descriptor for each segment.
 #[test]
-fn a_store_opens_with_as_many_descriptors_as_it_had() {
+fn reopening_needs_no_additional_descriptors() {
     const KEYS: u64 = 600;
     let _alone = LIMIT.lock().expect("the other test succeeded");
     let folder = tempfile::tempdir().expect("a temporary directory");
@@ -98,7 +98,7 @@ fn a_store_opens_with_as_many_descriptors_as_it_had() {
     let store = open(1).expect("a new store");
     (0..KEYS).for_each(|number| store.set(key(number), "v".repeat(VALUE_BYTES)).expect("there is space"));
     drop(store);
-    let store = open(u64::MAX).expect("a sound store");
+    let store = open(u64::MAX).expect("the store reopens");
     (0..KEYS).step_by(10).for_each(|number| store.set(key(number), "again").expect("there is space"));
     assert!(store.stats().segments > 40, "{:?}", store.stats());
     let used = used_descriptors();
@@ -106,7 +106,7 @@ fn a_store_opens_with_as_many_descriptors_as_it_had() {
     limit(Some(used));
     let opened = open(u64::MAX);
     limit(None);
-    let store = opened.expect("as many descriptors as before are enough");
+    let store = opened.expect("the store reopens with the same number of descriptors");
     let replayed_bytes = store.stats().replayed_bytes;
     assert!(
         (1..KEYS * VALUE_BYTES as u64 / 10).contains(&replayed_bytes),

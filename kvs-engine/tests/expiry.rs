@@ -1,6 +1,6 @@
-//! Keys that expire in the engine `kvs`: the format version that they need, and that an expired key never comes back.
+//! Tests expiring keys in the `kvs` engine: they require format version 4, and an expired key never reappears.
 
-#![expect(clippy::unwrap_used, reason = "a test that stops here shows where and what")]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -21,14 +21,14 @@ use crate::support::recording::{Note, Player, Recording};
 use crate::support::workload::{EXPIRES_AT, options, options_at};
 use crate::support::{content_of, open_with, wait_until};
 
-/// Longer than the shortest time between two searches of a segment, in milliseconds.
+/// Longer than the minimum interval between two expiry scans of a segment, in milliseconds.
 const LATER: u64 = 100_000;
 
 fn version(disk: &MemoryStorage) -> u64 {
     manifest_of(disk)["version"].as_u64().unwrap()
 }
 
-/// A copy of a fixture in memory, on stable storage.
+/// Copies a fixture to in-memory storage and fsyncs it.
 fn copy_of(format: &str) -> MemoryStorage {
     let disk = MemoryStorage::new();
     for entry in std::fs::read_dir(folder_of(format)).unwrap() {
@@ -43,7 +43,7 @@ fn copy_of(format: &str) -> MemoryStorage {
 
 /// Older programs can open such a store.
 #[test]
-fn a_store_without_keys_that_expire_keeps_format_3() {
+fn store_without_expiring_keys_keeps_format_3() {
     let disk = MemoryStorage::new();
     for round in 0..2 {
         let store = open_with(&disk, &options()).unwrap();
@@ -57,7 +57,7 @@ fn a_store_without_keys_that_expire_keeps_format_3() {
 }
 
 #[test]
-fn the_format_is_raised_durably_before_the_first_record_that_expires() {
+fn format_upgrade_is_durable_before_the_first_expiring_record() {
     let before = copy_of("format-3");
     let recording = Recording::new(before.after_kill());
     let store = KvStore::open_storage(Arc::new(recording.clone()), fixture::options()).unwrap();
@@ -77,7 +77,7 @@ fn the_format_is_raised_durably_before_the_first_record_that_expires() {
         written += usize::from(is_record);
         player.play(note);
     }
-    assert!(written > 1, "a record and its compaction");
+    assert!(written > 1, "the record must be written by the set and by the compaction");
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn backups_restores_and_repairs_keep_version_and_expiry() {
     }
 }
 
-/// Looks for the key `key`; returns whether it is missing.
+/// Reads the key `key` and returns whether it is missing.
 type IsMissing = fn(&KvStore) -> bool;
 
 const READS: [(&str, IsMissing); 5] = [
@@ -107,7 +107,7 @@ const READS: [(&str, IsMissing); 5] = [
 ];
 
 #[test]
-fn a_key_that_was_found_expired_stays_away_after_a_crash_though_the_clock_goes_back() {
+fn expired_key_stays_missing_after_a_crash_and_a_clock_rollback() {
     for (how, is_missing) in READS {
         for is_compacted in [false, true] {
             let (disk, now) = (MemoryStorage::new(), Arc::new(AtomicU64::new(0)));
@@ -130,7 +130,7 @@ fn a_key_that_was_found_expired_stays_away_after_a_crash_though_the_clock_goes_b
 }
 
 #[test]
-fn a_key_that_is_set_again_while_it_expires_keeps_its_new_value() {
+fn key_overwritten_while_expiring_keeps_its_new_value() {
     const KEYS: u64 = 20;
     let now = Arc::new(AtomicU64::new(0));
     let store = open_with(&MemoryStorage::new(), &options_at(&now)).unwrap();
@@ -175,7 +175,7 @@ fn expired_keys_are_missing_on_a_full_disk_and_removed_later() {
 }
 
 #[test]
-fn a_store_opened_to_read_has_no_expired_keys_and_changes_no_file() {
+fn read_only_store_hides_expired_keys_and_changes_no_file() {
     let disk = MemoryStorage::new();
     let store = open_with(&disk, &options()).unwrap();
     store.set_until("key", "value", EXPIRES_AT).unwrap();
@@ -190,7 +190,7 @@ fn a_store_opened_to_read_has_no_expired_keys_and_changes_no_file() {
     assert!(files() == before, "a file was changed");
 }
 
-/// No list of keys that expire is kept in memory.
+/// The store keeps no list of expiring keys in memory.
 #[test]
 fn a_key_takes_at_most_17_bytes_of_memory_whether_it_expires_or_not() {
     const KEYS: u64 = 200_000;

@@ -1,4 +1,4 @@
-//! The little space on a full disk is reserved for operations that free space.
+//! Tests a store on a full disk, where the remaining space is reserved for operations that free space.
 
 use crate::support;
 
@@ -14,24 +14,24 @@ use kvs_engine::storage::{MemoryStorage, Storage as _};
 use kvs_engine::{Error, KvStore, KvsEngine as _, Mutation, Options};
 use support::{content_of, open_with, used_bytes, wait_until};
 
-/// Whether the ballast is complete: enough for a compaction's output, and for removals.
+/// Whether the ballast file has its full size: space for a compaction's output and for removals.
 fn has_ballast(disk: &MemoryStorage, segment_bytes: u64) -> bool {
     let wanted_bytes = segment_bytes + (segment_bytes / 8).max(4096) + segment_bytes.min(1024 * 1024);
     disk.open("RESERVE.compaction").and_then(|file| file.length()).is_ok_and(|length| length == wanted_bytes)
 }
 
-/// The log regularly checks whether there is space again. Until there is, a write that makes the data larger must not
-/// use the space in the active segment: removals have no other.
+/// On a full disk, the log periodically checks for free space. Until a check succeeds, sets must not use the rest of
+/// the active segment, because removals need it.
 #[test]
-fn sets_take_no_room_from_removals_while_the_log_looks_for_space() {
+fn sets_are_refused_while_the_log_checks_for_free_space() {
     let disk = MemoryStorage::new();
-    let (is_full, looks, tried) =
+    let (is_full, checks, tried) =
         (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
     let storage = {
-        let (is_full, looks, tried) = (Arc::clone(&is_full), Arc::clone(&looks), Arc::clone(&tried));
+        let (is_full, checks, tried) = (Arc::clone(&is_full), Arc::clone(&checks), Arc::clone(&tried));
         Hooked::new(&disk, move |call, name| {
-            let is_look = call == "create" && name.ends_with(".log") && is_full.load(Ordering::SeqCst);
-            if is_look && !looks.swap(true, Ordering::SeqCst) {
+            let is_check = call == "create" && name.ends_with(".log") && is_full.load(Ordering::SeqCst);
+            if is_check && !checks.swap(true, Ordering::SeqCst) {
                 wait_until("a set was attempted", || tried.load(Ordering::SeqCst));
             }
             Ok(())
@@ -45,7 +45,7 @@ fn sets_take_no_room_from_removals_while_the_log_looks_for_space() {
     ["one", "two"].into_iter().for_each(|key| store.set(key, vec![b'x'; 40 * 1024]).unwrap());
     wait_until("the disk is full", || store.stats().read_only);
     is_full.store(true, Ordering::SeqCst);
-    wait_until("the log checks for space", || looks.load(Ordering::SeqCst));
+    wait_until("the log checks for space", || checks.load(Ordering::SeqCst));
     let mut outcomes: Vec<_> = (0..10).map(|number| store.set(format!("more-{number}"), "x")).collect();
     // A set in a batch with a removal must be refused as well.
     let set = Mutation::Set { key: b"more".to_vec(), value: b"x".to_vec() };
@@ -58,9 +58,10 @@ fn sets_take_no_room_from_removals_while_the_log_looks_for_space() {
     assert_eq!(store.count().unwrap(), 0);
 }
 
-/// On a copy-on-write file system, overwriting zeros may fail because of missing space. The ballast has some.
+/// On a copy-on-write file system, even overwriting preallocated zeros may fail for lack of space. The write then takes
+/// space from the ballast file.
 #[test]
-fn a_write_that_finds_no_space_uses_the_reserves_and_is_the_last_one() {
+fn write_without_space_uses_the_ballast_and_later_sets_are_refused() {
     let disk = MemoryStorage::new();
     let is_full = Arc::new(AtomicBool::new(false));
     let storage = {
@@ -91,22 +92,22 @@ fn a_write_that_finds_no_space_uses_the_reserves_and_is_the_last_one() {
     assert_eq!(open_with(&disk, &Options::default()).unwrap().count().unwrap(), 2);
 }
 
-/// An opening continues in the last segment if there is enough space to extend it to its full size. A partly extended
-/// segment would be useless.
+/// A reopened store appends to its last segment only if the disk has space to extend the segment to its full size. A
+/// partly extended segment would waste the space.
 #[test]
-fn an_opening_takes_no_part_of_a_segment() {
+fn reopening_leaves_no_partly_extended_segment() {
     const MIB: u64 = 1024 * 1024;
     let options = Options { segment_bytes: 4 * MIB, ..Options::default() };
     let disk = MemoryStorage::new();
     let store = open_with(&disk, &options).unwrap();
-    wait_until("the ballast is there", || has_ballast(&disk, 4 * MIB));
+    wait_until("the ballast is complete", || has_ballast(&disk, 4 * MIB));
     store.set("key", "value").unwrap();
     drop(store);
     let before = used_bytes(&disk);
     disk.set_capacity(Some(before + 3 * MIB / 2));
     let store = open_with(&disk, &options).unwrap();
-    wait_until("the store has noticed that there is no space", || store.stats().read_only);
-    // The log uses more only briefly, whenever it checks for space.
+    wait_until("the store is read-only", || store.stats().read_only);
+    // The log briefly uses more space whenever it checks for free space.
     wait_until("no partly extended segment remains", || used_bytes(&disk) < before + MIB);
     assert_eq!(store.get("key").unwrap(), Some(b"value".to_vec()));
 }
@@ -118,13 +119,13 @@ fn a_store_on_a_full_disk_can_be_opened() {
     let options = Options { segment_bytes: 8 * 1024, compaction_threshold_bytes: 8 * 1024, ..Options::default() };
     for (clean, reserves) in [(true, true), (true, false), (false, true), (false, false)] {
         for count in [5, 16] {
-            let story = format!("clean {clean}, reserves {reserves}, {count} keys");
+            let context = format!("clean {clean}, reserves {reserves}, {count} keys");
             let disk = MemoryStorage::new();
             let store = open_with(&disk, &options).unwrap();
             for number in 0..count {
                 store.set(format!("key-{number}"), "x".repeat(600)).unwrap();
             }
-            wait_until("the ballast is there", || has_ballast(&disk, options.segment_bytes));
+            wait_until("the ballast is complete", || has_ballast(&disk, options.segment_bytes));
             if clean {
                 store.close().unwrap();
             }
@@ -134,22 +135,22 @@ fn a_store_on_a_full_disk_can_be_opened() {
             }
             // Without the ballast, leave some space for the manifest.
             disk.set_capacity(Some(used_bytes(&disk) + if reserves { 0 } else { 2048 }));
-            let store = open_with(&disk, &options).unwrap_or_else(|error| panic!("{story}: {error}"));
+            let store = open_with(&disk, &options).unwrap_or_else(|error| panic!("{context}: {error}"));
             for number in 0..count {
-                assert!(store.get(format!("key-{number}")).unwrap().is_some(), "{story}: key-{number}");
+                assert!(store.get(format!("key-{number}")).unwrap().is_some(), "{context}: key-{number}");
             }
             disk.set_capacity(None);
-            wait_until(&format!("{story}: there is space again"), || store.set("later", "x".repeat(5000)).is_ok());
+            wait_until(&format!("{context}: there is space again"), || store.set("later", "x".repeat(5000)).is_ok());
             drop(store);
-            assert_eq!(open_with(&disk.after_kill(), &options).unwrap().stats().keys, count + 1, "{story}");
+            assert_eq!(open_with(&disk.after_kill(), &options).unwrap().stats().keys, count + 1, "{context}");
         }
     }
 }
 
-/// The ballast may be too small, because of a crash or because segments used to be smaller. It must have space for the
-/// output of a compaction, which is as long as a segment, plus a header and a manifest.
+/// The ballast file may be too small after a crash or after the segment size was raised. It must grow to fit a
+/// compaction's output: one segment, plus a header and a manifest.
 #[test]
-fn the_ballast_is_as_large_as_a_segment_asks_for() {
+fn ballast_grows_with_the_segment_size() {
     let disk = MemoryStorage::new();
     for segment_bytes in [4 * 1024, 64 * 1024] {
         let _store = open_with(&disk, &Options { segment_bytes, ..Options::default() }).unwrap();
@@ -167,31 +168,30 @@ fn full_store() -> (MemoryStorage, KvStore, usize) {
     let options = Options { segment_bytes: 64 * 1024, compaction_threshold_bytes: 1, ..Options::default() };
     let store = open_with(&disk, &options).expect("there is space");
     disk.set_capacity(Some(4 * 1024 * 1024));
-    let count = (0..).find(|number| set(&store, *number).is_err()).expect("a disk ends");
+    let count = (0..).find(|number| set(&store, *number).is_err()).expect("the disk fills up");
     wait_until("the disk is full", || store.stats().read_only);
     (disk, store, count)
 }
 
-/// The error message recommends removing keys. Removing far less than usually starts a compaction must be enough, if
-/// that frees a segment.
+/// The error message recommends removing keys. Removals that free one segment must be enough, even if they stay far
+/// below the usual compaction trigger.
 #[test]
-fn writing_goes_on_when_keys_were_removed() {
+fn writes_resume_after_keys_are_removed() {
     let (_disk, store, count) = full_store();
     (0..count / 16).for_each(|number| store.remove(format!("key-{number}")).unwrap());
     wait_until("a set is accepted", || set(&store, count).is_ok());
 }
 
-/// Free space counts as well, so less than a whole segment must be reclaimable. Before both together are enough,
-/// nothing is rewritten.
+/// Writes resume once free space and reclaimable space together amount to a segment. Until then, no compaction runs.
 #[test]
-fn writing_goes_on_when_removals_give_what_is_wanting_for_a_segment() {
+fn writes_resume_when_free_and_reclaimable_space_add_up_to_a_segment() {
     let (disk, store, count) = full_store();
     disk.set_capacity(Some(used_bytes(&disk) + 56 * 1024));
     let remove = |number: usize| store.remove(format!("key-{number}")).unwrap();
     (0..5).for_each(remove);
-    // Longer than a store on a full disk waits between two checks.
+    // Longer than the interval between two checks for free space.
     std::thread::sleep(Duration::from_millis(1100));
-    assert_eq!(store.stats().compactions, 0, "5 kB more are too little");
+    assert_eq!(store.stats().compactions, 0, "5 kB of reclaimable space must not start a compaction");
     // The removals take space themselves, so less than a segment is reclaimable after all of them.
     (5..50).for_each(remove);
     wait_until("a set is accepted", || set(&store, count).is_ok());
@@ -202,15 +202,15 @@ fn remove_soon(store: &KvStore, key: &str) {
     wait_until("a removal is accepted", || store.remove(key).is_ok());
 }
 
-/// All removals that fit into the ballast free less than a segment if the values are short.
+/// With short values, the removals that fit into the ballast free less than one segment.
 #[test]
-fn removals_go_on_until_nothing_is_left() {
+fn all_keys_can_be_removed_on_a_full_disk() {
     let disk = MemoryStorage::new();
     let is_full = Arc::new(AtomicBool::new(false));
     let storage = {
         let is_full = Arc::clone(&is_full);
         Hooked::new(&disk, move |call, name| {
-            // Meanwhile, sets fill the last segment, so that removals can only use the ballast.
+            // During this delay, sets fill the last segment, so that removals can only use the ballast.
             if call == "create" && name.ends_with(".log") && is_full.load(Ordering::SeqCst) {
                 std::thread::sleep(Duration::from_millis(50));
             }
@@ -221,7 +221,7 @@ fn removals_go_on_until_nothing_is_left() {
     let store = KvStore::open_storage(storage, options).unwrap();
     let set = |number: usize| store.set(format!("key-{number}"), "v");
     (0..14_000).for_each(|number| set(number).unwrap());
-    // The volume must not become smaller than its files while the log extends one.
+    // Wait before lowering the capacity: it must not drop below the used space while the log extends a file.
     wait_until("the next segment is prepared", || store.stats().segments == 18);
     disk.set_capacity(Some(used_bytes(&disk)));
     is_full.store(true, Ordering::SeqCst);
@@ -233,7 +233,7 @@ fn removals_go_on_until_nothing_is_left() {
 
 /// Compacted records are shorter than appended ones, so removing a key frees less space.
 #[test]
-fn removals_go_on_in_a_compacted_store() {
+fn removals_succeed_in_a_compacted_store_on_a_full_disk() {
     let disk = MemoryStorage::new();
     let options = Options { segment_bytes: 64 * 1024, compaction_threshold_bytes: 1, ..Options::default() };
     let store = open_with(&disk, &options).unwrap();
@@ -252,7 +252,7 @@ fn removals_go_on_in_a_compacted_store() {
 
 /// A log that is opened on a full disk has only the ballast, whose part for removals is far smaller than a segment.
 #[test]
-fn removals_go_on_after_an_opening_on_a_full_disk() {
+fn removals_succeed_after_reopening_on_a_full_disk() {
     let disk = MemoryStorage::new();
     let (segment_bytes, compaction_dead_percent) = (4 * 1024 * 1024, 100);
     let options =
@@ -266,9 +266,9 @@ fn removals_go_on_after_an_opening_on_a_full_disk() {
     (0..20_000).for_each(|number| remove_soon(&store, &format!("key-{number}")));
 }
 
-/// Removing scattered keys leaves no segment that a compaction could rewrite without its part of the ballast.
+/// After scattered removals, every segment still has live records. So a compaction needs its part of the ballast.
 #[test]
-fn removals_take_no_space_from_a_compaction_while_the_ballast_is_not_whole() {
+fn removals_leave_the_compaction_part_of_an_undersized_ballast() {
     let disk = MemoryStorage::new();
     let options = Options { segment_bytes: 64 * 1024, compaction_threshold_bytes: 1, ..Options::default() };
     let store = open_with(&disk, &options).unwrap();
@@ -285,16 +285,16 @@ fn removals_take_no_space_from_a_compaction_while_the_ballast_is_not_whole() {
     thirds.into_iter().chain(others).for_each(|number| remove_soon(&store, &key(number)));
 }
 
-/// There is no space for a value that needs its own segment, but enough for all others.
+/// The disk has no space for a value that needs its own segment, but enough for small values.
 #[test]
-fn a_value_that_does_not_fit_keeps_no_others_out() {
+fn large_value_without_space_does_not_block_small_values() {
     const SOON: Duration = Duration::from_millis(500);
     let disk = MemoryStorage::new();
     let options = Options { segment_bytes: 64 * 1024, compaction_threshold_bytes: u64::MAX, ..Options::default() };
     let store = open_with(&disk, &options).unwrap();
     wait_until("the next segment is prepared", || store.stats().segments == 2);
     disk.set_capacity(Some(used_bytes(&disk) + 200 * 1024));
-    // By itself, the log checks for space once a second.
+    // The periodic check for free space runs once a second. Small values must be accepted sooner.
     let is_taken_soon = |round: u32| {
         let outcome = store.set("large", vec![b'x'; 300 * 1024]);
         assert!(matches!(outcome, Err(Error::NoSpace)), "round {round}: {outcome:?}");
@@ -305,10 +305,10 @@ fn a_value_that_does_not_fit_keeps_no_others_out() {
     assert!((0..5).any(is_taken_soon), "small values are refused until the next regular check");
 }
 
-/// There is no file descriptor for a segment of its own, but the next normal segment is ready. Writes must continue,
-/// and the statistics must show that.
+/// A large value needs its own segment, but no file descriptor is free. The next normal segment is already prepared, so
+/// small writes must continue and the statistics must not report read-only mode.
 #[test]
-fn a_value_that_lacks_a_descriptor_leaves_no_store_read_only() {
+fn large_value_without_a_descriptor_does_not_leave_the_store_read_only() {
     const EMFILE: i32 = 24;
     let disk = MemoryStorage::new();
     let is_short = Arc::new(AtomicBool::new(false));
@@ -326,12 +326,13 @@ fn a_value_that_lacks_a_descriptor_leaves_no_store_read_only() {
     let outcome = store.set("large", vec![b'x'; 300 * 1024]);
     assert!(matches!(outcome, Err(Error::TooManyFiles)), "{outcome:?}");
     wait_until("a small value is accepted", || store.set("small", "x").is_ok());
-    wait_until("the statistics show it", || !store.stats().read_only);
+    wait_until("the store leaves read-only mode", || !store.stats().read_only);
 }
 
-/// Each retry makes the log check for space, at most once a second. This must not leave a short segment each time.
+/// Each retry of the large value triggers a check for free space, at most once a second. The check must not seal the
+/// active segment, or each retry would leave a short segment.
 #[test]
-fn a_value_that_does_not_fit_ends_no_segment() {
+fn large_value_without_space_does_not_seal_the_active_segment() {
     let disk = MemoryStorage::new();
     let options = Options { segment_bytes: 64 * 1024, compaction_threshold_bytes: u64::MAX, ..Options::default() };
     let store = open_with(&disk, &options).unwrap();
@@ -350,7 +351,7 @@ fn a_value_that_does_not_fit_ends_no_segment() {
 /// The log tries to prepare its next segment once a second. If it can't list the file in the manifest, it must delete
 /// it.
 #[test]
-fn a_segment_that_can_not_be_listed_leaves_no_file() {
+fn segment_is_deleted_if_the_manifest_update_fails() {
     let disk = MemoryStorage::new();
     let is_full = Arc::new(AtomicBool::new(false));
     let storage = {
@@ -366,15 +367,15 @@ fn a_segment_that_can_not_be_listed_leaves_no_file() {
     is_full.store(true, Ordering::SeqCst);
     // The second value goes into the next segment, which is ready.
     ["one", "two"].into_iter().for_each(|key| store.set(key, vec![b'x'; 40 * 1024]).unwrap());
-    wait_until("there is no other segment", || store.stats().read_only);
+    wait_until("the store is read-only", || store.stats().read_only);
     // A third file exists only briefly, when the log tries again.
     let segments = || disk.list().unwrap().iter().filter(|name| name.ends_with(".log")).count();
     wait_until("there are two files", || segments() == 2);
 }
 
-/// On a full disk, the last segment can't be sealed. The space for that is in the other segments.
+/// On a full disk, the active segment can't be sealed. Compacting the other segments frees the space for that.
 #[test]
-fn a_whole_compaction_goes_on_without_what_cant_be_sealed() {
+fn full_compaction_proceeds_when_the_active_segment_cannot_be_sealed() {
     let disk = MemoryStorage::new();
     let full = Arc::new(AtomicBool::new(false));
     let storage = {
@@ -398,13 +399,12 @@ fn a_whole_compaction_goes_on_without_what_cant_be_sealed() {
     std::thread::spawn(move || *told.lock().unwrap() = Some(compacting.compact()));
     wait_until("the compaction ends", || ended.lock().unwrap().is_some());
     assert!(matches!(*ended.lock().unwrap(), Some(Ok(()))), "{ended:?}");
-    wait_until("the ballast is complete again, though nothing is written", || has_ballast(&disk, 64 * 1024));
+    wait_until("the ballast is restored without further writes", || has_ballast(&disk, 64 * 1024));
 }
 
-/// Removals must get the little space that there is, even if several threads remove keys, and other writes must get
-/// none of it.
+/// Concurrent removals share the space that the ballast releases. Sets must not get any of it.
 #[test]
-fn removals_share_their_part_of_the_ballast_and_sets_have_none_of_it() {
+fn ballast_space_is_shared_by_removals_and_denied_to_sets() {
     let disk = MemoryStorage::new();
     let (removing, is_used, tried) =
         (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
@@ -412,13 +412,13 @@ fn removals_share_their_part_of_the_ballast_and_sets_have_none_of_it() {
         let (removing, is_used, tried) = (Arc::clone(&removing), Arc::clone(&is_used), Arc::clone(&tried));
         Hooked::new(&disk, move |call, name| {
             if (call, name) == ("set_length", "RESERVE.compaction") && !is_used.swap(true, Ordering::SeqCst) {
-                wait_until("both want to remove", || removing.load(Ordering::SeqCst) == 2);
+                wait_until("both threads have started removing", || removing.load(Ordering::SeqCst) == 2);
                 // Long enough for both removals to reach the log.
                 std::thread::sleep(Duration::from_millis(200));
             }
             // The log tries to restore this part of the ballast.
             if (call, name) == ("reserve", "RESERVE.compaction") && is_used.load(Ordering::SeqCst) {
-                // Not for ever: on a slow machine, one of the removals may still wait for this.
+                // Wait with a timeout: on a slow machine, one of the removals may still be waiting for this call.
                 let end = Instant::now() + Duration::from_secs(2);
                 while !tried.load(Ordering::SeqCst) && Instant::now() < end {
                     std::thread::sleep(Duration::from_millis(1));
@@ -436,8 +436,8 @@ fn removals_share_their_part_of_the_ballast_and_sets_have_none_of_it() {
     disk.set_capacity(Some(used_bytes(&disk)));
     assert!((20..).any(|number| store.set(key(number), "x").is_err()));
     wait_until("the disk is full", || store.stats().read_only);
-    // A removal is as long as its key, so the last segment does not have room for all of them. Each thread continues
-    // until one has waited for the ballast.
+    // A removal record is as long as its key, so not all removals fit into the last segment. The threads continue until
+    // a removal has used the ballast.
     std::thread::scope(|scope| {
         for mut numbers in [0..10, 10..20] {
             let (store, removing, is_used) = (&store, &removing, &is_used);
@@ -457,11 +457,11 @@ fn removals_share_their_part_of_the_ballast_and_sets_have_none_of_it() {
 /// The statistics must include all files, with the ballast and the checkpoint, so that a user can see what fills a
 /// volume.
 #[test]
-fn a_store_tells_of_all_that_it_takes_of_a_disk() {
+fn disk_bytes_include_all_files() {
     let disk = MemoryStorage::new();
     let wait_for_all = |store: &KvStore| {
         wait_until("all files are included", || {
-            // Except for the manifest, which is short.
+            // The statistics omit only the manifest, which is short.
             store.stats().disk_bytes + content_of(&disk, "MANIFEST").len() as u64 == used_bytes(&disk)
         });
     };
@@ -473,7 +473,7 @@ fn a_store_tells_of_all_that_it_takes_of_a_disk() {
     wait_for_all(&store);
     drop(store);
     let store = open_with(&disk, &options).unwrap();
-    wait_until("the ballast is there", || has_ballast(&disk, options.segment_bytes));
+    wait_until("the ballast is complete", || has_ballast(&disk, options.segment_bytes));
     wait_for_all(&store);
     // The next segment may be in preparation.
     disk.set_capacity(Some(used_bytes(&disk) + 2 * options.segment_bytes));

@@ -1,11 +1,12 @@
-//! Every disk operation fails, once or permanently, with every possible error. No acknowledged data may be lost,
-//! nothing may be acknowledged after a failed sync, no wrong data may be returned, and the error must say who has to
-//! act.
+//! Fails every disk operation, once or permanently, with every possible error.
 //!
-//! One workload is repeated, and the next call fails each time, until the workload ends without reaching the fault. In
-//! the other tests, one particular call fails.
+//! Invariants: no acknowledged data is lost, no write is acknowledged after a failed fsync, no wrong data is returned,
+//! and the kind of error tells the caller how to react.
+//!
+//! The main test repeats one workload and fails a later call each time. Each of the other tests fails one particular
+//! call.
 
-#![expect(clippy::unwrap_used, reason = "a test that stops here shows where and what")]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use crate::support;
 
@@ -31,22 +32,23 @@ const ENFILE: i32 = 23;
 const STEPS: u64 = 24;
 const STEPS_IN_FULL: u64 = 60;
 /// Number of workloads that run in parallel. Some wait for space, for which the log checks once a second.
-const TELLERS: usize = 12;
+const THREADS: usize = 12;
 
 /// The result of a workload.
-struct Ending {
+struct Run {
     disk: MemoryStorage,
     /// The calls that failed.
     failed: Vec<String>,
     calls: u64,
-    /// The acknowledged state, and the changes that may have taken effect in addition.
+    /// The acknowledged state. `maybe` holds the changes whose outcome is unknown.
     model: Model,
     maybe: Option<Vec<Change>>,
     /// Whether the store was poisoned.
     poisoned: bool,
 }
 
-/// Whether one of these calls was a sync on which the store depends: of the directory, or of a file that was kept.
+/// Whether one of the failed calls was an fsync that the store depends on: of the directory, or of a segment that still
+/// exists.
 fn lost_sync(failed: &[String], disk: &MemoryStorage) -> bool {
     let names = disk.list().unwrap();
     failed.iter().any(|call| match call.strip_prefix("sync ") {
@@ -56,71 +58,71 @@ fn lost_sync(failed: &[String], disk: &MemoryStorage) -> bool {
     })
 }
 
-/// Opens a store, uses it and closes it, while some call fails.
-fn tell(seed: u64, steps: u64, fault: Option<Fault>) -> Ending {
+/// Runs a workload with an injected fault: opens a store, uses it and closes it, twice.
+fn run_workload(seed: u64, steps: u64, fault: Option<Fault>) -> Run {
     let disk = MemoryStorage::new();
     let faulty = FaultyStorage::with_reads(Arc::new(disk.clone()), fault);
-    let mut ending = Ending { disk, failed: Vec::new(), calls: 0, model: Model::new(), maybe: None, poisoned: false };
+    let mut run = Run { disk, failed: Vec::new(), calls: 0, model: Model::new(), maybe: None, poisoned: false };
     let mut random = Random(seed);
     for _ in 0..2 {
         if let Ok(store) = KvStore::open_storage(Arc::new(faulty.clone()), options()) {
-            // Ignore earlier faults: the directory was opened again since then.
+            // Ignore faults from before this opening.
             let before = faulty.failed().len();
             for step in 0..steps / 2 {
-                take_a_step(&store, &faulty, &mut random, &mut ending, step);
+                run_step(&store, &faulty, &mut random, &mut run, step);
             }
-            check_reads(&store, &ending);
+            check_reads(&store, &run);
             let once = fault.is_some_and(|fault| !fault.for_ever);
             if once {
-                let story = format!("seed {seed}, {fault:?}, {:?}: the store is poisoned", faulty.failed());
-                wait_until(&story, || store.fatal().is_some() || !lost_sync(&faulty.failed()[before..], &ending.disk));
+                let context = format!("seed {seed}, {fault:?}, {:?}: the store is poisoned", faulty.failed());
+                wait_until(&context, || store.fatal().is_some() || !lost_sync(&faulty.failed()[before..], &run.disk));
             }
-            ending.poisoned |= store.fatal().is_some();
-            if once && !ending.poisoned {
+            run.poisoned |= store.fatal().is_some();
+            if once && !run.poisoned {
                 // The fault is over. A store that is not poisoned must accept writes again by itself.
                 wait_until(&format!("{fault:?}: writing resumes, {:?}", faulty.failed()), || {
                     let change = vec![("0/0".to_owned(), Some("it goes on".to_owned()))];
                     let done = ask(&store, &change);
                     if done.is_ok() {
-                        apply(&mut ending.model, &change);
+                        apply(&mut run.model, &change);
                     }
-                    // The fault may occur only now.
-                    ending.maybe = ending.maybe.take().or_else(|| is_poisoned(&done).then_some(change));
-                    ending.poisoned |= is_poisoned(&done);
-                    done.is_ok() || ending.poisoned
+                    // The fault may first occur during this write.
+                    run.maybe = run.maybe.take().or_else(|| is_poisoned(&done).then_some(change));
+                    run.poisoned |= is_poisoned(&done);
+                    done.is_ok() || run.poisoned
                 });
             }
             let _ = store.close();
         }
-        if ending.poisoned {
+        if run.poisoned {
             // The process would have to exit now, so do not open the directory again here.
             break;
         }
     }
-    ending.failed = faulty.failed();
-    ending.calls = faulty.calls();
-    ending
+    run.failed = faulty.failed();
+    run.calls = faulty.calls();
+    run
 }
 
 fn is_poisoned<T>(result: &kvs_engine::Result<T>) -> bool {
     matches!(result, Err(Error::Poisoned { .. }))
 }
 
-fn take_a_step(store: &KvStore, faulty: &FaultyStorage, random: &mut Random, ending: &mut Ending, step: u64) {
-    let changes = changes(0, random, &ending.model);
+fn run_step(store: &KvStore, faulty: &FaultyStorage, random: &mut Random, run: &mut Run, step: u64) {
+    let changes = changes(0, random, &run.model);
     let done = ask(store, &changes);
     match &done {
         Ok(()) => {
-            assert!(!ending.poisoned, "acknowledged by a poisoned store");
-            apply(&mut ending.model, &changes);
+            assert!(!run.poisoned, "acknowledged by a poisoned store");
+            apply(&mut run.model, &changes);
         }
         // It is unknown whether the first failed write reached the disk. All later ones were refused.
         Err(Error::Poisoned { .. }) => {
-            if !ending.poisoned {
-                ending.maybe = Some(changes);
+            if !run.poisoned {
+                run.maybe = Some(changes);
             }
-            ending.poisoned = true;
-            assert!(store.fatal().is_some(), "the server asks for that, and exits");
+            run.poisoned = true;
+            assert!(store.fatal().is_some(), "a poisoned store must report a fatal error, so that the server exits");
         }
         Err(Error::NoSpace | Error::TooManyFiles | Error::Io { .. }) => {}
         Err(error) => panic!("{error}, after {:?}", faulty.failed()),
@@ -128,75 +130,75 @@ fn take_a_step(store: &KvStore, faulty: &FaultyStorage, random: &mut Random, end
     if step % 8 == 5
         && let Err(error) = store.compact()
     {
-        ending.poisoned |= matches!(error, Error::Poisoned { .. });
+        run.poisoned |= matches!(error, Error::Poisoned { .. });
         assert!(!matches!(error, Error::Corruption { .. } | Error::KeyNotFound), "{error}");
     }
     if step.is_multiple_of(5) {
-        check_reads(store, ending);
+        check_reads(store, run);
     }
 }
 
 /// A read must return acknowledged data, or an error other than corruption.
-fn check_reads(store: &KvStore, ending: &Ending) {
+fn check_reads(store: &KvStore, run: &Run) {
     for key in keys_of(0) {
         match store.get(key.as_str()) {
             // Changes that may not have taken effect must not be visible.
-            Ok(value) => assert_eq!(value.as_deref(), ending.model.get(&key).map(String::as_bytes), "{key}"),
+            Ok(value) => assert_eq!(value.as_deref(), run.model.get(&key).map(String::as_bytes), "{key}"),
             Err(Error::Io { .. } | Error::Poisoned { .. }) => {}
             Err(error) => panic!("{key}: {error}"),
         }
     }
 }
 
-/// All acknowledged data must be there, whatever unsynced data the next process finds.
-fn check_ending(ending: &Ending, story: &str) {
-    let mut random = Random(ending.calls);
+/// Asserts that all acknowledged data survives a kill and a power loss.
+fn check_run(run: &Run, context: &str) {
+    let mut random = Random(run.calls);
     let disks = [
-        ("power lost, nothing kept", ending.disk.after_power_loss(|| false)),
-        ("power lost, a part kept", ending.disk.after_power_loss(|| random.below(2) == 0)),
-        ("killed", ending.disk.after_kill()),
+        ("power lost, nothing kept", run.disk.after_power_loss(|| false)),
+        ("power lost, a part kept", run.disk.after_power_loss(|| random.below(2) == 0)),
+        ("killed", run.disk.after_kill()),
     ];
     for (how, disk) in disks {
         let found = open_with(&disk, &options()).and_then(|store| contents(&store, 1));
-        let found = found.unwrap_or_else(|error| panic!("{story}, {how}: {error}"));
-        let mut all = ending.model.clone();
-        apply(&mut all, ending.maybe.as_deref().unwrap_or_default());
-        assert!(found == ending.model || found == all, "{story}, {how}: {found:#?} instead of {:#?}", ending.model);
+        let found = found.unwrap_or_else(|error| panic!("{context}, {how}: {error}"));
+        let mut all = run.model.clone();
+        apply(&mut all, run.maybe.as_deref().unwrap_or_default());
+        assert!(found == run.model || found == all, "{context}, {how}: {found:#?} instead of {:#?}", run.model);
     }
 }
 
 #[test]
-fn every_failing_call_is_an_error_and_loses_nothing() {
+fn io_errors_are_reported_and_lose_no_acknowledged_data() {
     let (steps, seeds) = if is_full() { (STEPS_IN_FULL, 1..4) } else { (STEPS, 1..2) };
     let mut faults = Vec::new();
     for seed in seeds {
-        let ending = tell(seed, steps, None);
-        assert!(ending.failed.is_empty() && !ending.poisoned && ending.maybe.is_none());
-        check_ending(&ending, "nothing fails");
+        let run = run_workload(seed, steps, None);
+        assert!(run.failed.is_empty() && !run.poisoned && run.maybe.is_none());
+        check_run(&run, "nothing fails");
         let mut kinds = vec![FaultKind::ShortWrite];
         kinds.extend([EIO, ENOSPC, EINTR, EMFILE].map(FaultKind::Errno));
-        // To the store, it is the same as `EMFILE`.
+        // The store handles `ENFILE` like `EMFILE`, so only the long version tests it.
         kinds.extend(is_full().then_some(FaultKind::Errno(ENFILE)));
         for kind in kinds {
-            for call in 0..ending.calls {
+            for call in 0..run.calls {
                 faults.extend([false, true].map(|for_ever| (seed, Fault { call, kind, for_ever })));
             }
         }
     }
     let (next, injected) = (AtomicU64::new(0), AtomicU64::new(0));
     std::thread::scope(|scope| {
-        for _ in 0..TELLERS {
+        for _ in 0..THREADS {
             scope.spawn(|| {
                 while let Some((seed, fault)) =
                     faults.get(usize::try_from(next.fetch_add(1, Ordering::Relaxed)).unwrap())
                 {
-                    let ending = tell(*seed, steps, Some(*fault));
-                    let story = format!("story {seed}, {fault:?}, {:?}", ending.failed.first());
+                    let run = run_workload(*seed, steps, Some(*fault));
+                    let context = format!("seed {seed}, {fault:?}, {:?}", run.failed.first());
                     if fault.kind == FaultKind::ShortWrite {
-                        assert!(!ending.poisoned, "{story}: a short write is not an error");
+                        assert!(!run.poisoned, "{context}: a short write is not an error");
                     }
-                    check_ending(&ending, &story);
-                    injected.fetch_add(u64::from(!ending.failed.is_empty()), Ordering::Relaxed);
+                    check_run(&run, &context);
+                    injected.fetch_add(u64::from(!run.failed.is_empty()), Ordering::Relaxed);
                 }
             });
         }
@@ -204,13 +206,13 @@ fn every_failing_call_is_an_error_and_loses_nothing() {
     let injected = injected.into_inner();
     figure(&format!("{injected} faults injected"));
     let least = if is_full() { 5_000 } else { 1_000 };
-    assert!(injected >= least, "only {injected} faults were met");
+    assert!(injected >= least, "only {injected} faults were injected");
 }
 
-/// One sync fails, and all later ones succeed. That proves nothing, because the operating system has dropped the data
-/// that it could not write. So no later write may be acknowledged as durable.
+/// One fsync fails, and all later ones succeed. Their success proves nothing, because the operating system has dropped
+/// the data that it could not write. So no later write may be acknowledged as durable.
 #[test]
-fn a_sync_that_failed_is_never_believed_when_it_is_tried_again() {
+fn no_write_is_acknowledged_after_a_failed_fsync() {
     let mut sync = 0;
     loop {
         let disk = MemoryStorage::new();
@@ -253,10 +255,10 @@ fn a_sync_that_failed_is_never_believed_when_it_is_tried_again() {
     assert!(sync > 40, "the workload makes only {sync} syncs");
 }
 
-/// A sync fails, and the process exits. The next process finds data in the operating system's cache that the disk may
-/// not have. It may show that data only after writing and syncing it again, and not at all if its own sync fails.
+/// An fsync fails, and the process exits. The next process finds data in the page cache that may be missing on the
+/// disk. It must rewrite and fsync that data before returning it. If this fsync fails too, the opening must fail.
 #[test]
-fn what_a_failed_sync_left_is_shown_only_when_it_is_durable() {
+fn recovery_makes_data_of_a_failed_fsync_durable_before_serving_it() {
     let disk = MemoryStorage::new();
     let store = open_with(&disk, &quiet()).unwrap();
     wait_until("the next segment is prepared", || store.stats().segments == 2);
@@ -279,7 +281,10 @@ fn what_a_failed_sync_left_is_shown_only_when_it_is_durable() {
             break;
         }
     }
-    assert!(refused > 2, "each segment and the manifest are synced, and only {refused} syncs were missed");
+    assert!(
+        refused > 2,
+        "each segment and the manifest must be fsynced, but only {refused} failed fsyncs stopped the opening"
+    );
 }
 
 /// Small segments for workloads that write little, so that no compaction or checkpoint runs.
@@ -287,7 +292,7 @@ fn quiet() -> Options {
     Options { segment_bytes: 8 * 1024, ..Options::default() }
 }
 
-/// The result of an operation, once there is one.
+/// A slot for the result of a submitted operation.
 type Answer = Arc<Mutex<Option<kvs_engine::Result<Outcome>>>>;
 
 /// Submits a set, whose result is checked later.
@@ -295,19 +300,19 @@ fn submit_set(store: &KvStore, key: &str) -> Answer {
     let answer = Answer::default();
     let there = Arc::clone(&answer);
     let completion =
-        Completion::call(move |result| *there.lock().expect("no thread panics while holding it") = Some(result));
+        Completion::call(move |result| *there.lock().expect("no thread panics while holding the lock") = Some(result));
     store.submit(Operation::Set { key: key.into(), value: b"value".to_vec() }, completion);
     answer
 }
 
 fn is_answered(answer: &Answer) -> bool {
-    answer.lock().expect("no thread panics while holding it").is_some()
+    answer.lock().expect("no thread panics while holding the lock").is_some()
 }
 
 /// Replacing a manifest fails and poisons the store while one group is being written and the next one is waiting. The
 /// waiters of both groups must be notified.
 #[test]
-fn who_waits_hears_that_the_store_was_poisoned_by_another_thread() {
+fn waiters_fail_when_another_thread_poisons_the_store() {
     let disk = MemoryStorage::new();
     let renames = Arc::new(AtomicU64::new(0));
     let (refuse, sync) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(true)));
@@ -329,9 +334,9 @@ fn who_waits_hears_that_the_store_was_poisoned_by_another_thread() {
     wait_until("the next segment is prepared", || renames.load(Ordering::SeqCst) == 3);
     sync.store(false, Ordering::SeqCst);
     let flying = submit_set(&store, "flying");
-    // The write must have happened before the sync.
+    // Wait for the write, which precedes the blocked fsync.
     let is_written = || String::from_utf8_lossy(&content_of(&disk, "00000001.log")).contains("flying");
-    wait_until("the first set is at the disk", is_written);
+    wait_until("the first set is written", is_written);
     let queued = submit_set(&store, "queued");
     refuse.store(true, Ordering::SeqCst);
     wait_until("the store is poisoned", || store.fatal().is_some());
@@ -339,13 +344,13 @@ fn who_waits_hears_that_the_store_was_poisoned_by_another_thread() {
     assert!(matches!(*queued.lock().unwrap(), Some(Err(Error::Poisoned { .. }))), "{queued:?}");
     sync.store(true, Ordering::SeqCst);
     wait_until("the set that was being written has returned", || is_answered(&flying));
-    // Its own sync succeeded, but only after the failure that ended writing, and so did its response.
+    // This set's fsync succeeded, but only after the store was poisoned. So the set must fail too.
     assert!(matches!(*flying.lock().unwrap(), Some(Err(Error::Poisoned { .. }))), "{flying:?}");
     assert!(matches!(store.set("later", "value"), Err(Error::Poisoned { .. })));
 }
 
-/// A directory in which the first segment's sync fails on request. The prepared segment can be synced: its failure
-/// would poison the store before anything is appended.
+/// A directory in which fsyncs of the first segment fail while `fail` is set. Fsyncs of the prepared segment succeed,
+/// because a failure there would poison the store before the test appends anything.
 fn with_failing_sync(fail: &Arc<AtomicBool>) -> Arc<Hooked> {
     let fail = Arc::clone(fail);
     Hooked::new(&MemoryStorage::new(), move |call, name| {
@@ -357,7 +362,7 @@ fn with_failing_sync(fail: &Arc<AtomicBool>) -> Arc<Hooked> {
 /// After a failed sync, the store is poisoned, and every error must say so. It must not report corruption, because
 /// nothing on the disk is damaged.
 #[test]
-fn what_a_failed_sync_left_is_not_called_corruption() {
+fn failed_fsync_is_reported_as_poisoning_not_corruption() {
     let fail = Arc::new(AtomicBool::new(false));
     let store = KvStore::open_storage(with_failing_sync(&fail), quiet()).unwrap();
     store.set("old", "value").unwrap();
@@ -366,13 +371,13 @@ fn what_a_failed_sync_left_is_not_called_corruption() {
     for result in [store.get("new").map(drop), store.set("new", "again"), store.remove("new")] {
         assert!(matches!(result, Err(Error::Poisoned { .. })), "{result:?}");
     }
-    assert_eq!(store.get("old").unwrap(), Some(b"value".to_vec()), "what is durable can be read");
+    assert_eq!(store.get("old").unwrap(), Some(b"value".to_vec()), "durable data stays readable");
 }
 
-/// A scan waits until the entries in its result are durable, and also the removals because of which it omits keys. If
-/// they can't become durable, it must return an error. The same holds for `count`.
+/// A scan waits until the writes that its result depends on are durable, including removals. If they can't become
+/// durable, the scan must return an error. The same holds for `count`.
 #[test]
-fn a_scan_shows_nothing_that_never_became_durable() {
+fn scan_and_count_fail_if_pending_writes_cannot_become_durable() {
     for remove in [false, true] {
         let fail = Arc::new(AtomicBool::new(false));
         let store = KvStore::open_storage(with_failing_sync(&fail), quiet()).unwrap();

@@ -1,4 +1,4 @@
-//! A batch of the `kvs` engine takes several lines of its log, and still takes effect completely or not at all.
+//! Tests that a batch of the `kvs` engine is atomic, although it spans several lines of the log.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ fn seen(store: &KvStore, count: usize, word: &str) -> (usize, bool) {
     ((0..count).filter(says).count(), store.get("removed").expect("readable").is_none())
 }
 
-/// The bytes of the first segment, without the zeros after them.
+/// The bytes of a segment, without the trailing zeros.
 fn used(storage: &MemoryStorage, name: &str) -> Vec<u8> {
     let file = storage.open(name).expect("readable");
     let mut bytes = vec![0; usize::try_from(file.length().expect("readable")).expect("readable")];
@@ -37,7 +37,7 @@ fn used(storage: &MemoryStorage, name: &str) -> Vec<u8> {
 }
 
 #[test]
-fn a_batch_that_is_cut_anywhere_did_not_happen() {
+fn batch_torn_at_any_byte_is_discarded() {
     let storage = MemoryStorage::new();
     let store = open(&storage).unwrap();
     store.set("removed", "still there").unwrap();
@@ -48,7 +48,7 @@ fn a_batch_that_is_cut_anywhere_did_not_happen() {
     let (old, new) = (used(&before, name), used(&after, name));
     let lines = new[old.len()..].iter().filter(|byte| **byte == b'\n').count();
     assert!(lines > 4, "the batch has {lines} lines");
-    // Every end of a line with its neighbors, and every seventh byte.
+    // Truncate at and around every line end, and at every seventh byte.
     let at_end = |cut: usize| new[cut.saturating_sub(2)..=cut].contains(&b'\n');
     for cut in (old.len()..new.len()).filter(|cut| cut % 7 == 0 || at_end(*cut)) {
         let disk = before.after_kill();
@@ -56,7 +56,7 @@ fn a_batch_that_is_cut_anywhere_did_not_happen() {
         let store = open(&disk).unwrap_or_else(|error| panic!("cut at {cut}: {error}"));
         assert_eq!(seen(&store, 40, "new"), (0, false), "cut at {cut}");
         assert_eq!(store.stats().torn_bytes, (cut - old.len()) as u64);
-        // The removed part must not come back, and the log must be able to append there.
+        // The discarded bytes must not reappear, and the log must accept appends at that offset.
         if cut % 50 == 0 {
             store.write_batch(batch(40, "later")).unwrap();
             let store = open(&disk.after_kill()).unwrap();
@@ -68,10 +68,10 @@ fn a_batch_that_is_cut_anywhere_did_not_happen() {
 
 /// A sector in the middle of a batch never reached the disk. If the batch was never durable, this is a torn write.
 #[test]
-fn a_batch_with_a_hole_did_not_happen_and_a_durable_one_is_damaged() {
+fn batch_with_a_hole_is_discarded_if_unsynced_and_corrupt_if_durable() {
     let storage = MemoryStorage::new();
     let store = open(&storage).unwrap();
-    // The manifest says which records are durable. If it were written later, it would include the batch.
+    // Wait for the manifest that lists the next segment. Written later, it would mark the batch as durable.
     while store.stats().segments < 2 {
         std::thread::sleep(std::time::Duration::from_millis(1));
     }
@@ -114,7 +114,7 @@ fn batches_survive_restarts_overwrites_and_compactions() {
 
 /// If a batch has several mutations of one key, the last one applies, both at once and after a restart.
 #[test]
-fn the_last_word_of_a_batch_counts() {
+fn last_mutation_of_a_key_in_a_batch_wins() {
     let storage = MemoryStorage::new();
     let store = open(&storage).unwrap();
     let set = |value: String| Mutation::Set { key: b"key".to_vec(), value: value.into() };

@@ -1,4 +1,4 @@
-//! The checkpoint of the index: it saves reading the log, and never contradicts it.
+//! Tests that the index checkpoint shortens the log replay and never contradicts the log.
 
 use crate::support;
 
@@ -20,14 +20,14 @@ fn open(storage: &MemoryStorage) -> KvStore {
     let (segment_bytes, checkpoint_bytes) = (8 * 1024, 6 * 1024);
     let options =
         Options { segment_bytes, checkpoint_bytes, compaction_threshold_bytes: 4 * 1024, ..Options::default() };
-    KvStore::open_storage(Arc::new(storage.clone()), options).expect("a store that opens")
+    KvStore::open_storage(Arc::new(storage.clone()), options).expect("the store opens")
 }
 
 /// A store with small segments that compacts only on request.
 fn open_small(storage: &MemoryStorage, checkpoint_bytes: u64) -> KvStore {
     let (segment_bytes, compaction_threshold_bytes) = (4 * 1024, u64::MAX);
     let options = Options { segment_bytes, checkpoint_bytes, compaction_threshold_bytes, ..Options::default() };
-    KvStore::open_storage(Arc::new(storage.clone()), options).expect("a store that opens")
+    KvStore::open_storage(Arc::new(storage.clone()), options).expect("the store opens")
 }
 
 /// A store that compacts only on request, and whose checkpoint has room for several parts once the store is filled.
@@ -38,7 +38,7 @@ fn open_large(storage: &MemoryStorage, checkpoint_bytes: u64) -> KvStore {
 fn open_large_on(storage: Arc<dyn Storage>, checkpoint_bytes: u64) -> KvStore {
     let (segment_bytes, compaction_threshold_bytes) = (64 * 1024, u64::MAX);
     let options = Options { segment_bytes, checkpoint_bytes, compaction_threshold_bytes, ..Options::default() };
-    KvStore::open_storage(storage, options).expect("a store that opens")
+    KvStore::open_storage(storage, options).expect("the store opens")
 }
 
 /// Adds keys that [`work`] does not change.
@@ -91,9 +91,9 @@ fn wait_for_checkpoint(store: &KvStore) {
     wait_until("a checkpoint is written", || store.stats().checkpoints > 0);
 }
 
-/// The output of a full compaction also makes a checkpoint due, and this is signaled only once.
+/// The output of a full compaction can make a checkpoint due. That signal is sent only once, so it must not be lost.
 #[test]
-fn a_checkpoint_that_a_compaction_made_due_is_written() {
+fn checkpoint_triggered_by_a_compaction_is_written() {
     let store = open_small(&MemoryStorage::new(), 64 * 1024);
     let set = |key: u32| store.set(format!("key-{key}"), "x".repeat(400)).unwrap();
     (0..90).for_each(set);
@@ -111,7 +111,7 @@ fn content_of(storage: &MemoryStorage) -> Vec<u8> {
     bytes
 }
 
-/// Where the parts of a checkpoint end: each ends with a line of a particular kind.
+/// The end offsets of the parts of a checkpoint. Each part ends with a `covered` line.
 fn ends_of(checkpoint: &[u8]) -> Vec<usize> {
     let is_last_line = |start: &usize| checkpoint[*start..].starts_with(b"{\"covered\":{");
     let end_of = |start: usize| Some(start + checkpoint[start..].iter().position(|byte| *byte == b'\n')? + 1);
@@ -141,7 +141,7 @@ fn put(storage: &MemoryStorage, content: &[u8]) {
 
 /// Restarts after a clean shutdown, a crash and a power loss, each with a checkpoint in between.
 #[test]
-fn a_store_with_checkpoints_loses_nothing_however_it_ends() {
+fn checkpoints_lose_nothing_across_shutdown_kill_and_power_loss() {
     let mut disk = MemoryStorage::new();
     let mut model = Model::new();
     let mut checkpoints = 0;
@@ -172,15 +172,15 @@ fn a_store_with_checkpoints_loses_nothing_however_it_ends() {
     check(&open(&disk), &model, "the end");
 }
 
-/// Crashes one after another. Each process has written a checkpoint and, in two cases, a delta.
+/// Several crashes in a row. Each process has written a checkpoint and deltas before it crashes.
 #[test]
-fn what_changed_since_a_checkpoint_is_read_behind_it() {
+fn changes_after_a_checkpoint_are_replayed() {
     let mut disk = MemoryStorage::new();
     let mut model = Model::new();
     fill(&open_large(&disk, 1), &mut model);
     for life in 0..6 {
         let store = open_large(&disk, 1);
-        check(&store, &model, &format!("life {life}"));
+        check(&store, &model, &format!("run {life}"));
         let killed = killed_with_parts(&disk, &store, &mut model);
         drop(store);
         disk = killed;
@@ -189,14 +189,14 @@ fn what_changed_since_a_checkpoint_is_read_behind_it() {
     check(&store, &model, "after the last crash");
     store.close().unwrap();
     drop(store);
-    assert_eq!(ends_of(&content_of(&disk)).len(), 1, "a clean end leaves one part");
-    check(&open_large(&disk, 1), &model, "after a clean end");
+    assert_eq!(ends_of(&content_of(&disk)).len(), 1, "a clean shutdown leaves a checkpoint without deltas");
+    check(&open_large(&disk, 1), &model, "after a clean shutdown");
 }
 
-/// The log still has the values, and the checkpoint has their locations. Only the last part of the checkpoint has the
+/// The log still has the removed values, and the full checkpoint has their locations. Only the delta records the
 /// removals.
 #[test]
-fn what_is_removed_between_two_parts_does_not_come_back() {
+fn removals_in_a_checkpoint_delta_survive_a_crash() {
     let disk = MemoryStorage::new();
     let store = open_large(&disk, 1);
     let mut model = Model::new();
@@ -223,13 +223,13 @@ fn what_is_removed_between_two_parts_does_not_come_back() {
 /// The index returns the recorded removals only once. So after a delta has failed, the next part must be a full
 /// checkpoint: another delta would lack these removals.
 #[test]
-fn what_is_removed_before_a_part_that_fails_does_not_come_back() {
+fn removals_survive_a_failed_checkpoint_delta() {
     let disk = MemoryStorage::new();
     let fails = Arc::new(AtomicBool::new(false));
     let storage = {
         let fails = Arc::clone(&fails);
         Hooked::new(&disk, move |call, name| {
-            // The first part is written to a file with another name.
+            // The full checkpoint is written under a temporary name, so only a delta matches.
             let is_hit = (call, name) == ("write", NAME) && fails.swap(false, Ordering::SeqCst);
             if is_hit { Err(io::Error::other("injected error")) } else { Ok(()) }
         })
@@ -240,21 +240,21 @@ fn what_is_removed_before_a_part_that_fails_does_not_come_back() {
     store.remove("filler-7").unwrap();
     fails.store(true, Ordering::SeqCst);
     let grow = || store.set("key-0", "x".repeat(1_000)).unwrap();
-    wait_until("a part fails", || {
+    wait_until("a delta fails", || {
         grow();
         !fails.load(Ordering::SeqCst)
     });
-    wait_until("the next one is written", || {
+    wait_until("the next checkpoint is written", || {
         grow();
         store.stats().checkpoints > 1
     });
     assert_eq!(open_large(&disk.after_kill(), 1).get("filler-7").unwrap(), None);
 }
 
-/// If a part is torn or damaged, neither that part nor the ones after it may be used. They must also be removed,
-/// because the disk might return the correct bytes later.
+/// A torn or damaged delta and all later deltas must be ignored. They must also be truncated, because the disk might
+/// return the correct bytes later.
 #[test]
-fn a_part_that_is_torn_or_damaged_costs_time_and_no_data() {
+fn torn_or_damaged_delta_loses_no_data() {
     let disk = MemoryStorage::new();
     let mut model = Model::new();
     fill(&open_large(&disk, 1), &mut model);
@@ -273,9 +273,9 @@ fn a_part_that_is_torn_or_damaged_costs_time_and_no_data() {
     }
 }
 
-/// Every earlier checkpoint must fit the log, whatever was compacted and removed since.
+/// Any earlier checkpoint must give correct data, despite later compactions and removals.
 #[test]
-fn an_old_checkpoint_says_nothing_wrong() {
+fn outdated_checkpoint_gives_correct_data() {
     let disk = MemoryStorage::new();
     let mut model = Model::new();
     let mut old: Vec<Vec<u8>> = Vec::new();
@@ -296,7 +296,10 @@ fn an_old_checkpoint_says_nothing_wrong() {
         check(&store, &model, &format!("a checkpoint of {age} rounds ago"));
         if age == 0 {
             let replayed_bytes = store.stats().replayed_bytes;
-            assert!(replayed_bytes < 6 * 1024, "{replayed_bytes} bytes, which make the next one due");
+            assert!(
+                replayed_bytes < 6 * 1024,
+                "{replayed_bytes} bytes were replayed, more than the checkpoint threshold"
+            );
         } else {
             assert!(store.stats().replayed_bytes > 0);
         }
@@ -353,7 +356,7 @@ fn the_checkpoint_of_another_store_is_not_used() {
 
 /// A full disk has no space for a checkpoint. It is skipped, and the next opening reads more of the log.
 #[test]
-fn a_full_disk_costs_the_checkpoint_and_nothing_else() {
+fn full_disk_only_skips_the_checkpoint() {
     let disk = MemoryStorage::new();
     let mut model = Model::new();
     let store = open(&disk);
@@ -361,7 +364,7 @@ fn a_full_disk_costs_the_checkpoint_and_nothing_else() {
     store.close().unwrap();
     drop(store);
     let store = open(&disk);
-    // Copy the directory at one moment, because the open store creates and deletes files.
+    // Work on a snapshot of the directory, because the open store creates and deletes files.
     let now = disk.after_kill();
     let used: u64 = now.list().unwrap().iter().map(|name| now.open(name).unwrap().length().unwrap()).sum();
     disk.set_capacity(Some(used + 40 * 1024));
@@ -383,7 +386,7 @@ fn a_full_disk_costs_the_checkpoint_and_nothing_else() {
 
 /// Writes continue while checkpoints are written. After a crash, all acknowledged writes must be there.
 #[test]
-fn writes_beside_a_checkpoint_are_not_lost() {
+fn writes_during_a_checkpoint_are_not_lost() {
     let disk = MemoryStorage::new();
     for round in 0..6_u64 {
         let store = open(&disk);
@@ -422,10 +425,10 @@ fn writes_beside_a_checkpoint_are_not_lost() {
     }
 }
 
-/// With this policy, writes are not synced, and the power fails after a checkpoint was written. Writing a checkpoint
-/// must first sync the log: otherwise, the log would lack records that the checkpoint calls durable.
+/// With `SyncPolicy::Os`, the power fails after a checkpoint was written. Writing a checkpoint must first fsync the
+/// log. Otherwise, the checkpoint would refer to records that the log has lost.
 #[test]
-fn a_checkpoint_says_nothing_that_is_not_durable() {
+fn checkpoint_covers_only_durable_records() {
     let storage = MemoryStorage::new();
     let policy = Options { sync: kvs_engine::SyncPolicy::Os, checkpoint_bytes: 1, ..Options::default() };
     let open = |disk: &MemoryStorage| KvStore::open_storage(Arc::new(disk.clone()), policy.clone());
@@ -439,10 +442,10 @@ fn a_checkpoint_says_nothing_that_is_not_durable() {
     assert!(found.stats().keys > 0 && found.stats().keys <= written);
 }
 
-/// A checkpoint refers to segments by their numbers. After all of them were deleted, no new segment may get a number
-/// that the checkpoint still has: the index entries would point into other records.
+/// A checkpoint refers to segments by number. Even after these segments are deleted, a new segment must not get one of
+/// their numbers: the index entries would point into other records.
 #[test]
-fn a_checkpoint_never_mistakes_a_new_segment_for_one_that_is_gone() {
+fn segment_numbers_in_a_checkpoint_are_not_reused() {
     let storage = MemoryStorage::new();
     let open = |checkpoint_bytes| open_small(&storage, checkpoint_bytes);
     let key = |number: u64| format!("key-{number}");
@@ -453,7 +456,7 @@ fn a_checkpoint_never_mistakes_a_new_segment_for_one_that_is_gone() {
     drop(store);
     let checkpoint = content_of(&storage);
 
-    // From here on, no checkpoint is due, and all segments of the last one are deleted.
+    // From here on, no checkpoint is written, and compactions delete all segments that the last checkpoint lists.
     let store = open(u64::MAX);
     (0..60).for_each(|number| store.remove(key(number)).expect("removed"));
     store.compact().expect("compacted");
@@ -474,13 +477,13 @@ fn a_checkpoint_never_mistakes_a_new_segment_for_one_that_is_gone() {
     assert_eq!(store.stats().keys, 60);
 }
 
-/// After a store was emptied, newer checkpoints have forgotten its segment numbers, and new segments have got them. An
-/// older checkpoint must not take a new segment for an old one, even if they have the same length.
+/// After a store is emptied, newer checkpoints omit the old segment numbers, so new segments may reuse them. An older
+/// checkpoint must not mistake a new segment for an old one, even if both have the same length.
 #[test]
-fn an_old_checkpoint_does_not_hide_a_store_that_was_filled_again() {
+fn outdated_checkpoint_does_not_hide_data_of_a_refilled_store() {
     let storage = MemoryStorage::new();
     let options = Options { compaction_threshold_bytes: u64::MAX, ..Options::default() };
-    let open = || support::open_with(&storage, &options).expect("a store that opens");
+    let open = || support::open_with(&storage, &options).expect("the store opens");
     // Enough for a checkpoint at the close.
     let fill = |store: &KvStore, name: &str| {
         (0..1_000).for_each(|key| store.set(format!("{name}-{key:04}"), "x".repeat(1_200)).expect("written"));
@@ -504,10 +507,10 @@ fn an_old_checkpoint_does_not_hide_a_store_that_was_filled_again() {
     assert_eq!((store.get("old-0000").expect("readable"), store.count().expect("counted")), (None, 1_000));
 }
 
-/// A checkpoint can't be read once, because the disk returned wrong bytes, but it can be read later. In between, new
-/// segments have got the numbers in it.
+/// A transient read error makes one opening reject the checkpoint. New segments then reuse the numbers that it lists.
+/// So the checkpoint must not be used later, even if it is readable again.
 #[test]
-fn a_checkpoint_that_was_not_used_once_is_never_used_again() {
+fn rejected_checkpoint_is_never_used_again() {
     let storage = MemoryStorage::new();
     let open = |checkpoint_bytes| open_small(&storage, checkpoint_bytes);
     let key = |number: u64| format!("key-{number}");
@@ -544,14 +547,14 @@ fn a_checkpoint_that_was_not_used_once_is_never_used_again() {
     assert_eq!(store.stats().keys, 60);
 }
 
-/// An opening does not read records that a checkpoint covers. If two such records were swapped, each is at the location
-/// of the other. Their keys must not be reported as missing, and no compaction may drop them as dead.
+/// An opening does not read the records that a checkpoint covers, so it can't detect that two of them were swapped.
+/// Reads must then report corruption instead of a missing key, and compactions must not drop the records as dead.
 #[test]
-fn records_that_have_changed_places_are_damage() {
+fn swapped_records_are_reported_as_corruption() {
     for compacted in [false, true] {
         let storage = MemoryStorage::new();
         let options = Options { compaction_threshold_bytes: u64::MAX, ..Options::default() };
-        let open = || support::open_with(&storage, &options).expect("a store that opens");
+        let open = || support::open_with(&storage, &options).expect("the store opens");
         let store = open();
         ["aaa", "bbb"].into_iter().for_each(|key| store.set(key, key).expect("written"));
         // Enough for a checkpoint at the close, and for a compaction.
@@ -567,7 +570,7 @@ fn records_that_have_changed_places_are_damage() {
             let content = support::content_of(&storage, name);
             name.ends_with(".log") && String::from_utf8_lossy(&content).contains(r#""aaa""#)
         };
-        let name = storage.list().expect("listed").into_iter().find(has_them).expect("they were written");
+        let name = storage.list().expect("listed").into_iter().find(has_them).expect("a segment contains the records");
         let content = support::content_of(&storage, &name);
         let mut lines: Vec<&[u8]> = content.split_inclusive(|byte| *byte == b'\n').collect();
         // The first line is the header.
@@ -584,9 +587,9 @@ fn records_that_have_changed_places_are_damage() {
     }
 }
 
-/// The next checkpoint may be much later, and an incomplete one takes as much space as that part of the index.
+/// An incomplete checkpoint wastes space, and the next checkpoint, which would replace it, may come much later.
 #[test]
-fn half_a_checkpoint_is_removed_by_the_next_opening() {
+fn incomplete_checkpoint_is_deleted_on_opening() {
     let storage = MemoryStorage::new();
     drop(open(&storage));
     storage.create("CHECKPOINT.new").unwrap();

@@ -1,5 +1,5 @@
-//! What compactions drop, what they must keep, and the space that they need and free: with concurrent writes, on a full
-//! disk, and after a failure.
+//! Tests which records a compaction drops and keeps, and how much space it needs and frees: with concurrent writes, on
+//! a full disk, and after a failure.
 
 mod support;
 
@@ -19,7 +19,7 @@ use support::{content_of, open_with, used_bytes, wait_until, wait_within};
 
 const EIO: i32 = 5;
 /// How long a real disk may take to rewrite some hundred small segments, each with its syncs.
-const DISK_PATIENCE: Duration = Duration::from_secs(120);
+const DISK_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Small segments, so that a short workload fills and compacts several.
 fn options() -> Options {
@@ -35,10 +35,10 @@ fn holds(disk: &MemoryStorage, name: &str, text: &str) -> bool {
     String::from_utf8_lossy(&content_of(disk, name)).contains(text)
 }
 
-/// Permanent keys fill the oldest segments, which never have reclaimable space. After them, keys are set and removed.
-/// Their removals must not be kept forever because of the oldest segments.
+/// Keys that never change fill the oldest segments, so these segments have no reclaimable space. Other keys are then
+/// set and removed. The oldest segments must not keep the removal records alive forever.
 #[test]
-fn removals_do_not_pile_up_behind_data_that_stays() {
+fn removals_do_not_accumulate_behind_static_data() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
     for number in 0..40 {
@@ -60,29 +60,31 @@ fn removals_do_not_pile_up_behind_data_that_stays() {
     check(&open(&disk.after_kill()).unwrap());
 }
 
-/// After each compaction, counts the open files of a directory that have no name.
-struct Nameless {
+/// After each compaction, counts the deleted files of a directory that are still open, and keeps the maximum.
+struct OpenDeletedFiles {
     folder: PathBuf,
     most: AtomicUsize,
 }
 
-impl Observer for Nameless {
+impl Observer for OpenDeletedFiles {
     fn compacted(&self, _: Duration, _: u64, _: u64) {
-        let descriptors = std::fs::read_dir("/proc/self/fd").expect("every process can list its own");
+        let descriptors = std::fs::read_dir("/proc/self/fd").expect("a process can list its own descriptors");
         let links = descriptors.filter_map(|entry| entry.ok()?.path().read_link().ok());
-        let is_nameless =
+        let is_deleted =
             |path: &PathBuf| path.starts_with(&self.folder) && path.to_string_lossy().ends_with("(deleted)");
-        self.most.fetch_max(links.filter(is_nameless).count(), Ordering::SeqCst);
+        self.most.fetch_max(links.filter(is_deleted).count(), Ordering::SeqCst);
     }
 }
 
 /// To drop removals, the whole log is rewritten. The old segments must be deleted step by step, or the log would be on
 /// the disk twice.
 #[test]
-fn removals_go_without_a_second_log_on_the_disk() {
+fn dropping_removals_does_not_double_the_disk_usage() {
     let folder = tempfile::tempdir().unwrap();
-    let nameless = Arc::new(Nameless { folder: folder.path().canonicalize().unwrap(), most: AtomicUsize::new(0) });
-    let options = Options { sync: SyncPolicy::Os, observer: Arc::clone(&nameless) as Arc<dyn Observer>, ..options() };
+    let open_deleted =
+        Arc::new(OpenDeletedFiles { folder: folder.path().canonicalize().unwrap(), most: AtomicUsize::new(0) });
+    let options =
+        Options { sync: SyncPolicy::Os, observer: Arc::clone(&open_deleted) as Arc<dyn Observer>, ..options() };
     let store = KvStore::open_with(folder.path(), options).unwrap();
     (0..1200).for_each(|number| store.set(format!("stays-{number}"), "x".repeat(500)).unwrap());
     let segments = store.stats().segments;
@@ -93,12 +95,12 @@ fn removals_go_without_a_second_log_on_the_disk() {
     }
     // Overwritten records start a compaction when they reach this percentage of the log, and so do removals.
     let most_percent = 2 * u64::from(Options::default().compaction_dead_percent);
-    wait_within(DISK_PATIENCE, "most removals are gone", || {
+    wait_within(DISK_TIMEOUT, "most removals are gone", || {
         let stats = store.stats();
         stats.dead_bytes * 100 < (stats.live_bytes + stats.dead_bytes) * most_percent && !stats.compacting
     });
-    let most = nameless.most.load(Ordering::SeqCst);
-    assert!(most < 30, "{most} files were open without a name, of {segments} segments");
+    let most = open_deleted.most.load(Ordering::SeqCst);
+    assert!(most < 30, "{most} deleted files were still open, of {segments} segments");
 }
 
 /// After each step of a compaction, creates a user's file with the name of the next segment.
@@ -112,7 +114,7 @@ impl Observer for Neighbour {
         let names = self.disk.list().expect("the directory is in memory");
         let numbers = names.iter().filter_map(|name| name.strip_suffix(".log")?.parse::<u64>().ok());
         let next = numbers.max().expect("the log has files") + 1;
-        // Unless the log has just used that name for a prepared segment.
+        // This fails if the log has just used the name for a prepared segment.
         if let Ok(file) = self.disk.create(&format!("{next:08}.log")) {
             file.write_at(b"theirs", 0).expect("the file is in memory");
             self.files.fetch_add(1, Ordering::SeqCst);
@@ -123,7 +125,7 @@ impl Observer for Neighbour {
 /// From its second step on, a compaction reuses a file that the previous step has made obsolete, and renames it to the
 /// next segment.
 #[test]
-fn a_compaction_renames_no_file_over_that_of_somebody_else() {
+fn compaction_never_renames_over_a_foreign_file() {
     let disk = MemoryStorage::new();
     let neighbour = Arc::new(Neighbour { disk: disk.clone(), files: AtomicUsize::new(0) });
     let observer = Arc::clone(&neighbour) as Arc<dyn Observer>;
@@ -135,23 +137,23 @@ fn a_compaction_renames_no_file_over_that_of_somebody_else() {
     (0..80).step_by(5).for_each(set);
     store.compact().unwrap();
     let put = neighbour.files.load(Ordering::SeqCst);
-    assert!(put > 3, "a compaction of several steps: {put}");
-    // Copy the directory at one moment, because the open store creates and deletes files.
+    assert!(put > 3, "the compaction must take several steps: {put}");
+    // Work on a snapshot of the directory, because the open store creates and deletes files.
     let disk = disk.after_kill();
     let left = disk.list().unwrap().iter().filter(|name| content_of(&disk, name) == b"theirs").count();
     assert_eq!(left, put);
     assert_eq!(open(&disk).unwrap().stats().keys, 80);
 }
 
-/// A removal must be kept while an older segment may have its key, and no longer.
+/// A removal record must be kept exactly as long as an older segment may contain its key.
 #[test]
-fn who_asks_for_a_compaction_gets_rid_of_removals_that_had_to_stay() {
+fn requested_compaction_drops_removals_once_they_are_obsolete() {
     let disk = MemoryStorage::new();
     let by_hand = Options { compaction_threshold_bytes: u64::MAX, ..options() };
     let store = KvStore::open_storage(Arc::new(disk.clone()), by_hand).unwrap();
     let fill = |count| (0..count).for_each(|number| store.set(format!("stays-{number}"), "x".repeat(500)).unwrap());
     let holds_removal = || {
-        // Copy the directory at one moment, because the open store creates and deletes files.
+        // Work on a snapshot of the directory, because the open store creates and deletes files.
         let disk = disk.after_kill();
         let names = disk.list().unwrap();
         names.iter().filter(|name| name.ends_with(".log")).any(|name| holds(&disk, name, r#"{"rm":{"key":"goes""#))
@@ -161,16 +163,16 @@ fn who_asks_for_a_compaction_gets_rid_of_removals_that_had_to_stay() {
     store.remove("goes").unwrap();
     store.compact().unwrap();
     assert!(holds_removal(), "without the removal, the old value would come back");
-    // Everything that is older than the removal, but nothing from its own segment.
+    // Overwrite the keys in all segments older than the removal, but no key in the removal's own segment.
     fill(28);
     store.compact().unwrap();
     assert!(!holds_removal());
 }
 
-/// Removals that a compaction must keep go into one file, whose length is limited: a store with a longer one would not
-/// open.
+/// A compaction writes the removals that it must keep into one file. The length of that file must be limited, because a
+/// store with an oversized segment does not open.
 #[test]
-fn removals_that_have_to_stay_make_no_huge_segment() {
+fn retained_removals_do_not_create_an_oversized_segment() {
     const SEGMENT_BYTES: u64 = 4 * 1024;
     let disk = MemoryStorage::new();
     let options = Options { segment_bytes: SEGMENT_BYTES, compaction_threshold_bytes: u64::MAX, ..Options::default() };
@@ -178,7 +180,7 @@ fn removals_that_have_to_stay_make_no_huge_segment() {
     for number in 0..100 {
         store.set(format!("key-{number}"), "x".repeat(60)).unwrap();
     }
-    // The segments before the removals may have older values of their keys, as far as the store knows.
+    // The store can't rule out that the earlier segments contain these keys, so it must keep the removals.
     for number in 0..400 {
         let removals = (0..10).map(|at| Mutation::Remove { key: format!("nothing-{number}-{at}").into() });
         store.write_batch(removals.collect()).unwrap();
@@ -193,17 +195,16 @@ fn removals_that_have_to_stay_make_no_huge_segment() {
     assert!(lengths.iter().all(|length| *length <= 17 * SEGMENT_BYTES), "{lengths:?}");
 }
 
-/// In batches with one element, most bytes are overhead. This overhead is not reclaimable, so a log of such batches
-/// must not be compacted in vain. The same holds for the remains of larger batches after a compaction, even after a
-/// restart.
+/// In a batch with one element, most bytes are framing. Framing is not reclaimable, so it must not trigger compactions.
+/// The same holds for the remains of larger batches after a compaction, and after a restart.
 #[test]
-fn the_frames_of_live_batches_are_not_dead() {
+fn framing_of_live_batches_is_not_counted_as_reclaimable() {
     let manual = Options { compaction_threshold_bytes: u64::MAX, ..options() };
     let disk = MemoryStorage::new();
     let open = || KvStore::open_storage(Arc::new(disk.clone()), manual.clone()).unwrap();
-    let few_are_dead = |store: &KvStore, story: &str| {
+    let few_are_dead = |store: &KvStore, context: &str| {
         let stats = store.stats();
-        assert!(stats.dead_bytes * 10 < stats.live_bytes, "{story}: {stats:?}");
+        assert!(stats.dead_bytes * 10 < stats.live_bytes, "{context}: {stats:?}");
     };
     let set = |key: String| Mutation::Set { key: key.into(), value: b"v".to_vec() };
     let store = open();
@@ -227,17 +228,19 @@ fn the_frames_of_live_batches_are_not_dead() {
     assert_eq!(store.stats().keys, 400);
 }
 
-/// During a full compaction that was requested, no other compaction runs. The space that becomes reclaimable meanwhile
-/// must stay limited. The writer only writes while the compaction pauses because of its rate limit. Otherwise, a
-/// compaction whose thread gets no CPU time could not be distinguished from one that runs too slowly.
+/// No other compaction runs during a requested full compaction, so the space that becomes reclaimable meanwhile must
+/// stay bounded.
+///
+/// The writer writes only while the rate limiter pauses the compaction. Otherwise, the test could not distinguish a
+/// compaction that gets no CPU time from one whose rate is too low.
 #[test]
-fn a_whole_compaction_of_a_busy_store_has_a_bound_on_space() {
+fn disk_usage_is_bounded_during_a_full_compaction_of_a_busy_store() {
     const MIB: u64 = 1024 * 1024;
-    /// One value of 2 KB is written for this much pause time, which is 8 MB per second.
+    /// The writer writes one 2 KB value for each `PAUSED_US` microseconds of pause, which is 8 MB/s.
     const PAUSED_US: u64 = 250;
-    // The space that is reclaimable at the start does not raise the rate. A segment takes several steps, and at each of
-    // them the compaction pauses for a second until its rate rises. That happens after one pause. If the rate never
-    // rose, there would be a dozen pauses, and three are enough to exceed the limit.
+    // Space that is reclaimable at the start does not raise the compaction rate. A segment takes several steps, and the
+    // compaction pauses for a second at each step until the rate rises, normally after the first pause. If the rate
+    // never rose, there would be a dozen pauses; three are enough to exceed the limit.
     let options = Options {
         segment_bytes: MIB,
         compaction_threshold_bytes: 6 * MIB,
@@ -260,7 +263,7 @@ fn a_whole_compaction_of_a_busy_store_has_a_bound_on_space() {
         while !compaction.is_finished() {
             let stats = store.stats();
             most_bytes = stats.disk_bytes.max(most_bytes);
-            // At most one second, even if the writer is delayed.
+            // Count at most one second, even if the writer was delayed.
             let paused_us = (stats.compaction_throttled_us - seen_us).min(1_000_000);
             if paused_us < PAUSED_US {
                 std::thread::sleep(Duration::from_millis(1));
@@ -270,7 +273,7 @@ fn a_whole_compaction_of_a_busy_store_has_a_bound_on_space() {
             // Ignore pauses during the writes. Otherwise, a slow writer would never finish.
             seen_us = store.stats().compaction_throttled_us;
         }
-        compaction.join().expect("it did not panic").unwrap();
+        compaction.join().expect("the compaction did not panic").unwrap();
         most_bytes
     });
     assert!(most_bytes < 27 * MIB, "2 MB of data took {most_bytes} bytes");
@@ -280,7 +283,7 @@ fn a_whole_compaction_of_a_busy_store_has_a_bound_on_space() {
 /// The live records of one large segment need more space than there is, including the ballast. This must not prevent
 /// compactions of the others, which free space.
 #[test]
-fn a_segment_that_is_larger_than_the_reserve_keeps_no_compaction_from_the_others() {
+fn segment_larger_than_the_ballast_does_not_block_other_compactions() {
     const LARGE: usize = 16;
     for asked in [false, true] {
         let disk = MemoryStorage::new();
@@ -295,7 +298,7 @@ fn a_segment_that_is_larger_than_the_reserve_keeps_no_compaction_from_the_others
             small += 1;
         }
         // The large segment has the most reclaimable space, but its live records need four times the ballast.
-        let remove = |key: String| wait_until("a removal", || store.remove(key.as_str()).is_ok());
+        let remove = |key: String| wait_until("a removal is accepted", || store.remove(key.as_str()).is_ok());
         (0..LARGE / 2 + 1).for_each(|number| remove(format!("large-{number}")));
         (0..small).filter(|number| number % 5 < 2).for_each(|number| remove(format!("small-{number}")));
         if asked {
@@ -306,10 +309,10 @@ fn a_segment_that_is_larger_than_the_reserve_keeps_no_compaction_from_the_others
     }
 }
 
-/// A compaction fails because of missing space, and no more writes follow. It must be retried automatically, because it
-/// is what frees space.
+/// A compaction fails for lack of space, and no more writes follow. The store must retry it automatically, because only
+/// a compaction frees space.
 #[test]
-fn a_compaction_that_found_no_space_is_tried_again_without_a_write() {
+fn compaction_without_space_is_retried_without_a_write() {
     let full = Arc::new(AtomicBool::new(false));
     let storage = {
         let full = Arc::clone(&full);
@@ -325,14 +328,14 @@ fn a_compaction_that_found_no_space_is_tried_again_without_a_write() {
     while store.set("key", "x".repeat(300)).is_ok() {}
     wait_until("a compaction failed", || store.stats().compaction_failures > 0);
     full.store(false, Ordering::SeqCst);
-    wait_until("a compaction went well", || store.stats().compactions > 0);
+    wait_until("a compaction succeeds", || store.stats().compactions > 0);
     assert_eq!(store.get("key").unwrap(), Some("x".repeat(300).into_bytes()));
 }
 
-/// A compaction fails for another reason, and no more writes follow. It must be retried automatically, as the log
-/// message says.
+/// A compaction fails with an I/O error, and no more writes follow. The store must retry it automatically, as its log
+/// message promises.
 #[test]
-fn a_compaction_that_failed_is_tried_again_without_a_write() {
+fn failed_compaction_is_retried_without_a_write() {
     let (began, written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
     let storage = {
         let (began, written) = (Arc::clone(&began), Arc::clone(&written));
@@ -354,7 +357,7 @@ fn a_compaction_that_failed_is_tried_again_without_a_write() {
         std::thread::sleep(Duration::from_millis(20));
     }
     written.store(true, Ordering::SeqCst);
-    wait_until("a compaction went well", || store.stats().compactions > 0);
+    wait_until("a compaction succeeds", || store.stats().compactions > 0);
     assert_eq!(store.stats().compaction_failures, 1);
     assert_eq!(store.get("key").unwrap(), Some("x".repeat(300).into_bytes()));
 }
@@ -362,7 +365,7 @@ fn a_compaction_that_failed_is_tried_again_without_a_write() {
 /// The sync of the directory fails after a compaction's manifest was renamed. Whether the old or the new manifest is in
 /// force afterwards, the files that it lists must exist.
 #[test]
-fn a_failed_compaction_takes_no_file_away_that_a_manifest_may_list() {
+fn failed_compaction_keeps_the_files_of_both_manifests() {
     let disk = MemoryStorage::new();
     let storage = {
         let disk = disk.clone();
@@ -382,7 +385,7 @@ fn a_failed_compaction_takes_no_file_away_that_a_manifest_may_list() {
     for disk in [disk.after_kill(), disk.after_power_loss(|| true), disk.after_power_loss(|| false)] {
         let found = open(&disk).unwrap();
         for number in 53..60 {
-            let value = found.get(format!("key-{}", number % 7)).unwrap().expect("it was acknowledged");
+            let value = found.get(format!("key-{}", number % 7)).unwrap().expect("the write was acknowledged");
             assert_eq!(value, format!("{number}{}", "x".repeat(300)).into_bytes());
         }
     }
@@ -390,27 +393,27 @@ fn a_failed_compaction_takes_no_file_away_that_a_manifest_may_list() {
 
 /// A bit flips in a dead record. Compactions can't delete its segment, but must continue with all the others.
 #[test]
-fn a_damaged_segment_keeps_no_compaction_from_the_others() {
+fn damaged_segment_does_not_block_other_compactions() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
     store.set("twice", "once").unwrap();
     store.set("twice", "again").unwrap();
     let overwrite = || (0..60).for_each(|number| store.set(format!("key-{number}"), "x".repeat(300)).unwrap());
     overwrite();
-    // In the first record, after the header of 114 bytes.
+    // Flip a bit in the first record, which follows the 114-byte header.
     disk.flip_bit("00000001.log", 150 * 8);
-    // All its records are dead, so compacting it would free the most space.
+    // Make all records of the damaged segment dead, so that it is the best candidate for a compaction.
     store.set("twice", "at last").unwrap();
     while store.stats().compaction_failures == 0 {
         overwrite();
     }
     let failed = store.stats();
-    wait_until("others are compacted", || {
+    wait_until("other segments are compacted", || {
         overwrite();
         store.stats().compactions > failed.compactions + 10
     });
     wait_until("the dead records are deleted", || store.stats().disk_bytes < 200 * 1024);
-    assert_eq!(store.stats().compaction_failures, failed.compaction_failures, "it is not tried again");
+    assert_eq!(store.stats().compaction_failures, failed.compaction_failures, "the damaged segment is not retried");
     assert!(matches!(store.compact(), Err(Error::Corruption { .. })), "a requested compaction reports the damage");
     assert_eq!(store.get("twice").unwrap().unwrap(), b"at last");
 }

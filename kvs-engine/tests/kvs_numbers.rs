@@ -1,7 +1,7 @@
 //! A segment number is never reused, whatever crashes happen in between: a checkpoint refers to segments by number, and
 //! the records that it covers are not read again.
 
-#![expect(clippy::unwrap_used, reason = "a test that stops here shows where and what")]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use crate::support;
 
@@ -17,7 +17,7 @@ use support::{content_of, data_files, open_with, tiny, wait_until};
 const KEYS: u32 = 20;
 
 /// Whether the last segment has only its header, and the checkpoint includes it.
-fn knows_an_empty_segment(disk: &MemoryStorage) -> bool {
+fn checkpoint_lists_an_empty_segment(disk: &MemoryStorage) -> bool {
     let files = data_files(disk);
     let Some(last) = files.iter().rfind(|name| name.ends_with(".log")) else { return false };
     let id: u64 = last.trim_end_matches(".log").parse().unwrap();
@@ -29,10 +29,10 @@ fn knows_an_empty_segment(disk: &MemoryStorage) -> bool {
     lines == 1 && is_known
 }
 
-/// A checkpoint includes the empty segment that was prepared. The process crashes, and the next one drops that segment
-/// and crashes before it creates another. The third one compacts, and its output must not get the number.
+/// A checkpoint lists the prepared, empty segment, and the process crashes. The second process drops that segment and
+/// crashes before it creates another. The third process compacts, and the output must not reuse the dropped number.
 #[test]
-fn a_segment_that_a_checkpoint_knows_leaves_its_number_to_nobody() {
+fn number_of_a_checkpointed_segment_is_never_reused() {
     let options = Options { compaction_threshold_bytes: u64::MAX, checkpoint_bytes: 1, ..tiny() };
     let disk = MemoryStorage::new();
     let store = open_with(&disk, &options).unwrap();
@@ -44,11 +44,11 @@ fn a_segment_that_a_checkpoint_knows_leaves_its_number_to_nobody() {
     // Wait until a checkpoint includes a segment without records, which is the last one.
     let mut killed = disk.after_kill();
     let mut number = 0;
-    wait_until("a checkpoint knows the segment that is prepared", || {
+    wait_until("a checkpoint lists the prepared segment", || {
         store.set("grows", number.to_string()).unwrap();
         number += 1;
         killed = disk.after_kill();
-        knows_an_empty_segment(&killed)
+        checkpoint_lists_an_empty_segment(&killed)
     });
     let mut disk = killed;
     // Without its ballast, the log prepares no segment, so the number of the dropped segment is free.

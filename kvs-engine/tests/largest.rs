@@ -7,16 +7,19 @@ fn largest() -> Options {
     Options { limits: Limits { key_bytes: MAX_KEY_BYTES, value_bytes: HIGHEST_MAX_VALUE_BYTES }, ..Options::default() }
 }
 
-/// Text is stored as it is; other bytes need four bytes for three.
+/// Text is stored unchanged; binary data is stored as base64.
 #[test]
-fn the_longest_values_come_back_and_longer_ones_are_refused_by_name() {
+fn largest_values_round_trip_and_larger_ones_are_refused() {
     let folder = tempfile::tempdir().unwrap();
     let store = KvStore::open_with(folder.path(), largest()).unwrap();
     let key = vec![b'k'; MAX_KEY_BYTES];
     for byte in [b'v', 0xff] {
         let value = vec![byte; HIGHEST_MAX_VALUE_BYTES];
         store.set(key.clone(), value.clone()).unwrap();
-        assert!(store.get(key.clone()).unwrap() == Some(value), "a value of bytes {byte} came back different");
+        assert!(
+            store.get(key.clone()).unwrap() == Some(value),
+            "a value filled with byte {byte} was read back changed"
+        );
     }
 
     let over = vec![b'v'; HIGHEST_MAX_VALUE_BYTES + 1];
@@ -42,7 +45,7 @@ fn the_longest_values_come_back_and_longer_ones_are_refused_by_name() {
 }
 
 #[test]
-fn a_higher_limit_than_the_highest_is_refused() {
+fn limit_above_the_maximum_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     for limits in [
         Limits { value_bytes: HIGHEST_MAX_VALUE_BYTES + 1, ..Limits::default() },

@@ -15,8 +15,9 @@ use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{Completion, Error, KvStore, KvsEngine as _, Operation, Options};
 use support::wait_until;
 
-/// How long a test waits for a result: longer than `wait_until`, whose message says what is missing.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// How long a test waits for a result. It exceeds the timeout of `wait_until`, so that the more specific message of
+/// `wait_until` comes first.
+const TIMEOUT: Duration = Duration::from_secs(60);
 const EIO: i32 = 5;
 /// One value of this size fills more than half of a segment.
 const LARGE_BYTES: usize = 600 * 1024;
@@ -31,7 +32,7 @@ fn set(key: &str) -> Operation {
 
 /// The thread that runs the completion closes the store.
 #[test]
-fn the_last_handle_can_be_dropped_by_an_answer() {
+fn last_handle_can_be_dropped_in_a_completion() {
     let disk = MemoryStorage::new();
     let sync = Arc::new(AtomicBool::new(true));
     let storage = {
@@ -63,28 +64,28 @@ fn the_last_handle_can_be_dropped_by_an_answer() {
         found = KvStore::open_storage(Arc::new(disk.clone()), options()).ok();
         found.is_some()
     });
-    assert_eq!(found.expect("it was opened").get("key").unwrap(), Some(b"value".to_vec()));
+    assert_eq!(found.expect("the store reopened").get("key").unwrap(), Some(b"value".to_vec()));
 }
 
-/// A thread of the store is blocked before one of its calls until a completion has the last handle. Then the call
-/// continues or fails.
+/// A background thread is blocked before a storage call until a completion holds the last handle. Then the call
+/// succeeds or fails.
 #[test]
-fn the_last_handle_can_go_in_the_middle_of_a_change_of_the_folder() {
+fn last_handle_can_be_dropped_during_a_directory_change() {
     for (thread, call, fails) in
         [("kvs-segments", "create", false), ("kvs-compact", "create", false), ("kvs-compact", "rename", true)]
     {
-        let story = format!("{thread} at {call}");
+        let context = format!("{thread} at {call}");
         let disk = MemoryStorage::new();
         let armed = Arc::new(AtomicBool::new(false));
-        let (reached, goes_on) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
+        let (reached, resume) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
         let storage = {
-            let (armed, reached, goes_on) = (Arc::clone(&armed), Arc::clone(&reached), Arc::clone(&goes_on));
+            let (armed, reached, resume) = (Arc::clone(&armed), Arc::clone(&reached), Arc::clone(&resume));
             Hooked::new(&disk, move |name, _| {
                 let is_here = name == call && std::thread::current().name() == Some(thread);
                 if !is_here || !armed.load(Ordering::SeqCst) || reached.swap(true, Ordering::SeqCst) {
                     return Ok(());
                 }
-                wait_until("a completion has the last handle", || goes_on.load(Ordering::SeqCst));
+                wait_until("a completion has the last handle", || resume.load(Ordering::SeqCst));
                 if fails { Err(io::Error::from_raw_os_error(EIO)) } else { Ok(()) }
             })
         };
@@ -95,33 +96,32 @@ fn the_last_handle_can_go_in_the_middle_of_a_change_of_the_folder() {
         let large = |byte| vec![byte; LARGE_BYTES];
         store.set("large", large(b'1')).unwrap();
         store.set("large", large(b'2')).unwrap();
-        wait_until(&story, || reached.load(Ordering::SeqCst));
+        wait_until(&context, || reached.load(Ordering::SeqCst));
 
         let (sender, answered) = mpsc::channel();
         let (last, copied) = (store.clone(), disk.clone());
         let answer = move |result| {
             drop(last);
-            // The directory must be complete for the next process that opens it, whether this process has closed the
-            // store or crashed.
+            // Take a snapshot of the directory. It must open with all data, whether or not the close has finished.
             sender.send((result, copied.after_kill())).unwrap();
         };
         store.enqueue(set("key"), Completion::call(answer));
         drop(store);
-        goes_on.store(true, Ordering::SeqCst);
+        resume.store(true, Ordering::SeqCst);
 
-        let (result, left) = answered.recv_timeout(PATIENCE).unwrap_or_else(|_| panic!("{story}: no result"));
+        let (result, left) = answered.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("{context}: no result"));
         assert!(
             if fails { matches!(result, Err(Error::Poisoned { .. })) } else { result.is_ok() },
-            "{story}: {result:?}"
+            "{context}: {result:?}"
         );
         let found = KvStore::open_storage(Arc::new(left), options()).unwrap();
-        assert!(found.get("large").unwrap() == Some(large(b'2')), "{story}: the large value is lost");
-        assert!(fails || found.get("key").unwrap().is_some(), "{story}: what was acknowledged is lost");
+        assert!(found.get("large").unwrap() == Some(large(b'2')), "{context}: the large value is lost");
+        assert!(fails || found.get("key").unwrap().is_some(), "{context}: an acknowledged write is lost");
         let mut closed = None;
         wait_until("the directory is unlocked", || {
             closed = KvStore::open_storage(Arc::new(disk.clone()), options()).ok();
             closed.is_some()
         });
-        assert!(closed.unwrap().get("large").unwrap() == Some(large(b'2')), "{story}: lost after the close");
+        assert!(closed.unwrap().get("large").unwrap() == Some(large(b'2')), "{context}: lost after the close");
     }
 }

@@ -22,32 +22,31 @@ use support::{Random, figure, is_full, tiny, wait_until};
 /// Number of histories to check.
 const HISTORIES: u64 = 120;
 const HISTORIES_IN_FULL: u64 = 3_000;
-/// One history with batches for this many without.
+/// The number of histories with batches is the number without batches divided by this.
 const BATCHED_SHARE: u64 = 3;
 /// Number of crashes in each history.
-const LIVES: u64 = 3;
+const CRASHES: u64 = 3;
 const WORKERS: u64 = 5;
 /// With batches, all keys are one object. Fewer threads keep a history below the checker's limit of 128 events, and the
 /// search fast.
 const BATCHING_WORKERS: u64 = 3;
 const ACTIONS: u64 = 6;
 const KEYS: [&str; 2] = ["even", "odd"];
-/// The size of a value that splits a batch, in bytes: the elements before and after it are in different lines of the
-/// log.
+/// The size of a filler value that splits a batch over two lines of the log, in bytes.
 const FILLER_BYTES: usize = 1_400;
 
 /// The next operation of a worker.
 #[derive(Debug, Clone)]
-enum Wish {
+enum Request {
     Get(&'static str),
-    /// Reads a key with `show_values`, and with a get if that shows nothing.
+    /// Reads a key with `show_values`, and falls back to a get.
     Show(&'static str),
     Set(&'static str, Vec<u8>),
     SetIf(&'static str, Condition, Vec<u8>),
     Remove(&'static str),
     Take(&'static str),
     Add(&'static str, i64),
-    /// Reads a key, then gives it this value or removes it, unless its value has changed.
+    /// Compare-and-swap: reads a key, then sets or removes it if its value is unchanged.
     Compare(&'static str, Option<Vec<u8>>),
     /// Sets and removals, with a filler of this many bytes after the first of them.
     Batch(Step, usize),
@@ -56,9 +55,9 @@ enum Wish {
 }
 
 /// Chooses the next operation of a worker, given a new value.
-type Choice = fn(&mut Random, Vec<u8>) -> Wish;
+type Choice = fn(&mut Random, Vec<u8>) -> Request;
 
-impl Wish {
+impl Request {
     /// An operation on one key.
     fn single(random: &mut Random, value: Vec<u8>) -> Self {
         let key = KEYS[random.index(KEYS.len())];
@@ -93,12 +92,12 @@ impl Wish {
         }
     }
 
-    /// The operations in the history if this took effect without a result.
+    /// The steps to record if a crash interrupted this operation before it returned.
     fn steps(self) -> Vec<Step> {
         match self {
             Self::Get(_) | Self::Show(_) | Self::Scan => Vec::new(),
             Self::Add(key, by) => vec![vec![(key, Action::Added(by, None))]],
-            // If one of these took effect at all, it stored the value.
+            // If an interrupted set took effect, it stored its value.
             Self::Set(key, value) | Self::Compare(key, Some(value)) => vec![vec![(key, Action::Set(value))]],
             Self::SetIf(key, condition, value) => vec![vec![(key, Action::SetIf(condition, value, true))]],
             Self::Remove(key) | Self::Take(key) | Self::Compare(key, None) => vec![vec![(key, Action::Removed)]],
@@ -107,7 +106,7 @@ impl Wish {
         }
     }
 
-    /// Applies the operation to a store; returns it with its results for the history.
+    /// Applies the operation to a store, and returns the steps to record, with their results.
     fn ask(self, store: &KvStore) -> kvs_engine::Result<Vec<Step>> {
         let (key, action) = match self {
             Self::Get(key) => (key, Action::Got(store.get(key)?)),
@@ -171,10 +170,10 @@ impl Wish {
     }
 }
 
-/// An operation, and its results if there were any.
+/// An operation, and its results if it returned.
 struct Call {
     called: u64,
-    wish: Wish,
+    request: Request,
     answer: Option<(u64, Vec<Step>)>,
 }
 
@@ -190,34 +189,36 @@ impl Journal {
         self.clock.fetch_add(1, Ordering::SeqCst)
     }
 
-    fn call(&self, store: &KvStore, wish: Wish) {
+    fn call(&self, store: &KvStore, request: Request) {
         let place = {
-            let mut calls = self.calls.lock().expect("no thread panics while holding it");
-            calls.push(Call { called: self.tick(), wish: wish.clone(), answer: None });
+            let mut calls = self.calls.lock().expect("no thread panics while holding the lock");
+            calls.push(Call { called: self.tick(), request: request.clone(), answer: None });
             calls.len() - 1
         };
-        let steps = wish.ask(store).expect("the disk works");
+        let steps = request.ask(store).expect("the disk works");
         let answered = self.tick();
-        self.calls.lock().expect("no thread panics while holding it")[place].answer = Some((answered, steps));
+        self.calls.lock().expect("no thread panics while holding the lock")[place].answer = Some((answered, steps));
     }
 
     fn answers(&self) -> usize {
         self.calls
             .lock()
-            .expect("no thread panics while holding it")
+            .expect("no thread panics while holding the lock")
             .iter()
             .filter(|call| call.answer.is_some())
             .count()
     }
 
-    /// The events for the calls of one run, which began and ended at these times.
+    /// Converts the calls of one run into events. The power failed between the times `before` and `after`.
     fn events(&self, before: u64, after: u64) -> Vec<Event> {
         let mut events = Vec::new();
-        for Call { called, wish, answer } in self.calls.lock().expect("no thread panics while holding it").drain(..) {
+        for Call { called, request, answer } in
+            self.calls.lock().expect("no thread panics while holding the lock").drain(..)
+        {
             let (answered, steps, optional) = match answer {
                 Some((answered, steps)) if answered < before => (answered, steps, false),
                 _ if called > after => continue,
-                _ => (after, wish.steps(), true),
+                _ => (after, request.steps(), true),
             };
             events.extend(steps.into_iter().map(|step| Event { called, answered, step, optional }));
         }
@@ -225,8 +226,9 @@ impl Journal {
     }
 }
 
-/// One run of the store: workers are active until the power fails. Returns what is on the disk.
-fn live(
+/// Runs workers on a store until the power fails. Returns the surviving disk, and the times before and after the
+/// failure.
+fn run_until_power_loss(
     disk: &MemoryStorage,
     journal: &Journal,
     random: &mut Random,
@@ -235,7 +237,7 @@ fn live(
 ) -> (MemoryStorage, u64, u64) {
     let store = KvStore::open_storage(Arc::new(Slow(disk.clone())), tiny()).expect("the store opens after any crash");
     for key in KEYS {
-        journal.call(&store, Wish::Get(key));
+        journal.call(&store, Request::Get(key));
     }
     let dead = AtomicBool::new(false);
     let last_answer = journal.answers() + random.index(usize::try_from(workers * ACTIONS).expect("a small number"));
@@ -248,13 +250,13 @@ fn live(
                     if dead.load(Ordering::SeqCst) {
                         break;
                     }
-                    // A number, so that it can be added to.
+                    // The value is numeric, so that `add` works on it.
                     let value = (random.next() >> 8).to_string().into_bytes();
                     journal.call(store, choice(&mut random, value));
                 }
             });
         }
-        wait_until("some answers", || journal.answers() >= last_answer);
+        wait_until("enough operations have returned", || journal.answers() >= last_answer);
         let before = journal.tick();
         let kept = random.below(101);
         let left = disk.after_power_loss(|| random.below(100) < kept);
@@ -264,20 +266,20 @@ fn live(
     })
 }
 
-/// Several runs of a store, and its contents after the last one.
+/// The events of several runs of a store, followed by a final read of all keys.
 fn events_of(seed: u64, workers: u64, choice: Choice) -> Vec<Event> {
     let mut random = Random(seed);
     let journal = Journal::default();
     let mut disk = MemoryStorage::new();
     let mut events = Vec::new();
-    for _ in 0..LIVES {
-        let (left, before, after) = live(&disk, &journal, &mut random, workers, choice);
+    for _ in 0..CRASHES {
+        let (left, before, after) = run_until_power_loss(&disk, &journal, &mut random, workers, choice);
         events.append(&mut journal.events(before, after));
         disk = left;
     }
     let store = KvStore::open_storage(Arc::new(disk), tiny()).expect("the store opens after any crash");
     for key in KEYS {
-        journal.call(&store, Wish::Get(key));
+        journal.call(&store, Request::Get(key));
     }
     let end = journal.tick();
     events.append(&mut journal.events(end, end));
@@ -289,10 +291,10 @@ fn histories() -> u64 {
 }
 
 #[test]
-fn histories_across_losses_of_power_are_linearizable() {
+fn histories_across_power_losses_are_linearizable() {
     let wanted = histories();
     for seed in 0..wanted {
-        let events = events_of(seed, WORKERS, Wish::single);
+        let events = events_of(seed, WORKERS, Request::single);
         for key in KEYS {
             let events: Vec<_> = events.iter().filter(|event| event.step[0].0 == key).cloned().collect();
             assert!(is_explained(&events), "history {seed}, key {key}: {events:#?}");
@@ -305,7 +307,7 @@ fn histories_across_losses_of_power_are_linearizable() {
 fn histories_with_batches_scans_and_clears_are_linearizable() {
     let wanted = histories() / BATCHED_SHARE;
     for seed in 0..wanted {
-        let events = events_of(seed, BATCHING_WORKERS, Wish::any);
+        let events = events_of(seed, BATCHING_WORKERS, Request::any);
         assert!(is_explained(&events), "history {seed}: {events:#?}");
     }
     figure(&format!("{wanted} histories with batches"));

@@ -1,5 +1,5 @@
 //! Files of an open store that another program deletes are reported, and files that the store itself deletes are not.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::io;
 use std::os::fd::BorrowedFd;
@@ -14,10 +14,10 @@ type Event = Box<dyn FnOnce() + Send>;
 
 type Hook = Arc<Mutex<Option<Event>>>;
 
-/// A directory that calls a function before a file's name is checked, and one before a file is renamed.
+/// A directory with two hooks: one runs before the check for missing files, the other before a rename.
 struct Watched {
     inner: RealStorage,
-    before_look: Hook,
+    before_check: Hook,
     before_rename: Hook,
 }
 
@@ -42,7 +42,7 @@ impl Storage for Watched {
     }
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
-        run(&self.before_look);
+        run(&self.before_check);
         self.inner.descriptor()
     }
 
@@ -78,12 +78,12 @@ fn fill(store: &KvStore) {
 
 /// The check already has its list of segments when a compaction deletes, renames and rewrites their files.
 #[test]
-fn files_that_a_compaction_removes_during_a_look_are_not_missing() {
+fn files_deleted_by_a_concurrent_compaction_are_not_reported_missing() {
     let folder = tempfile::tempdir().unwrap();
-    let before_look = Hook::default();
+    let before_check = Hook::default();
     let storage = Watched {
         inner: RealStorage::create(folder.path()).unwrap(),
-        before_look: Arc::clone(&before_look),
+        before_check: Arc::clone(&before_check),
         before_rename: Hook::default(),
     };
     let store = KvStore::open_storage(Arc::new(storage), options()).unwrap();
@@ -91,27 +91,27 @@ fn files_that_a_compaction_removes_during_a_look_are_not_missing() {
         fill(&store);
         let compacting = store.clone();
         let event: Event = Box::new(move || compacting.compact().unwrap());
-        *before_look.lock().unwrap() = Some(event);
+        *before_check.lock().unwrap() = Some(event);
         assert_eq!(store.missing_files().unwrap(), Vec::<PathBuf>::new());
-        assert!(before_look.lock().unwrap().is_none(), "the compaction must have run");
+        assert!(before_check.lock().unwrap().is_none(), "the compaction must have run");
     }
 }
 
 /// `rm -r` on the data directory can delete the new manifest before it replaces the old one.
 #[test]
-fn a_store_goes_on_after_another_program_deleted_its_new_manifest() {
+fn store_recovers_after_another_program_deletes_its_new_manifest() {
     let folder = tempfile::tempdir().unwrap();
     let before_rename = Hook::default();
     let storage = Watched {
         inner: RealStorage::create(folder.path()).unwrap(),
-        before_look: Hook::default(),
+        before_check: Hook::default(),
         before_rename: Arc::clone(&before_rename),
     };
     let store = KvStore::open_storage(Arc::new(storage), options()).unwrap();
     let manifest = folder.path().join("MANIFEST.new");
     *before_rename.lock().unwrap() = Some(Box::new(move || std::fs::remove_file(manifest).unwrap()));
     for number in 0..50 {
-        // Refused until the manifest is written again.
+        // Sets are refused until the manifest is written again.
         while let Err(error) = store.set(format!("key-{number}"), vec![b'v'; 500]) {
             assert!(matches!(error, Error::NoSpace), "{error}");
             std::thread::sleep(Duration::from_millis(10));
@@ -131,7 +131,7 @@ fn a_compaction_replaces_a_missing_segment() {
     std::fs::remove_file(&first).unwrap();
     assert_eq!(store.missing_files().unwrap(), [first]);
     store.compact().unwrap();
-    assert_eq!(store.missing_files().unwrap(), Vec::<PathBuf>::new(), "its records are in another file");
+    assert_eq!(store.missing_files().unwrap(), Vec::<PathBuf>::new(), "the compaction moved the records to a new file");
     store.close().unwrap();
     assert_eq!(KvStore::open(folder.path()).unwrap().count().unwrap(), 30);
 }

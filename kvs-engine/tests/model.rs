@@ -1,9 +1,9 @@
-//! Random operations, with restarts, compactions, crashes and power losses, are compared with a `BTreeMap` and its
-//! durable prefix. A failure is reduced to the shortest sequence of operations.
+//! Compares the store with a `BTreeMap` under random operations, restarts, compactions, crashes and power losses. A
+//! failing sequence is shrunk.
 //!
-//! The model is the list of all states of the store, one for each operation, and how many of them are certainly
-//! durable. After a clean shutdown or a crash of the process, the store must be in the last state; after a power loss,
-//! in the last durable state or a later one. All results must match the map, with every sync policy.
+//! The model is the list of the store's states, starting with the last one that is certainly durable. After a clean
+//! shutdown or a process crash, the store must be in the last state. After a power loss, it may be in any state of the
+//! list. All results must match the map, with every sync policy.
 
 use crate::support;
 
@@ -19,10 +19,10 @@ use support::{Random, figure, is_full, open_with, tiny};
 
 const CASES: u32 = 1_000;
 const CASES_IN_FULL: u32 = 100_000;
-/// The most operations in one sequence.
+/// Maximum number of operations in one sequence.
 const LONGEST: usize = 40;
 /// Threads that run the sequences.
-const TELLERS: u32 = 2;
+const THREADS: u32 = 2;
 
 type Map = BTreeMap<Vec<u8>, Vec<u8>>;
 
@@ -46,7 +46,7 @@ enum Step {
     PowerLoss(u64, u64),
 }
 
-/// Few keys, so that operations meet on the same key; one of them is not UTF-8.
+/// Generates few distinct keys, so that operations often use the same key. One key is not UTF-8.
 fn key() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![8 => (0..5_u8).prop_map(|number| vec![b'a' + number]), 1 => Just(vec![0xff, 0, b'\n'])]
 }
@@ -93,7 +93,7 @@ struct Pair {
     options: Options,
     disk: MemoryStorage,
     store: KvStore,
-    /// All states from the last one that is certainly durable, which is the first here.
+    /// The possible states after a power loss, oldest first. The first one is certainly durable.
     states: Vec<Map>,
 }
 
@@ -109,8 +109,8 @@ impl Pair {
         self.states.last().expect("there is always a state")
     }
 
-    /// Everything so far is durable.
-    fn settle(&mut self) {
+    /// Marks the current state as durable.
+    fn mark_durable(&mut self) {
         self.states.drain(..self.states.len() - 1);
     }
 
@@ -118,7 +118,7 @@ impl Pair {
     fn acknowledged(&mut self, next: Map) {
         self.states.push(next);
         if self.options.sync == SyncPolicy::Always {
-            self.settle();
+            self.mark_durable();
         }
     }
 
@@ -172,16 +172,16 @@ impl Pair {
             Step::Clear => {
                 self.store.clear().map_err(failed)?;
                 self.states.push(Map::new());
-                self.settle();
+                self.mark_durable();
             }
             Step::Flush => {
                 self.store.flush().map_err(failed)?;
-                self.settle();
+                self.mark_durable();
             }
             Step::Compact => self.store.compact().map_err(failed)?,
             Step::Reopen => {
                 self.store.close().map_err(failed)?;
-                // Everything that the close has made durable must survive a power loss now.
+                // After a close, all writes must survive a power loss.
                 self.open_all(self.disk.after_power_loss(|| false))?;
             }
             Step::Kill => self.open_all(self.disk.after_kill())?,
@@ -193,9 +193,9 @@ impl Pair {
         Ok(())
     }
 
-    /// Opens the directory after a run whose writes must all be there.
+    /// Opens the directory, and checks that no write was lost.
     fn open_all(&mut self, disk: MemoryStorage) -> Result<(), TestCaseError> {
-        self.settle();
+        self.mark_durable();
         self.open(disk)
     }
 
@@ -203,7 +203,7 @@ impl Pair {
     fn open(&mut self, disk: MemoryStorage) -> Result<(), TestCaseError> {
         let left = disk.after_kill();
         self.store = open_with(&disk, &self.options).map_err(|error| {
-            let folder = support::keep_for_a_person(&left, "model");
+            let folder = support::save_for_debugging(&left, "model");
             TestCaseError::fail(format!("opening {}: {error}", folder.display()))
         })?;
         self.disk = disk;
@@ -227,7 +227,7 @@ impl Pair {
     }
 }
 
-fn tell((sync, steps): (SyncPolicy, Vec<Step>)) -> Result<(), TestCaseError> {
+fn run_sequence((sync, steps): (SyncPolicy, Vec<Step>)) -> Result<(), TestCaseError> {
     let mut pair = Pair::new(sync);
     for step in steps {
         pair.take(step)?;
@@ -238,18 +238,18 @@ fn tell((sync, steps): (SyncPolicy, Vec<Step>)) -> Result<(), TestCaseError> {
 }
 
 #[test]
-fn random_stories_with_crashes_agree_with_a_map() {
+fn random_operations_with_crashes_agree_with_a_map() {
     let cases = if is_full() { CASES_IN_FULL } else { CASES };
     std::thread::scope(|scope| {
-        for _ in 0..TELLERS {
+        for _ in 0..THREADS {
             scope.spawn(|| {
-                let config = Config { cases: cases / TELLERS, failure_persistence: None, ..Config::default() };
-                let outcome = TestRunner::new(config).run(&(policy(), vec(step(), 1..LONGEST)), tell);
+                let config = Config { cases: cases / THREADS, failure_persistence: None, ..Config::default() };
+                let outcome = TestRunner::new(config).run(&(policy(), vec(step(), 1..LONGEST)), run_sequence);
                 if let Err(failure) = outcome {
                     panic!("{failure}");
                 }
             });
         }
     });
-    figure(&format!("{cases} stories"));
+    figure(&format!("{cases} sequences"));
 }

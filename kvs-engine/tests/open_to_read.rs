@@ -1,6 +1,6 @@
 //! Opening for reading: returns the same data as opening for writing, and changes no file.
 
-#![expect(clippy::unwrap_used, reason = "a test that stops here shows where and what")]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use crate::support;
 
@@ -45,7 +45,7 @@ fn left(random: &mut Random, is_closed: bool) -> MemoryStorage {
 }
 
 #[test]
-fn a_store_opened_to_read_has_the_same_data_and_changes_no_file() {
+fn read_only_store_has_the_same_data_and_changes_no_file() {
     let mut torn = 0;
     for seed in 0..if is_full() { 2000 } else { 60 } {
         let mut random = Random(seed);
@@ -64,7 +64,7 @@ fn a_store_opened_to_read_has_the_same_data_and_changes_no_file() {
         restore_storage(&backup, &restored).unwrap();
         assert!(contents(&open_with(&restored, &tiny()).unwrap()) == found, "seed {seed}: the backup differs");
         let written = open_with(&disk, &tiny()).unwrap();
-        assert!(contents(&written) == found, "seed {seed}: an opening for writing finds something else");
+        assert!(contents(&written) == found, "seed {seed}: opening for writing finds different data");
         assert_eq!((stats.keys, stats.torn_bytes), (written.stats().keys, written.stats().torn_bytes), "seed {seed}");
         torn += u32::from(stats.torn_bytes > 0);
     }
@@ -72,7 +72,7 @@ fn a_store_opened_to_read_has_the_same_data_and_changes_no_file() {
 }
 
 #[test]
-fn a_store_opened_to_read_refuses_every_write() {
+fn read_only_store_refuses_every_write() {
     let disk = left(&mut Random(1), true);
     let store = open_to_read(&disk).unwrap();
     let before = contents(&store);
@@ -85,7 +85,7 @@ fn a_store_opened_to_read_refuses_every_write() {
 }
 
 #[test]
-fn a_directory_without_a_store_is_not_opened_to_read() {
+fn read_only_open_refuses_an_empty_or_locked_directory() {
     let error = open_to_read(&MemoryStorage::new()).unwrap_err();
     assert!(matches!(error, Error::WrongFolder { .. }), "{error}");
     let disk = left(&mut Random(2), true);

@@ -1,5 +1,5 @@
-//! A panic while the log is being written: all waiters must be notified, and nothing may be acknowledged afterwards. A
-//! panic in the caller's code or in an observer must change nothing.
+//! Tests panics. After a panic during a log write, all waiters get an error and no write is acknowledged. A panic in
+//! the caller's code or in an observer does not affect the store.
 
 use crate::support;
 
@@ -16,7 +16,7 @@ use kvs_engine::{Error, KvStore, KvsEngine, Mutation, Observer, Options};
 use support::{open_with, tiny, wait_until};
 
 #[test]
-fn a_fault_at_the_disk_is_told_to_all_who_wait_and_ends_all_writing() {
+fn panic_in_storage_fails_all_waiters_and_poisons_the_store() {
     for call in ["write", "sync"] {
         let disk = MemoryStorage::new();
         let armed = Arc::new(AtomicBool::new(false));
@@ -40,7 +40,7 @@ fn a_fault_at_the_disk_is_told_to_all_who_wait_and_ends_all_writing() {
                 });
             }
         });
-        wait_until("the statistics show it", || store.fatal().is_some());
+        wait_until("the store reports a fatal error", || store.fatal().is_some());
         armed.store(false, Ordering::SeqCst);
         assert!(matches!(store.set("after", "v"), Err(Error::Poisoned { .. })), "{call}");
         drop(store);
@@ -50,10 +50,10 @@ fn a_fault_at_the_disk_is_told_to_all_who_wait_and_ends_all_writing() {
     }
 }
 
-/// Writes to a store when it is dropped, whatever the reason.
-struct NotesItsEnd<'a>(&'a KvStore);
+/// A guard that writes to a store when the guard is dropped, including during unwinding.
+struct WritesOnDrop<'a>(&'a KvStore);
 
-impl Drop for NotesItsEnd<'_> {
+impl Drop for WritesOnDrop<'_> {
     fn drop(&mut self) {
         let batch = vec![Mutation::Set { key: b"batch".to_vec(), value: b"whole".to_vec() }];
         let done = self.0.set("ended", "yes").and_then(|()| self.0.remove("ended"));
@@ -66,10 +66,10 @@ impl Drop for NotesItsEnd<'_> {
 }
 
 #[test]
-fn what_is_written_while_a_fault_of_its_caller_passes_by_is_written_as_ever() {
+fn writes_during_unwinding_of_the_caller_succeed() {
     let store = open_with(&MemoryStorage::new(), &tiny()).unwrap();
     let fault = catch_unwind(AssertUnwindSafe(|| {
-        let _notes = NotesItsEnd(&store);
+        let _guard = WritesOnDrop(&store);
         panic!("a panic injected by a test");
     }));
     assert!(fault.is_err());
@@ -100,7 +100,7 @@ impl Observer for Faulty {
 }
 
 #[test]
-fn a_fault_of_who_only_observes_keeps_nobody_waiting() {
+fn panicking_observer_does_not_block_writers() {
     let options = Options { observer: Arc::new(Faulty), ..tiny() };
     let store = open_with(&MemoryStorage::new(), &options).unwrap();
     std::thread::scope(|scope| {

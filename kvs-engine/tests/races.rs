@@ -1,7 +1,7 @@
-//! A write meets a compaction at the worst moment: after the old value was copied and before the index refers to the
-//! copy, or while the record that makes a compaction due is still being written.
+//! Tests races between writes and compactions. A write arrives after the old value was copied but before the index
+//! refers to the copy. Or a compaction starts while the record that triggered it is still being written.
 
-#![expect(clippy::unwrap_used, reason = "a test that stops here shows where and what")]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use crate::support;
 
@@ -22,8 +22,8 @@ fn key(number: u32) -> String {
     format!("key-{number}")
 }
 
-/// Whether a file is a complete output of a compaction that is not in force yet: no manifest lists it, it has more than
-/// a header, and it ends with a line instead of zeros.
+/// Whether a file is a complete compaction output that is not committed yet: no manifest lists it, it has more than a
+/// header, and it ends with a line instead of zeros.
 fn is_output(disk: &MemoryStorage, name: &str) -> bool {
     let id: u64 = name.trim_end_matches(".log").parse().unwrap();
     let manifest = String::from_utf8(content_of(disk, "MANIFEST")).unwrap();
@@ -40,7 +40,7 @@ struct Hold {
     go_on: AtomicBool,
 }
 
-/// A directory that blocks the first compaction after it was armed.
+/// A directory that blocks the first compaction after `Hold::armed` is set.
 fn holding(disk: &MemoryStorage) -> (Arc<Hooked>, Arc<Hold>) {
     let hold = Arc::new(Hold::default());
     let (told, folder) = (Arc::clone(&hold), disk.clone());
@@ -56,12 +56,12 @@ fn holding(disk: &MemoryStorage) -> (Arc<Hooked>, Arc<Hold>) {
     (storage, hold)
 }
 
-/// Compacts the whole store, and writes while everything is copied already.
-fn compact_beside(store: &KvStore, hold: &Hold, write: impl FnOnce()) {
+/// Runs a full compaction, and calls `write` after the compaction has copied all records.
+fn compact_during(store: &KvStore, hold: &Hold, write: impl FnOnce()) {
     hold.armed.store(true, Ordering::SeqCst);
     std::thread::scope(|scope| {
         scope.spawn(|| store.compact().unwrap());
-        wait_until("all is copied", || hold.held.load(Ordering::SeqCst));
+        wait_until("the compaction has copied all records", || hold.held.load(Ordering::SeqCst));
         write();
         hold.go_on.store(true, Ordering::SeqCst);
     });
@@ -82,7 +82,7 @@ fn a_write_during_a_compaction_wins() {
     store.compact().unwrap();
     store.set(key(0), "makes something dead").unwrap();
     wait_until("the next segment is prepared", || store.stats().segments > 2);
-    compact_beside(&store, &hold, || {
+    compact_during(&store, &hold, || {
         for number in 1..KEYS {
             match number % 3 {
                 0 => store.remove(key(number)).unwrap(),
@@ -91,17 +91,17 @@ fn a_write_during_a_compaction_wins() {
             }
         }
     });
-    let check = |store: &KvStore, story: &str| {
+    let check = |store: &KvStore, context: &str| {
         for number in 1..KEYS {
             let found = store.get(key(number)).unwrap().map(|value| String::from_utf8(value).unwrap());
             match number % 3 {
-                0 => assert_eq!(found, None, "{story}: {}", key(number)),
-                1 => assert_eq!(found.as_deref(), Some("new"), "{story}: {}", key(number)),
-                _ => assert!(found.is_some_and(|value| value.starts_with("old ")), "{story}: {}", key(number)),
+                0 => assert_eq!(found, None, "{context}: {}", key(number)),
+                1 => assert_eq!(found.as_deref(), Some("new"), "{context}: {}", key(number)),
+                _ => assert!(found.is_some_and(|value| value.starts_with("old ")), "{context}: {}", key(number)),
             }
         }
     };
-    check(&store, "at once");
+    check(&store, "right after the compaction");
     store.compact().unwrap();
     check(&store, "after one more compaction");
     assert!(matches!(store.remove(key(3)), Err(Error::KeyNotFound)));
@@ -110,22 +110,22 @@ fn a_write_during_a_compaction_wins() {
 
 /// During a full compaction, wake-ups for new reclaimable space are ignored.
 #[test]
-fn what_dies_during_a_whole_compaction_is_compacted_though_nothing_follows() {
+fn records_overwritten_during_a_full_compaction_are_reclaimed_when_idle() {
     let (storage, hold) = holding(&MemoryStorage::new());
-    // A checkpoint is never due, because that would also make the compaction thread check for work.
+    // Keep the default checkpoint threshold, because a due checkpoint would also wake the compaction thread.
     let options = Options { segment_bytes: 64 * 1024, compaction_threshold_bytes: 8 * 1024, ..Options::default() };
     let store = KvStore::open_storage(storage, options).unwrap();
     let write_all = || (0..KEYS).for_each(|number| store.set(key(number), "x".repeat(300)).unwrap());
     write_all();
     store.set(key(0), "makes something dead").unwrap();
-    compact_beside(&store, &hold, || (0..2).for_each(|_| write_all()));
+    compact_during(&store, &hold, || (0..2).for_each(|_| write_all()));
     wait_until("the reclaimable space is freed", || store.stats().dead_bytes == 0);
 }
 
-/// A compaction copies removals that must be kept, and frees almost nothing. So no further step follows, which would
-/// check again.
+/// A compaction that only copies retained removals frees almost nothing. So no further compaction step follows that
+/// would notice the new reclaimable space.
 #[test]
-fn what_dies_during_a_compaction_in_vain_is_compacted_though_nothing_follows() {
+fn records_overwritten_during_a_futile_compaction_are_reclaimed_when_idle() {
     let write_all = |store: &KvStore| {
         (0..KEYS).for_each(|number| store.set(key(number), "x".repeat(3_000)).unwrap());
     };
@@ -135,22 +135,22 @@ fn what_dies_during_a_compaction_in_vain_is_compacted_though_nothing_follows() {
         let (storage, hold) = holding(&MemoryStorage::new());
         let options = Options { segment_bytes: 64 * 1024, compaction_threshold_bytes: 8 * 1024, ..Options::default() };
         let store = KvStore::open_storage(storage, options).unwrap();
-        // More than one segment: because of the first one, the removals must be kept.
+        // Write more than one segment. The first segment forces the compaction to keep the removals.
         write_all(&store);
         hold.armed.store(true, Ordering::SeqCst);
         // One batch, so that the compaction is requested only once.
         let removal = |number| Mutation::Remove { key: format!("nothing-{number}-{}", "x".repeat(100)).into() };
         store.write_batch((0..200).map(removal).collect()).unwrap();
-        wait_until("all is copied", || hold.held.load(Ordering::SeqCst));
+        wait_until("the compaction has copied all records", || hold.held.load(Ordering::SeqCst));
         change(&store);
         hold.go_on.store(true, Ordering::SeqCst);
-        // The older values take more space than that.
+        // The old values take more than 64 KiB.
         wait_until(&format!("the space of {how} values is freed"), || store.stats().dead_bytes < 64 * 1024);
     }
 }
 
-/// A store in which one key was set twice, with a value that fills a segment. One call after the first set was delayed.
-/// No more writes follow.
+/// Sets one key twice, each time with a value that fills a segment. The storage call `delayed` is delayed once, after
+/// the first set.
 fn set_twice(delayed: (&'static str, &'static str), delay: Duration) -> KvStore {
     let disk = MemoryStorage::new();
     let armed = Arc::new(AtomicBool::new(false));
@@ -172,23 +172,23 @@ fn set_twice(delayed: (&'static str, &'static str), delay: Duration) -> KvStore 
     store
 }
 
-/// The compaction checks before the record is written that makes the first one dead.
+/// The compaction thread checks for work before the second record, which makes the first one dead, is written.
 #[test]
-fn what_a_slow_write_made_dead_is_compacted_though_nothing_follows() {
+fn record_overwritten_by_a_slow_write_is_reclaimed_when_idle() {
     let store = set_twice(("write", "00000002.log"), Duration::from_millis(300));
     wait_until("the reclaimable space is freed", || store.stats().dead_bytes == 0);
 }
 
-/// The compaction stops waiting for the segment with the dead record.
+/// The compaction times out while it waits for the segment with the dead record to be sealed.
 #[test]
-fn what_is_sealed_late_is_compacted_though_nothing_follows() {
+fn segment_sealed_late_is_compacted_when_idle() {
     let store = set_twice(("set_length", "00000001.log"), Duration::from_millis(2_500));
     wait_until("the reclaimable space is freed", || store.stats().dead_bytes == 0);
 }
 
-/// The compaction thread has stopped waiting for the same segment.
+/// The background compaction has already timed out on the same segment.
 #[test]
-fn who_asks_for_a_whole_compaction_waits_for_what_is_sealed_late() {
+fn requested_compaction_waits_for_a_segment_that_is_sealed_late() {
     let store = set_twice(("set_length", "00000001.log"), Duration::from_secs(4));
     std::thread::sleep(Duration::from_millis(2_500));
     store.compact().unwrap();

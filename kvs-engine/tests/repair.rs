@@ -1,7 +1,7 @@
 //! Repair: every intact record is saved, the newest one of each key applies, losses are reported, and the source is not
 //! changed.
 
-#![expect(clippy::unwrap_used, reason = "a test that stops here shows where and what")]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use crate::support;
 
@@ -61,8 +61,8 @@ fn segments(disk: &MemoryStorage) -> Vec<String> {
     names
 }
 
-/// The segment with a text, and the offset after the text.
-fn behind(disk: &MemoryStorage, text: &str) -> (String, u64) {
+/// The first segment that contains `text`, and the offset just after the text.
+fn offset_after(disk: &MemoryStorage, text: &str) -> (String, u64) {
     for name in segments(disk) {
         let bytes = content_of(disk, &name);
         if let Some(place) = bytes.windows(text.len()).position(|window| window == text.as_bytes()) {
@@ -72,9 +72,9 @@ fn behind(disk: &MemoryStorage, text: &str) -> (String, u64) {
     panic!("{text} is in no segment");
 }
 
-/// Flips a bit in the value after a text, in the segment that has it.
+/// Flips a bit in the byte that follows `text`.
 fn damage(disk: &MemoryStorage, text: &str) {
-    let (name, offset) = behind(disk, text);
+    let (name, offset) = offset_after(disk, text);
     disk.flip_bit(&name, offset * 8);
 }
 
@@ -96,14 +96,14 @@ fn saved(disk: &MemoryStorage) -> Contents {
 }
 
 #[test]
-fn of_a_sound_store_nothing_is_lost() {
+fn repair_of_an_undamaged_store_loses_nothing() {
     let (disk, contents) = written();
     let plan = plan_storage(Arc::new(disk.clone())).unwrap();
     assert!(plan.losses.is_empty() && !plan.without_manifest, "{plan:?}");
     assert_eq!(plan.saved_keys, contents.len() as u64);
     drop(plan);
     assert!(saved(&disk) == contents);
-    // Not even after a crash of the process.
+    // The same holds after a process crash.
     let store = open(&disk).unwrap();
     store.set("later", "value").unwrap();
     let locked = plan_storage(Arc::new(disk.clone())).unwrap_err();
@@ -118,7 +118,7 @@ fn of_a_sound_store_nothing_is_lost() {
 
 /// The effect of each kind of damage on a key. The damaged directory must not be changed.
 #[test]
-fn each_loss_is_told_with_what_becomes_of_its_keys() {
+fn each_loss_is_reported_with_its_effect_on_the_key() {
     for (text, key, was_removal, then) in [
         (r#""key-05","value":"old"#, "key-05", false, Then::Missing),
         (r#"0,"key":"key-06","value":"old"#, "key-06", false, Then::OlderValue),
@@ -153,7 +153,7 @@ fn each_loss_is_told_with_what_becomes_of_its_keys() {
 }
 
 #[test]
-fn keys_that_are_no_text_are_told_as_well() {
+fn lost_binary_keys_are_reported() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
     let (changed, removed) = (b"\xff\x00".to_vec(), b"\xfe".to_vec());
@@ -165,15 +165,16 @@ fn keys_that_are_no_text_are_told_as_well() {
     damage(&disk, r#"{"rm":{"key64":"/g==""#);
     let plan = plan_storage(Arc::new(disk)).unwrap();
     assert!(plan.losses.iter().all(|loss| !loss.others), "{plan:?}");
-    let told: Vec<_> = plan.losses.iter().flat_map(|loss| &loss.keys).map(|key| (key.key.as_str(), key.then)).collect();
-    assert_eq!(told, [("key64:/wA=", Then::OlderValue), ("key64:/g==", Then::RemovedKeyComesBack)]);
+    let reported: Vec<_> =
+        plan.losses.iter().flat_map(|loss| &loss.keys).map(|key| (key.key.as_str(), key.then)).collect();
+    assert_eq!(reported, [("key64:/wA=", Then::OlderValue), ("key64:/g==", Then::RemovedKeyComesBack)]);
 }
 
-/// Zeros have replaced newlines and keys, and a batch has several keys in one line.
+/// Damage can make keys unreadable: zeros overwrite several lines, or a bit flips between the keys of a batch.
 #[test]
-fn keys_that_can_not_be_read_beside_others_are_told() {
+fn loss_reports_that_further_keys_are_unreadable() {
     let (zeroed, _) = written();
-    let (name, offset) = behind(&zeroed, r#""key-05","value":"old"#);
+    let (name, offset) = offset_after(&zeroed, r#""key-05","value":"old"#);
     zeroed.open(&name).unwrap().write_at(&[0; 512], offset).unwrap();
 
     let batch = MemoryStorage::new();
@@ -185,7 +186,7 @@ fn keys_that_can_not_be_read_beside_others_are_told() {
     damage(&readable, r#""a","value":"va"#);
     let plan = plan_storage(Arc::new(readable)).unwrap();
     assert!(plan.losses[0].keys.len() == 3 && !plan.losses[0].others, "only a value is damaged: {plan:?}");
-    // In the field name before the second key.
+    // Damage the field name before the second key.
     damage(&batch, r#""a","value":"value"}},{"set":{""#);
     for (disk, key) in [(zeroed, "key-05"), (batch, "a")] {
         let plan = plan_storage(Arc::new(disk)).unwrap();
@@ -196,7 +197,7 @@ fn keys_that_can_not_be_read_beside_others_are_told() {
 
 /// The output of a compaction has gaps, so the sequences do not show how many records were damaged.
 #[test]
-fn keys_that_a_compacted_file_had_beside_others_are_told() {
+fn loss_in_a_compacted_file_reports_that_further_keys_are_unreadable() {
     for filler in [0xff, b'x'] {
         let disk = MemoryStorage::new();
         let store = open(&disk).unwrap();
@@ -204,8 +205,8 @@ fn keys_that_a_compacted_file_had_beside_others_are_told() {
         (0..10).chain([0]).for_each(|key| store.set(format!("k{key:02}"), "x".repeat(100)).unwrap());
         store.compact().unwrap();
         store.close().unwrap();
-        // From the middle of one value into the value of the third key after it.
-        let (name, offset) = behind(&disk, r#"["k02",""#);
+        // Overwrite from one value up to the value of the third key after it.
+        let (name, offset) = offset_after(&disk, r#"["k02",""#);
         disk.open(&name).unwrap().write_at(&[filler; 512], offset).unwrap();
         let plan = plan_storage(Arc::new(disk)).unwrap();
         let loss = &plan.losses[0];
@@ -213,9 +214,10 @@ fn keys_that_a_compacted_file_had_beside_others_are_told() {
     }
 }
 
-/// The output of a compaction has gaps. Nothing gives the sequence of the damaged record, except that it is an old one.
+/// The output of a compaction has gaps in its sequences. So the sequence of the damaged record is unknown, but it is
+/// certainly older than the key's current record.
 #[test]
-fn an_old_value_that_a_compaction_kept_is_no_loss() {
+fn damaged_overwritten_value_in_a_compacted_file_is_not_a_loss() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
     // The second value of another key makes a compaction worthwhile.
@@ -225,18 +227,20 @@ fn an_old_value_that_a_compaction_kept_is_no_loss() {
     store.close().unwrap();
     damage(&disk, r#"["key","v"#);
     let plan = plan_storage(Arc::new(disk)).unwrap();
-    let told: Vec<_> = plan.losses.iter().flat_map(|loss| &loss.keys).map(|key| (key.key.as_str(), key.then)).collect();
-    assert_eq!(told, [("key", Then::NothingIsLost)], "{plan:?}");
+    let reported: Vec<_> =
+        plan.losses.iter().flat_map(|loss| &loss.keys).map(|key| (key.key.as_str(), key.then)).collect();
+    assert_eq!(reported, [("key", Then::NothingIsLost)], "{plan:?}");
 }
 
-/// After a crash, the active segment is read up to the first damage. Records after it have no expected sequence.
+/// After a crash, an opening reads the active segment only up to the first damage. Repair must continue past it,
+/// although the later records have no expected sequence.
 #[test]
-fn after_a_kill_every_damaged_place_is_told() {
+fn every_damaged_record_is_reported_after_a_kill() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
     wait_until("the next segment is prepared", || store.stats().segments > 1);
     let manifest = content_of(&disk.after_kill(), "MANIFEST");
-    // More than fit into one file.
+    // Write more records than fit into one file.
     (0..30).for_each(|number| store.set(format!("k{number:02}"), "x".repeat(100)).unwrap());
     let killed = disk.after_kill();
     // The manifest from before the first file was sealed.
@@ -244,13 +248,13 @@ fn after_a_kill_every_damaged_place_is_told() {
     let keys = ["k02", "k04", "k25"];
     keys.iter().for_each(|key| damage(&killed, &format!(r#""{key}","value":""#)));
     let plan = plan_storage(Arc::new(killed)).unwrap();
-    let told: Vec<_> = plan.losses.iter().flat_map(|loss| &loss.keys).map(|key| key.key.as_str()).collect();
-    assert_eq!((plan.losses.len(), &told[..]), (3, &keys[..]), "{plan:?}");
+    let reported: Vec<_> = plan.losses.iter().flat_map(|loss| &loss.keys).map(|key| key.key.as_str()).collect();
+    assert_eq!((plan.losses.len(), &reported[..]), (3, &keys[..]), "{plan:?}");
 }
 
-/// Flips one bit at any place: the repaired store must have every key, except those in that place.
+/// Flips single bits throughout the log. The repaired store may lose only the keys of the damaged line.
 #[test]
-fn one_flipped_bit_costs_one_line() {
+fn one_flipped_bit_loses_at_most_one_line() {
     let (disk, contents) = written();
     for name in segments(&disk) {
         for bit in (0..content_of(&disk, &name).len() as u64 * 8).step_by(1_201) {
@@ -275,7 +279,7 @@ fn one_flipped_bit_costs_one_line() {
 }
 
 #[test]
-fn a_missing_manifest_and_a_missing_segment_are_told() {
+fn missing_manifest_and_missing_segment_are_reported() {
     let (disk, contents) = written();
     let without = disk.after_kill();
     without.remove("MANIFEST").unwrap();
@@ -294,7 +298,7 @@ fn a_missing_manifest_and_a_missing_segment_are_told() {
 
 /// If a file is too short, the missing part is lost. Additional bytes and swapped file names cause no loss.
 #[test]
-fn files_that_are_not_what_they_were_are_told() {
+fn truncated_extended_and_swapped_files_are_repaired() {
     let (disk, contents) = written();
     let (first, second) = (content_of(&disk, "00000001.log"), content_of(&disk, "00000002.log"));
     let lines: Vec<&[u8]> = first.split_inclusive(|byte| *byte == b'\n').collect();
@@ -315,22 +319,23 @@ fn files_that_are_not_what_they_were_are_told() {
     replace(&copy, "00000002.log", &first);
     let error = open(&copy).unwrap_err().to_string();
     assert!(error.contains("00000001.log") && error.contains(r#""id":2"#), "{error}");
-    assert!(saved(&copy) == contents, "two files have changed their names");
+    assert!(saved(&copy) == contents, "the names of two files are swapped");
 }
 
-/// The highest sequence in the output of a compaction may be in the middle of the file, and still exist after the end
-/// was cut off.
+/// The highest sequence of a compacted file may be in the middle of the file. So its presence does not prove that the
+/// file is complete.
 #[test]
-fn what_was_cut_off_a_compacted_file_is_lost_whatever_it_ended_with() {
+fn truncated_compacted_file_is_a_loss_even_if_its_highest_sequence_remains() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
     let set = |keys: Range<u32>, value: &str| keys.for_each(|key| store.set(format!("k{key:02}"), value).unwrap());
-    // Three files with 23 records each. The remaining records of the first and the third one are combined into one.
+    // Write three files with 23 records each. The compaction merges the live records of the first and the third file.
     set(0..69, &"x".repeat(100));
     set(0..17, "x");
     set(46..63, "x");
     store.compact().unwrap();
-    // This one begins before the second one and ends after it. The remaining records of both are combined into another.
+    // The merged file has sequences both before and after those of the second file. The next compaction merges these
+    // two files.
     set(17..18, "x");
     set(23..40, "x");
     store.compact().unwrap();
@@ -342,7 +347,7 @@ fn what_was_cut_off_a_compacted_file_is_lost_whatever_it_ended_with() {
         let sequences: Vec<u64> = content.split_inclusive(|byte| *byte == b'\n').map(sequence_of).collect();
         sequences.last() < sequences.iter().max()
     };
-    let name = segments(&disk).into_iter().find(has_newest_within).expect("one that is not in the order of sequences");
+    let name = segments(&disk).into_iter().find(has_newest_within).expect("a file whose sequences are out of order");
     let content = content_of(&disk, &name);
     let lines: Vec<&[u8]> = content.split_inclusive(|byte| *byte == b'\n').collect();
     replace(&disk, &name, &lines[..lines.len() - 3].concat());
@@ -350,10 +355,9 @@ fn what_was_cut_off_a_compacted_file_is_lost_whatever_it_ended_with() {
     assert!(plan.saved_keys == 66 && plan.losses.len() == 1 && plan.losses[0].others, "{plan:?}");
 }
 
-/// A log file's name belongs to something that is not a file, or to a dangling link. This must be reported, and the
-/// rest saved.
+/// A directory, a FIFO or a dangling link has the name of a store file. Repair must report the file and save the rest.
 #[test]
-fn what_only_has_the_name_of_a_file_is_one_that_is_missing() {
+fn non_regular_file_is_treated_as_missing() {
     let here = tempfile::tempdir().unwrap();
     let store = KvStore::open_with(here.path(), options()).unwrap();
     // Three values fit into each file.
@@ -378,7 +382,7 @@ fn what_only_has_the_name_of_a_file_is_one_that_is_missing() {
 
 /// A file of another store has the name of one of this store's files. None of its records belongs to this store.
 #[test]
-fn nothing_of_another_store_is_saved() {
+fn records_of_another_store_are_not_saved() {
     let (disk, contents) = written();
     let other = MemoryStorage::new();
     let store = open(&other).unwrap();
@@ -396,9 +400,10 @@ fn nothing_of_another_store_is_saved() {
     assert!(found.len() > 10 && found.keys().all(|key| contents.contains_key(key)), "{:?}", found.keys());
 }
 
-/// If it is unknown to which store the files belong, the newest record of a key could be from another store.
+/// Without a manifest, repair can't tell which store is the right one. The newest record of a key could be from the
+/// other store.
 #[test]
-fn two_stores_without_a_manifest_are_not_made_one() {
+fn files_of_two_stores_without_a_manifest_are_not_merged() {
     let (disk, contents) = written();
     let other = MemoryStorage::new();
     let store = open(&other).unwrap();
@@ -414,9 +419,9 @@ fn two_stores_without_a_manifest_are_not_made_one() {
     assert!(saved(&disk) == contents);
 }
 
-/// An older manifest lists files that a compaction has replaced, but not the one that has their records now.
+/// An outdated manifest lists the inputs of a compaction, but not its output.
 #[test]
-fn beside_an_older_manifest_everything_is_saved() {
+fn all_records_are_saved_despite_an_outdated_manifest() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
     let set = |number: u32, value: &str| store.set(format!("key-{number}"), value.repeat(60)).unwrap();
@@ -434,9 +439,9 @@ fn beside_an_older_manifest_everything_is_saved() {
     assert!(saved(&disk) == all);
 }
 
-/// The checkpoint has no data that is missing in the log.
+/// The log contains all data of the checkpoint.
 #[test]
-fn a_damaged_checkpoint_is_no_loss() {
+fn damaged_checkpoint_is_not_a_loss() {
     let disk = MemoryStorage::new();
     let policy = Options { checkpoint_bytes: 1, ..options() };
     let store = KvStore::open_storage(Arc::new(disk.clone()), policy).unwrap();
@@ -444,7 +449,7 @@ fn a_damaged_checkpoint_is_no_loss() {
     store.close().unwrap();
     drop(store);
     disk.flip_bit("CHECKPOINT", 8 * 300);
-    assert!(!verify_storage(&disk).unwrap().is_sound(), "a file is not what was written");
+    assert!(!verify_storage(&disk).unwrap().is_sound(), "verification must report the damaged checkpoint");
     let plan = plan_storage(Arc::new(disk.clone())).unwrap();
     assert_eq!((plan.saved_keys, plan.losses.len()), (60, 0), "{plan:?}");
 }
@@ -465,7 +470,7 @@ fn a_small_store_is_repaired_in_little_space() {
 }
 
 #[test]
-fn a_folder_that_cannot_be_written_is_repaired_into_another_one() {
+fn read_only_directory_is_repaired_into_another_directory() {
     let (disk, contents) = written();
     damage(&disk, r#""key-05","value":"old"#);
     let disk = Arc::new(ReadOnly(disk));
@@ -478,7 +483,7 @@ fn a_folder_that_cannot_be_written_is_repaired_into_another_one() {
 
 /// An interrupted repair must leave a directory that can't be opened, instead of one with half of the keys.
 #[test]
-fn half_a_repair_does_not_open() {
+fn incomplete_repair_does_not_open() {
     const EIO: i32 = 5;
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
@@ -489,7 +494,7 @@ fn half_a_repair_does_not_open() {
     drop(store);
     let plan = plan_storage(Arc::new(disk)).unwrap();
     let mut refused = 0;
-    // Every third call of the repair fails, until the fault is not reached.
+    // Fail every third storage call in turn, until a repair ends before the fault.
     for call in (2..).step_by(3) {
         let target = MemoryStorage::new();
         let fault = Fault { call, kind: FaultKind::Errno(EIO), for_ever: true };
@@ -497,12 +502,12 @@ fn half_a_repair_does_not_open() {
         let done = plan.save_into_storage(Arc::new(faulty.clone()));
         if faulty.calls() <= call {
             assert_eq!(done.unwrap().keys, 40);
-            assert_eq!(open(&target.after_power_loss(|| false)).unwrap().stats().keys, 40, "after a loss of power");
+            assert_eq!(open(&target.after_power_loss(|| false)).unwrap().stats().keys, 40, "after a power loss");
             break;
         }
         let left = target.after_kill();
         match open(&left) {
-            Ok(store) => assert_eq!(store.stats().keys, 40, "call {call}: half a repair opens"),
+            Ok(store) => assert_eq!(store.stats().keys, 40, "call {call}: an incomplete repair opened"),
             Err(error) => {
                 assert!(error.to_string().contains("repair again"), "call {call}: {error}");
                 // An incomplete store must not be reported as intact, or repaired as if it were complete.
@@ -513,11 +518,11 @@ fn half_a_repair_does_not_open() {
             }
         }
     }
-    assert!(refused > 3, "{refused} halves were refused");
+    assert!(refused > 3, "only {refused} incomplete repairs were refused");
 }
 
 #[test]
-fn more_keys_than_a_batch_may_have_are_saved() {
+fn repair_saves_more_keys_than_fit_in_one_batch() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
     let set = |number: usize| Mutation::Set { key: number.to_string().into(), value: vec![b'x'; 50] };
@@ -532,7 +537,7 @@ fn more_keys_than_a_batch_may_have_are_saved() {
 
 /// The directory of a repair in progress must be reported as locked, not as one that a user should delete.
 #[test]
-fn a_repair_that_goes_on_has_its_folder() {
+fn directory_of_a_running_repair_is_reported_as_locked() {
     let target = MemoryStorage::new();
     target.create("UNFINISHED").unwrap();
     let _repair = target.lock().unwrap().unwrap();

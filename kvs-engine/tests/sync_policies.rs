@@ -36,7 +36,7 @@ fn key(number: u64) -> String {
     format!("key-{number:03}")
 }
 
-/// Sets keys one after another, each acknowledged before the next; returns the directory and the open store.
+/// Sets keys one after another, and waits for each acknowledgement. Returns the directory and the open store.
 fn acknowledged(sync: SyncPolicy, numbers: std::ops::Range<u64>) -> (MemoryStorage, KvStore) {
     let disk = MemoryStorage::new();
     let store = store(&disk, sync);
@@ -46,12 +46,16 @@ fn acknowledged(sync: SyncPolicy, numbers: std::ops::Range<u64>) -> (MemoryStora
     (disk, store)
 }
 
-/// The number of keys in a store, which must be the first ones.
+/// Opens a store and returns its number of keys. Asserts that they are a prefix of the written keys.
 fn found(disk: &MemoryStorage) -> u64 {
     let store = store(disk, SyncPolicy::Always);
     let count = store.stats().keys;
     for number in 0..count {
-        assert!(store.get(key(number)).expect("readable").is_some(), "{count} keys, and {} is not one", key(number));
+        assert!(
+            store.get(key(number)).expect("readable").is_some(),
+            "{count} keys survived, but {} is missing",
+            key(number)
+        );
     }
     count
 }
@@ -68,18 +72,18 @@ fn losses(disk: &MemoryStorage) -> Vec<u64> {
 }
 
 #[test]
-fn always_survives_the_death_of_the_process_and_the_loss_of_power() {
+fn policy_always_survives_process_crash_and_power_loss() {
     let (disk, _store) = acknowledged(SyncPolicy::Always, 0..40);
     assert_eq!(found(&disk.after_kill()), 40);
     assert!(losses(&disk).iter().all(|left| *left == 40));
 }
 
 #[test]
-fn an_interval_survives_the_death_of_the_process_and_loses_its_last_writes_with_the_power() {
+fn policy_interval_survives_process_crash_but_may_lose_recent_writes_on_power_loss() {
     let (disk, store) = acknowledged(SyncPolicy::Interval(NEVER), 0..40);
     assert_eq!(found(&disk.after_kill()), 40);
-    assert_eq!(found(&disk.after_power_loss(|| false)), 0, "the policy had no need to sync yet");
-    assert!(losses(&disk).iter().any(|left| (1..40).contains(left)), "parts are possible as well");
+    assert_eq!(found(&disk.after_power_loss(|| false)), 0, "no fsync was due yet");
+    assert!(losses(&disk).iter().any(|left| (1..40).contains(left)), "some power losses must keep a partial prefix");
     // `flush` makes everything durable.
     store.flush().unwrap();
     assert!(losses(&disk).iter().all(|left| *left == 40));
@@ -87,17 +91,16 @@ fn an_interval_survives_the_death_of_the_process_and_loses_its_last_writes_with_
     assert_eq!(found(&disk.after_power_loss(|| false)), 40);
 }
 
-/// No call requests the sync: the interval causes it.
+/// The test requests no fsync, so only the interval can trigger one.
 #[test]
-fn an_interval_later_the_loss_of_power_takes_nothing_any_more() {
+fn policy_interval_makes_writes_durable_after_the_interval() {
     let (disk, _store) = acknowledged(SyncPolicy::Interval(SOON), 0..40);
-    wait_until("the interval's sync", || found(&disk.after_power_loss(|| false)) == 40);
+    wait_until("the periodic fsync has run", || found(&disk.after_power_loss(|| false)) == 40);
 }
 
-/// The interval begins with the last sync, not with the last write. So a client that writes without pause loses no more
-/// than others.
+/// The interval starts at the last fsync, not at the last write. So continuous writes do not postpone the fsync.
 #[test]
-fn an_interval_ends_though_writing_never_pauses() {
+fn policy_interval_fsyncs_during_continuous_writes() {
     const INTERVAL: Duration = Duration::from_millis(100);
     let disk = MemoryStorage::new();
     // Everything fits into one segment, because sealing one would make everything durable.
@@ -114,18 +117,17 @@ fn an_interval_ends_though_writing_never_pauses() {
 }
 
 #[test]
-fn the_operating_systems_pace_survives_the_death_of_the_process_and_not_the_loss_of_power() {
+fn policy_os_survives_process_crash_but_not_power_loss() {
     let (disk, store) = acknowledged(SyncPolicy::Os, 0..40);
     assert_eq!(found(&disk.after_kill()), 40);
     assert_eq!(found(&disk.after_power_loss(|| false)), 0);
-    assert!(losses(&disk).iter().any(|left| (1..40).contains(left)), "parts are possible as well");
+    assert!(losses(&disk).iter().any(|left| (1..40).contains(left)), "some power losses must keep a partial prefix");
     store.flush().unwrap();
     assert!(losses(&disk).iter().all(|left| *left == 40));
 }
 
-/// A store that is closed, or that seals a segment, leaves no unsynced data there, whatever its policy.
 #[test]
-fn a_clean_end_makes_everything_durable_whatever_the_policy() {
+fn close_makes_all_writes_durable_under_any_policy() {
     for sync in [SyncPolicy::Always, SyncPolicy::Interval(NEVER), SyncPolicy::Os] {
         let (disk, store) = acknowledged(sync, 0..40);
         store.close().unwrap();
@@ -133,10 +135,10 @@ fn a_clean_end_makes_everything_durable_whatever_the_policy() {
     }
 }
 
-/// The process crashes while all its writes are only in the operating system's cache. The next process opens the
-/// directory, and then the power fails. All data that the second process has shown must be durable.
+/// The process crashes while its writes are only in the page cache. The next process opens the directory, and then the
+/// power fails. All data that the second process recovered must survive.
 #[test]
-fn what_the_next_process_finds_survives_the_loss_of_power_as_well() {
+fn recovered_writes_survive_a_later_power_loss() {
     for sync in [SyncPolicy::Interval(NEVER), SyncPolicy::Os] {
         let disk = MemoryStorage::new();
         let dead = Arc::new(AtomicBool::new(false));
@@ -152,7 +154,7 @@ fn what_the_next_process_finds_survives_the_loss_of_power_as_well() {
         (0..40).for_each(|number| first.set(key(number), "v".repeat(50)).unwrap());
         dead.store(true, Ordering::SeqCst);
         drop(first);
-        assert_eq!(found(&disk.after_power_loss(|| false)), 0, "the first process has synced nothing");
+        assert_eq!(found(&disk.after_power_loss(|| false)), 0, "the first process must not have fsynced its writes");
         let second = store(&disk, sync);
         assert_eq!(second.stats().keys, 40);
         assert_eq!(found(&disk.after_power_loss(|| false)), 40, "{sync:?}");
@@ -161,7 +163,7 @@ fn what_the_next_process_finds_survives_the_loss_of_power_as_well() {
 
 /// The standalone log reports an entry as durable according to its policy, with the same guarantees.
 #[test]
-fn a_log_on_its_own_keeps_the_same_policies() {
+fn standalone_log_follows_the_same_policies() {
     let left = |disk: &MemoryStorage| {
         let log = log(disk, SyncPolicy::Always);
         let limits = ReadLimits { records: 1_000, bytes: usize::MAX };
@@ -194,7 +196,7 @@ fn a_log_on_its_own_keeps_the_same_policies() {
     let disk = MemoryStorage::new();
     let log = log(&disk, SyncPolicy::Interval(SOON));
     log.append(b"1").unwrap();
-    wait_until("the interval's sync", || left(&disk.after_power_loss(|| false)) == 1);
+    wait_until("the periodic fsync has run", || left(&disk.after_power_loss(|| false)) == 1);
 }
 
 /// Counts the records and bytes that syncs have made durable.
@@ -212,7 +214,7 @@ impl Observer for Durable {
 }
 
 #[test]
-fn a_sync_is_told_with_all_that_was_written_since_the_last_one() {
+fn observer_receives_the_records_and_bytes_of_each_fsync() {
     for sync in [SyncPolicy::Always, SyncPolicy::Interval(NEVER), SyncPolicy::Os] {
         let durable = Arc::new(Durable::default());
         let observer = Arc::clone(&durable) as Arc<dyn Observer>;
@@ -237,7 +239,7 @@ impl Complete for Answered {
 }
 
 #[test]
-fn what_was_enqueued_shares_one_sync_and_much_of_it_does_not_wait() {
+fn enqueued_writes_share_an_fsync_and_a_long_queue_commits_without_a_kick() {
     let (_disk, store) = acknowledged(SyncPolicy::Always, 0..1);
     let answered = Arc::new(Answered::default());
     let enqueue = |number: u64| {
@@ -247,9 +249,9 @@ fn what_was_enqueued_shares_one_sync_and_much_of_it_does_not_wait() {
     let before = store.stats().syncs;
     (0..10).for_each(enqueue);
     store.kick();
-    wait_until("all have returned", || answered.0.load(Ordering::SeqCst) == 10);
+    wait_until("all writes have completed", || answered.0.load(Ordering::SeqCst) == 10);
     assert_eq!(store.stats().syncs - before, 1);
     // No `kick` follows: the log must start writing by itself.
     (10..1_000).for_each(enqueue);
-    wait_until("nearly all have returned", || answered.0.load(Ordering::SeqCst) >= 900);
+    wait_until("nearly all writes have completed", || answered.0.load(Ordering::SeqCst) >= 900);
 }

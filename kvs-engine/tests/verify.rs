@@ -1,5 +1,5 @@
-//! A verification reports damage exactly if an opening would be refused, and it reports all of it.
-#![expect(clippy::unwrap_used, reason = "a test that stops here shows where and what")]
+//! Tests that verification reports all damage, and agrees with an opening about which states are corrupt.
+#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use crate::support;
 
@@ -46,7 +46,7 @@ fn length(disk: &MemoryStorage, name: &str) -> u64 {
     disk.open(name).unwrap().length().unwrap()
 }
 
-/// Opens a copy: returns an error if it is refused as corrupt, otherwise the number of bytes that were cut off.
+/// Opens a copy of the store. Returns the number of torn bytes, or an error if the store is corrupt.
 fn opening(disk: &MemoryStorage) -> Result<u64, ()> {
     match open(&disk.after_kill()) {
         Ok(store) => Ok(store.stats().torn_bytes),
@@ -56,7 +56,7 @@ fn opening(disk: &MemoryStorage) -> Result<u64, ()> {
 }
 
 #[test]
-fn a_sound_store_is_sound_closed_killed_and_open() {
+fn undamaged_store_verifies_when_open_killed_or_closed() {
     let disk = MemoryStorage::new();
     let store = written(&disk);
     let report = store.verify().unwrap();
@@ -113,7 +113,10 @@ fn verification_and_opening_agree_about_every_flipped_bit() {
                         assert!(!report.is_sound(), "{name} bit {bit}: the store can't be opened");
                     }
                     Ok(torn_bytes) => {
-                        assert!(report.is_sound(), "{name} bit {bit}: it opens, and verification says {report:?}");
+                        assert!(
+                            report.is_sound(),
+                            "{name} bit {bit}: the store opens, but verification reports {report:?}"
+                        );
                         let torn = kinds(&report).contains(&FindingKind::TornTail);
                         assert_eq!(torn, torn_bytes > 0, "{name} bit {bit}: {report:?}");
                     }
@@ -121,14 +124,14 @@ fn verification_and_opening_agree_about_every_flipped_bit() {
                 disk.flip_bit(&name, bit);
             }
         }
-        assert!(damaged > 5_000, "only {damaged} flips were damage");
+        assert!(damaged > 5_000, "only {damaged} flips were reported as damage");
     }
 }
 
-/// A disk, or a repair of its file system, may put a complete record in place of another one, or zeros in place of the
-/// last ones. No line looks damaged then.
+/// A faulty disk or a file system repair may replace a record with a copy of another one, or the last records with
+/// zeros. Every remaining line then has a valid checksum.
 #[test]
-fn records_that_are_missing_are_damage_though_every_line_is_whole() {
+fn missing_records_are_damage_even_if_all_lines_are_valid() {
     const NAME: &str = "00000001.log";
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
@@ -136,7 +139,7 @@ fn records_that_are_missing_are_damage_though_every_line_is_whole() {
         store.set(format!("key-{number}"), "value").unwrap();
     }
     let killed = disk.after_kill();
-    // Its manifest says that all recovered records are durable.
+    // This opening writes a manifest that marks all recovered records as durable.
     let _opened = open(&killed).unwrap();
     store.close().unwrap();
 
@@ -146,7 +149,7 @@ fn records_that_are_missing_are_damage_though_every_line_is_whole() {
     // The first line is the header.
     let (second, third) = (&content[ends[1]..ends[2]], ends[2]);
     let zeros = vec![0; content.len() - third];
-    for (story, disk, bytes) in [
+    for (case, disk, bytes) in [
         ("closed, the second record twice", &disk, second),
         ("killed, the second record twice", &killed, second),
         ("killed, zeros from the third one on", &killed, &zeros[..]),
@@ -154,14 +157,15 @@ fn records_that_are_missing_are_damage_though_every_line_is_whole() {
         let disk = disk.after_kill();
         disk.open(NAME).unwrap().write_at(bytes, third as u64).unwrap();
         let report = verify_storage(&disk.after_kill()).unwrap();
-        assert!(!report.is_sound(), "{story}: {report:?}");
-        assert_eq!(opening(&disk), Err(()), "{story}");
+        assert!(!report.is_sound(), "{case}: {report:?}");
+        assert_eq!(opening(&disk), Err(()), "{case}");
     }
 }
 
-/// The output of a compaction has gaps, so a record in place of another one is only detected because it exists twice.
+/// The output of a compaction has gaps in its sequences. So a record that replaces another one can only be detected as
+/// a duplicate.
 #[test]
-fn a_record_that_stands_twice_in_a_compacted_file_is_damage() {
+fn duplicate_record_in_a_compacted_file_is_damage() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
     // The second value of one key makes a compaction worthwhile.
@@ -179,10 +183,10 @@ fn a_record_that_stands_twice_in_a_compacted_file_is_damage() {
     assert_eq!(opening(&disk), Err(()));
 }
 
-/// With this policy, no line says that another one is durable. But the first unsealed segment must continue where the
-/// sealed ones end: nothing in between can be torn.
+/// With `SyncPolicy::Os`, no line marks an earlier one as durable. The first unsealed segment must still start with the
+/// sequence that follows the sealed ones, because a torn write can't explain that gap.
 #[test]
-fn a_killed_stores_first_record_is_the_next_one_or_damage() {
+fn wrong_first_sequence_after_a_kill_is_damage() {
     const NAME: &str = "00000001.log";
     let disk = MemoryStorage::new();
     let options = Options { sync: SyncPolicy::Os, segment_bytes: 64 * 1024, ..options() };
@@ -194,19 +198,19 @@ fn a_killed_stores_first_record_is_the_next_one_or_damage() {
     let lines: Vec<&[u8]> = content.split_inclusive(|byte| *byte == b'\n').collect();
     let mut exchanged = lines.clone();
     exchanged.swap(1, 2);
-    for (story, lines) in [("removed", [&lines[..1], &lines[2..]].concat()), ("exchanged", exchanged)] {
+    for (case, lines) in [("removed", [&lines[..1], &lines[2..]].concat()), ("exchanged", exchanged)] {
         let disk = killed.after_kill();
         replace(&disk, NAME, &lines.concat());
         let report = verify_storage(&disk).unwrap();
-        assert!(!report.is_sound(), "{story}: {report:?}");
-        assert_eq!(opening(&disk), Err(()), "{story}");
+        assert!(!report.is_sound(), "{case}: {report:?}");
+        assert_eq!(opening(&disk), Err(()), "{case}");
     }
 }
 
 /// The process wrote only a part of a batch with several lines. Both a verification and an opening must treat the whole
 /// batch as torn.
 #[test]
-fn a_torn_group_is_judged_as_an_opening_does() {
+fn verification_and_opening_agree_about_a_torn_batch() {
     let disk = MemoryStorage::new();
     let store =
         KvStore::open_storage(Arc::new(disk.clone()), Options { segment_bytes: 16 * 1024, ..options() }).unwrap();
@@ -222,22 +226,30 @@ fn a_torn_group_is_judged_as_an_opening_does() {
         (bytes, end)
     };
     let ((_, start), (new, end)) = (content(&before), content(&after));
-    assert!(new[start..end].iter().filter(|byte| **byte == b'\n').count() > 3, "a group of lines");
+    assert!(new[start..end].iter().filter(|byte| **byte == b'\n').count() > 3, "the batch must span several lines");
     for cut in (start + 1..end).step_by(37) {
         let torn = before.after_kill();
         torn.open("00000001.log").unwrap().write_at(&new[start..cut], start as u64).unwrap();
         let report = verify_storage(&torn).unwrap();
         assert!(report.is_sound(), "{report:?}");
-        let tail = report.findings.iter().find(|finding| finding.kind == FindingKind::TornTail).expect("it is torn");
+        let tail = report
+            .findings
+            .iter()
+            .find(|finding| finding.kind == FindingKind::TornTail)
+            .expect("a torn tail is reported");
         assert_eq!((tail.offset, tail.offset + tail.bytes), (start as u64, cut as u64));
-        assert_eq!(plan_storage(Arc::new(torn.clone())).unwrap().saved_keys, 1, "cut at {cut}: half a batch is saved");
+        assert_eq!(
+            plan_storage(Arc::new(torn.clone())).unwrap().saved_keys,
+            1,
+            "cut at {cut}: repair saved a partial batch"
+        );
         assert_eq!(opening(&torn), Ok(tail.bytes), "cut at {cut}");
     }
 }
 
-/// A missing end of a file may have been acknowledged, so it is not an incomplete write.
+/// The missing end of a shortened file may have been acknowledged, so it does not count as a torn write.
 #[test]
-fn a_killed_stores_file_that_was_cut_is_damage() {
+fn shortened_file_after_a_kill_is_damage() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
     store.set("key", "value").unwrap();
@@ -256,9 +268,9 @@ fn line(sequence: u64, payload: &str) -> Vec<u8> {
     format!("{:08x}{rest}\n", crc32c::crc32c(rest.as_bytes())).into_bytes()
 }
 
-/// A valid checksum does not show that a line has a record, or that it is the next one.
+/// A valid checksum proves neither that a line contains a record nor that it has the next sequence.
 #[test]
-fn a_line_whose_checksum_fits_and_that_makes_no_sense_is_damage() {
+fn invalid_record_with_a_valid_checksum_is_damage() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
     store.set("key", "value").unwrap();
@@ -288,18 +300,18 @@ fn a_line_whose_checksum_fits_and_that_makes_no_sense_is_damage() {
     }
     let copy = killed.after_kill();
     copy.open(name).unwrap().write_at(&line(3, sound), end).unwrap();
-    assert_eq!(open(&copy).unwrap().get("key").unwrap(), Some(b"again".to_vec()), "this one does");
+    assert_eq!(open(&copy).unwrap().get("key").unwrap(), Some(b"again".to_vec()), "a valid line is accepted");
 }
 
 #[test]
-fn all_damage_is_said_at_once() {
+fn all_damage_is_reported_in_one_run() {
     let disk = MemoryStorage::new();
     let store = written(&disk);
     store.close().unwrap();
     drop(store);
     let names: Vec<String> = disk.list().unwrap().into_iter().filter(|name| name.ends_with(".log")).collect();
     assert!(names.len() >= 3, "{names:?}");
-    // Two records of one segment, the header of another one, and a whole third one.
+    // Damage two records of one segment and the header of a second one, and delete a third one.
     disk.flip_bit(&names[0], 400 * 8);
     disk.flip_bit(&names[0], 1500 * 8);
     disk.flip_bit(&names[1], 10 * 8);
@@ -325,7 +337,7 @@ fn all_damage_is_said_at_once() {
 }
 
 #[test]
-fn left_over_files_and_a_missing_manifest_are_told_apart() {
+fn orphan_files_and_a_missing_manifest_are_distinguished() {
     let disk = MemoryStorage::new();
     let store = written(&disk);
     store.close().unwrap();
@@ -343,13 +355,13 @@ fn left_over_files_and_a_missing_manifest_are_told_apart() {
     disk.remove("MANIFEST").unwrap();
     let report = verify_storage(&disk).unwrap();
     assert_eq!(kinds(&report)[0], FindingKind::MissingManifest);
-    assert!(!report.is_sound() && report.records > 50, "the records are read all the same: {report:?}");
+    assert!(!report.is_sound() && report.records > 50, "the records must be read without a manifest: {report:?}");
 }
 
-/// A user has restored an older manifest, or copied one from another store. It lists fewer files than there are, and
-/// the others must not be deleted.
+/// A user has restored an older manifest, or copied one from another store. The files that it does not list must not be
+/// deleted.
 #[test]
-fn a_manifest_that_is_not_that_of_its_files_costs_no_data() {
+fn mismatched_manifest_loses_no_data() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
     store.set("key", "value").unwrap();
@@ -371,7 +383,7 @@ fn a_manifest_that_is_not_that_of_its_files_costs_no_data() {
         let error = open(&disk).unwrap_err();
         assert!(matches!(&error, Error::Corruption { file, .. } if file.ends_with("MANIFEST")), "{error}");
         assert!(error.to_string().contains(reason), "{error}");
-        assert_eq!(disk.list().unwrap(), names, "every file is still there");
+        assert_eq!(disk.list().unwrap(), names, "no file may be deleted");
         let report = verify_storage(&disk).unwrap();
         assert_eq!(kinds(&report), [FindingKind::DamagedManifest], "{report:?}");
         let plan = plan_storage(Arc::new(disk.clone())).unwrap();
@@ -381,9 +393,9 @@ fn a_manifest_that_is_not_that_of_its_files_costs_no_data() {
     assert_eq!(open(&disk).unwrap().count().unwrap(), 201);
 }
 
-/// The user who put it there may need it.
+/// The user may still need the file.
 #[test]
-fn a_file_of_another_log_is_left_alone() {
+fn segment_of_another_store_is_not_deleted() {
     let (disk, other) = (MemoryStorage::new(), MemoryStorage::new());
     for disk in [&disk, &other] {
         let store = open(disk).unwrap();
@@ -397,10 +409,9 @@ fn a_file_of_another_log_is_left_alone() {
     assert_eq!(content_of(&disk, "00000099.log"), content_of(&other, "00000001.log"));
 }
 
-/// Another program has created log files here that are named after the date, and one file has the highest possible
-/// number.
+/// Foreign files have names like segments: one is a date, the other the highest possible segment number.
 #[test]
-fn a_file_of_somebody_else_stays_and_costs_no_numbers() {
+fn foreign_files_are_kept_and_do_not_advance_segment_numbers() {
     let disk = MemoryStorage::new();
     open(&disk).unwrap().close().unwrap();
     let names = ["20260131.log", "4611686018427387904.log"];
@@ -440,7 +451,7 @@ fn damage_is_found_while_the_store_serves() {
 
 /// An open store is verified again and again during writes, rotation and compaction: there must never be a false alarm.
 #[test]
-fn verification_beside_writers_and_compaction_finds_nothing() {
+fn verification_during_writes_and_compactions_reports_nothing() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
     let done = std::sync::atomic::AtomicBool::new(false);
@@ -466,7 +477,7 @@ fn verification_beside_writers_and_compaction_finds_nothing() {
 }
 
 #[test]
-fn a_folder_without_a_store_is_named_and_not_created() {
+fn verification_refuses_a_missing_empty_or_locked_directory() {
     let here = tempfile::tempdir().unwrap();
     let missing = here.path().join("missing");
     assert!(matches!(verify(&missing), Err(Error::Io { .. })));
@@ -478,7 +489,7 @@ fn a_folder_without_a_store_is_named_and_not_created() {
     let folder = here.path().join("store");
     let store = KvStore::open(&folder).unwrap();
     store.set("key", "value").unwrap();
-    assert!(matches!(verify(&folder), Err(Error::Locked { .. })), "never under a live server");
+    assert!(matches!(verify(&folder), Err(Error::Locked { .. })), "an open store is locked");
     store.close().unwrap();
     drop(store);
     assert!(verify(&folder).unwrap().is_sound());
@@ -487,7 +498,7 @@ fn a_folder_without_a_store_is_named_and_not_created() {
 /// The checkpoint has no data that is missing in the log: an opening ignores a damaged one, but a verification reports
 /// it.
 #[test]
-fn a_damaged_checkpoint_is_said_and_loses_nothing() {
+fn damaged_checkpoint_is_reported_and_loses_no_data() {
     let disk = MemoryStorage::new();
     let small = Options { checkpoint_bytes: 1024, ..options() };
     let store = KvStore::open_storage(Arc::new(disk.clone()), small.clone()).unwrap();
@@ -510,11 +521,11 @@ fn a_damaged_checkpoint_is_said_and_loses_nothing() {
     assert_eq!(store.entries("").filter(|entry| entry.is_ok()).count(), 40);
 }
 
-/// With this policy, no line says that others are durable. But a checkpoint does, because it is written after a sync of
-/// the log. So missing records before the checkpoint are not a torn tail: this must hold for an opening, a verification
-/// and a repair.
+/// With `SyncPolicy::Os`, no line marks an earlier one as durable. A checkpoint does, because the log is fsynced before
+/// it. So opening, verification and repair must all treat missing records before the checkpoint as damage, not as a
+/// torn tail.
 #[test]
-fn what_a_checkpoint_calls_durable_is_no_torn_tail() {
+fn damage_before_a_checkpoint_is_not_a_torn_tail() {
     let disk = MemoryStorage::new();
     let (segment_bytes, checkpoint_bytes) = (1024 * 1024, 20_000);
     let options = Options { sync: SyncPolicy::Os, segment_bytes, checkpoint_bytes, ..Options::default() };
@@ -536,5 +547,5 @@ fn what_a_checkpoint_calls_durable_is_no_torn_tail() {
     let plan = plan_storage(Arc::new(killed.clone())).unwrap();
     assert!(plan.saved_keys > 380 && !plan.losses.is_empty(), "{plan:?}");
     drop(plan);
-    assert!(matches!(open(&killed), Err(Error::Corruption { .. })), "an opening refuses it");
+    assert!(matches!(open(&killed), Err(Error::Corruption { .. })), "the store must not open");
 }

@@ -30,7 +30,7 @@ pub(crate) fn a_batch_applies_its_changes_in_order<F: Fixture>() {
     assert_eq!(engine.get("restored").unwrap(), Some(b"value".to_vec()));
 }
 
-pub(crate) fn a_batch_may_remove_what_is_not_there<F: Fixture>() {
+pub(crate) fn batch_may_remove_a_missing_key<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     engine.write_batch(vec![batch_remove("missing"), batch_set("key", "value")]).unwrap();
@@ -71,7 +71,7 @@ pub(crate) fn a_batch_over_a_limit_changes_nothing<F: Fixture>() {
 
 /// A writer stores the same number under several keys, batch by batch. A reader that has seen a number under one key
 /// must not find an older one under the next.
-pub(crate) fn a_batch_is_seen_whole<F: Fixture>() {
+pub(crate) fn readers_never_see_a_partial_batch<F: Fixture>() {
     const KEYS: [&str; 4] = ["apple", "banana", "cherry", "date"];
     const BATCHES: u32 = 150;
     let fixture = F::new();
@@ -87,14 +87,14 @@ pub(crate) fn a_batch_is_seen_whole<F: Fixture>() {
                 while !done.load(Ordering::Relaxed) {
                     engine.show_values(&KEYS.map(str::as_bytes), &mut |value| {
                         let number = number_of(value.expect("the key is never removed"));
-                        assert!(number >= newest, "a key is shown at {number}, another one was at {newest} before");
+                        assert!(number >= newest, "a key has {number} after another key had {newest}");
                         newest = number;
                         true
                     });
                     for position in 0..KEYS.len() {
                         let key = KEYS[(position + reader) % KEYS.len()];
                         let number = read_number(&engine, key);
-                        assert!(number >= newest, "{key} is at {number}, another key was at {newest} before");
+                        assert!(number >= newest, "{key} has {number} after another key had {newest}");
                         newest = number;
                     }
                 }

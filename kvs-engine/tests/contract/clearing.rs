@@ -14,13 +14,13 @@ fn fill(engine: &impl KvsEngine, prefix: &str, keys: usize) {
     assert!(pipeline.finish().iter().all(Result::is_ok));
 }
 
-pub(crate) fn a_count_is_the_number_of_keys<F: Fixture>() {
+pub(crate) fn count_returns_the_number_of_keys<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     assert_eq!(engine.count().unwrap(), 0);
     fill(&engine, "key", 500);
     fill(&engine, "key", 500);
-    assert_eq!(engine.count().unwrap(), 500, "a key that is set again is one key");
+    assert_eq!(engine.count().unwrap(), 500, "an overwritten key counts once");
     engine.remove("key/7").unwrap();
     engine.write_batch(vec![batch_set("a", "1"), batch_set("b", "2"), batch_remove("key/8")]).unwrap();
     assert_eq!(engine.count().unwrap(), 500);
@@ -28,7 +28,7 @@ pub(crate) fn a_count_is_the_number_of_keys<F: Fixture>() {
     assert!(matches!(engine.count(), Err(Error::Closed)));
 }
 
-pub(crate) fn a_cleared_store_is_empty_and_goes_on<F: Fixture>() {
+pub(crate) fn cleared_store_is_empty_and_accepts_writes<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     engine.clear().unwrap();
@@ -47,7 +47,7 @@ pub(crate) fn a_cleared_store_is_empty_and_goes_on<F: Fixture>() {
     assert!(matches!(engine.clear(), Err(Error::Closed)));
 }
 
-pub(crate) fn what_is_set_after_a_clear_stays<F: Fixture>() {
+pub(crate) fn keys_set_after_clear_are_kept<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     for round in 0..5_u32 {
@@ -59,8 +59,8 @@ pub(crate) fn what_is_set_after_a_clear_stays<F: Fixture>() {
     }
 }
 
-/// All keys that are not set meanwhile must be removed when `clear` returns, even with concurrent writes.
-pub(crate) fn a_clear_beside_writers_removes_what_was_there<F: Fixture>() {
+/// When `clear` returns, it must have removed every key that was not set concurrently.
+pub(crate) fn clear_removes_existing_keys_during_concurrent_writes<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     fill(&engine, "stays", 2_000);
@@ -85,7 +85,7 @@ pub(crate) fn a_clear_beside_writers_removes_what_was_there<F: Fixture>() {
     });
 }
 
-pub(crate) fn what_was_cleared_stays_away<F: Fixture>() {
+pub(crate) fn cleared_keys_stay_removed_after_reopening<F: Fixture>() {
     let fixture = F::new();
     {
         let engine = fixture.open();

@@ -45,8 +45,8 @@ pub(crate) fn two_removals_of_one_key_never_both_succeed<F: Fixture>() {
     }
 }
 
-/// Many threads send pipelines of set, get and remove for one key. A removal removes exactly one set. So there can't be
-/// more successful removals than sets, and at the end the key must exist exactly if the last operation was a set.
+/// Many threads send pipelines of set, get and remove for one key. Each successful removal consumes one set, so
+/// removals can't outnumber sets. At the end, the key must be missing, because the last operation is a removal.
 pub(crate) fn every_set_is_removed_at_most_once<F: Fixture>() {
     const ROUNDS: usize = 150;
     let fixture = F::new();
@@ -89,7 +89,7 @@ pub(crate) fn every_set_is_removed_at_most_once<F: Fixture>() {
     );
 }
 
-pub(crate) fn clones_on_many_threads_are_one_store<F: Fixture>() {
+pub(crate) fn clones_share_one_store_across_threads<F: Fixture>() {
     const KEYS: usize = 60;
     let fixture = F::new();
     let engine = fixture.open();
@@ -131,7 +131,7 @@ pub(crate) fn histories_on_few_keys_are_linearizable<F: Fixture>() {
                         // A mix of operations that differs between rounds, but is the same in every run.
                         let dice = (round * 31 + worker * 17 + action * 7).wrapping_mul(2_654_435_761) >> 16;
                         let key = if dice & 1 == 0 { "even" } else { "odd" };
-                        // A number, so that it can be added to.
+                        // The value is numeric, so that `add` works on it.
                         let value = ((round * WORKERS + worker) * 1_000 + action).to_string().into_bytes();
                         let condition = if dice >> 5 & 1 == 0 { Condition::Missing } else { Condition::Present };
                         recorder.record(key, || match dice >> 1 & 7 {
@@ -168,7 +168,7 @@ pub(crate) fn histories_on_few_keys_are_linearizable<F: Fixture>() {
         });
         for key in ["even", "odd"] {
             assert!(recorder.is_linearizable(key), "round {round}, key {key}: {recorder:#?}");
-            // The next round begins with the current state.
+            // Remove the key, because each round's history starts without a value.
             engine.write_batch(vec![crate::contract::pipeline::batch_remove(key)]).unwrap();
         }
     }

@@ -29,7 +29,7 @@ fn value(text: &str) -> Outcome {
     Outcome::Value(Some(text.into()))
 }
 
-pub(crate) fn a_condition_decides_and_the_answer_says_how<F: Fixture>() {
+pub(crate) fn conditional_set_reports_whether_it_stored<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     assert!(!engine.set_if("key", "present", Condition::Present).unwrap());
@@ -40,12 +40,12 @@ pub(crate) fn a_condition_decides_and_the_answer_says_how<F: Fixture>() {
     assert!(engine.set_if("key", "third", Condition::Present).unwrap());
     assert_eq!(engine.get("key").unwrap(), Some(b"third".to_vec()));
     assert!(engine.set_if("key", "", Condition::Always).unwrap());
-    assert!(!engine.set_if("key", "fourth", Condition::Missing).unwrap(), "an empty value is a value");
+    assert!(!engine.set_if("key", "fourth", Condition::Missing).unwrap(), "a key with an empty value exists");
     engine.remove("key").unwrap();
     assert!(engine.set_if("key", "again", Condition::Missing).unwrap());
 }
 
-pub(crate) fn the_old_value_comes_back_and_tells_what_happened<F: Fixture>() {
+pub(crate) fn conditional_set_returns_the_old_value<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     let steps = [
@@ -73,7 +73,7 @@ pub(crate) fn the_old_value_comes_back_and_tells_what_happened<F: Fixture>() {
     assert_eq!(engine.execute(swap("large", "", Condition::Always)).unwrap(), Outcome::Value(Some(large)));
 }
 
-pub(crate) fn a_taking_removes_what_it_answers<F: Fixture>() {
+pub(crate) fn take_removes_the_key_and_returns_its_value<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     assert_eq!(engine.take("key").unwrap(), None);
@@ -89,7 +89,7 @@ pub(crate) fn a_taking_removes_what_it_answers<F: Fixture>() {
     assert_eq!(engine.take(bytes.clone()).unwrap(), Some(bytes));
 }
 
-pub(crate) fn a_pipeline_decides_conditions_in_order<F: Fixture>() {
+pub(crate) fn pipeline_evaluates_conditions_in_order<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     let mut pipeline = Pipeline::new(&engine);
@@ -117,7 +117,7 @@ pub(crate) fn a_pipeline_decides_conditions_in_order<F: Fixture>() {
     }
 }
 
-pub(crate) fn one_of_many_wins_a_missing_key<F: Fixture>() {
+pub(crate) fn exactly_one_concurrent_set_if_missing_succeeds<F: Fixture>() {
     const KEYS: usize = 100;
     let fixture = F::new();
     let engine = fixture.open();
@@ -147,8 +147,8 @@ pub(crate) fn one_of_many_wins_a_missing_key<F: Fixture>() {
     }
 }
 
-/// Many threads set different values and take the current one. No value may be taken twice or without having been set;
-/// overwritten values are known from the results of the swaps.
+/// Many threads swap in distinct values and take the current one. Each value must be returned exactly once, by a take
+/// or by the swap that overwrites it.
 pub(crate) fn every_set_is_taken_at_most_once<F: Fixture>() {
     const ROUNDS: usize = 100;
     let fixture = F::new();
@@ -177,12 +177,12 @@ pub(crate) fn every_set_is_taken_at_most_once<F: Fixture>() {
     });
     let gone = gone.into_inner().unwrap();
     let different: HashSet<&Vec<u8>> = gone.iter().collect();
-    assert_eq!(different.len(), gone.len(), "a value went twice");
+    assert_eq!(different.len(), gone.len(), "a value was returned twice");
     assert_eq!(gone.len(), THREADS * ROUNDS, "every value was removed once, because each thread ends with a take");
     assert_eq!(engine.get("key").unwrap(), None);
 }
 
-pub(crate) fn conditions_keep_the_limits<F: Fixture>() {
+pub(crate) fn conditional_operations_enforce_size_limits<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     let long = vec![b'k'; MAX_KEY_BYTES + 1];

@@ -13,15 +13,15 @@ pub(crate) trait Fixture: Sized {
     /// A new, empty location.
     fn new() -> Self;
 
-    /// Opens the store with these options, except for those that define the fixture; returns the error if that fails.
+    /// Opens the store with `options`. A fixture may override some of them.
     fn try_open_with(&self, options: Options) -> Result<Self::Engine>;
 
-    /// Opens the store; returns the error if that fails.
+    /// Opens the store with the default options.
     fn try_open(&self) -> Result<Self::Engine> {
         self.try_open_with(Options::default())
     }
 
-    /// Opens the store with a clock that shows the time in `now`.
+    /// Opens the store with a clock that reads its time from `now`.
     fn open_at(&self, now: &Arc<AtomicU64>) -> Self::Engine {
         let now = Arc::clone(now);
         let clock = Clock::new(move || now.load(Ordering::SeqCst));

@@ -19,17 +19,17 @@ pub(crate) enum Action {
     Got(Option<Vec<u8>>),
     Removed,
     NotFound,
-    /// Removed if it existed, without a result that says so.
+    /// A removal whose result does not say whether the key existed.
     Cleared,
-    /// Read and removed; `None` if there was no value.
+    /// A take and the value that it returned; `None` if the key was missing.
     Took(Option<Vec<u8>>),
-    /// Set with a condition, and whether the value was stored.
+    /// A conditional set, and whether it stored the value.
     SetIf(Condition, Vec<u8>, bool),
-    /// Set with a condition, and the old value.
+    /// A conditional set, and the old value that it returned.
     Swapped(Condition, Vec<u8>, Option<Vec<u8>>),
-    /// Added to a number, or to zero, and the sum if it was returned.
+    /// An addition, and the sum if it was returned. A missing key counts as zero.
     Added(i64, Option<i64>),
-    /// Given a new value, or removed, if it had the first value; and whether that was the case.
+    /// A compare-and-swap: the expected value, the new value (`None` removes the key), and whether it succeeded.
     Compared(Vec<u8>, Option<Vec<u8>>, bool),
 }
 
@@ -61,7 +61,7 @@ impl Recorder {
         let called = self.clock.fetch_add(1, Ordering::SeqCst);
         let action = action();
         let answered = self.clock.fetch_add(1, Ordering::SeqCst);
-        self.events.lock().expect("no thread panics while holding it").entry(key).or_default().push(Event {
+        self.events.lock().expect("no thread panics while holding the lock").entry(key).or_default().push(Event {
             called,
             answered,
             step: vec![(key, action)],
@@ -71,7 +71,7 @@ impl Recorder {
 
     /// Whether some order of the key's events, beginning without a value, explains all results.
     pub(crate) fn is_linearizable(&self, key: &str) -> bool {
-        let events = self.events.lock().expect("no thread panics while holding it");
+        let events = self.events.lock().expect("no thread panics while holding the lock");
         events.get(key).is_none_or(|events| is_explained(events))
     }
 }
@@ -86,7 +86,7 @@ pub(crate) fn is_explained(events: &[Event]) -> bool {
 
 /// Whether the events that are not in `done` can follow a state with these values.
 fn search<'a>(events: &'a [Event], done: u128, values: &Values<'a>, seen: &mut HashSet<(u128, Values<'a>)>) -> bool {
-    assert!(events.len() < 128, "a history fits a mask of 128 bits");
+    assert!(events.len() < 128, "a history must fit a 128-bit mask");
     let open = || events.iter().enumerate().filter(|(index, _)| done >> index & 1 == 0);
     // An event can be the next one only if no other open event returned before it was called.
     let Some(first_answer) = open().filter(|(_, event)| !event.optional).map(|(_, event)| event.answered).min() else {
@@ -95,7 +95,7 @@ fn search<'a>(events: &'a [Event], done: u128, values: &Values<'a>, seen: &mut H
     if !seen.insert((done, values.clone())) {
         return false;
     }
-    // Try events that may never have happened last: each of them doubles the search.
+    // Try optional events last, because each of them doubles the search space.
     let ready = |optional| open().filter(move |(_, event)| event.optional == optional && event.called < first_answer);
     ready(false).chain(ready(true)).any(|(index, event)| {
         // An operation that a crash interrupted can't take effect after a call that followed the crash.
@@ -109,7 +109,7 @@ fn search<'a>(events: &'a [Event], done: u128, values: &Values<'a>, seen: &mut H
 /// Applies an action to a key; returns whether its result matches the old value.
 fn apply<'a>(values: &mut Values<'a>, key: &'a str, action: &'a Action) -> bool {
     let value = values.get(key).map(Cow::as_ref);
-    // What the action leaves, if it changes the key: a value, or none.
+    // `left` is `None` if the key is unchanged, and `Some(None)` if it is removed.
     let leaves = |new: &'a [u8]| Some(Some(Cow::Borrowed(new)));
     let (fits, left) = match action {
         Action::Set(new) => (true, leaves(new)),
@@ -174,13 +174,13 @@ mod tests {
     }
 
     #[test]
-    fn a_stale_read_is_found() {
+    fn stale_read_is_rejected() {
         assert!(!explains(&[event(0, 1, set("a")), event(2, 3, set("b")), event(4, 5, got("a"))]));
         assert!(!explains(&[event(0, 1, set("a")), event(2, 3, Action::Got(None))]));
     }
 
     #[test]
-    fn two_removals_of_one_set_are_found() {
+    fn two_successful_removals_of_one_set_are_rejected() {
         let twice = [event(0, 1, set("a")), event(2, 5, Action::Removed), event(3, 4, Action::Removed)];
         assert!(!explains(&twice));
         let once = [event(0, 1, set("a")), event(2, 5, Action::Removed), event(3, 4, Action::NotFound)];
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn two_winners_of_a_missing_key_and_two_takers_of_a_value_are_found() {
+    fn double_set_if_missing_and_double_take_are_rejected() {
         let nx = |value: &str, stored| Action::SetIf(Condition::Missing, value.into(), stored);
         assert!(explains(&[event(0, 3, nx("a", true)), event(1, 2, nx("b", false))]));
         assert!(!explains(&[event(0, 3, nx("a", true)), event(1, 2, nx("b", true))]));
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_addition_and_a_wrong_comparison_are_found() {
+    fn lost_addition_and_wrong_comparison_are_rejected() {
         let add = |by, sum| Action::Added(by, Some(sum));
         assert!(explains(&[event(0, 3, add(1, 3)), event(1, 2, add(2, 2)), event(4, 5, got("3"))]));
         assert!(!explains(&[event(0, 3, add(1, 1)), event(1, 2, add(2, 2))]));
@@ -214,20 +214,20 @@ mod tests {
     }
 
     #[test]
-    fn reads_that_go_back_in_time_are_found() {
+    fn non_monotonic_reads_are_rejected() {
         let back = [event(0, 9, set("a")), event(1, 2, got("a")), event(3, 4, Action::Got(None))];
         assert!(!explains(&back));
     }
 
     #[test]
-    fn a_clear_takes_whatever_is_there() {
+    fn clear_applies_whether_or_not_the_key_exists() {
         let clears = [event(0, 1, Action::Cleared), event(2, 3, set("a")), event(4, 5, Action::Cleared)];
         let then = |action| [&clears[..], &[event(6, 7, action)]].concat();
         assert!(explains(&then(Action::Got(None))) && !explains(&then(got("a"))));
     }
 
     #[test]
-    fn half_a_batch_is_found() {
+    fn partial_batch_is_rejected() {
         let batch = |called: u64, answered: u64, value: &str| Event {
             step: vec![("one", set(value)), ("two", set(value))],
             ..event(called, answered, set(value))
@@ -241,18 +241,18 @@ mod tests {
     }
 
     #[test]
-    fn what_was_under_way_at_a_crash_is_there_or_not_and_does_not_change_its_mind() {
+    fn write_interrupted_by_a_crash_is_applied_at_once_or_never() {
         let set_and_lost = [event(0, 1, set("a")), lost(2, 5, set("b"))];
         let then = |action| [&set_and_lost[..], &[event(6, 7, action)]].concat();
         assert!(explains(&then(got("a"))) && explains(&then(got("b"))));
         assert!(!explains(&then(Action::Got(None))));
         let mut late = then(got("a"));
         late.push(event(8, 9, got("b")));
-        assert!(!explains(&late), "it came back later");
+        assert!(!explains(&late), "the interrupted write took effect after a later read");
     }
 
     #[test]
-    fn what_was_shown_before_a_crash_is_there_after_it() {
+    fn value_read_before_a_crash_must_survive_it() {
         let shown = [lost(0, 5, set("a")), event(1, 2, got("a")), event(6, 7, Action::Got(None))];
         assert!(!explains(&shown));
     }

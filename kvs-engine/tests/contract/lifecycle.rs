@@ -9,7 +9,7 @@ use kvs_engine::{Error, KvsEngine as _, Operation, Outcome};
 use crate::contract::fixture::Fixture;
 use crate::contract::pipeline::{DEADLINE, Pipeline, batch_remove, batch_set, get, remove, set};
 
-pub(crate) fn a_closed_store_says_so<F: Fixture>() {
+pub(crate) fn closed_store_returns_the_closed_error<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     engine.set("key", "value").unwrap();
@@ -18,10 +18,10 @@ pub(crate) fn a_closed_store_says_so<F: Fixture>() {
     assert!(matches!(engine.set("key", "value"), Err(Error::Closed)));
     assert!(matches!(engine.remove("key"), Err(Error::Closed)));
     assert!(matches!(engine.write_batch(vec![batch_set("key", "value")]), Err(Error::Closed)));
-    assert!(engine.fatal().is_none(), "a store that was closed well has no fatal cause");
+    assert!(engine.fatal().is_none(), "a clean close is not a fatal error");
 }
 
-pub(crate) fn closing_twice_is_no_error<F: Fixture>() {
+pub(crate) fn closing_twice_succeeds<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     engine.set("key", "value").unwrap();
@@ -33,7 +33,7 @@ pub(crate) fn closing_twice_is_no_error<F: Fixture>() {
 
 /// Threads submit operations while the store is closed. Each operation must return exactly one result: the usual one,
 /// or that the store is closing. After the first such error, all later operations of a thread must return it as well.
-pub(crate) fn every_operation_is_answered_once_across_a_close<F: Fixture>() {
+pub(crate) fn every_operation_completes_once_during_close<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     let closed = AtomicBool::new(false);
@@ -44,7 +44,7 @@ pub(crate) fn every_operation_is_answered_once_across_a_close<F: Fixture>() {
                 scope.spawn(move || {
                     let mut pipeline = Pipeline::new(&engine);
                     let mut operations = 0;
-                    // Until the close, but with a limit, so that a slow disk does not make the test slow.
+                    // Submit until the store is closed. The limit keeps the test fast on a slow disk.
                     while !closed.load(Ordering::Relaxed) {
                         if operations == 20_000 {
                             thread::yield_now();
@@ -80,7 +80,7 @@ pub(crate) fn every_operation_is_answered_once_across_a_close<F: Fixture>() {
     });
 }
 
-pub(crate) fn a_flush_returns_when_all_before_it_is_answered<F: Fixture>() {
+pub(crate) fn flush_completes_all_earlier_operations<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     let mut pipeline = Pipeline::new(&engine);
@@ -91,14 +91,14 @@ pub(crate) fn a_flush_returns_when_all_before_it_is_answered<F: Fixture>() {
     // All operations are durable now, but another thread may still be delivering results.
     let begin = Instant::now();
     while pipeline.answered() < 100 {
-        assert!(begin.elapsed() < DEADLINE, "answers are missing after a flush");
+        assert!(begin.elapsed() < DEADLINE, "results are missing after a flush");
         thread::yield_now();
     }
     assert!(pipeline.finish().iter().all(|answer| matches!(answer, Ok(Outcome::Done))));
     engine.flush().unwrap();
 }
 
-pub(crate) fn everything_is_there_after_reopening<F: Fixture>() {
+pub(crate) fn all_data_survives_reopening<F: Fixture>() {
     let fixture = F::new();
     let binary: Vec<u8> = (0..=255).rev().collect();
     {
@@ -132,7 +132,7 @@ pub(crate) fn everything_is_there_after_reopening<F: Fixture>() {
     }
 }
 
-pub(crate) fn a_dropped_store_needs_no_close<F: Fixture>() {
+pub(crate) fn dropping_a_store_without_close_keeps_its_data<F: Fixture>() {
     let fixture = F::new();
     for number in 0..10_u32 {
         let engine = fixture.open();
@@ -143,7 +143,7 @@ pub(crate) fn a_dropped_store_needs_no_close<F: Fixture>() {
     }
 }
 
-pub(crate) fn thousands_of_keys_come_back<F: Fixture>() {
+pub(crate) fn thousands_of_keys_survive_reopening<F: Fixture>() {
     const KEYS: u32 = 6_000;
     let value = |number: u32| format!("{number} {}", "x".repeat((number % 300) as usize));
     let fixture = F::new();
@@ -178,7 +178,7 @@ pub(crate) fn thousands_of_keys_come_back<F: Fixture>() {
     }
 }
 
-pub(crate) fn what_was_acknowledged_before_a_close_is_there<F: Fixture>() {
+pub(crate) fn writes_acknowledged_before_close_survive_reopening<F: Fixture>() {
     let fixture = F::new();
     let acknowledged = {
         let engine = fixture.open();
@@ -195,7 +195,7 @@ pub(crate) fn what_was_acknowledged_before_a_close_is_there<F: Fixture>() {
             closer.join().unwrap();
             pipeline.finish()
         });
-        assert!(answers[..500].iter().all(Result::is_ok), "what was submitted before the close is finished");
+        assert!(answers[..500].iter().all(Result::is_ok), "operations submitted before the close must succeed");
         (0_u32..).zip(answers).filter(|(_, answer)| answer.is_ok()).map(|(number, _)| number).collect::<Vec<_>>()
     };
     let engine = fixture.open();
@@ -204,14 +204,14 @@ pub(crate) fn what_was_acknowledged_before_a_close_is_there<F: Fixture>() {
     }
 }
 
-pub(crate) fn a_store_is_open_once<F: Fixture>() {
+pub(crate) fn open_store_cannot_be_opened_again<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     engine.set("key", "value").unwrap();
     let error = fixture.try_open().unwrap_err();
     assert!(matches!(error, Error::Locked { .. }), "{error}");
     assert!(error.to_string().contains("in use by another process"), "{error}");
-    assert_eq!(engine.get("key").unwrap(), Some(b"value".to_vec()), "the first is not disturbed");
+    assert_eq!(engine.get("key").unwrap(), Some(b"value".to_vec()), "the open store must be unaffected");
     engine.close().unwrap();
     drop(engine);
     assert_eq!(fixture.open().get("key").unwrap(), Some(b"value".to_vec()), "a closed store can be opened again");

@@ -1,8 +1,8 @@
-//! One contract for every engine: a test of this suite defines a guarantee that callers have with any engine.
+//! The contract of all engines: each test defines a guarantee that callers have with any engine.
 //!
 //! To add an engine, implement [`Fixture`](fixture::Fixture) and add a line at the end of this file.
 
-#![expect(clippy::unwrap_used, reason = "a test that stops here shows where and what")]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 mod batches;
 mod clearing;
@@ -35,65 +35,65 @@ macro_rules! every_engine {
     ($fixture:ty) => {
         tests! { $fixture;
             values:
-                a_value_that_was_set_is_got,
+                get_returns_the_value_that_was_set,
                 a_missing_key_has_no_value,
                 the_newest_value_wins,
-                a_removed_key_is_gone_and_can_come_back,
+                removed_key_is_missing_and_can_be_set_again,
                 removing_a_missing_key_is_an_error,
-                all_bytes_are_welcome_in_keys_and_values,
+                keys_and_values_may_contain_any_byte,
                 keys_and_values_may_be_empty,
-                a_key_is_found_by_all_its_bytes,
-                what_is_shown_is_what_gets_say,
+                similar_keys_are_distinguished,
+                show_values_agrees_with_get,
                 sizes_up_to_the_limits_are_accepted,
-                sizes_over_the_limits_are_refused_by_name;
+                oversized_keys_and_values_are_refused_and_the_error_names_the_limit;
             batches:
                 a_batch_applies_its_changes_in_order,
-                a_batch_may_remove_what_is_not_there,
+                batch_may_remove_a_missing_key,
                 a_batch_over_a_limit_changes_nothing,
-                a_batch_is_seen_whole;
+                readers_never_see_a_partial_batch;
             conditions:
-                a_condition_decides_and_the_answer_says_how,
-                the_old_value_comes_back_and_tells_what_happened,
-                a_taking_removes_what_it_answers,
-                a_pipeline_decides_conditions_in_order,
-                one_of_many_wins_a_missing_key,
+                conditional_set_reports_whether_it_stored,
+                conditional_set_returns_the_old_value,
+                take_removes_the_key_and_returns_its_value,
+                pipeline_evaluates_conditions_in_order,
+                exactly_one_concurrent_set_if_missing_succeeds,
                 every_set_is_taken_at_most_once,
-                conditions_keep_the_limits;
+                conditional_operations_enforce_size_limits;
             updates:
-                an_update_depends_on_what_the_key_holds,
+                update_result_depends_on_the_current_value,
                 no_addition_is_lost,
-                a_transaction_takes_effect_as_a_whole,
-                transactions_on_many_threads_keep_a_sum,
-                a_version_says_whether_a_key_was_changed,
-                an_expired_key_is_gone_at_once,
-                expired_keys_are_not_counted_for_long;
+                transaction_is_atomic,
+                concurrent_transactions_preserve_the_total,
+                version_condition_detects_a_changed_key,
+                expired_key_is_missing_immediately,
+                expired_keys_are_removed_in_the_background;
             clearing:
-                a_count_is_the_number_of_keys,
-                a_cleared_store_is_empty_and_goes_on,
-                what_is_set_after_a_clear_stays,
-                a_clear_beside_writers_removes_what_was_there;
+                count_returns_the_number_of_keys,
+                cleared_store_is_empty_and_accepts_writes,
+                keys_set_after_clear_are_kept,
+                clear_removes_existing_keys_during_concurrent_writes;
             order:
                 submits_of_one_thread_take_effect_in_order,
                 a_pipeline_reads_its_own_writes,
-                a_pipeline_decides_removals_in_order,
-                what_was_enqueued_takes_effect_in_order_and_is_answered;
+                pipeline_evaluates_removals_in_order,
+                enqueued_operations_complete_in_order;
             concurrency:
                 two_removals_of_one_key_never_both_succeed,
                 every_set_is_removed_at_most_once,
-                clones_on_many_threads_are_one_store,
+                clones_share_one_store_across_threads,
                 histories_on_few_keys_are_linearizable;
             scan:
                 a_scan_finds_every_key_with_its_prefix_once,
-                a_prefix_that_is_added_between_pages_finds_the_rest,
-                a_page_keeps_its_limits,
-                a_cursor_travels_as_text_and_a_foreign_one_is_refused,
-                keys_that_stay_are_found_exactly_once_among_writers,
-                a_scan_shows_whole_values_of_the_newest_kind;
+                prefix_added_between_pages_finds_the_remaining_keys,
+                page_respects_its_limits,
+                cursor_round_trips_as_text_and_foreign_cursor_is_refused,
+                scan_finds_unchanged_keys_exactly_once_during_concurrent_writes,
+                scan_returns_complete_and_current_values;
             lifecycle:
-                a_closed_store_says_so,
-                closing_twice_is_no_error,
-                every_operation_is_answered_once_across_a_close,
-                a_flush_returns_when_all_before_it_is_answered;
+                closed_store_returns_the_closed_error,
+                closing_twice_succeeds,
+                every_operation_completes_once_during_close,
+                flush_completes_all_earlier_operations;
             model:
                 random_pipelines_agree_with_a_map;
         }
@@ -105,20 +105,20 @@ macro_rules! engine_with_disk {
     ($fixture:ty) => {
         tests! { $fixture;
             values:
-                nothing_is_shown_before_it_is_durable,
-                nothing_is_decided_by_what_is_not_durable;
+                show_values_yields_only_durable_values,
+                results_wait_until_the_writes_they_depend_on_are_durable;
             lifecycle:
-                everything_is_there_after_reopening,
-                a_dropped_store_needs_no_close,
-                thousands_of_keys_come_back,
-                what_was_acknowledged_before_a_close_is_there,
-                a_store_is_open_once;
+                all_data_survives_reopening,
+                dropping_a_store_without_close_keeps_its_data,
+                thousands_of_keys_survive_reopening,
+                writes_acknowledged_before_close_survive_reopening,
+                open_store_cannot_be_opened_again;
             updates:
-                expiry_survives_and_an_expired_key_stays_away;
+                expiry_survives_reopening_and_expired_keys_stay_removed;
             clearing:
-                what_was_cleared_stays_away;
+                cleared_keys_stay_removed_after_reopening;
             model:
-                random_stories_with_reopening_agree_with_a_map;
+                random_sequences_with_reopening_agree_with_a_map;
         }
     };
 }

@@ -1,4 +1,4 @@
-//! Compares random sequences of operations with a `BTreeMap`, and reduces a failure to the shortest one.
+//! Compares the engine with a `BTreeMap` on random sequences of operations, and shrinks a failing sequence.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,49 +15,49 @@ use crate::contract::fixture::Fixture;
 use crate::contract::pipeline::Pipeline;
 
 /// Number of sequences for each engine. Each opens its own store, so more would make the suite slow on a slow disk.
-const STORIES: u32 = 40;
+const SEQUENCES: u32 = 40;
 
-/// What each key holds, and when it expires.
+/// The value and the expiry time of each key.
 type Map = BTreeMap<Vec<u8>, (Vec<u8>, Option<u64>)>;
 /// The time at which a sequence begins.
 const BEGIN: u64 = 1_000;
 
-/// A part of a sequence.
+/// One step of a sequence.
 #[derive(Debug, Clone)]
-enum Chapter {
+enum Step {
     /// Operations that are submitted without waiting in between. Their results are compared at the end.
     Pipeline(Vec<Operation>),
     Flush,
     Reopen,
-    /// This many milliseconds pass.
+    /// Advances the clock by this many milliseconds.
     Wait(u64),
 }
 
 pub(crate) fn random_pipelines_agree_with_a_map<F: Fixture>() {
-    run::<F>(vec(prop_oneof![9 => pipeline(), 1 => Just(Chapter::Flush), 2 => wait()], 1..8).boxed());
+    run::<F>(vec(prop_oneof![9 => pipeline(), 1 => Just(Step::Flush), 2 => wait()], 1..8).boxed());
 }
 
-pub(crate) fn random_stories_with_reopening_agree_with_a_map<F: Fixture>() {
-    let chapter = prop_oneof![6 => pipeline(), 1 => Just(Chapter::Flush), 3 => Just(Chapter::Reopen), 2 => wait()];
-    run::<F>(vec(chapter, 1..12).boxed());
+pub(crate) fn random_sequences_with_reopening_agree_with_a_map<F: Fixture>() {
+    let step = prop_oneof![6 => pipeline(), 1 => Just(Step::Flush), 3 => Just(Step::Reopen), 2 => wait()];
+    run::<F>(vec(step, 1..12).boxed());
 }
 
-fn run<F: Fixture>(stories: BoxedStrategy<Vec<Chapter>>) {
-    let config = Config { cases: STORIES, failure_persistence: None, ..Config::default() };
-    let outcome = TestRunner::new(config).run(&stories, |story| {
+fn run<F: Fixture>(sequences: BoxedStrategy<Vec<Step>>) {
+    let config = Config { cases: SEQUENCES, failure_persistence: None, ..Config::default() };
+    let outcome = TestRunner::new(config).run(&sequences, |sequence| {
         let fixture = F::new();
         let now = Arc::new(AtomicU64::new(BEGIN));
         let mut engine = fixture.open_at(&now);
         let mut map = Map::new();
-        for chapter in story {
-            match chapter {
-                Chapter::Pipeline(operations) => play(&engine, &mut map, now.load(Ordering::SeqCst), operations)?,
-                Chapter::Wait(milliseconds) => {
+        for step in sequence {
+            match step {
+                Step::Pipeline(operations) => play(&engine, &mut map, now.load(Ordering::SeqCst), operations)?,
+                Step::Wait(milliseconds) => {
                     let now = now.fetch_add(milliseconds, Ordering::SeqCst) + milliseconds;
                     map.retain(|_, (_, expires_at)| expires_at.is_none_or(|at| at > now));
                 }
-                Chapter::Flush => engine.flush().unwrap(),
-                Chapter::Reopen => {
+                Step::Flush => engine.flush().unwrap(),
+                Step::Reopen => {
                     engine.close().unwrap();
                     drop(engine);
                     engine = fixture.open_at(&now);
@@ -104,7 +104,8 @@ fn play<E: kvs_engine::KvsEngine>(
     Ok(())
 }
 
-/// The result according to the map; `None` means an error because of what the key holds.
+/// Applies an operation to the map and returns the expected result. `None` means that the operation must fail because
+/// the key is missing or has an unsuitable value.
 fn apply(map: &mut Map, now: u64, operation: Operation) -> Option<Outcome> {
     let outcome = apply_one(map, now, operation);
     map.retain(|_, (_, expires_at)| expires_at.is_none_or(|at| at > now));
@@ -180,8 +181,8 @@ fn apply_update(map: &mut Map, key: Vec<u8>, action: Action) -> Option<Outcome> 
     }
 }
 
-fn wait() -> impl Strategy<Value = Chapter> {
-    (1..20_u64).prop_map(Chapter::Wait)
+fn wait() -> impl Strategy<Value = Step> {
+    (1..20_u64).prop_map(Step::Wait)
 }
 
 /// Updates of keys that hold a number, text or nothing. Some of the times are in the past.
@@ -199,8 +200,8 @@ fn update() -> impl Strategy<Value = Operation> {
     (key(), action).prop_map(|(key, action)| Operation::Update { key, condition: Expected::Anything, action })
 }
 
-fn pipeline() -> impl Strategy<Value = Chapter> {
-    vec(operation(), 1..40).prop_map(Chapter::Pipeline)
+fn pipeline() -> impl Strategy<Value = Step> {
+    vec(operation(), 1..40).prop_map(Step::Pipeline)
 }
 
 fn operation() -> impl Strategy<Value = Operation> {
@@ -231,7 +232,7 @@ fn mutation() -> impl Strategy<Value = Mutation> {
     ]
 }
 
-/// Few keys, so that operations meet on the same key, including unusual ones.
+/// Generates few distinct keys, so that operations often use the same key. Some keys are empty or binary.
 fn key() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![
         8 => (0..6_u8).prop_map(|number| vec![b'a' + number]),

@@ -42,7 +42,7 @@ pub(crate) fn a_pipeline_reads_its_own_writes<F: Fixture>() {
     }
 }
 
-pub(crate) fn a_pipeline_decides_removals_in_order<F: Fixture>() {
+pub(crate) fn pipeline_evaluates_removals_in_order<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     let mut pipeline = Pipeline::new(&engine);
@@ -60,7 +60,7 @@ pub(crate) fn a_pipeline_decides_removals_in_order<F: Fixture>() {
     }
 }
 
-pub(crate) fn what_was_enqueued_takes_effect_in_order_and_is_answered<F: Fixture>() {
+pub(crate) fn enqueued_operations_complete_in_order<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     let mut pipeline = Pipeline::new(&engine);
@@ -80,7 +80,7 @@ pub(crate) fn what_was_enqueued_takes_effect_in_order_and_is_answered<F: Fixture
         assert_eq!(*answers[2].as_ref().unwrap(), Outcome::Done, "round {number}");
         assert!(matches!(answers[3], Err(Error::KeyNotFound)), "round {number}: {:?}", answers[3]);
     }
-    // No `kick` follows.
+    // An enqueued operation must complete even without a `kick`.
     let mut pipeline = Pipeline::new(&engine);
     pipeline.enqueue(set("key", "forgotten"));
     assert_eq!(*pipeline.finish()[0].as_ref().unwrap(), Outcome::Done);

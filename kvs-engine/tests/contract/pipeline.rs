@@ -15,7 +15,7 @@ pub(crate) struct Pipeline<'a, E> {
     submitted: usize,
 }
 
-/// The results by token. More than one result for a token would be an error, so all are kept for the check.
+/// The results by token. All results of a token are kept, so that a duplicate is detected.
 #[derive(Default)]
 struct Answers {
     by_token: Mutex<Vec<Vec<Result<Outcome>>>>,
@@ -46,7 +46,7 @@ impl<'a, E: KvsEngine> Pipeline<'a, E> {
         self.submitted += 1;
     }
 
-    /// Gives an operation to the engine, which may not start it before `kick`.
+    /// Enqueues an operation. The engine may delay it until `kick`.
     pub(crate) fn enqueue(&mut self, operation: Operation) {
         let sink = Arc::clone(&self.answers) as Arc<dyn Complete>;
         self.engine.enqueue(operation, Completion::new(sink, self.submitted as u64));

@@ -61,12 +61,12 @@ pub(crate) fn a_scan_finds_every_key_with_its_prefix_once<F: Fixture>() {
     }
     let entries: BTreeMap<_, _> =
         engine.entries("user/").map(|entry| entry.unwrap()).map(|entry| (entry.key, entry.value.unwrap())).collect();
-    assert_eq!(entries.len(), 1_000, "1,000 of them, less two, and two more");
+    assert_eq!(entries.len(), 1_000, "two keys were removed and two were added");
 }
 
 /// Redis clients may add a pattern during a scan: no key after the cursor may be missing, whatever order an engine
 /// uses.
-pub(crate) fn a_prefix_that_is_added_between_pages_finds_the_rest<F: Fixture>() {
+pub(crate) fn prefix_added_between_pages_finds_the_remaining_keys<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     let mut pipeline = Pipeline::new(&engine);
@@ -81,7 +81,7 @@ pub(crate) fn a_prefix_that_is_added_between_pages_finds_the_rest<F: Fixture>() 
     assert_eq!(found + rest.len(), 100);
 }
 
-pub(crate) fn a_page_keeps_its_limits<F: Fixture>() {
+pub(crate) fn page_respects_its_limits<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     for number in 0..50 {
@@ -98,7 +98,7 @@ pub(crate) fn a_page_keeps_its_limits<F: Fixture>() {
         let Some(next) = page.next else { break };
         scan.after = Some(next);
     }
-    assert_eq!(seen, 51, "what is larger than a page is a page");
+    assert_eq!(seen, 51, "an entry larger than the limit gets its own page");
     let page = engine.scan(&Scan { max_keys: 0, ..Scan::default() }).unwrap();
     assert_eq!(page.entries.len(), 1, "a scan always makes progress");
     let page = engine.scan(&Scan { max_keys: 20, ..Scan::default() }).unwrap();
@@ -114,14 +114,14 @@ pub(crate) fn a_page_keeps_its_limits<F: Fixture>() {
     assert!(engine.scan(&Scan { max_keys: MAX_PAGE_KEYS, max_bytes: MAX_PAGE_BYTES, ..Scan::default() }).is_ok());
 }
 
-pub(crate) fn a_cursor_travels_as_text_and_a_foreign_one_is_refused<F: Fixture>() {
+pub(crate) fn cursor_round_trips_as_text_and_foreign_cursor_is_refused<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     for key in ["a", "b", "\u{1f600}"] {
         engine.set(key, "value").unwrap();
     }
     let first = engine.scan(&Scan { max_keys: 1, ..Scan::default() }).unwrap();
-    let cursor = first.next.expect("there are more");
+    let cursor = first.next.expect("more keys remain");
     let text = cursor.to_string();
     assert!(text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)), "{text}");
     assert_eq!(text.parse::<Cursor>().unwrap(), cursor);
@@ -129,8 +129,8 @@ pub(crate) fn a_cursor_travels_as_text_and_a_foreign_one_is_refused<F: Fixture>(
     let mut cursors = vec![text.parse().unwrap()];
     // Numeric cursors must be equivalent.
     if let Some(number) = cursor.to_number() {
-        assert_ne!(number, 0, "zero begins a scan in protocols that have numbers");
-        assert!(number < 1 << 53, "clients keep it as a floating-point number: {number}");
+        assert_ne!(number, 0, "zero is reserved for the start of a scan");
+        assert!(number < 1 << 53, "the cursor must fit a floating-point number: {number}");
         cursors.push(Cursor::from_number(number));
         for foreign in [number ^ 1 << 50, number | 1 << 53, number | 1 << 63] {
             let foreign = Scan { after: Some(Cursor::from_number(foreign)), ..Scan::default() };
@@ -151,7 +151,7 @@ pub(crate) fn a_cursor_travels_as_text_and_a_foreign_one_is_refused<F: Fixture>(
 }
 
 /// Some keys stay unchanged, while others are set and removed so fast that the store grows and compacts.
-pub(crate) fn keys_that_stay_are_found_exactly_once_among_writers<F: Fixture>() {
+pub(crate) fn scan_finds_unchanged_keys_exactly_once_during_concurrent_writes<F: Fixture>() {
     const STAY: usize = 400;
     let fixture = F::new();
     let engine = fixture.open();
@@ -190,7 +190,7 @@ pub(crate) fn keys_that_stay_are_found_exactly_once_among_writers<F: Fixture>() 
 }
 
 /// For each key, a scan must return a complete value that the key had during the scan, never an older one.
-pub(crate) fn a_scan_shows_whole_values_of_the_newest_kind<F: Fixture>() {
+pub(crate) fn scan_returns_complete_and_current_values<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     for round in 0..4_u8 {

@@ -1,4 +1,4 @@
-//! Operations that depend on what their keys hold: counters, appends, comparisons, expiry and transactions.
+//! Operations that depend on the current value: counters, appends, comparisons, expiry and transactions.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -59,7 +59,7 @@ fn at(milliseconds: u64) -> Expiry {
     Expiry::At(BEGIN + milliseconds)
 }
 
-pub(crate) fn an_update_depends_on_what_the_key_holds<F: Fixture>() {
+pub(crate) fn update_result_depends_on_the_current_value<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open_at(&clock());
     let is_wrong = |result: &Result<Outcome>| matches!(result, Err(Error::WrongValue { .. }));
@@ -134,7 +134,7 @@ pub(crate) fn no_addition_is_lost<F: Fixture>() {
     assert_eq!(engine.get("counter").unwrap(), Some((THREADS * ROUNDS).to_string().into_bytes()));
 }
 
-pub(crate) fn a_transaction_takes_effect_as_a_whole<F: Fixture>() {
+pub(crate) fn transaction_is_atomic<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     engine.set("text", "x").unwrap();
@@ -170,7 +170,7 @@ pub(crate) fn a_transaction_takes_effect_as_a_whole<F: Fixture>() {
 }
 
 /// Threads move amounts between accounts. The sum stays the same for every reader.
-pub(crate) fn transactions_on_many_threads_keep_a_sum<F: Fixture>() {
+pub(crate) fn concurrent_transactions_preserve_the_total<F: Fixture>() {
     const ACCOUNTS: usize = 6;
     const ROUNDS: usize = 60;
     let fixture = F::new();
@@ -196,7 +196,7 @@ pub(crate) fn transactions_on_many_threads_keep_a_sum<F: Fixture>() {
     assert_eq!(sum(&engine), 0);
 }
 
-pub(crate) fn a_version_says_whether_a_key_was_changed<F: Fixture>() {
+pub(crate) fn version_condition_detects_a_changed_key<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open_at(&clock());
     assert_eq!(engine.version(b"key").unwrap(), 0);
@@ -208,11 +208,11 @@ pub(crate) fn a_version_says_whether_a_key_was_changed<F: Fixture>() {
     assert_eq!(engine.execute(guarded()).unwrap(), Outcome::Stored(false));
 }
 
-/// Every way to look at a key.
+/// Whether the key is missing. Asserts that get, scan, `show_values` and `version` agree.
 fn is_missing<E: KvsEngine>(engine: &E, key: &str) -> bool {
     let scanned = engine.scan(&Scan { prefix: key.into(), ..Scan::default() }).unwrap().entries;
     let missing = engine.get(key).unwrap().is_none();
-    // An engine may show no values.
+    // An engine is allowed to skip the callback.
     engine.show_values(&[key.as_bytes()], &mut |value| {
         assert_eq!(value.is_none(), missing);
         true
@@ -221,7 +221,7 @@ fn is_missing<E: KvsEngine>(engine: &E, key: &str) -> bool {
     missing
 }
 
-pub(crate) fn an_expired_key_is_gone_at_once<F: Fixture>() {
+pub(crate) fn expired_key_is_missing_immediately<F: Fixture>() {
     let fixture = F::new();
     let now = clock();
     let engine = fixture.open_at(&now);
@@ -242,17 +242,17 @@ pub(crate) fn an_expired_key_is_gone_at_once<F: Fixture>() {
     assert!(!engine.set_if("length", "new", Condition::Present).unwrap());
     let expired = engine.execute(always("expire", expire(at(99), ExpiryCondition::Always)));
     assert_eq!(expired.unwrap(), Outcome::Stored(false));
-    // Setting a key again forgets its expiry.
+    // Setting a key again clears its expiry.
     engine.set("later", "new").unwrap();
     now.store(BEGIN + 20, Ordering::SeqCst);
     assert!(!is_missing(&engine, "later"));
-    // The clock of the machine goes back.
+    // The system clock moves backwards.
     now.store(BEGIN, Ordering::SeqCst);
     assert!(is_missing(&engine, "get") && is_missing(&engine, "take"));
 }
 
 /// Expired keys are removed in the background as well, which frees their space.
-pub(crate) fn expired_keys_are_not_counted_for_long<F: Fixture>() {
+pub(crate) fn expired_keys_are_removed_in_the_background<F: Fixture>() {
     let fixture = F::new();
     let now = clock();
     let engine = fixture.open_at(&now);
@@ -268,7 +268,7 @@ pub(crate) fn expired_keys_are_not_counted_for_long<F: Fixture>() {
     }
 }
 
-pub(crate) fn expiry_survives_and_an_expired_key_stays_away<F: Fixture>() {
+pub(crate) fn expiry_survives_reopening_and_expired_keys_stay_removed<F: Fixture>() {
     let fixture = F::new();
     let now = clock();
     let engine = fixture.open_at(&now);
@@ -279,7 +279,7 @@ pub(crate) fn expiry_survives_and_an_expired_key_stays_away<F: Fixture>() {
     assert!(is_missing(&engine, "seen"));
     engine.close().unwrap();
     drop(engine);
-    // The machine's clock is wrong after a restart.
+    // The system clock moves backwards across the restart.
     now.store(BEGIN, Ordering::SeqCst);
     let engine = fixture.open_at(&now);
     assert!(is_missing(&engine, "seen"));

@@ -9,7 +9,7 @@ use kvs_engine::{Condition, Error, KvsEngine, Observer, Operation, Options};
 use crate::contract::fixture::Fixture;
 use crate::contract::pipeline::{Pipeline, batch_remove, batch_set, get, remove, set};
 
-pub(crate) fn a_value_that_was_set_is_got<F: Fixture>() {
+pub(crate) fn get_returns_the_value_that_was_set<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     engine.set("key", "value").unwrap();
@@ -33,7 +33,7 @@ pub(crate) fn the_newest_value_wins<F: Fixture>() {
     }
 }
 
-pub(crate) fn a_removed_key_is_gone_and_can_come_back<F: Fixture>() {
+pub(crate) fn removed_key_is_missing_and_can_be_set_again<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     engine.set("key", "value").unwrap();
@@ -53,7 +53,7 @@ pub(crate) fn removing_a_missing_key_is_an_error<F: Fixture>() {
     assert_eq!(Error::KeyNotFound.to_string(), "Key not found", "the message for users");
 }
 
-/// The values that an engine shows for these keys if it is told to stop after `most` values.
+/// The values that `show_values` yields for `keys` if the callback stops after `most` values.
 fn shown(engine: &impl KvsEngine, keys: &[&[u8]], most: usize) -> Vec<Option<Vec<u8>>> {
     let mut values = Vec::new();
     engine.show_values(keys, &mut |value| {
@@ -63,13 +63,13 @@ fn shown(engine: &impl KvsEngine, keys: &[&[u8]], most: usize) -> Vec<Option<Vec
     values
 }
 
-pub(crate) fn what_is_shown_is_what_gets_say<F: Fixture>() {
+pub(crate) fn show_values_agrees_with_get<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     let keys: Vec<Vec<u8>> = (0..100_u32).map(|number| format!("key {number}").into_bytes()).collect();
     let mut pipeline = Pipeline::new(&engine);
     for (number, key) in keys.iter().enumerate() {
-        // Text, text with escapes, and binary data; set alone, in a batch, and not at all.
+        // Values are text, text with escapes, or binary. Keys are set alone, set in a batch, or left missing.
         let value = [&b"text"[..], b"\"text\"\n", b"\xff"][number % 3].repeat(number);
         match number % 5 {
             0 => {}
@@ -94,8 +94,8 @@ pub(crate) fn what_is_shown_is_what_gets_say<F: Fixture>() {
     assert!(shown(&engine, &asked, usize::MAX).is_empty());
 }
 
-/// While a test has it locked, no write becomes durable: an engine notifies its observer that a group was written
-/// before it marks the group as durable, and on the same thread.
+/// Blocks commits while a test holds the lock. This works because an engine calls `Observer::written` on the committing
+/// thread, before it marks the group as durable.
 #[derive(Default)]
 struct Gate(Mutex<()>);
 
@@ -105,9 +105,9 @@ impl Observer for Gate {
     }
 }
 
-/// A shown value can't be taken back, and `show_values` does not wait. So a key with a pending change must be left to a
-/// get, which waits.
-pub(crate) fn nothing_is_shown_before_it_is_durable<F: Fixture>() {
+/// `show_values` does not wait, and can't retract a value. So it must stop at a key with a pending change and leave
+/// that key to a get, which waits.
+pub(crate) fn show_values_yields_only_durable_values<F: Fixture>() {
     let fixture = F::new();
     let gate = Arc::new(Gate::default());
     let observer = Arc::clone(&gate) as Arc<dyn Observer>;
@@ -131,9 +131,9 @@ pub(crate) fn nothing_is_shown_before_it_is_durable<F: Fixture>() {
     assert_eq!(shown(&engine, &[b"stays", b"changes", b"goes", b"comes"], 4), [old, new.clone(), None, new]);
 }
 
-/// A result that a key exists, or is missing, depends on the write that caused this. So it must wait until that write
-/// is durable, whatever the operation.
-pub(crate) fn nothing_is_decided_by_what_is_not_durable<F: Fixture>() {
+/// The result of any operation reveals whether a key exists. So the operation must wait until the write that created or
+/// removed the key is durable.
+pub(crate) fn results_wait_until_the_writes_they_depend_on_are_durable<F: Fixture>() {
     let fixture = F::new();
     let gate = Arc::new(Gate::default());
     let observer = Arc::clone(&gate) as Arc<dyn Observer>;
@@ -158,7 +158,7 @@ pub(crate) fn nothing_is_decided_by_what_is_not_durable<F: Fixture>() {
     assert_eq!(answers.iter().filter(|answer| matches!(answer, Err(Error::KeyNotFound))).count(), 2, "{answers:?}");
 }
 
-pub(crate) fn all_bytes_are_welcome_in_keys_and_values<F: Fixture>() {
+pub(crate) fn keys_and_values_may_contain_any_byte<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     let all: Vec<u8> = (0..=255).collect();
@@ -187,7 +187,7 @@ pub(crate) fn keys_and_values_may_be_empty<F: Fixture>() {
     engine.set("", "value of the empty key").unwrap();
     engine.set("key", "").unwrap();
     assert_eq!(engine.get("").unwrap(), Some(b"value of the empty key".to_vec()));
-    assert_eq!(engine.get("key").unwrap(), Some(Vec::new()), "an empty value is a value");
+    assert_eq!(engine.get("key").unwrap(), Some(Vec::new()), "a key with an empty value exists");
     engine.set("", "").unwrap();
     assert_eq!(engine.get("").unwrap(), Some(Vec::new()));
     engine.remove("").unwrap();
@@ -196,7 +196,7 @@ pub(crate) fn keys_and_values_may_be_empty<F: Fixture>() {
 }
 
 /// Keys with the same beginning, end or length must still be distinguished.
-pub(crate) fn a_key_is_found_by_all_its_bytes<F: Fixture>() {
+pub(crate) fn similar_keys_are_distinguished<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     let keys = ["a", "aa", "aaa", "ab", "ba", "b", "a\0", "\0a", "A"];
@@ -218,13 +218,16 @@ pub(crate) fn sizes_up_to_the_limits_are_accepted<F: Fixture>() {
     for byte in [b'v', 1, 0xff] {
         let value = vec![byte; DEFAULT_MAX_VALUE_BYTES];
         engine.set(key.clone(), value.clone()).unwrap();
-        assert!(engine.get(key.clone()).unwrap() == Some(value), "a value of bytes {byte} came back different");
+        assert!(
+            engine.get(key.clone()).unwrap() == Some(value),
+            "a value filled with byte {byte} was read back changed"
+        );
     }
     engine.remove(key.clone()).unwrap();
     assert_eq!(engine.get(key).unwrap(), None);
 }
 
-pub(crate) fn sizes_over_the_limits_are_refused_by_name<F: Fixture>() {
+pub(crate) fn oversized_keys_and_values_are_refused_and_the_error_names_the_limit<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     let long_key = vec![b'k'; MAX_KEY_BYTES + 1];

@@ -1,8 +1,10 @@
-//! The contents of a fixture, and how it is written: a store after a crash of its process.
+//! Writes the fixture of a store: its directory after a process crash, and its expected contents.
 //!
-//! Invariants: it has every kind of segment (output of a compaction, sealed, active, prepared), every kind of record
-//! (set, set that expires, removal, batch in one line and in several lines; text, escapes, binary data), and a checkpoint
-//! that is older than the log.
+//! Invariants: a fixture has
+//! - every kind of segment: compacted, sealed, active and prepared;
+//! - every kind of record: set, set with expiry, removal, and batch in one line and in several lines;
+//! - text, escapes and binary data;
+//! - a checkpoint that is older than the log.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,8 +17,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::format::log;
 
-/// How long to wait for the store's own threads.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// How long to wait for the store's background threads.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// When the expiring keys of a fixture expire: in the year 2286, in milliseconds since 1970.
 pub(crate) const EXPIRES_AT: u64 = 10_000_000_000_000;
@@ -132,25 +134,25 @@ pub(crate) fn write() -> (MemoryStorage, Contents) {
     (disk.after_kill(), contents)
 }
 
-/// The number of parts in a checkpoint: each ends with a line of a particular kind.
+/// The number of parts in a checkpoint. Each part ends with a `covered` line.
 pub(crate) fn parts_of(checkpoint: &[u8]) -> usize {
     let last_line = b"{\"covered\":{";
     checkpoint.windows(last_line.len()).filter(|bytes| bytes.starts_with(last_line)).count()
 }
 
-/// Writes a backup of such a store to memory, with a file that does not belong to the engine.
+/// Writes a backup of the store of [`write()`] to memory, with a file that does not belong to the engine.
 pub(crate) fn write_backup() -> (MemoryStorage, Contents) {
     let (disk, contents) = write();
     disk.create("identity.json").and_then(|file| file.write_at(b"{}", 0)).expect("the directory is in memory");
     let store = KvStore::open_storage(Arc::new(disk), options()).expect("a store opens after a crash");
     let backup = MemoryStorage::new();
-    store.backup_storage(&backup, &["identity.json"]).expect("a sound store");
+    store.backup_storage(&backup, &["identity.json"]).expect("the store is undamaged");
     (backup, contents)
 }
 
 /// Waits until the threads of a store or a standalone log have sealed and prepared all segments.
 pub(crate) fn await_quiet(disk: &MemoryStorage) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let manifest = manifest_of(disk);
         let segments = manifest["segments"].as_array().expect("a list");
@@ -163,7 +165,7 @@ pub(crate) fn await_quiet(disk: &MemoryStorage) {
         if sealed >= 1 && open == 2 && (is_log || compacted >= 1 && has_checkpoint) {
             return;
         }
-        assert!(Instant::now() < deadline, "the segments stay as they are: {manifest}");
+        assert!(Instant::now() < deadline, "timed out waiting for sealed and prepared segments: {manifest}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }
@@ -205,7 +207,7 @@ pub(crate) fn differences(store: &KvStore, contents: &Contents) -> Vec<String> {
 #[derive(Serialize, Deserialize)]
 struct Line(Vec<u8>, Vec<u8>, #[serde(default)] Option<u64>);
 
-/// Keys and values as lines of JSON with byte values as numbers, so that reading them does not depend on the engine's
+/// Formats keys and values as JSON lines. Bytes are written as numbers, so that parsing does not depend on the engine's
 /// code.
 pub(crate) fn to_lines(contents: &Contents) -> String {
     let line = |(key, held): (&Vec<u8>, &Held)| Line(key.clone(), held.value.clone(), held.expires_at);
@@ -219,7 +221,7 @@ pub(crate) fn from_lines(text: &str) -> Contents {
 }
 
 #[test]
-fn what_a_fixture_holds_comes_back_after_a_kill() {
+fn fixture_contents_survive_a_kill() {
     let (disk, contents) = write();
     let store = KvStore::open_storage(Arc::new(disk), options()).expect("a store opens after a crash");
     assert_eq!(differences(&store, &contents), Vec::<String>::new());
@@ -238,7 +240,7 @@ fn write_the_fixture() {
         (disk, log::to_lines(&entries))
     } else {
         let (mut disk, mut contents) = if is("backup-") { write_backup() } else { write() };
-        // It depends on timing whether the checkpoint ends with a delta.
+        // Whether the checkpoint ends with a delta depends on timing, so retry until it does.
         while is("checkpoint-") && parts_of(&content_of(&disk, "CHECKPOINT")) < 2 {
             (disk, contents) = write();
         }

@@ -1,5 +1,4 @@
-//! The contents of the fixture of a standalone log: it was purged, truncated and continued, and then its process
-//! crashed.
+//! Writes the fixture of a standalone log: the log is purged, truncated and appended to, and then its process crashes.
 
 use std::sync::Arc;
 
@@ -59,9 +58,12 @@ pub(crate) fn from_lines(text: &str) -> Vec<Entry> {
 }
 
 #[test]
-fn what_the_fixture_of_a_log_holds_comes_back_after_a_kill() {
+fn log_fixture_contents_survive_a_kill() {
     let (disk, entries) = write();
-    assert!(entries[0].sequence > 1 && entries.last().map(|entry| entry.sequence) == Some(36), "purged, and gone on");
+    assert!(
+        entries[0].sequence > 1 && entries.last().map(|entry| entry.sequence) == Some(36),
+        "the log was purged and appended to"
+    );
     let log = FramedLog::open_storage(Arc::new(disk), options()).expect("a store opens after a crash");
     assert_eq!(entries_of(&log), entries);
     assert_eq!(from_lines(&to_lines(&entries)), entries);

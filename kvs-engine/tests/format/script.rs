@@ -1,5 +1,4 @@
-//! Tests the Python script in FORMAT.md with real segments, and thereby the document. Requires `python3`, from the
-//! Debian package of that name.
+//! Checks FORMAT.md by running its Python script on real segments. Requires `python3` (Debian package `python3`).
 
 use std::fs;
 use std::path::Path;
@@ -46,16 +45,16 @@ fn accepts(segment: &Path, compacted: bool) -> Result<(), String> {
 }
 
 #[test]
-fn the_document_shows_the_script_word_for_word() {
+fn format_document_contains_the_script_verbatim() {
     let document = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../FORMAT.md")).expect("FORMAT.md");
     let script = fs::read_to_string(SCRIPT).expect("the script");
-    assert!(document.contains(&format!("```python\n{script}```\n")), "FORMAT.md shows another script than {SCRIPT}");
+    assert!(document.contains(&format!("```python\n{script}```\n")), "the script in FORMAT.md differs from {SCRIPT}");
     assert_eq!(script.lines().count(), 20);
 }
 
 /// Segments of a store after a crash: an output of a compaction, a sealed one, and one with zeros after its records.
 #[test]
-fn the_script_accepts_what_the_engine_wrote() {
+fn script_accepts_segments_written_by_the_engine() {
     let (disk, _) = fixture::write();
     let written = tempfile::tempdir().expect("a temporary directory");
     for name in kvs_engine::storage::Storage::list(&disk).expect("in memory") {
@@ -84,7 +83,7 @@ fn the_script_refuses_every_flipped_bit_and_every_missing_record() {
     let path = folder.path().join("00000001.log");
     let manifest = fixture::manifest_of(&disk);
     let entries = manifest["segments"].as_array().expect("a list");
-    // The last segment with records: a header, a few records and zeros, which are shortened to keep the test short.
+    // Use the last segment with records. Keep its header, a few records and a few zeros, so that the test stays fast.
     let open = entries.iter().find(|entry| entry.get("sealed").is_none()).expect("there is an unsealed segment");
     let bytes = fixture::content_of(&disk, &format!("{:08}.log", open["id"].as_u64().expect("a number")));
     let ends: Vec<usize> = (0..bytes.len()).filter(|place| bytes[*place] == b'\n').map(|place| place + 1).collect();
@@ -99,7 +98,7 @@ fn the_script_refuses_every_flipped_bit_and_every_missing_record() {
     assert_eq!(said, format!("{all} of {all}\n"), "{}", String::from_utf8_lossy(&output.stderr));
     assert!(all > 4_000, "only {all} bits");
 
-    accepts(&path, false).expect("as it was written");
+    accepts(&path, false).expect("the unchanged segment is accepted");
     let without_one = [&bytes[..ends[1]], &bytes[ends[2]..used]].concat();
     fs::write(&path, without_one).expect("the directory is writable");
     assert!(accepts(&path, false).expect_err("a record is missing").contains("a record is missing"));

@@ -1,4 +1,4 @@
-//! Every earlier format can be opened with all its data, and written further.
+//! Tests that a store in any earlier format opens with all its data and accepts writes.
 
 use std::path::{Path, PathBuf};
 
@@ -10,7 +10,7 @@ use kvs_engine::{KvStore, KvsEngine as _};
 use crate::format::fixture::{Held, content_of, differences, from_lines, options, parts_of, write, write_backup};
 use crate::format::log;
 
-/// A directory in an earlier format, and the version in its manifest.
+/// The store fixtures, each with the version of its manifest.
 const FORMATS: &[(&str, u32)] =
     &[("format-1", 1), ("format-2", 2), ("checkpoint-3", 2), ("format-3", 3), ("checkpoint-4", 3), ("format-4", 4)];
 
@@ -18,13 +18,13 @@ pub(crate) fn folder_of(format: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(format)
 }
 
-/// A directory with a checkpoint, and the version of the checkpoint.
+/// The fixtures with a checkpoint, each with the version of its checkpoint.
 const CHECKPOINTS: &[(&str, u32)] = &[("checkpoint-3", 3), ("format-3", 3), ("checkpoint-4", 4)];
 
-/// A backup, and the version of its list of files.
+/// The backup fixtures, each with the version of its `BACKUP` file.
 const BACKUPS: &[(&str, u32)] = &[("backup-1", 1)];
 
-/// The directory of a standalone log, and the version in its manifest.
+/// The fixtures of standalone logs, each with the version of its manifest.
 const LOGS: &[(&str, u32)] = &[("log-3", 3)];
 
 /// The expected contents of a fixture, as lines.
@@ -43,7 +43,7 @@ pub(crate) fn copy_of(format: &str) -> tempfile::TempDir {
 }
 
 #[test]
-fn every_format_opens_with_all_that_is_in_it() {
+fn every_format_opens_with_all_its_data() {
     for (format, version) in FORMATS {
         let copy = copy_of(format);
         let manifest = std::fs::read_to_string(copy.path().join("MANIFEST")).expect("text");
@@ -53,22 +53,22 @@ fn every_format_opens_with_all_that_is_in_it() {
 
         let store = KvStore::open_with(copy.path(), options()).expect("an old format opens");
         assert_eq!(differences(&store, &contents), Vec::<String>::new(), "{format}");
-        store.set("written by", "this version").expect("and can be written");
-        store.compact().expect("and can be compacted");
-        store.close().expect("and closed");
+        store.set("written by", "this version").expect("the store accepts writes");
+        store.compact().expect("the store can be compacted");
+        store.close().expect("the store closes");
         drop(store);
         contents.insert(b"written by".to_vec(), Held::new(b"this version"));
-        let again = KvStore::open_with(copy.path(), options()).expect("and opens again");
+        let again = KvStore::open_with(copy.path(), options()).expect("the store reopens");
         assert_eq!(differences(&again, &contents), Vec::<String>::new(), "{format}, again");
     }
 }
 
 /// An old checkpoint must be used, not just deleted.
 #[test]
-fn every_checkpoint_saves_reading_the_log() {
+fn every_checkpoint_version_shortens_log_replay() {
     for (format, version) in CHECKPOINTS {
         let copy = copy_of(format);
-        let checkpoint = std::fs::read(copy.path().join("CHECKPOINT")).expect("the fixture has one");
+        let checkpoint = std::fs::read(copy.path().join("CHECKPOINT")).expect("the fixture has a checkpoint");
         let head = String::from_utf8_lossy(&checkpoint[..100]).into_owned();
         assert!(head.contains(&format!("{{\"checkpoint\":{{\"version\":{version},")), "{format}: {head}");
         let replayed_bytes = |folder: &Path| {
@@ -78,19 +78,19 @@ fn every_checkpoint_saves_reading_the_log() {
         };
         let with = replayed_bytes(copy.path());
         let without = copy_of(format);
-        std::fs::remove_file(without.path().join("CHECKPOINT")).expect("it is there");
+        std::fs::remove_file(without.path().join("CHECKPOINT")).expect("the fixture has a checkpoint");
         let without = replayed_bytes(without.path());
         assert!(with < without, "{format}: {with} bytes were read with the checkpoint, {without} without");
     }
 }
 
-/// Since version 4, a checkpoint can have several parts, with which an opening reads less of the log.
+/// From version 4 on, a checkpoint can have deltas, which shorten the log replay further.
 #[test]
-fn the_parts_of_an_old_checkpoint_save_reading_the_log() {
+fn deltas_of_an_old_checkpoint_shorten_log_replay() {
     let replayed_bytes = |parts: usize| {
         let copy = copy_of("checkpoint-4");
         let path = copy.path().join("CHECKPOINT");
-        let mut checkpoint = std::fs::read(&path).expect("the fixture has one");
+        let mut checkpoint = std::fs::read(&path).expect("the fixture has a checkpoint");
         while parts_of(&checkpoint) > parts {
             checkpoint.pop();
         }
@@ -104,7 +104,7 @@ fn the_parts_of_an_old_checkpoint_save_reading_the_log() {
 }
 
 #[test]
-fn every_backup_is_sound_restores_and_opens() {
+fn every_backup_version_verifies_restores_and_opens() {
     for (backup, version) in BACKUPS {
         let copy = copy_of(backup);
         let list = std::fs::read_to_string(copy.path().join("BACKUP")).expect("text");
@@ -121,7 +121,7 @@ fn every_backup_is_sound_restores_and_opens() {
 }
 
 #[test]
-fn every_log_on_its_own_opens_with_all_its_entries() {
+fn every_standalone_log_version_opens_with_all_its_entries() {
     for (format, version) in LOGS {
         let copy = copy_of(format);
         let manifest = std::fs::read_to_string(copy.path().join("MANIFEST")).expect("text");
@@ -132,20 +132,20 @@ fn every_log_on_its_own_opens_with_all_its_entries() {
         let opened = FramedLog::open(copy.path(), log::options()).expect("an old format opens");
         assert_eq!(log::entries_of(&opened), entries, "{format}");
         let cut = entries.pop().expect("there are entries").sequence;
-        opened.truncate_after(cut - 1).expect("and can be cut");
+        opened.truncate_after(cut - 1).expect("the log can be truncated");
         let payload = br#"{"written by":"this version"}"#.to_vec();
-        assert_eq!(opened.append(&payload).expect("and can be written"), cut, "{format}");
-        opened.close().expect("and is closed");
+        assert_eq!(opened.append(&payload).expect("the log accepts appends"), cut, "{format}");
+        opened.close().expect("the log closes");
         drop(opened);
         entries.push(Entry { sequence: cut, payload });
-        let again = FramedLog::open(copy.path(), log::options()).expect("and opens again");
+        let again = FramedLog::open(copy.path(), log::options()).expect("the log reopens");
         assert_eq!(log::entries_of(&again), entries, "{format}, again");
     }
 }
 
 /// Fails if the format of the files was changed without a new version, or if a version has no fixture.
 #[test]
-fn what_is_written_today_has_a_fixture() {
+fn current_format_versions_have_fixtures() {
     let ((store, _), (backup, _), (log, _)) = (write(), write_backup(), log::write());
     for (disk, name, fixtures) in [
         (&store, "MANIFEST", FORMATS),
@@ -153,15 +153,15 @@ fn what_is_written_today_has_a_fixture() {
         (&backup, "BACKUP", BACKUPS),
         (&log, "MANIFEST", LOGS),
     ] {
-        let (newest, version) = fixtures.last().expect("there are some");
+        let (newest, version) = fixtures.last().expect("the list is not empty");
         let head = String::from_utf8_lossy(&content_of(disk, name)[..100]).into_owned();
         let is_known = head.contains(&format!("\"version\":{version},"));
-        assert!(is_known, "{newest} is the newest fixture with a {name}, and this is written: {head}");
+        assert!(is_known, "{newest} is the newest fixture with a {name}, but the engine writes: {head}");
     }
 }
 
 #[test]
-fn no_fixture_is_forgotten() {
+fn every_fixture_is_used_by_a_test() {
     let opened = [FORMATS, CHECKPOINTS, BACKUPS, LOGS].concat();
     for entry in std::fs::read_dir(folder_of("")).expect("the fixtures are there") {
         let path = entry.expect("readable").path();
@@ -170,9 +170,9 @@ fn no_fixture_is_forgotten() {
     }
 }
 
-/// A newer version must be refused with its number, whatever else is in the manifest.
+/// A newer format is refused with an error that names its version, whatever else the manifest contains.
 #[test]
-fn a_format_of_the_future_is_refused_by_name() {
+fn newer_format_is_refused_and_the_error_names_its_version() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let payload = br#"{"manifest":{"version":4000,"and":"what nobody knows yet"}}"#;
     let rest = format!(" {:08x} {:016x} {:04x} ", payload.len(), 1, 0).into_bytes();

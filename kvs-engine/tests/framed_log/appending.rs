@@ -13,10 +13,11 @@ use crate::framed_log::fixture::{contents, entries, fill, open, open_on, options
 use crate::hooked::Hooked;
 use crate::support::{content_of, wait_until};
 
-/// The error number of a failed device.
+/// The error number of an I/O error.
 const EIO: i32 = 5;
 
-/// A log that blocks and counts the syncs of its first segment while `shut` is set.
+/// Opens a log and returns it with a flag and a counter. While the flag is set, fsyncs of the first segment block. The
+/// counter counts these fsyncs.
 fn gated(storage: &MemoryStorage) -> (FramedLog, Arc<AtomicBool>, Arc<AtomicU64>) {
     let (shut, syncs) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let (hook_shut, hook_syncs) = (Arc::clone(&shut), Arc::clone(&syncs));
@@ -32,7 +33,7 @@ fn gated(storage: &MemoryStorage) -> (FramedLog, Arc<AtomicBool>, Arc<AtomicU64>
 }
 
 #[test]
-fn an_entry_that_was_appended_survives_the_loss_of_power() {
+fn appended_entry_survives_power_loss() {
     let storage = MemoryStorage::new();
     let log = open(&storage);
     for number in 1..=20 {
@@ -42,12 +43,12 @@ fn an_entry_that_was_appended_survives_the_loss_of_power() {
 }
 
 #[test]
-fn threads_append_in_the_order_of_their_sequences_and_share_syncs() {
+fn concurrent_appends_are_ordered_by_sequence_and_share_an_fsync() {
     let storage = MemoryStorage::new();
     let (log, shut, syncs) = gated(&storage);
     shut.store(true, Ordering::SeqCst);
     log.submit(b"{}", |_| {}).unwrap();
-    wait_until("the first entry is at its sync", || syncs.load(Ordering::SeqCst) == 1);
+    wait_until("the first entry's fsync has started", || syncs.load(Ordering::SeqCst) == 1);
     let threads: Vec<_> = (0..16)
         .map(|thread| {
             let log = log.clone();
@@ -71,11 +72,11 @@ fn threads_append_in_the_order_of_their_sequences_and_share_syncs() {
     assert_eq!(syncs.load(Ordering::SeqCst), 2, "sixteen threads share one sync");
 }
 
-/// A group waits briefly for the clients of the previous one.
+/// The commit delay waits only briefly for the writers of the previous group.
 #[test]
-fn who_does_not_append_again_keeps_nobody_waiting() {
+fn commit_delay_does_not_wait_forever_for_previous_writers() {
     let log = open_on(Hooked::new(&MemoryStorage::new(), |call, _| {
-        // If syncs take no time, no group waits.
+        // The commit delay applies only if fsyncs take time.
         if call == "sync" {
             std::thread::sleep(Duration::from_millis(1));
         }
@@ -90,39 +91,39 @@ fn who_does_not_append_again_keeps_nobody_waiting() {
 }
 
 #[test]
-fn nobody_is_told_before_the_sync_and_everybody_once_after_it() {
+fn waiters_are_notified_exactly_once_after_the_fsync() {
     let storage = MemoryStorage::new();
     let (log, shut, _) = gated(&storage);
     shut.store(true, Ordering::SeqCst);
-    let told = Arc::new(Mutex::new(Vec::new()));
-    let tell = |name: &'static str| {
-        let told = Arc::clone(&told);
+    let notified = Arc::new(Mutex::new(Vec::new()));
+    let notify = |name: &'static str| {
+        let notified = Arc::clone(&notified);
         // Ignore errors while the log is dropped: a second panic would hide why the test failed.
-        move |result: kvs_engine::Result<u64>| told.lock().unwrap().extend(result.map(|sequence| (name, sequence)))
+        move |result: kvs_engine::Result<u64>| notified.lock().unwrap().extend(result.map(|sequence| (name, sequence)))
     };
-    log.when_durable(3, tell("watch of 3")).unwrap();
+    log.when_durable(3, notify("watch of 3")).unwrap();
     assert_eq!(log.enqueue(b"1").unwrap(), 1);
-    assert_eq!(log.submit(b"2", tell("append of 2")).unwrap(), 2);
-    log.when_durable(1, tell("watch of 1")).unwrap();
+    assert_eq!(log.submit(b"2", notify("append of 2")).unwrap(), 2);
+    log.when_durable(1, notify("watch of 1")).unwrap();
     let read = |log: &FramedLog| log.read(1, ReadLimits::default()).unwrap().len();
     let read_appended = |log: &FramedLog| log.read_appended(1, ReadLimits::default()).unwrap().len();
-    assert_eq!((told.lock().unwrap().len(), read(&log), read_appended(&log)), (0, 0, 2));
+    assert_eq!((notified.lock().unwrap().len(), read(&log), read_appended(&log)), (0, 0, 2));
     shut.store(false, Ordering::SeqCst);
     log.wait_durable(2).unwrap();
-    wait_until("both are notified", || told.lock().unwrap().len() == 2);
+    wait_until("both are notified", || notified.lock().unwrap().len() == 2);
     assert_eq!((read(&log), log.durable_sequence()), (2, 2));
     log.append(b"3").unwrap();
-    wait_until("the third is notified", || told.lock().unwrap().len() == 3);
-    log.when_durable(2, tell("too late")).unwrap();
-    let told = std::mem::take(&mut *told.lock().unwrap());
-    assert_eq!(told[2..], [("watch of 3", 3), ("too late", 2)]);
-    let mut first = told[..2].to_vec();
+    wait_until("the third is notified", || notified.lock().unwrap().len() == 3);
+    log.when_durable(2, notify("too late")).unwrap();
+    let notified = std::mem::take(&mut *notified.lock().unwrap());
+    assert_eq!(notified[2..], [("watch of 3", 3), ("too late", 2)]);
+    let mut first = notified[..2].to_vec();
     first.sort_unstable();
     assert_eq!(first, [("append of 2", 2), ("watch of 1", 1)]);
 }
 
 #[test]
-fn who_waits_for_an_entry_of_the_future_is_woken_by_it() {
+fn waiter_for_a_future_sequence_wakes_when_it_is_durable() {
     let log = open(&MemoryStorage::new());
     let waiting = {
         let log = log.clone();
@@ -136,22 +137,22 @@ fn who_waits_for_an_entry_of_the_future_is_woken_by_it() {
 }
 
 #[test]
-fn what_nobody_waits_for_is_durable_after_some_time() {
+fn enqueued_entry_becomes_durable_without_a_waiter() {
     let log = open(&MemoryStorage::new());
     log.enqueue(b"1").unwrap();
-    wait_until("it is durable", || log.durable_sequence() == 1);
+    wait_until("the entry is durable", || log.durable_sequence() == 1);
 }
 
-/// Each waiting call takes memory, so their number is limited. After they are notified, new calls can wait.
+/// Each waiter takes memory, so their number is limited. Notified waiters stop counting towards the limit.
 #[test]
-fn so_many_calls_wait_at_a_time_and_no_more() {
+fn number_of_waiters_is_limited() {
     const MOST: u64 = 100_000;
     let log = open(&MemoryStorage::new());
-    let told = Arc::new(AtomicU64::new(0));
+    let notified = Arc::new(AtomicU64::new(0));
     let wait = || {
-        let told = Arc::clone(&told);
+        let notified = Arc::clone(&notified);
         log.when_durable(1, move |result| {
-            told.fetch_add(u64::from(result.is_ok()), Ordering::SeqCst);
+            notified.fetch_add(u64::from(result.is_ok()), Ordering::SeqCst);
         })
     };
     for _ in 0..MOST {
@@ -160,12 +161,12 @@ fn so_many_calls_wait_at_a_time_and_no_more() {
     let error = wait().unwrap_err();
     assert!(matches!(error, Error::TooLarge { what: "waiting calls", limit_bytes: 100_000, .. }), "{error}");
     log.append(b"1").unwrap();
-    wait_until("all are notified", || told.load(Ordering::SeqCst) == MOST);
+    wait_until("all are notified", || notified.load(Ordering::SeqCst) == MOST);
     wait().unwrap();
 }
 
 #[test]
-fn what_is_not_one_line_of_text_is_refused_and_leaves_nothing() {
+fn invalid_payload_is_refused_and_appends_nothing() {
     let storage = MemoryStorage::new();
     let options = LogOptions { payload_bytes: 100, ..options() };
     let log = FramedLog::open_storage(Arc::new(storage), options).unwrap();
@@ -180,7 +181,7 @@ fn what_is_not_one_line_of_text_is_refused_and_leaves_nothing() {
         let error = log.append(payload).unwrap_err();
         assert!(matches!(error, Error::NotALine { offset: named, .. } if named == offset), "{payload:?}: {error}");
     }
-    let error = log.submit(&[b'1'; 101], |_| panic!("the call was refused")).unwrap_err();
+    let error = log.submit(&[b'1'; 101], |_| panic!("the callback of a refused call must not run")).unwrap_err();
     assert!(matches!(error, Error::TooLarge { what: "payload", bytes: 101, limit_bytes: 100 }), "{error}");
     assert_eq!(log.append(&[b'1'; 100]).unwrap(), 1);
     assert_eq!(log.append("\"é\"".as_bytes()).unwrap(), 2);
@@ -188,7 +189,7 @@ fn what_is_not_one_line_of_text_is_refused_and_leaves_nothing() {
 }
 
 #[test]
-fn an_entry_larger_than_a_segment_gets_one_of_its_size() {
+fn entry_larger_than_a_segment_gets_a_larger_segment() {
     let storage = MemoryStorage::new();
     let log = open(&storage);
     fill(&log, 1, 3);
@@ -201,11 +202,11 @@ fn an_entry_larger_than_a_segment_gets_one_of_its_size() {
     assert_eq!(contents(&open(&storage.after_power_loss(|| false)))[3].payload, large);
 }
 
-/// Sealing a segment fails at first, and meanwhile the next one is filled as well. An opening uses the sealed segments
-/// to determine where the others continue. So they must be sealed in order, and completely, even if no sync was
-/// requested.
+/// Sealing the first segment fails once, and meanwhile the second segment fills up. Recovery uses the sealed segments
+/// to find where the unsealed ones continue. So segments must be sealed in order and with all their entries, even if no
+/// fsync was requested.
 #[test]
-fn full_segments_are_sealed_in_their_order_with_all_that_is_in_them() {
+fn full_segments_are_sealed_in_order_with_all_their_entries() {
     let storage = MemoryStorage::new();
     let (are_full, tries) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let log = {
@@ -235,7 +236,7 @@ fn full_segments_are_sealed_in_their_order_with_all_that_is_in_them() {
 
 /// After a failed sync, no entry may be reported as durable, and all waiters must get the error.
 #[test]
-fn after_a_failed_sync_everybody_hears_that_the_log_is_poisoned() {
+fn failed_fsync_poisons_the_log_and_fails_all_waiters() {
     let storage = MemoryStorage::new();
     let (fail, syncing) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
     let log = {
@@ -264,14 +265,17 @@ fn after_a_failed_sync_everybody_hears_that_the_log_is_poisoned() {
     assert!(matches!(log.wait_durable(4), Err(Error::Poisoned { .. })));
     assert!(matches!(log.truncate_after(1), Err(Error::Poisoned { .. })));
     assert!(matches!(log.purge_before(2), Err(Error::Poisoned { .. })));
-    assert!(matches!(log.when_durable(101, |_| panic!("the call was refused")), Err(Error::Poisoned { .. })));
+    assert!(matches!(
+        log.when_durable(101, |_| panic!("the callback of a refused call must not run")),
+        Err(Error::Poisoned { .. })
+    ));
     assert!(log.fatal().is_some());
     // Durable entries can still be read.
     assert_eq!(contents(&log), entries(1, 1, 3));
 }
 
 #[test]
-fn closing_ends_every_wait_and_makes_everything_durable() {
+fn close_wakes_all_waiters_and_makes_all_entries_durable() {
     let storage = MemoryStorage::new();
     let log = open(&storage);
     let waiting = {
@@ -314,21 +318,21 @@ fn closing_a_poisoned_log_fails_each_time() {
 
 /// If one callback panics, the others that wait for the same entry must still be called.
 #[test]
-fn a_fault_of_who_is_told_keeps_no_other_waiting() {
+fn panicking_callback_does_not_block_other_callbacks() {
     let log = open(&MemoryStorage::new());
     // Do not panic if the log is closed first: a second panic while the test fails would abort the process.
     let fault = |durable: kvs_engine::Result<u64>| assert!(durable.is_err(), "a panic injected by a test");
-    let told = Arc::new(AtomicBool::new(false));
-    let tell = Arc::clone(&told);
+    let notified = Arc::new(AtomicBool::new(false));
+    let notify = Arc::clone(&notified);
     log.when_durable(1, fault).unwrap();
-    log.when_durable(1, move |durable| tell.store(durable.is_ok(), Ordering::SeqCst)).unwrap();
+    log.when_durable(1, move |durable| notify.store(durable.is_ok(), Ordering::SeqCst)).unwrap();
     log.submit(b"1", fault).unwrap();
-    wait_until("the other one is notified", || told.load(Ordering::SeqCst));
+    wait_until("the other callback has run", || notified.load(Ordering::SeqCst));
 }
 
-/// A panic in a thread of the log: all callers that wait for that thread, or for a sequence, must be notified.
+/// If a background thread of the log panics, all callers that wait for that thread or for a sequence must get an error.
 #[test]
-fn a_fault_in_a_thread_of_the_log_is_told_to_all_who_wait() {
+fn panic_in_a_background_thread_fails_all_waiters() {
     let armed = Arc::new(AtomicBool::new(false));
     let hook_armed = Arc::clone(&armed);
     let log = open_on(Hooked::new(&MemoryStorage::new(), move |call, name| {
@@ -342,7 +346,7 @@ fn a_fault_in_a_thread_of_the_log_is_told_to_all_who_wait() {
         let log = log.clone();
         std::thread::spawn(move || log.wait_durable(1_000))
     };
-    // On a separate thread, because a failure would block forever.
+    // Append on a separate thread, because the append would block forever if the test fails.
     let filling = {
         let log = log.clone();
         std::thread::spawn(move || (1..1_000).find_map(|number| log.append(&payload(1, number)).err()))
@@ -353,7 +357,7 @@ fn a_fault_in_a_thread_of_the_log_is_told_to_all_who_wait() {
 }
 
 #[test]
-fn two_processes_do_not_open_one_log() {
+fn open_log_cannot_be_opened_again() {
     let folder = tempfile::tempdir().unwrap();
     let log = FramedLog::open(folder.path(), options()).unwrap();
     assert!(matches!(FramedLog::open(folder.path(), options()), Err(Error::Locked { .. })));
@@ -364,7 +368,7 @@ fn two_processes_do_not_open_one_log() {
 
 /// A store would treat the entries as damaged records, and the log would append entries that are not records.
 #[test]
-fn a_store_and_a_log_do_not_open_each_others_folders() {
+fn store_and_log_refuse_each_others_directories() {
     let folder = tempfile::tempdir().unwrap();
     FramedLog::open(folder.path(), options()).unwrap().append(b"1").unwrap();
     let error = KvStore::open(folder.path()).unwrap_err();

@@ -9,18 +9,18 @@ use kvs_engine::storage::{Fault, FaultKind, FaultyStorage, MemoryStorage};
 
 use crate::framed_log::fixture::{contents, entries, fill, open, open_on, payload, try_open};
 use crate::support::recording::{Note, Player, Recording};
-use crate::support::{Random, is_full, keep_for_a_person};
+use crate::support::{Random, is_full, save_for_debugging};
 
-/// An operation that removes entries from a log of 30.
+/// The name and the function of an operation that removes entries from a log with 30 entries.
 type Cut = (&'static str, fn(&FramedLog) -> kvs_engine::Result<()>);
 
 const CUTS: [Cut; 9] = [
-    ("the last entry goes", |log| log.truncate_after(29)),
-    ("the segment that takes appends is cut", |log| log.truncate_after(26)),
-    ("a cut between two segments", |log| log.truncate_after(21)),
-    ("an early segment is cut", |log| log.truncate_after(9)),
-    ("everything is cut", |log| log.truncate_after(0)),
-    ("two cuts", |log| log.truncate_after(29).and_then(|()| log.truncate_after(9))),
+    ("truncate the last entry", |log| log.truncate_after(29)),
+    ("truncate in the active segment", |log| log.truncate_after(26)),
+    ("truncate at a segment boundary", |log| log.truncate_after(21)),
+    ("truncate in an early segment", |log| log.truncate_after(9)),
+    ("truncate everything", |log| log.truncate_after(0)),
+    ("two truncations", |log| log.truncate_after(29).and_then(|()| log.truncate_after(9))),
     ("a purge of whole segments", |log| log.purge_before(16)),
     ("a purge of everything", |log| log.purge_before(31)),
     ("a purge beyond the end", |log| log.purge_before(100)),
@@ -36,8 +36,8 @@ fn crashes(disk: &MemoryStorage, random: &mut Random) -> Vec<MemoryStorage> {
     disks
 }
 
-/// The log must work after a crash: it takes another entry, another truncation and another power loss.
-fn goes_on(disk: &MemoryStorage, log: FramedLog, found: &[Entry]) {
+/// Asserts that a recovered log still works: an append and a truncation each survive another power loss.
+fn assert_still_works(disk: &MemoryStorage, log: FramedLog, found: &[Entry]) {
     let next = log.last_sequence() + 1;
     assert_eq!(log.append(&payload(9, next)).expect("the disk works"), next);
     let grown = [found, &entries(9, next, next)].concat();
@@ -50,19 +50,19 @@ fn goes_on(disk: &MemoryStorage, log: FramedLog, found: &[Entry]) {
 }
 
 #[test]
-fn a_crash_at_any_point_of_a_cut_leaves_the_old_log_or_the_new_one() {
+fn crash_during_truncation_or_purge_leaves_the_old_or_the_new_log() {
     let mut states = 0;
-    for (story, cut) in CUTS {
+    for (case, cut) in CUTS {
         let recording = Recording::new(MemoryStorage::new());
         let log = open_on(Arc::new(recording.clone()));
         fill(&log, 1, 30);
         let old = contents(&log);
         let between = {
-            // With two truncations, the log between them is possible as well.
+            // With two truncations, the intermediate log is also a valid result.
             let disk = MemoryStorage::new();
             let log = open(&disk);
             fill(&log, 1, 30);
-            if story == "two cuts" {
+            if case == "two truncations" {
                 log.truncate_after(29).unwrap();
             }
             contents(&log)
@@ -88,8 +88,8 @@ fn a_crash_at_any_point_of_a_cut_leaves_the_old_log_or_the_new_one() {
             for disk in crashes(&player.disk, &mut random) {
                 let copy = disk.after_kill();
                 let broken = |what: &str| -> ! {
-                    let folder = keep_for_a_person(&copy, "framed_log");
-                    panic!("{story}, after note {number} ({note:?}): {what}; see {}", folder.display())
+                    let folder = save_for_debugging(&copy, "framed_log");
+                    panic!("{case}, after note {number} ({note:?}): {what}; see {}", folder.display())
                 };
                 let log = try_open(&disk).unwrap_or_else(|error| broken(&error.to_string()));
                 let found = contents(&log);
@@ -99,7 +99,7 @@ fn a_crash_at_any_point_of_a_cut_leaves_the_old_log_or_the_new_one() {
                 if !is_old && (!is_new || is_empty_new) {
                     broken(&format!("found {:?}", found.iter().map(|entry| entry.sequence).collect::<Vec<_>>()));
                 }
-                goes_on(&disk, log, &found);
+                assert_still_works(&disk, log, &found);
                 states += 1;
             }
         }
@@ -107,15 +107,15 @@ fn a_crash_at_any_point_of_a_cut_leaves_the_old_log_or_the_new_one() {
     assert!(states > 500, "only {states} states");
 }
 
-/// Every call of a truncation or purge fails, once or permanently. After an error, the log must be the old or the new
-/// one; without an error, the new one.
+/// Fails each storage call of a truncation or purge, once or permanently. After an error, the log must be the old or
+/// the new one. After success, it must be the new one.
 #[test]
-fn every_failing_call_of_a_cut_leaves_the_old_log_or_the_new_one() {
+fn io_error_during_truncation_or_purge_leaves_the_old_or_the_new_log() {
     const EIO: i32 = 5;
     const EINTR: i32 = 4;
     const ENOSPC: i32 = 28;
     let mut errors = 0;
-    for (story, cut) in CUTS.into_iter().filter(|(story, _)| *story != "two cuts") {
+    for (case, cut) in CUTS.into_iter().filter(|(case, _)| *case != "two truncations") {
         let run = |fault: Option<Fault>| {
             let disk = MemoryStorage::new();
             let log = open(&disk);
@@ -131,11 +131,11 @@ fn every_failing_call_of_a_cut_leaves_the_old_log_or_the_new_one() {
             let new = if result.is_ok() { contents(&log) } else { Vec::new() };
             if let Err(error) = &result {
                 let found = contents(&log);
-                assert!(found == old || log.fatal().is_some(), "{story}, {fault:?}: {error}");
-                // A permanent fault soon affects the log's own threads as well.
+                assert!(found == old || log.fatal().is_some(), "{case}, {fault:?}: {error}");
+                // A permanent fault can also poison the log through a background thread.
                 let is_poisoned = matches!(error, Error::Poisoned { .. });
                 let may_differ = fault.is_some_and(|fault| fault.for_ever) && !is_poisoned;
-                assert!(log.fatal().is_some() == is_poisoned || may_differ, "{story}, {fault:?}: {error}");
+                assert!(log.fatal().is_some() == is_poisoned || may_differ, "{case}, {fault:?}: {error}");
             }
             (disk, faulty.calls(), old, new, Some(result))
         };
@@ -149,12 +149,12 @@ fn every_failing_call_of_a_cut_leaves_the_old_log_or_the_new_one() {
                     let fault = Fault { call, kind, for_ever };
                     let (disk, _, old, _, result) = run(Some(fault));
                     for disk in [disk.after_power_loss(|| false), disk.after_kill()] {
-                        let log = try_open(&disk).unwrap_or_else(|error| panic!("{story}, {fault:?}: {error}"));
+                        let log = try_open(&disk).unwrap_or_else(|error| panic!("{case}, {fault:?}: {error}"));
                         let found = contents(&log);
                         match &result {
-                            Some(Ok(())) => assert_eq!(found, new, "{story}, {fault:?}"),
-                            Some(Err(_)) => assert!(found == old || found == new, "{story}, {fault:?}"),
-                            None => assert_eq!(found, old, "{story}, {fault:?}"),
+                            Some(Ok(())) => assert_eq!(found, new, "{case}, {fault:?}"),
+                            Some(Err(_)) => assert!(found == old || found == new, "{case}, {fault:?}"),
+                            None => assert_eq!(found, old, "{case}, {fault:?}"),
                         }
                     }
                     errors += u64::from(matches!(result, Some(Err(_))));
@@ -162,5 +162,5 @@ fn every_failing_call_of_a_cut_leaves_the_old_log_or_the_new_one() {
             }
         }
     }
-    assert!(errors > 100, "only {errors} cuts failed");
+    assert!(errors > 100, "only {errors} truncations and purges failed");
 }

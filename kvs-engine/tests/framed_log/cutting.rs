@@ -17,11 +17,11 @@ use crate::support::{content_of, used_bytes, wait_until};
 fn reopenings(storage: &MemoryStorage) -> [(&'static str, MemoryStorage); 3] {
     let clean = storage.after_kill();
     drop(open(&clean));
-    [("clean end", clean), ("kill", storage.after_kill()), ("power loss", storage.after_power_loss(|| false))]
+    [("clean shutdown", clean), ("kill", storage.after_kill()), ("power loss", storage.after_power_loss(|| false))]
 }
 
 #[test]
-fn a_log_is_cut_at_any_entry_and_goes_on_there() {
+fn log_can_be_truncated_at_any_entry_and_appended_to() {
     for after in 0..=30 {
         let storage = MemoryStorage::new();
         let log = open(&storage);
@@ -36,14 +36,14 @@ fn a_log_is_cut_at_any_entry_and_goes_on_there() {
         let expected = [entries(1, 1, after), entries(2, after + 1, after + 12)].concat();
         assert_eq!(contents(&log), expected, "after {after}");
         for (how, disk) in reopenings(&storage) {
-            assert_eq!(contents(&open(&disk)), expected, "after {after}, gone on, {how}");
+            assert_eq!(contents(&open(&disk)), expected, "after {after} and more appends, {how}");
         }
     }
 }
 
 /// A segment may have the maximum size already. If a truncation made it longer, the log could not be opened again.
 #[test]
-fn a_cut_makes_no_segment_longer() {
+fn truncation_never_lengthens_a_segment() {
     let storage = MemoryStorage::new();
     let log = open(&storage);
     for _ in 0..100 {
@@ -52,7 +52,7 @@ fn a_cut_makes_no_segment_longer() {
     // About 90 entries fill the first segment.
     for after in (80..100).rev() {
         log.truncate_after(after).unwrap();
-        // Copy the directory at one moment, because the next segment is prepared meanwhile.
+        // Work on a snapshot of the directory, because the log prepares the next segment concurrently.
         let disk = storage.after_kill();
         for name in segments(&disk) {
             let length = disk.open(&name).unwrap().length().unwrap();
@@ -61,9 +61,10 @@ fn a_cut_makes_no_segment_longer() {
     }
 }
 
-/// A user's files have the names of the next segments, which the copy of the remaining entries would get.
+/// A truncation copies the remaining entries into a new segment. Here, foreign files already have the next segment
+/// names.
 #[test]
-fn a_cut_passes_by_names_that_are_taken() {
+fn truncation_skips_file_names_that_are_taken() {
     let storage = MemoryStorage::new();
     let log = open(&storage);
     wait_until("the next segment is prepared", || segments(&storage).len() == 2);
@@ -83,23 +84,22 @@ fn a_cut_passes_by_names_that_are_taken() {
     }
 }
 
-/// The log's own thread, which commits if no caller waits, must not use sequences from before the truncation to count
-/// queued records.
+/// The background thread commits when no caller waits. After a truncation, it must not count queued records with the
+/// old sequences.
 #[test]
-fn the_logs_thread_goes_on_behind_a_cut() {
+fn background_commits_continue_after_truncation() {
     let log = open(&MemoryStorage::new());
     fill(&log, 1, 30);
     log.truncate_after(5).unwrap();
-    let (sender, told) = std::sync::mpsc::channel();
+    let (sender, notified) = std::sync::mpsc::channel();
     let sequence = log.enqueue(&payload(2, 6)).unwrap();
     log.when_durable(sequence, move |result| sender.send(result).unwrap()).unwrap();
-    assert_eq!(told.recv_timeout(Duration::from_secs(60)).expect("it is notified").unwrap(), 6);
+    assert_eq!(notified.recv_timeout(Duration::from_secs(60)).expect("the callback runs").unwrap(), 6);
 }
 
-/// Even if no sync was requested, a truncation makes the remaining entries durable: after it returned, a power loss
-/// must not remove any.
+/// A truncation makes the remaining entries durable, even if no fsync was requested.
 #[test]
-fn what_a_cut_keeps_is_durable_whatever_the_policy() {
+fn truncation_makes_remaining_entries_durable_under_any_sync_policy() {
     for after in [26, 27, 29] {
         let storage = MemoryStorage::new();
         let options = LogOptions { sync: SyncPolicy::Os, ..options() };
@@ -113,14 +113,13 @@ fn what_a_cut_keeps_is_durable_whatever_the_policy() {
     }
 }
 
-/// Truncations in a sealed segment, and in one that still waits for sealing.
 #[test]
-fn a_log_is_cut_in_what_is_sealed_and_in_what_is_not_yet() {
+fn truncation_works_in_sealed_and_unsealed_segments() {
     let storage = MemoryStorage::new();
     let log = open(&storage);
     fill(&log, 1, 40);
     drop(log);
-    // The opening has found segments 1 to 5 sealed, and reopened the last one.
+    // On reopening, segments 1 to 5 are sealed, and the last segment is active again.
     let log = open(&storage);
     for (history, after) in [(2, 33), (3, 12), (4, 9), (5, 8), (6, 1)] {
         log.truncate_after(after).unwrap();
@@ -135,7 +134,7 @@ fn a_log_is_cut_in_what_is_sealed_and_in_what_is_not_yet() {
 }
 
 #[test]
-fn cutting_behind_the_end_changes_nothing_and_below_the_beginning_is_refused() {
+fn truncation_past_the_end_is_a_no_op_and_before_the_start_is_refused() {
     let storage = MemoryStorage::new();
     let log = open(&storage);
     log.truncate_after(0).unwrap();
@@ -156,13 +155,13 @@ fn cutting_behind_the_end_changes_nothing_and_below_the_beginning_is_refused() {
 /// Callers that wait for a removed entry must be notified before the truncation, and not again for the entry that
 /// replaces it.
 #[test]
-fn nothing_is_cut_before_everybody_was_told_of_it() {
+fn truncation_waits_for_pending_callbacks() {
     let storage = MemoryStorage::new();
     let cutting = Arc::new(AtomicBool::new(false));
     let log = {
         let cutting = Arc::clone(&cutting);
         open_on(Hooked::new(&storage, move |call, name| {
-            // The first two segments are those of an empty log.
+            // An empty log has segments 1 and 2, so the truncation creates segment 3.
             if call == "create" && name == "00000003.log" {
                 cutting.store(true, Ordering::SeqCst);
             }
@@ -170,31 +169,31 @@ fn nothing_is_cut_before_everybody_was_told_of_it() {
         }))
     };
     wait_until("the next segment is prepared", || segments(&storage).len() == 2);
-    let (entered, told) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+    let (entered, notified) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     for number in 1..=5 {
-        let (entered, told, cutting) = (Arc::clone(&entered), Arc::clone(&told), Arc::clone(&cutting));
+        let (entered, notified, cutting) = (Arc::clone(&entered), Arc::clone(&notified), Arc::clone(&cutting));
         log.submit(&payload(1, number), move |result| {
             entered.store(true, Ordering::SeqCst);
-            // Long enough for a truncation that does not wait.
+            // A truncation that does not wait for this callback would start within this time.
             let deadline = Instant::now() + Duration::from_millis(100);
             while !cutting.load(Ordering::SeqCst) && Instant::now() < deadline {
                 std::thread::sleep(Duration::from_millis(1));
             }
             assert!(!cutting.load(Ordering::SeqCst), "truncated while {number} was being notified");
             assert_eq!(result.unwrap(), number);
-            told.fetch_add(1, Ordering::SeqCst);
+            notified.fetch_add(1, Ordering::SeqCst);
         })
         .unwrap();
     }
-    wait_until("the first call is made", || entered.load(Ordering::SeqCst));
+    wait_until("the first callback runs", || entered.load(Ordering::SeqCst));
     log.truncate_after(2).unwrap();
-    assert_eq!(told.load(Ordering::SeqCst), 5);
+    assert_eq!(notified.load(Ordering::SeqCst), 5);
     assert_eq!(contents(&log), entries(1, 1, 2));
 }
 
-/// An append during a truncation must wait, and go after the new end, not into the part that is removed.
+/// An append during a truncation must wait, and then continue after the new last entry.
 #[test]
-fn an_append_during_a_cut_goes_behind_the_new_end() {
+fn append_during_truncation_follows_the_new_last_entry() {
     let storage = MemoryStorage::new();
     let cutting = Arc::new(AtomicBool::new(false));
     let appended = Arc::new(AtomicU64::new(0));
@@ -203,7 +202,7 @@ fn an_append_during_a_cut_goes_behind_the_new_end() {
         open_on(Hooked::new(&storage, move |call, name| {
             if call == "create" && name == "00000003.log" {
                 cutting.store(true, Ordering::SeqCst);
-                // Long enough for an append that does not wait.
+                // An append that does not wait for the truncation would finish within this time.
                 let deadline = Instant::now() + Duration::from_millis(200);
                 while appended.load(Ordering::SeqCst) == 0 && Instant::now() < deadline {
                     std::thread::sleep(Duration::from_millis(1));
@@ -217,7 +216,7 @@ fn an_append_during_a_cut_goes_behind_the_new_end() {
     let append = {
         let (log, cutting, appended) = (log.clone(), Arc::clone(&cutting), Arc::clone(&appended));
         std::thread::spawn(move || {
-            wait_until("the log is being cut", || cutting.load(Ordering::SeqCst));
+            wait_until("the truncation has started", || cutting.load(Ordering::SeqCst));
             appended.store(log.append(&payload(2, 4)).expect("the disk works"), Ordering::SeqCst);
         })
     };
@@ -232,7 +231,7 @@ fn an_append_during_a_cut_goes_behind_the_new_end() {
 /// Several threads append while the log is truncated again and again. Sequences must have no gaps, every entry that was
 /// appended after the last truncation must be there, and after a crash the log must have one of its earlier states.
 #[test]
-fn others_append_while_the_end_moves() {
+fn concurrent_appends_and_truncations_leave_no_gaps() {
     let storage = MemoryStorage::new();
     let log = open(&storage);
     let stop = Arc::new(AtomicBool::new(false));
@@ -257,7 +256,7 @@ fn others_append_while_the_end_moves() {
         assert!(log.first_sequence() <= after);
     }
     stop.store(true, Ordering::SeqCst);
-    let appended: u64 = writers.into_iter().map(|writer| writer.join().expect("nothing went wrong")).sum();
+    let appended: u64 = writers.into_iter().map(|writer| writer.join().expect("the writer did not panic")).sum();
     assert!(appended > log.last_sequence(), "{appended} appended, {} left", log.last_sequence());
     let found = contents(&log);
     assert!(found.iter().map(|entry| entry.sequence).eq(1..=log.last_sequence()));
@@ -267,7 +266,7 @@ fn others_append_while_the_end_moves() {
 }
 
 #[test]
-fn purging_gives_whole_segments_back() {
+fn purge_deletes_whole_segments() {
     let storage = MemoryStorage::new();
     let log = open(&storage);
     fill(&log, 1, 40);
@@ -283,7 +282,7 @@ fn purging_gives_whole_segments_back() {
         assert!(matches!(error, Error::NotInLog { .. }), "{error}");
     }
     assert!(files >= 6, "{files} files");
-    wait_until("one file takes appends, and one is ready", || segments(&storage).len() == 2);
+    wait_until("only the active and the prepared segment remain", || segments(&storage).len() == 2);
     for (how, disk) in reopenings(&storage) {
         let found = open(&disk);
         assert_eq!(contents(&found), contents(&log), "{how}");
@@ -309,7 +308,7 @@ fn an_empty_log_keeps_its_next_sequence() {
 
 /// A snapshot from another node is ahead of the log, which must continue after the snapshot.
 #[test]
-fn a_log_begins_anew_behind_its_end() {
+fn purge_past_the_end_restarts_the_log_at_that_sequence() {
     let storage = MemoryStorage::new();
     let log = open(&storage);
     log.purge_before(1_000).unwrap();
@@ -326,20 +325,19 @@ fn a_log_begins_anew_behind_its_end() {
     }
 }
 
-/// No entry will have a skipped sequence, so its waiters would wait until the log is closed.
+/// A skipped sequence never gets an entry. Without a notification, its waiters would block until the log is closed.
 #[test]
-fn who_waits_for_a_sequence_that_a_purge_passes_over_is_told() {
+fn purge_wakes_waiters_for_purged_sequences() {
     let log = open(&MemoryStorage::new());
-    let (sender, told) = std::sync::mpsc::channel();
+    let (sender, notified) = std::sync::mpsc::channel();
     log.when_durable(10, move |result| sender.send(result).unwrap()).unwrap();
     log.purge_before(100).unwrap();
-    assert_eq!(told.recv_timeout(Duration::from_secs(10)).expect("it is notified").unwrap(), 10);
+    assert_eq!(notified.recv_timeout(Duration::from_secs(10)).expect("the callback runs").unwrap(), 10);
 }
 
-/// A caller may pass the highest number to remove everything. As the next sequence, it would make the log impossible to
-/// open.
+/// A caller might pass `u64::MAX` to remove everything. A log with such a next sequence could not be opened again.
 #[test]
-fn a_log_is_not_purged_up_to_a_sequence_that_no_log_gets_to() {
+fn purge_to_an_unreachable_sequence_is_refused() {
     let storage = MemoryStorage::new();
     let log = open(&storage);
     fill(&log, 1, 20);
@@ -355,7 +353,7 @@ fn a_log_is_not_purged_up_to_a_sequence_that_no_log_gets_to() {
 
 /// A purge needs a few hundred bytes for its manifest. It must work on a full disk, and so must a truncation.
 #[test]
-fn on_a_full_disk_reading_goes_on_and_cutting_makes_room() {
+fn reads_truncation_and_purge_work_on_a_full_disk() {
     let storage = MemoryStorage::new();
     let log = open(&storage);
     fill(&log, 1, 20);

@@ -1,4 +1,4 @@
-//! Shared by these tests: small logs, and entries that identify themselves.
+//! Helpers for these tests: logs with small segments, and entries that identify themselves.
 
 use std::sync::Arc;
 
@@ -22,12 +22,13 @@ pub(crate) fn open_on(storage: Arc<dyn Storage>) -> FramedLog {
     FramedLog::open_storage(storage, options()).expect("the log opens")
 }
 
-/// The payload of an entry: the history that wrote it, and about 500 bytes, so that seven entries fill a segment.
+/// A payload of about 500 bytes, so that seven entries fill a segment. `history` distinguishes entries that get the
+/// same sequence before and after a truncation.
 pub(crate) fn payload(history: u64, number: u64) -> Vec<u8> {
     format!(r#"{{"history":{history},"number":{number},"padding":"{}"}}"#, "x".repeat(450)).into_bytes()
 }
 
-/// Appends entries up to a sequence, each with its sequence as number, and makes them durable together.
+/// Appends entries up to the sequence `last` and flushes them. Each payload contains its sequence.
 pub(crate) fn fill(log: &FramedLog, history: u64, last: u64) {
     for sequence in log.last_sequence() + 1..=last {
         assert_eq!(log.enqueue(&payload(history, sequence)).expect("the disk works"), sequence);

@@ -1,4 +1,4 @@
-//! Compares random operations, with every kind of restart, with a list of entries.
+//! Compares the log with a list of entries, under random operations and every kind of restart.
 
 use kvs_engine::Error;
 use kvs_engine::log::{Entry, FramedLog, ReadLimits};
@@ -39,7 +39,7 @@ impl Model {
         self.durable = self.entries.len();
     }
 
-    /// Purges the log and takes over what is left, which may be more than requested.
+    /// Purges the log and adopts its new first sequence, because a purge may keep more entries than requested.
     fn purge(&mut self, log: &FramedLog, before: u64) {
         log.purge_before(before).expect("the disk works");
         if before >= self.next {
@@ -52,10 +52,15 @@ impl Model {
         self.durable = self.durable.saturating_sub(count);
     }
 
-    /// Takes over the entries that were found after a power loss: all durable ones, and possibly more.
+    /// Checks and adopts the entries found after a crash. They must include all durable entries.
     fn survive(&mut self, found: &[Entry], seed: u64) {
         assert!(self.entries.starts_with(found), "seed {seed}: found an entry that was never written");
-        assert!(found.len() >= self.durable, "seed {seed}: {} of {} durable ones are left", found.len(), self.durable);
+        assert!(
+            found.len() >= self.durable,
+            "seed {seed}: only {} of {} durable entries are left",
+            found.len(),
+            self.durable
+        );
         self.next -= (self.entries.len() - found.len()) as u64;
         self.entries.truncate(found.len());
         self.durable = found.len();
@@ -63,7 +68,7 @@ impl Model {
 }
 
 #[test]
-fn a_log_is_what_a_list_of_entries_is() {
+fn random_operations_agree_with_a_list_of_entries() {
     for seed in 0..if is_full() { 2_000 } else { 60 } {
         let mut random = Random(seed);
         let mut disk = MemoryStorage::new();

@@ -12,7 +12,7 @@ use crate::hooked::Hooked;
 use crate::support::{content_of, wait_until};
 
 #[test]
-fn a_read_keeps_to_its_limits_and_always_gets_on() {
+fn read_respects_its_limits_and_always_makes_progress() {
     let log = open(&MemoryStorage::new());
     fill(&log, 1, 30);
     let bytes = payload(1, 10).len();
@@ -29,7 +29,7 @@ fn a_read_keeps_to_its_limits_and_always_gets_on() {
 
 /// The writer can read entries while they are queued or being written.
 #[test]
-fn entries_that_are_not_durable_are_read_from_memory_by_who_asks_for_them() {
+fn read_appended_returns_entries_that_are_not_yet_durable() {
     let storage = MemoryStorage::new();
     let (shut, waiting) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
     let log = {
@@ -45,7 +45,7 @@ fn entries_that_are_not_durable_are_read_from_memory_by_who_asks_for_them() {
     fill(&log, 1, 2);
     shut.store(true, Ordering::SeqCst);
     log.submit(&payload(1, 3), |_| {}).unwrap();
-    wait_until("the third entry is at the disk", || waiting.load(Ordering::SeqCst));
+    wait_until("the write of the third entry has started", || waiting.load(Ordering::SeqCst));
     log.enqueue(&payload(1, 4)).unwrap();
     log.enqueue(&payload(1, 5)).unwrap();
     assert_eq!(contents(&log), entries(1, 1, 2));
@@ -57,10 +57,9 @@ fn entries_that_are_not_durable_are_read_from_memory_by_who_asks_for_them() {
     assert_eq!(contents(&log), entries(1, 1, 5));
 }
 
-/// Flips every bit of every file of a running log, one after another: a read must report the damaged entry, or return
-/// it unchanged.
+/// Flips every bit of every entry of an open log, one after another. A read must report each flip as corruption.
 #[test]
-fn no_flipped_bit_is_read() {
+fn read_detects_every_flipped_bit() {
     let storage = MemoryStorage::new();
     let options = LogOptions { segment_bytes: 4 * 1024, ..options() };
     let log = FramedLog::open_storage(Arc::new(storage.clone()), options).unwrap();
@@ -96,7 +95,7 @@ fn no_flipped_bit_is_read() {
 
 /// A truncation must not copy a damaged entry. It fails, and the log stays unchanged.
 #[test]
-fn what_is_damaged_is_not_copied() {
+fn truncation_does_not_copy_a_damaged_entry() {
     let storage = MemoryStorage::new();
     let log = open(&storage);
     fill(&log, 1, 5);
@@ -113,11 +112,11 @@ fn what_is_damaged_is_not_copied() {
     assert_eq!(contents(&log), entries(1, 1, 3));
 }
 
-/// Readers run continuously while histories replace each other: each history keeps the entries before its beginning and
-/// replaces the others. All entries of one read must come from one state of the log.
+/// Readers run continuously while the log is repeatedly truncated and refilled; each refill is a new history. All
+/// entries of one read must come from one state of the log.
 #[test]
-fn a_read_sees_one_state_while_the_end_moves() {
-    /// Where each history begins: some near the beginning of the log, some near the end.
+fn read_sees_a_consistent_state_during_truncations() {
+    /// The last sequence that the truncation before `history` keeps. It varies between 20 and 42.
     fn kept(history: u64) -> u64 {
         20 + history * 7 % 23
     }
@@ -148,7 +147,7 @@ fn a_read_sees_one_state_while_the_end_moves() {
                         let replaced_by = (history + 1..=newest).find(|later| *sequence > kept(*later));
                         assert_eq!(
                             replaced_by, None,
-                            "sequence {sequence} is of history {history}, seen with {newest}"
+                            "sequence {sequence} of history {history} was read together with history {newest}"
                         );
                     }
                     reads.fetch_add(1, Ordering::SeqCst);

@@ -1,4 +1,4 @@
-//! The result and the files of a store after a close.
+//! Tests the result of `close` and the release of the directory lock.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::kvs_recovery::{open, options};
 
 /// Remaining handles, for example in a thread that ends late, must not keep the directory locked.
 #[test]
-fn a_closed_store_lets_go_of_its_folder() {
+fn close_unlocks_the_directory() {
     let storage = MemoryStorage::new();
     let store = open(&storage).unwrap();
     store.set("key-1", "value").unwrap();
@@ -19,22 +19,22 @@ fn a_closed_store_lets_go_of_its_folder() {
     assert_eq!(next.get("key-1").unwrap(), Some(b"value".to_vec()));
 }
 
-/// Every call of `close` must return how the store was closed.
+/// Every call of `close` must return the result of the first call.
 #[test]
 fn closing_a_poisoned_store_fails_each_time() {
     let opened = |fault| {
         let faulty = FaultyStorage::new(Arc::new(MemoryStorage::new()), fault);
         (faulty.clone(), KvStore::open_storage(Arc::new(faulty), options()))
     };
-    // The store prepares the ballast and the next segment in the background. So every call fails from the one on at
-    // which the store is open.
+    // The store prepares the ballast and the next segment in the background. So count the calls of an opening, and let
+    // the fault begin well after them.
     let (faulty, store) = opened(None);
     drop(store.unwrap());
     let call = faulty.calls() * 2;
     let (_, store) = opened(Some(Fault { call, kind: FaultKind::Errno(5), for_ever: true }));
     let store = store.unwrap();
     let mut sets = 0..10_000;
-    let refused = sets.find_map(|number| store.set(format!("key-{number}"), "value").err()).expect("a call that fails");
+    let refused = sets.find_map(|number| store.set(format!("key-{number}"), "value").err()).expect("a set fails");
     assert!(matches!(refused, Error::Poisoned { .. }), "{refused}");
     for _ in 0..3 {
         assert!(matches!(store.close(), Err(Error::Poisoned { .. })));

@@ -11,7 +11,7 @@ use crate::kvs_recovery::{contents, open, options, segments};
 use crate::support::{content_of, wait_until};
 
 #[test]
-fn compaction_gives_space_back_while_the_store_serves() {
+fn compaction_frees_space_while_the_store_serves() {
     let storage = MemoryStorage::new();
     let store = open(&storage).unwrap();
     for round in 0..200 {
@@ -19,7 +19,7 @@ fn compaction_gives_space_back_while_the_store_serves() {
             store.set(format!("key-{key}"), format!("value of round {round}")).unwrap();
         }
     }
-    wait_until("space is given back", || store.stats().disk_bytes <= 96 * 1024);
+    wait_until("space is freed", || store.stats().disk_bytes <= 96 * 1024);
     let stats = store.stats();
     assert!(stats.compactions > 0 && stats.compaction_reclaimed_bytes > 100_000, "{stats:?}");
     let model = contents(&store);
@@ -55,10 +55,10 @@ fn a_removed_key_stays_removed_through_any_number_of_compactions() {
     assert!(stats.dead_bytes < 200, "removals of keys that no segment holds are dropped: {stats:?}");
 }
 
-/// The segment with the value of a removed key.
+/// The kind of segment that contains the value of the removed key.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Holder {
-    /// A segment as it was appended.
+    /// A segment that was never compacted.
     Appended,
     /// The output of a compaction before the removal.
     Compacted,
@@ -66,9 +66,10 @@ enum Holder {
     BeingCompacted,
 }
 
-/// The value is in a segment whose records are nearly all live, so it is not compacted. The removal is in one that is.
+/// The value is in a segment whose records are nearly all live, so that segment is not compacted. The removal is in a
+/// segment that is compacted.
 #[test]
-fn a_removal_stays_while_an_untouched_segment_holds_the_value() {
+fn removal_is_kept_while_an_older_segment_holds_the_value() {
     for holder in [Holder::Appended, Holder::Compacted, Holder::BeingCompacted] {
         let storage = MemoryStorage::new();
         let remover: Arc<Mutex<Option<KvStore>>> = Arc::default();
@@ -76,15 +77,15 @@ fn a_removal_stays_while_an_untouched_segment_holds_the_value() {
             let (remover, asker, syncs) = (Arc::clone(&remover), std::thread::current().id(), AtomicU64::new(0));
             Hooked::new(&storage, move |call, name| {
                 let is_output = call == "sync" && name.ends_with(".log") && std::thread::current().id() == asker;
-                // The header of an output is synced first, and later all copied records.
+                // A compaction fsyncs its output twice: after the header, and after copying all records.
                 if is_output && remover.lock().unwrap().is_some() && syncs.fetch_add(1, Ordering::SeqCst) == 1 {
                     let store = remover.lock().unwrap().take();
-                    store.expect("it was there").remove("removed").unwrap();
+                    store.expect("the store is set").remove("removed").unwrap();
                 }
                 Ok(())
             })
         };
-        // Late enough that the removal's segment is checked in its sealed state.
+        // A high threshold, so that the removal's segment is sealed before a compaction considers it.
         let late = Options { compaction_threshold_bytes: 16 * 1024, ..options() };
         let store = KvStore::open_storage(hooked, late).unwrap();
         store.set("removed", "comes back if its removal is dropped too early").unwrap();
@@ -105,10 +106,10 @@ fn a_removal_stays_while_an_untouched_segment_holds_the_value() {
             }
             Holder::BeingCompacted => assert!(remover.lock().unwrap().is_none(), "nothing was copied"),
         }
-        // Copy the directory at one moment, because compactions delete files.
+        // Work on a snapshot of the directory, because compactions delete files.
         let now = storage.after_kill();
         let has_removal = |name: &String| String::from_utf8_lossy(&content_of(&now, name)).contains("\"rm\"");
-        let compacted = segments(&now).into_iter().find(has_removal).expect("it was acknowledged");
+        let compacted = segments(&now).into_iter().find(has_removal).expect("a segment contains the removal");
         let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
         for round in 0.. {
             assert!(std::time::Instant::now() < deadline, "{holder:?}: the removal's segment is not compacted");
@@ -117,7 +118,8 @@ fn a_removal_stays_while_an_untouched_segment_holds_the_value() {
             let names = segments(&disk);
             let holds_value = |name: &String| String::from_utf8_lossy(&content_of(&disk, name)).contains("comes back");
             assert!(names.iter().any(holds_value), "{holder:?}: the value was rewritten too, so this tests nothing");
-            // A checkpoint would include the removal. It might be damaged, and then only the log counts.
+            // Delete the checkpoint, which would also record the removal. The log alone must be correct, because a
+            // checkpoint can be damaged.
             let _ = disk.remove("CHECKPOINT");
             assert_eq!(open(&disk).unwrap().get("removed").unwrap(), None, "{holder:?}, round {round}");
             if !names.contains(&compacted) {
@@ -136,7 +138,7 @@ fn wait_for_compaction(store: &KvStore) {
 /// The old values are in a sealed segment. The new ones are acknowledged, but not synced because of the policy. A
 /// compaction may drop the old ones only after it has made the new ones durable.
 #[test]
-fn a_compaction_drops_nothing_whose_successor_is_not_durable() {
+fn compaction_makes_new_values_durable_before_dropping_old_ones() {
     let storage = MemoryStorage::new();
     let policy = Options { sync: kvs_engine::SyncPolicy::Os, compaction_threshold_bytes: 4 * 1024, ..options() };
     let open = |disk: &MemoryStorage| KvStore::open_storage(Arc::new(disk.clone()), policy.clone()).unwrap();

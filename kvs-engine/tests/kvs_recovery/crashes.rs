@@ -12,7 +12,7 @@ use crate::kvs_recovery::{contents, open, options, segments, step};
 use crate::support::{Model, Random, content_of, replace, wait_until};
 
 #[test]
-fn what_is_acknowledged_survives_a_clean_restart() {
+fn acknowledged_writes_survive_a_clean_restart() {
     let storage = MemoryStorage::new();
     let mut random = Random(1);
     let mut model = Model::new();
@@ -28,7 +28,7 @@ fn what_is_acknowledged_survives_a_clean_restart() {
 }
 
 #[test]
-fn what_is_acknowledged_survives_the_death_of_the_process() {
+fn acknowledged_writes_survive_a_process_crash() {
     let storage = MemoryStorage::new();
     let mut random = Random(2);
     let mut model = Model::new();
@@ -43,10 +43,10 @@ fn what_is_acknowledged_survives_the_death_of_the_process() {
     }
 }
 
-/// The last file is not sealed, and several threads read its records, 1,000 at a time. In whatever order they do so,
-/// the last record of a key applies, even if it removes the key.
+/// Several threads replay the unsealed last segment in chunks of about 1,000 records. In any order of the chunks, the
+/// last record of a key must win, even if it is a removal.
 #[test]
-fn the_last_record_of_a_key_decides_whoever_reads_it() {
+fn last_record_of_a_key_wins_in_parallel_replay() {
     let disk = MemoryStorage::new();
     // All records are in one file, and there is no checkpoint.
     let (segment_bytes, checkpoint_bytes, compaction_threshold_bytes) = (1024 * 1024, u64::MAX, u64::MAX);
@@ -72,10 +72,10 @@ fn the_last_record_of_a_key_decides_whoever_reads_it() {
     }
 }
 
-/// The power fails after a random number of acknowledged operations. Unsynced data is kept or lost for each sector and
-/// each name separately, in many combinations.
+/// The power fails after a random number of acknowledged operations. Each unsynced sector and directory entry is kept
+/// or lost independently, in many combinations.
 #[test]
-fn what_is_acknowledged_survives_the_loss_of_power() {
+fn acknowledged_writes_survive_power_loss() {
     for seed in 0..60 {
         let mut random = Random(seed);
         let storage = MemoryStorage::new();
@@ -97,10 +97,10 @@ fn what_is_acknowledged_survives_the_loss_of_power() {
     }
 }
 
-/// The power fails while many writers are active. All acknowledged values of each writer must be there, and of pending
-/// writes only complete records.
+/// The power fails while several writers are active. Each writer's last acknowledged value, or a complete newer one,
+/// must survive.
 #[test]
-fn writers_in_flight_lose_nothing_acknowledged_to_the_loss_of_power() {
+fn acknowledged_writes_of_concurrent_writers_survive_power_loss() {
     for seed in 0..20_u64 {
         let storage = MemoryStorage::new();
         let store = open(&storage).unwrap();
@@ -130,16 +130,19 @@ fn writers_in_flight_lose_nothing_acknowledged_to_the_loss_of_power() {
         writers.into_iter().for_each(|writer| writer.join().unwrap());
         let found = open(&disk).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
         for (writer, before) in before.iter().enumerate() {
-            let value = found.get(format!("writer-{writer}")).unwrap().expect("it was acknowledged");
+            let value = found.get(format!("writer-{writer}")).unwrap().expect("the write was acknowledged");
             let value: u64 = String::from_utf8(value).unwrap().parse().expect("a whole value");
-            assert!(value >= *before, "seed {seed}: writer {writer} had {before} acknowledged and finds {value}");
+            assert!(
+                value >= *before,
+                "seed {seed}: writer {writer} had {before} acknowledged, but the store has {value}"
+            );
         }
     }
 }
 
 /// A crash during a write leaves a part of a line, of any length.
 #[test]
-fn a_torn_tail_is_cut_at_every_byte() {
+fn torn_tail_of_any_length_is_truncated() {
     let storage = MemoryStorage::new();
     let store = open(&storage).unwrap();
     store.set("key-1", "stays").unwrap();
@@ -162,12 +165,11 @@ fn a_torn_tail_is_cut_at_every_byte() {
     }
 }
 
-/// The power fails during two writes: the last record of a segment, whose end is missing, and the first record of the
-/// next segment. The second one must be removed with the first, and nothing of the first may remain after the new end
-/// of the log.
+/// The power fails during two writes: the last record of a segment is torn, and the first record of the next segment is
+/// complete. Recovery must drop both records, and leave no bytes of the torn one after the new end of the log.
 #[test]
-fn a_torn_tail_takes_the_next_segment_with_it() {
-    // Without a checkpoint, which would say that both records were durable.
+fn torn_tail_also_discards_the_next_segment() {
+    // Disable checkpoints, because a checkpoint would mark both records as durable.
     let options = Options { checkpoint_bytes: u64::MAX, ..options() };
     let open = |disk: &MemoryStorage| KvStore::open_storage(Arc::new(disk.clone()), options.clone()).unwrap();
     let disk = MemoryStorage::new();
@@ -234,9 +236,10 @@ fn a_crash_at_any_step_of_an_opening_loses_nothing() {
     }
 }
 
-/// A crash can leave a manifest whose new name is not durable, and files that only the previous one lists.
+/// After a crash, the rename of the manifest may not be durable yet. Files that only the previous manifest lists must
+/// be kept until the directory is fsynced.
 #[test]
-fn an_opening_removes_nothing_before_names_are_durable() {
+fn opening_fsyncs_the_directory_before_deleting_files() {
     let disk = MemoryStorage::new();
     open(&disk).unwrap().close().unwrap();
     disk.create("00000099.log").unwrap();
@@ -247,11 +250,11 @@ fn an_opening_removes_nothing_before_names_are_durable() {
         if is_early { Err(std::io::Error::other("too early")) } else { Ok(()) }
     });
     KvStore::open_storage(storage, options()).unwrap();
-    assert!(disk.open("00000099.log").is_err(), "it is removed");
+    assert!(disk.open("00000099.log").is_err(), "the orphan file must be deleted");
 }
 
 #[test]
-fn a_process_that_dies_again_and_again_leaves_no_heap_of_segments() {
+fn repeated_crashes_do_not_accumulate_segments() {
     let mut disk = MemoryStorage::new();
     for round in 0..30 {
         let store = open(&disk).unwrap();

@@ -1,4 +1,4 @@
-//! The directory: which processes may open it, which other files it may contain, and what its log files must contain.
+//! Tests the data directory: locking, foreign and missing files, and the contents of the log files.
 
 use std::sync::Arc;
 
@@ -8,10 +8,9 @@ use kvs_engine::{Error, KvStore, KvsEngine as _, Limits, Options};
 use crate::kvs_recovery::{contents, open, options, segments};
 use crate::support::wait_until;
 
-/// A user's directory, and a user's file that was created while the store was open, have the names of the next log
-/// files.
+/// Foreign entries have the names of the next segments: a directory, and files created while the store is open.
 #[test]
-fn names_that_are_taken_are_passed_by() {
+fn file_names_that_are_taken_are_skipped() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::create_dir(folder.path().join("00000001.log")).unwrap();
     let store = KvStore::open_with(folder.path(), options()).unwrap();
@@ -30,7 +29,7 @@ fn names_that_are_taken_are_passed_by() {
 
 /// The ballast file has no data: if it can't be opened, it must be replaced.
 #[test]
-fn a_reserve_that_leads_nowhere_stops_no_writes() {
+fn dangling_ballast_symlink_does_not_block_writes() {
     let folder = tempfile::tempdir().unwrap();
     let open = || KvStore::open_with(folder.path(), options());
     let path = folder.path().join("RESERVE.compaction");
@@ -47,7 +46,7 @@ fn a_reserve_that_leads_nowhere_stops_no_writes() {
     link();
     let report = kvs_engine::verify::verify(folder.path()).unwrap();
     assert!(report.is_sound() && report.findings.len() == 1, "{report:?}");
-    // A directory belongs to a user, and may have contents.
+    // A directory with the ballast's name may contain a user's files, so the store must not replace it.
     std::fs::remove_file(&path).and_then(|()| std::fs::create_dir(&path)).unwrap();
     let error = open().unwrap_err().to_string();
     assert!(error.contains("RESERVE.compaction") && error.contains("move it away"), "{error}");
@@ -63,7 +62,7 @@ fn a_missing_file_is_corruption() {
     for name in segments(&storage).into_iter().chain(["MANIFEST".to_owned()]) {
         let disk = storage.after_kill();
         disk.remove(&name).unwrap();
-        // No manifest lists this file, and it may be the only data that a user still has.
+        // No manifest lists this file, but it may hold the user's only remaining data.
         disk.create("00000099.log").unwrap();
         let left = disk.list().unwrap();
         let error = open(&disk).unwrap_err();
@@ -71,12 +70,12 @@ fn a_missing_file_is_corruption() {
         assert!(error.to_string().contains("missing"), "{name}: {error}");
         assert_eq!(disk.list().unwrap(), left, "{name}: no file of a refused directory may be deleted");
     }
-    // Delete all segments: the ballast file alone shows that this is not a new directory.
+    // Delete all segments and the manifest. The ballast file alone shows that the directory is not new.
     let disk = storage.after_kill();
     segments(&disk).iter().chain([&"MANIFEST".to_owned()]).for_each(|name| disk.remove(name).unwrap());
     let _ = disk.create("RESERVE.compaction");
     let error = open(&disk).unwrap_err();
-    assert!(matches!(error, Error::Corruption { .. }), "an empty store begins: {error}");
+    assert!(matches!(error, Error::Corruption { .. }), "the directory must not open as an empty store: {error}");
     // In a new directory, another program's file can't be distinguished from a segment with a damaged header. So the
     // user must decide.
     let disk = MemoryStorage::new();
@@ -87,7 +86,7 @@ fn a_missing_file_is_corruption() {
 
 /// A file that became huge is reported as damaged, and no memory is allocated for it.
 #[test]
-fn a_sealed_file_that_became_longer_is_corruption_however_long_it_is() {
+fn oversized_sealed_segment_is_corruption() {
     let folder = tempfile::tempdir().unwrap();
     let store = KvStore::open(folder.path()).unwrap();
     store.set("key", "value").unwrap();
@@ -99,10 +98,10 @@ fn a_sealed_file_that_became_longer_is_corruption_however_long_it_is() {
     assert!(matches!(refused, Error::Corruption { .. }), "{refused}");
 }
 
-/// For example, a backup was restored while the server was still running: each of the two stores must use only its own
-/// files.
+/// The directory is moved and another store takes its path, as when a backup is restored while the server is running.
+/// Each store must use only its own files.
 #[test]
-fn a_store_whose_folder_is_moved_goes_on_in_it() {
+fn store_keeps_using_its_directory_after_a_move() {
     let here = tempfile::tempdir().unwrap();
     let path = |name: &str| here.path().join(name);
     let write = |store: &KvStore, word: &str| {
@@ -134,7 +133,7 @@ fn a_store_whose_folder_is_moved_goes_on_in_it() {
 }
 
 #[test]
-fn a_folder_is_open_once() {
+fn open_directory_cannot_be_opened_again() {
     let folder = tempfile::tempdir().unwrap();
     let store = KvStore::open(folder.path()).unwrap();
     let error = KvStore::open(folder.path()).unwrap_err();
@@ -145,7 +144,7 @@ fn a_folder_is_open_once() {
 
 /// The directory of a sled store must be refused before anything is written to it.
 #[test]
-fn a_folder_of_sled_is_refused_untouched() {
+fn sled_directory_is_refused_and_left_unchanged() {
     let folder = tempfile::tempdir().unwrap();
     for name in ["conf", "db"] {
         std::fs::write(folder.path().join(name), "precious").unwrap();
@@ -158,7 +157,7 @@ fn a_folder_of_sled_is_refused_untouched() {
         .map(|entry| entry.unwrap().file_name().into_string().unwrap())
         .collect();
     names.sort();
-    assert_eq!(names, ["LOCK", "conf", "db"], "nothing but the lock was written");
+    assert_eq!(names, ["LOCK", "conf", "db"], "only the lock file may be created");
 }
 
 #[test]
@@ -187,7 +186,7 @@ fn the_log_can_be_read_with_common_tools() {
 }
 
 #[test]
-fn a_value_larger_than_a_segment_gets_one_of_its_own() {
+fn value_larger_than_a_segment_gets_its_own_segment() {
     let storage = MemoryStorage::new();
     let limits = Limits { value_bytes: 4 * 1024 * 1024, ..Limits::default() };
     let large = Options { limits, ..options() };

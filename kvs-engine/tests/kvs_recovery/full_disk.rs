@@ -8,7 +8,7 @@ use kvs_engine::{Error, KvStore, KvsEngine as _, Options};
 use crate::kvs_recovery::{open, options};
 
 #[test]
-fn a_full_disk_refuses_sets_and_serves_the_rest() {
+fn full_disk_refuses_sets_but_allows_reads_and_removals() {
     let storage = MemoryStorage::new();
     let store = open(&storage).unwrap();
     storage.set_capacity(Some(96 * 1024));
@@ -32,7 +32,7 @@ fn a_full_disk_refuses_sets_and_serves_the_rest() {
             std::thread::sleep(std::time::Duration::from_millis(5));
         }
     }
-    store.compact().expect("compaction has its reserve");
+    store.compact().expect("a compaction can use the ballast");
     while let Err(error) = store.set("key-1", "there is room again") {
         assert!(matches!(error, Error::NoSpace), "{error}");
         assert!(std::time::Instant::now() < deadline, "writing did not resume by itself");
@@ -52,11 +52,11 @@ fn writing_resumes_as_soon_as_a_compaction_has_made_room() {
         KvStore::open_storage(Arc::new(storage.clone()), Options { compaction_threshold_bytes: u64::MAX, ..options() })
             .unwrap();
     storage.set_capacity(Some(96 * 1024));
-    // Few rounds: the check for space once a second would also help, but seldom at the right time in every round.
+    // The periodic check for free space could hide a bug in one round, but hardly in all four.
     for round in 0..4 {
         while store.set("key", "v".repeat(300)).is_ok() {}
         assert!(matches!(store.set("key", "v".repeat(300)), Err(Error::NoSpace)), "round {round}");
-        store.compact().expect("compaction has its reserve");
+        store.compact().expect("a compaction can use the ballast");
         store.set("key", "there is room").unwrap_or_else(|error| panic!("round {round}: {error}"));
     }
 }

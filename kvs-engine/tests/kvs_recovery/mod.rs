@@ -36,7 +36,7 @@ fn step(store: &KvStore, random: &mut Random, model: &Model) -> kvs_engine::Resu
             next.insert(key, value);
         }
         6 | 7 => match store.remove(key.as_str()) {
-            Ok(()) => drop(next.remove(&key).expect("the store removed what the model has")),
+            Ok(()) => drop(next.remove(&key).expect("the model has the removed key")),
             Err(Error::KeyNotFound) => assert!(!model.contains_key(&key), "{key} is in the model"),
             Err(error) => return Err(error),
         },

@@ -1,4 +1,4 @@
-//! Syncs, and the results that wait for them.
+//! Tests fsyncs and the results that wait for them.
 
 use std::sync::Arc;
 
@@ -8,11 +8,10 @@ use kvs_engine::{KvStore, KvsEngine as _, Options};
 use crate::kvs_recovery::{contents, open, options};
 use crate::support::Random;
 
-/// With the policies `interval` and `os`, an acknowledged write survives a crash of the process. A power loss may
-/// remove it, but then also all later writes, and the store can still be opened. `flush` and `close` make everything
-/// durable.
+/// With the policies `interval` and `os`, an acknowledged write survives a process crash. A power loss may lose a
+/// suffix of the writes, and the store still opens. `flush` and `close` make all writes durable.
 #[test]
-fn the_weaker_policies_lose_only_what_they_say() {
+fn weaker_sync_policies_lose_only_an_unflushed_suffix() {
     use kvs_engine::SyncPolicy;
     for sync in [SyncPolicy::Os, SyncPolicy::Interval(std::time::Duration::from_secs(3600))] {
         let storage = MemoryStorage::new();
@@ -42,7 +41,7 @@ fn the_weaker_policies_lose_only_what_they_say() {
 
 /// If sixteen threads did not share syncs, there would be as many syncs as writes.
 #[test]
-fn writers_share_their_syncs() {
+fn concurrent_writers_share_fsyncs() {
     let folder = tempfile::tempdir().unwrap();
     let store = KvStore::open(folder.path()).unwrap();
     let before = store.stats().syncs;
@@ -60,16 +59,16 @@ fn writers_share_their_syncs() {
     assert!(syncs < 1_200, "{syncs} syncs for 1600 writes");
 }
 
-/// A callback that panics, which is not allowed, must not prevent other callbacks.
+/// Callbacks must not panic. If one does, the other callbacks must still run.
 #[test]
-fn a_panicking_receiver_does_not_stop_the_others() {
+fn panicking_callback_does_not_stop_other_callbacks() {
     let storage = MemoryStorage::new();
     let store = open(&storage).unwrap();
     let (sender, receiver) = std::sync::mpsc::channel();
     for number in 0..20_u32 {
         let sender = sender.clone();
         let answer = kvs_engine::Completion::call(move |result| {
-            assert!(number % 5 != 0, "a receiver that panics, on purpose");
+            assert!(number % 5 != 0, "a panic injected by a test");
             sender.send(result.is_ok()).expect("the receiver exists");
         });
         let operation = kvs_engine::Operation::Set { key: number.to_le_bytes().to_vec(), value: Vec::new() };

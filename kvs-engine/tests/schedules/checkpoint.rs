@@ -8,7 +8,7 @@ use crate::disk::Disk;
 use crate::{go, join, open_with, start_late, try_schedules};
 
 #[test]
-fn a_checkpoint_beside_writes_fits_the_log() {
+fn checkpoint_during_writes_is_consistent_with_the_log() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = open_with(&disk, 1);
@@ -31,11 +31,11 @@ fn a_checkpoint_beside_writes_fits_the_log() {
         start_late();
         let acknowledged = if answers.is_answered(4) { 4 } else { 3 };
         let value = get_after_power_loss(&disk, "key");
-        assert!(value >= Some(acknowledged), "{acknowledged} was acknowledged, {value:?} is there");
+        assert!(value >= Some(acknowledged), "{acknowledged} was acknowledged, but the store has {value:?}");
         join([writer, compactor]);
         assert_eq!(get(&store, &disk, "key"), Some(4));
         store.close().unwrap();
         assert_eq!(get_after_power_loss(&disk, "key"), Some(4));
-        assert_eq!(get_after_power_loss(&disk, "other"), None, "what was removed is back");
+        assert_eq!(get_after_power_loss(&disk, "other"), None, "a removed key reappeared");
     });
 }

@@ -7,7 +7,7 @@ use crate::disk::Disk;
 use crate::{go, join, open, try_schedules};
 
 #[test]
-fn every_write_that_meets_a_close_is_durable_or_refused() {
+fn write_racing_with_close_is_durable_or_refused() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = open(&disk);
@@ -30,15 +30,15 @@ fn every_write_that_meets_a_close_is_durable_or_refused() {
         };
         let closing = go(&store, |store| store.close().unwrap());
         join([submitting, blocking, closing]);
-        // There is no need to wait: the close has delivered all results of writes that were submitted before it.
+        // No wait is needed: the close has delivered the results of all writes submitted before it.
         let acknowledged = (1..=3).filter(|value| !is_closed(&answers.of(*value))).max();
         let found = get_after_power_loss(&disk, "submitted");
-        assert!(found >= acknowledged, "{acknowledged:?} was acknowledged, {found:?} is there");
+        assert!(found >= acknowledged, "{acknowledged:?} was acknowledged, but the store has {found:?}");
     });
 }
 
 #[test]
-fn an_answer_may_drop_the_last_handle() {
+fn completion_may_drop_the_last_handle() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = open(&disk);
@@ -50,7 +50,7 @@ fn an_answer_may_drop_the_last_handle() {
         });
         store.submit(Operation::Set { key: "key".into(), value: "1".into() }, completion);
         drop(store);
-        assert!(hear.recv().unwrap(), "the write came before the end");
+        assert!(hear.recv().unwrap(), "a write submitted before the drop must succeed");
         assert_eq!(get_after_power_loss(&disk, "key"), Some(1));
     });
 }

@@ -8,7 +8,7 @@ use crate::disk::Disk;
 use crate::{go, join, open, try_schedules};
 
 #[test]
-fn every_write_is_answered_once_and_only_when_it_is_durable() {
+fn every_write_completes_once_and_only_when_durable() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = open(&disk);
@@ -30,7 +30,7 @@ fn every_write_is_answered_once_and_only_when_it_is_durable() {
 }
 
 #[test]
-fn what_was_enqueued_is_answered_after_a_kick() {
+fn enqueued_writes_complete_after_a_kick() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = open(&disk);
@@ -44,7 +44,8 @@ fn what_was_enqueued_is_answered_after_a_kick() {
                 store.kick();
             })
         });
-        // These threads commit by themselves. They may include the enqueued writes, or finish between two of them.
+        // These threads commit their own writes. Their commits may include the enqueued writes, or fall between two of
+        // them.
         let blocking = [5, 6].map(|value| {
             let disk = disk.clone();
             go(&store, move |store| set(store, &disk, "key", value).expect("the disk works"))
@@ -57,7 +58,7 @@ fn what_was_enqueued_is_answered_after_a_kick() {
 }
 
 #[test]
-fn what_a_read_shows_is_durable() {
+fn reads_return_only_durable_state() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = open(&disk);
@@ -73,7 +74,7 @@ fn what_a_read_shows_is_durable() {
                     if get(store, &disk, "key").is_none() {
                         assert!(
                             disk.is_durable(r#"{"rm":{"key":"key"}}"#),
-                            "a removal was shown before it was durable"
+                            "a removal was visible before it was durable"
                         );
                     }
                 }
@@ -85,7 +86,7 @@ fn what_a_read_shows_is_durable() {
 }
 
 #[test]
-fn a_flush_ends_and_covers_what_came_before_it() {
+fn flush_returns_and_makes_earlier_writes_durable() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = open(&disk);
@@ -112,7 +113,7 @@ fn a_flush_ends_and_covers_what_came_before_it() {
 }
 
 #[test]
-fn after_a_failed_sync_everybody_is_answered_and_nobody_acknowledged() {
+fn failed_fsync_completes_all_writes_without_a_false_acknowledgement() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = open(&disk);
@@ -146,7 +147,7 @@ fn after_a_failed_sync_everybody_is_answered_and_nobody_acknowledged() {
 }
 
 fn is_fatal(result: Result<(), Error>) {
-    let error = result.expect_err("a poisoned store acknowledges nothing");
+    let error = result.expect_err("a poisoned store must fail every call");
     assert!(error.is_fatal(), "{error}");
 }
 

@@ -16,7 +16,7 @@ fn store_with_dead_records(disk: &Disk) -> KvStore {
 }
 
 #[test]
-fn a_write_that_races_with_the_move_wins() {
+fn write_racing_with_a_compaction_wins() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = store_with_dead_records(&disk);
@@ -49,7 +49,7 @@ fn a_write_that_races_with_the_move_wins() {
 }
 
 #[test]
-fn a_removal_that_races_with_the_move_stays() {
+fn removal_racing_with_a_compaction_is_kept() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = store_with_dead_records(&disk);
@@ -63,7 +63,7 @@ fn a_removal_that_races_with_the_move_stays() {
                 start_late();
                 store.remove("key").unwrap();
                 assert_eq!(get(store, &disk, "key"), None);
-                store.remove("key").expect_err("it is gone");
+                store.remove("key").expect_err("the key is already removed");
             })
         };
         join([compactor, remover]);
@@ -75,7 +75,7 @@ fn a_removal_that_races_with_the_move_stays() {
 }
 
 #[test]
-fn a_batch_that_races_with_the_move_is_seen_whole() {
+fn batch_racing_with_a_compaction_is_atomic() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = store_with_dead_records(&disk);
@@ -91,7 +91,7 @@ fn a_batch_that_races_with_the_move_is_seen_whole() {
                 start_late();
                 let other = get(store, &disk, "other");
                 let key = get(store, &disk, "key");
-                assert!((other, key) != (Some(5), Some(3)), "half of a batch was seen");
+                assert!((other, key) != (Some(5), Some(3)), "a reader saw a partial batch");
             })
         };
         join([compactor, writer, reader]);
@@ -121,7 +121,7 @@ fn a_power_loss_at_any_moment_of_a_compaction_loses_nothing() {
         start_late();
         let acknowledged = if answers.is_answered(5) { 5 } else { 3 };
         let value = get_after_power_loss(&disk, "key");
-        assert!(value >= Some(acknowledged), "{acknowledged} was acknowledged, {value:?} is there");
+        assert!(value >= Some(acknowledged), "{acknowledged} was acknowledged, but the store has {value:?}");
         assert_eq!(get_after_power_loss(&disk, "other"), Some(4));
         join([compactor, writer]);
         store.close().unwrap();

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use kvs_engine::storage::{Mapped, MemoryStorage, Storage, StorageFile};
 
-/// The error number of a failed device.
+/// The error number of an I/O error.
 const EIO: i32 = 5;
 
 /// The directory. Clones refer to the same one.
@@ -23,11 +23,11 @@ pub(crate) struct Disk {
 
 #[derive(Default)]
 struct Faults {
-    /// Number of syncs of files that succeed before one fails.
+    /// Number of file fsyncs that succeed before one fails.
     sync_fails_after: Option<u32>,
     /// Files for which a sync has failed.
     lost: BTreeSet<String>,
-    /// The next change of a file's length fails because of missing space.
+    /// Whether the next `set_length` fails for lack of space.
     length_fails: bool,
 }
 
@@ -47,8 +47,7 @@ impl Disk {
         self.faults.lock().unwrap().sync_fails_after = Some(syncs);
     }
 
-    /// Makes the next change of a file's length fail because of missing space. This is the first step of sealing a
-    /// segment.
+    /// Makes the next `set_length` fail for lack of space. That call is the first step of sealing a segment.
     pub(crate) fn fail_next_length(&self) {
         self.faults.lock().unwrap().length_fails = true;
     }
@@ -141,7 +140,7 @@ impl StorageFile for DiskFile {
                 return Err(io::Error::from_raw_os_error(EIO));
             }
         }
-        // The operating system has marked the bytes as clean, so it has nothing to sync any more.
+        // After a failed fsync, the kernel has marked the pages as clean, so later fsyncs skip them.
         if faults.lost.contains(&self.name) { Ok(()) } else { self.file.sync_data() }
     }
 
@@ -169,7 +168,7 @@ impl StorageFile for DiskFile {
     fn set_length(&self, bytes: u64) -> io::Result<()> {
         choose();
         if std::mem::take(&mut self.faults.lock().unwrap().length_fails) {
-            // Long enough for other threads to need this one.
+            // Delay the failure, so that other threads start waiting for this one.
             crate::start_late();
             return Err(io::ErrorKind::StorageFull.into());
         }

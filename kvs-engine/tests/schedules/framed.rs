@@ -1,5 +1,4 @@
-//! A standalone log: callers that wait for an entry to be appended or to become durable are notified, whichever thread
-//! causes that.
+//! Tests that callers who wait on a standalone log are woken, whichever thread makes their entry durable.
 
 use std::sync::Arc;
 
@@ -23,7 +22,7 @@ fn go(log: &FramedLog, job: impl FnOnce(&FramedLog) + Send + 'static) -> JoinHan
 }
 
 #[test]
-fn whoever_waits_for_an_entry_hears_of_it() {
+fn waiters_wake_when_their_entry_is_durable() {
     try_schedules(|| {
         let log = open(&Disk::default());
         let waiting = [1, 2].map(|sequence| {
@@ -42,10 +41,10 @@ fn whoever_waits_for_an_entry_hears_of_it() {
     });
 }
 
-/// A truncation waits until everything is durable, although no commit was requested: the log's own thread must be woken
-/// for that.
+/// A truncation waits until all entries are durable. No commit was requested, so the truncation must wake the
+/// background thread.
 #[test]
-fn a_truncation_has_the_log_make_durable_what_nobody_called_for() {
+fn truncation_triggers_a_commit_of_enqueued_entries() {
     try_schedules(|| {
         let log = open(&Disk::default());
         log.enqueue(ENTRY).unwrap();

@@ -5,7 +5,7 @@
 //! directory. With `KVS_TORTURE=full`, it runs a hundred times as many schedules. A failure prints its seed; to begin
 //! with that seed, set `SHUTTLE_RANDOM_SEED`.
 #![cfg(shuttle)]
-#![expect(clippy::unwrap_used, reason = "a test that stops here shows where and what")]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 mod answers;
 mod checkpoint;
@@ -29,11 +29,11 @@ use disk::Disk;
 
 /// Number of schedules for each scenario: more than 10,000 in total.
 const SCHEDULES: usize = 1_000;
-/// The same for `KVS_TORTURE=full`: more than a million in total.
+/// Number of schedules for each scenario with `KVS_TORTURE=full`: more than a million in total.
 const TORTURE_SCHEDULES: usize = 100_000;
-/// Number of preemptions by the second scheduler: most concurrency bugs need one or two.
+/// Number of preemptions by the PCT scheduler. Most concurrency bugs need one or two.
 const PREEMPTIONS: usize = 3;
-/// The most scheduling points by which the start of a thread is delayed: about as many as in a compaction.
+/// Maximum delay of a thread's start, in scheduling points: about the length of a compaction.
 const LATEST_START: u32 = 300;
 /// The stack size of a thread in the model, in bytes. The model's default is too small for a parser.
 const STACK_BYTES: usize = 256 * 1024;
@@ -56,7 +56,7 @@ fn open(disk: &Disk) -> KvStore {
     open_with(disk, u64::MAX)
 }
 
-/// The same, with a checkpoint after each `checkpoint_bytes` of log growth and at the close.
+/// As [`open`], but writes a checkpoint after each `checkpoint_bytes` of log growth and at the close.
 fn open_with(disk: &Disk, checkpoint_bytes: u64) -> KvStore {
     let segment_bytes = SMALL_SEGMENT_BYTES;
     let options =
@@ -80,6 +80,6 @@ fn start_late() {
 
 fn join(threads: impl IntoIterator<Item = JoinHandle<()>>) {
     for thread in threads {
-        thread.join().expect("its own panic ended the schedule");
+        thread.join().expect("a panicking thread ends the schedule before this join");
     }
 }

@@ -1,4 +1,4 @@
-//! Full segments during writes: writers get the next one, and a close ends the waits for it.
+//! Tests segment rotation: writers that fill a segment get the next one, and a close wakes writers that wait for it.
 
 use kvs_engine::KvsEngine;
 
@@ -45,7 +45,7 @@ fn writers_that_fill_segments_get_the_next_one() {
 }
 
 #[test]
-fn a_close_meets_writers_that_wait_for_a_segment() {
+fn close_wakes_writers_that_wait_for_a_segment() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = open(&disk);
@@ -65,10 +65,9 @@ fn a_close_meets_writers_that_wait_for_a_segment() {
     });
 }
 
-/// If a segment can't be sealed now, that is retried later. Writers that wait for the next segment must not wait for
-/// that.
+/// A failed seal is retried later. Writers that need the next segment must not wait for the retry.
 #[test]
-fn a_seal_that_is_put_off_keeps_no_writer_waiting() {
+fn postponed_seal_does_not_block_writers() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = open(&disk);
@@ -82,7 +81,7 @@ fn a_seal_that_is_put_off_keeps_no_writer_waiting() {
             })
         });
         join(writers);
-        // If no segment was sealed before, the close itself fails because of missing space.
+        // If no segment was sealed earlier, the injected fault makes the close fail.
         let _ = store.close();
     });
 }

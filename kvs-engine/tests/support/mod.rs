@@ -1,6 +1,6 @@
-//! Shared by the test suites for crashes, damage and failing calls. Each of them uses a part of it.
+//! Helpers for the tests of crashes, damage and I/O faults.
 
-#![allow(dead_code, reason = "each suite is a program of its own and uses a part")]
+#![allow(dead_code, reason = "each test binary uses only some of the helpers")]
 
 pub(crate) mod read_only;
 pub(crate) mod recording;
@@ -17,7 +17,7 @@ use kvs_engine::storage::{MemoryStorage, Storage, StorageFile};
 use kvs_engine::{KvStore, Options};
 
 /// How long a test waits for an expected event.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Keys and values that a store should have.
 pub(crate) type Model = BTreeMap<String, String>;
@@ -40,7 +40,7 @@ impl Random {
 
     /// An index into a collection of this length.
     pub(crate) fn index(&mut self, length: usize) -> usize {
-        usize::try_from(self.below(length as u64)).expect("below a length")
+        usize::try_from(self.below(length as u64)).expect("the index is less than the length")
     }
 
     /// Text of up to `longest_bytes` bytes, with spaces and with characters that have a single bit set.
@@ -56,15 +56,15 @@ pub(crate) fn is_full() -> bool {
     std::env::var("KVS_TORTURE").is_ok_and(|value| value == "full")
 }
 
-/// Prints what a suite has done. In the long version, writes directly to standard error, so that the test runner does
-/// not hide it.
+/// Prints a line of statistics in the long version. Writes directly to standard error, so that the test runner does not
+/// capture it.
 pub(crate) fn figure(text: &str) {
     if is_full() {
         let _ = writeln!(std::io::stderr(), "    {text}");
     }
 }
 
-/// Small segments, eager compaction and frequent checkpoints, so that a short test has them all.
+/// Options with small segments, eager compaction and frequent checkpoints, so that a short test exercises all three.
 pub(crate) fn tiny() -> Options {
     Options {
         segment_bytes: 4 * 1024,
@@ -82,15 +82,15 @@ pub(crate) fn open_with(disk: &MemoryStorage, options: &Options) -> kvs_engine::
 }
 
 /// Polls until a condition is met.
-pub(crate) fn wait_until(what: &str, is_so: impl FnMut() -> bool) {
-    wait_within(PATIENCE, what, is_so);
+pub(crate) fn wait_until(what: &str, condition: impl FnMut() -> bool) {
+    wait_within(TIMEOUT, what, condition);
 }
 
 /// As [`wait_until`], for events that take longer on a real disk.
-pub(crate) fn wait_within(patience: Duration, what: &str, mut is_so: impl FnMut() -> bool) {
-    let deadline = Instant::now() + patience;
-    while !is_so() {
-        assert!(Instant::now() < deadline, "in vain: {what}");
+pub(crate) fn wait_within(timeout: Duration, what: &str, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + timeout;
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out waiting until: {what}");
         std::thread::sleep(Duration::from_millis(1));
     }
 }
@@ -113,15 +113,15 @@ fn read(file: &dyn StorageFile) -> Vec<u8> {
     content
 }
 
-/// The total size of all files in a directory, in bytes. Takes a copy at one moment, because an open store creates and
-/// deletes files.
+/// The total size of all files in a directory, in bytes. Works on a snapshot, because an open store creates and deletes
+/// files.
 pub(crate) fn used_bytes(disk: &MemoryStorage) -> u64 {
     let disk = disk.after_kill();
     let names = disk.list().expect("the directory is in memory");
     names.iter().map(|name| disk.open(name).and_then(|file| file.length()).expect("the file is in memory")).sum()
 }
 
-/// The names of all files in a directory, except those without data.
+/// The sorted names of all files in a directory, except the ballast and the lock file.
 pub(crate) fn data_files(disk: &MemoryStorage) -> Vec<String> {
     let mut names = disk.list().expect("the directory is in memory");
     names.retain(|name| !name.starts_with("RESERVE") && name != "LOCK");
@@ -130,8 +130,8 @@ pub(crate) fn data_files(disk: &MemoryStorage) -> Vec<String> {
 }
 
 /// Writes the files of a directory to disk for inspection; returns their location.
-pub(crate) fn keep_for_a_person(disk: &MemoryStorage, story: &str) -> PathBuf {
-    let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(story);
+pub(crate) fn save_for_debugging(disk: &MemoryStorage, label: &str) -> PathBuf {
+    let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(label);
     let _ = std::fs::remove_dir_all(&folder);
     std::fs::create_dir_all(&folder).expect("a directory for the failed state");
     for name in disk.list().expect("the directory is in memory") {

@@ -1,8 +1,8 @@
-//! A storage that records every call that changes or syncs something, and the requests and results of writers in
-//! between; and a player that repeats the calls, up to any of them.
+//! [`Recording`] is a storage that records every call that changes or fsyncs a file, together with the requests and
+//! acknowledgements of writers. [`Player`] replays the calls up to any point.
 //!
-//! Invariants: the notes are in the order in which the calls took effect; a result is recorded after it was delivered,
-//! and a request before it was made. So each note shows which writes were certainly acknowledged at that time.
+//! Invariants: notes are in the order in which the calls took effect. A request is recorded before it is submitted, and
+//! an acknowledgement after it is delivered. So each point shows which writes were certainly acknowledged.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -53,7 +53,7 @@ impl Recording {
     }
 
     fn lock(&self) -> MutexGuard<'_, Notes> {
-        self.notes.lock().expect("no thread panics while holding it")
+        self.notes.lock().expect("no thread panics while holding the lock")
     }
 
     /// Records a request or result of a writer.
@@ -207,7 +207,7 @@ pub(crate) fn broken_promise(promises: &Promises, found: &Model) -> Option<Strin
             .collect()
     };
     let broken = promises.iter().find(|(number, writer)| !writer.allows(&of(**number)))?;
-    Some(format!("writer {} has {:#?} and finds {:#?}", broken.0, broken.1, of(*broken.0)))
+    Some(format!("writer {} expects {:#?}, but the store has {:#?}", broken.0, broken.1, of(*broken.0)))
 }
 
 impl Player {
@@ -219,31 +219,31 @@ impl Player {
         self.writers.clone()
     }
 
-    /// Repeats the call of a note; returns whether the state to check has changed.
+    /// Replays one note. Returns whether the directory or the guarantees have changed.
     pub(crate) fn play(&mut self, note: &Note) -> bool {
-        const WENT_WELL: &str = "it went well when it was recorded";
+        const SUCCEEDED: &str = "the call succeeded when it was recorded";
         match note {
-            Note::Create(name, number) => drop(self.files.insert(*number, self.disk.create(name).expect(WENT_WELL))),
+            Note::Create(name, number) => drop(self.files.insert(*number, self.disk.create(name).expect(SUCCEEDED))),
             Note::Open(name, number) => {
-                self.files.insert(*number, self.disk.open(name).expect(WENT_WELL));
+                self.files.insert(*number, self.disk.open(name).expect(SUCCEEDED));
                 return false;
             }
             Note::Write(file, offset, bytes) => {
-                self.files[file].write_at(bytes, *offset).expect(WENT_WELL);
+                self.files[file].write_at(bytes, *offset).expect(SUCCEEDED);
             }
-            Note::SetLength(file, bytes) => self.files[file].set_length(*bytes).expect(WENT_WELL),
-            Note::Reserve(file, bytes) => self.files[file].reserve(*bytes).expect(WENT_WELL),
-            Note::Sync(file) => self.files[file].sync_data().expect(WENT_WELL),
-            Note::Rename(from, to) => self.disk.rename(from, to).expect(WENT_WELL),
-            Note::Remove(name) => self.disk.remove(name).expect(WENT_WELL),
-            Note::SyncFolder => self.disk.sync_folder().expect(WENT_WELL),
+            Note::SetLength(file, bytes) => self.files[file].set_length(*bytes).expect(SUCCEEDED),
+            Note::Reserve(file, bytes) => self.files[file].reserve(*bytes).expect(SUCCEEDED),
+            Note::Sync(file) => self.files[file].sync_data().expect(SUCCEEDED),
+            Note::Rename(from, to) => self.disk.rename(from, to).expect(SUCCEEDED),
+            Note::Remove(name) => self.disk.remove(name).expect(SUCCEEDED),
+            Note::SyncFolder => self.disk.sync_folder().expect(SUCCEEDED),
             Note::Asked(writer, changes) => {
                 self.writers.entry(*writer).or_default().asked = Some(changes.clone());
                 return false;
             }
             Note::Answered(writer) => {
-                let writer = self.writers.get_mut(writer).expect("it asked before");
-                let changes = writer.asked.take().expect("it asked before");
+                let writer = self.writers.get_mut(writer).expect("the writer has a pending request");
+                let changes = writer.asked.take().expect("the writer has a pending request");
                 apply(&mut writer.acknowledged, &changes);
                 // A result changes the guarantees, so the same directory must be checked again.
                 return true;

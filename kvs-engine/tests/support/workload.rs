@@ -1,7 +1,7 @@
-//! The operations of the tests on a store, and their expected results.
+//! Random write workloads and their expected results.
 //!
-//! The first key of a writer often has a value that expires, which begins with [`EXPIRING`]. The clock of a store begins
-//! at 0, and a test moves it on to [`EXPIRES_AT`] while no writer is active.
+//! The first key of a writer often gets an expiring value, which begins with [`EXPIRING`]. A store's clock starts at 0.
+//! A test advances it to [`EXPIRES_AT`] while no writer is active.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,7 +13,7 @@ use super::{Model, Random, tiny};
 /// A key and its new value; `None` removes it.
 pub(crate) type Change = (String, Option<String>);
 
-/// The number of keys of one writer: few, so that operations meet on the same key.
+/// The number of keys of one writer. It is small, so that operations often use the same key.
 pub(crate) const KEYS: u64 = 6;
 
 /// When keys expire, in milliseconds since 1970.
@@ -22,13 +22,13 @@ pub(crate) const EXPIRES_AT: u64 = 1_000;
 /// The beginning of a value that expires.
 const EXPIRING: &str = "expiring ";
 
-/// The smallest segments, and a clock that shows the time in `now`.
+/// The smallest segments, and a clock that reads its time from `now`.
 pub(crate) fn options_at(now: &Arc<AtomicU64>) -> Options {
     let now = Arc::clone(now);
     Options { clock: Clock::new(move || now.load(Ordering::SeqCst)), ..tiny() }
 }
 
-/// The smallest segments, and a clock by which no key has expired.
+/// The smallest segments, and a clock that stays at 0, so that no key expires.
 pub(crate) fn options() -> Options {
     options_at(&Arc::default())
 }
@@ -43,8 +43,8 @@ pub(crate) fn keys_of(writer: usize) -> impl Iterator<Item = String> {
     (0..KEYS).map(move |number| format!("{writer}/{number}"))
 }
 
-/// The next request of a writer whose keys no other writer changes: a set, a removal of an existing key, or several
-/// changes at once.
+/// Generates a writer's next request: a set, a removal of an existing key, or several atomic changes. Each writer has
+/// its own keys.
 pub(crate) fn changes(writer: usize, random: &mut Random, model: &Model) -> Vec<Change> {
     let key = |random: &mut Random| format!("{writer}/{}", random.below(KEYS));
     let set = |random: &mut Random| {
@@ -69,7 +69,7 @@ pub(crate) fn changes(writer: usize, random: &mut Random, model: &Model) -> Vec<
     }
 }
 
-/// Requests changes from a store; several changes are a batch or a transaction.
+/// Applies changes to a store. Several changes form a batch or a transaction.
 pub(crate) fn ask(store: &KvStore, changes: &[Change]) -> kvs_engine::Result<()> {
     let expires = |(_, value): &Change| value.as_ref().is_some_and(|value| value.starts_with(EXPIRING));
     let is_transaction = || changes.iter().any(expires) || changes[0].0 < changes[1].0;
@@ -122,6 +122,6 @@ pub(crate) fn contents(store: &KvStore, writers: usize) -> kvs_engine::Result<Mo
             found.insert(key, String::from_utf8(value).expect("the tests write text"));
         }
     }
-    assert_eq!(store.stats().keys, found.len() as u64, "keys that no test has written");
+    assert_eq!(store.stats().keys, found.len() as u64, "the store has keys that the test did not write");
     Ok(found)
 }
