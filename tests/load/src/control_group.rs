@@ -1,23 +1,23 @@
-//! `ControlGroup`: a memory limit for a process, and its memory use. Supports cgroups v1 and v2.
+//! `ControlGroup`: limits and measures the memory of a process. Supports cgroups v1 and v2, and requires root.
 //!
-//! Invariants: the group is removed when this is dropped, regardless of the process; only root can create one.
+//! Invariant: dropping a `ControlGroup` removes the cgroup, once its processes have exited.
 
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// The directory of the memory groups in v1, and of all groups in v2.
-const FIRST_ROOT: &str = "/sys/fs/cgroup/memory";
-const SECOND_ROOT: &str = "/sys/fs/cgroup";
+/// The root of the memory cgroups in v1. `V2_ROOT` is the root of all cgroups in v2.
+const V1_ROOT: &str = "/sys/fs/cgroup/memory";
+const V2_ROOT: &str = "/sys/fs/cgroup";
 /// Maximum time for the kernel to empty a group after its process has exited.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REMOVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A group of processes with a memory limit.
 #[derive(Debug)]
 pub struct ControlGroup {
     folder: PathBuf,
-    is_second: bool,
+    is_v2: bool,
 }
 
 impl ControlGroup {
@@ -26,17 +26,17 @@ impl ControlGroup {
     /// # Errors
     /// Fails without root, or if the kernel has no cgroups.
     pub fn new(name: &str, limit_bytes: Option<u64>) -> io::Result<Self> {
-        let is_second = Path::new(SECOND_ROOT).join("cgroup.controllers").exists();
-        let root = Path::new(if is_second { SECOND_ROOT } else { FIRST_ROOT });
-        if is_second {
+        let is_v2 = Path::new(V2_ROOT).join("cgroup.controllers").exists();
+        let root = Path::new(if is_v2 { V2_ROOT } else { V1_ROOT });
+        if is_v2 {
             fs::write(root.join("cgroup.subtree_control"), "+memory")?;
         }
         let folder = root.join(format!("{name}-{}", std::process::id()));
         fs::create_dir(&folder)?;
-        let group = Self { folder, is_second };
+        let group = Self { folder, is_v2 };
         if let Some(bytes) = limit_bytes {
-            group.write(if is_second { "memory.max" } else { "memory.limit_in_bytes" }, &bytes.to_string())?;
-            if is_second {
+            group.write(if is_v2 { "memory.max" } else { "memory.limit_in_bytes" }, &bytes.to_string())?;
+            if is_v2 {
                 // Above the limit, a process must fail instead of swapping.
                 let _ = group.write("memory.swap.max", "0");
             }
@@ -55,7 +55,7 @@ impl ControlGroup {
     /// # Errors
     /// If the kernel does not report it.
     pub fn anonymous_bytes(&self) -> io::Result<u64> {
-        self.number("memory.stat", if self.is_second { "anon" } else { "total_rss" })
+        self.number("memory.stat", if self.is_v2 { "anon" } else { "total_rss" })
     }
 
     /// How often the kernel killed a process of the group because of the memory limit.
@@ -63,7 +63,7 @@ impl ControlGroup {
     /// # Errors
     /// If the kernel does not report it.
     pub fn kills(&self) -> io::Result<u64> {
-        self.number(if self.is_second { "memory.events" } else { "memory.oom_control" }, "oom_kill")
+        self.number(if self.is_v2 { "memory.events" } else { "memory.oom_control" }, "oom_kill")
     }
 
     /// The peak memory use of the group in bytes, including the page cache.
@@ -71,7 +71,7 @@ impl ControlGroup {
     /// # Errors
     /// If the kernel does not report it.
     pub fn highest_bytes(&self) -> io::Result<u64> {
-        let name = if self.is_second { "memory.peak" } else { "memory.max_usage_in_bytes" };
+        let name = if self.is_v2 { "memory.peak" } else { "memory.max_usage_in_bytes" };
         let text = fs::read_to_string(self.folder.join(name))?;
         text.trim().parse().map_err(|_| io::Error::new(io::ErrorKind::InvalidData, text))
     }
@@ -91,7 +91,7 @@ impl Drop for ControlGroup {
     fn drop(&mut self) {
         let began = Instant::now();
         // The group stays busy for a moment after its process was killed.
-        while fs::remove_dir(&self.folder).is_err() && self.folder.exists() && began.elapsed() < PATIENCE {
+        while fs::remove_dir(&self.folder).is_err() && self.folder.exists() && began.elapsed() < REMOVE_TIMEOUT {
             std::thread::sleep(Duration::from_millis(10));
         }
     }

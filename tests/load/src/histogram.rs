@@ -2,7 +2,7 @@
 //!
 //! Invariants: a quantile is never below the exact one and at most 1/256 above it; the maximum is exact.
 
-/// Buckets in each doubling of the number, as a power of two.
+/// The base-2 logarithm of the number of buckets per doubling.
 const STEP_BITS: u32 = 8;
 const STEPS: u64 = 1 << STEP_BITS;
 /// Buckets for all doublings of a 64-bit number, including the first range, in which each number has its own bucket.
@@ -30,23 +30,27 @@ impl Histogram {
         self.highest = self.highest.max(number);
     }
 
-    /// The number of recorded numbers.
+    /// How many values were recorded.
     #[must_use]
     pub const fn total(&self) -> u64 {
         self.total
     }
 
-    /// The highest number; 0 if there is none.
+    /// The largest recorded value; 0 if the histogram is empty.
     #[must_use]
     pub const fn highest(&self) -> u64 {
         self.highest
     }
 
-    /// The highest number within a share (0 to 1) of all numbers; 0 if there is none.
+    /// The quantile for `share`, from 0 to 1; 0 if the histogram is empty.
     #[must_use]
     pub fn quantile(&self, share: f64) -> u64 {
-        // The total is far below 2^52, and only this project passes the share.
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it lies between 0 and the count")]
+        // The total is far below 2^52, so it converts to `f64` exactly.
+        #[expect(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "the result is between 0 and the total"
+        )]
         let wanted = ((self.total as f64 * share).ceil() as u64).clamp(1, self.total.max(1));
         let mut seen = 0;
         for (bucket, count) in self.counts.iter().enumerate() {
@@ -58,7 +62,7 @@ impl Histogram {
         self.highest
     }
 
-    /// Adds the counts of another.
+    /// Adds the counts of another histogram.
     pub fn add(&mut self, other: &Self) {
         for (count, more) in self.counts.iter_mut().zip(&other.counts) {
             *count += more;
@@ -89,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bucket_holds_the_numbers_that_it_says() {
+    fn bucket_bounds_are_close_to_their_values() {
         for number in (0..5_000).chain([1 << 20, (1 << 40) + 12_345, u64::MAX / 3, u64::MAX]) {
             let highest = highest_of(bucket_of(number));
             assert!(highest >= number, "{number} is above its bucket's {highest}");
@@ -98,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn quantiles_are_close_and_the_highest_is_exact() {
+    fn quantiles_are_close_and_the_maximum_is_exact() {
         let mut histogram = Histogram::default();
         assert_eq!((histogram.quantile(0.5), histogram.highest()), (0, 0));
         (1..=100_000).for_each(|number| histogram.record(number));

@@ -1,5 +1,5 @@
-//! Keys and values of the load. The keys are those of redis-benchmark, so that it finds the stored values. The values
-//! can't be compressed.
+//! Keys and values of the load. The keys match those of redis-benchmark, so that it finds the stored values. The values
+//! are incompressible.
 
 /// Bytes of a key.
 pub const KEY_BYTES: usize = 16;
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_those_of_redis_benchmark() {
+    fn keys_match_those_of_redis_benchmark() {
         assert_eq!(&key(0), b"key:000000000000");
         assert_eq!(&key(987_654), b"key:000000987654");
     }

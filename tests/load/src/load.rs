@@ -27,9 +27,9 @@ const BUFFER_BYTES: usize = 8 << 20;
 /// When requests are sent.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Pace {
-    /// As soon as all pending requests of the connection are answered, as many as its depth.
+    /// Closed loop: a connection sends `depth` requests as soon as all its pending requests have completed.
     Closed,
-    /// This number per second for all connections of the group together, each when it is due.
+    /// Open loop: the group sends this many requests per second in total, each at its due time.
     PerSecond(f64),
 }
 
@@ -40,13 +40,13 @@ pub struct Group {
     pub connections: usize,
     /// Maximum number of pending requests per connection.
     pub depth: usize,
-    /// When they are sent.
+    /// When requests are sent.
     pub pace: Pace,
     /// Percentage of sets; the other requests are gets.
     pub set_percent: u64,
     /// Number of keys. Each request selects one of them.
     pub keys: u64,
-    /// Sets every key from this one on once, in order. Then the group is done.
+    /// If set, the group sets every key from this index on once, in order, and then stops.
     pub once_from: Option<u64>,
 }
 
@@ -81,7 +81,8 @@ pub struct Load {
     pub value_bytes: usize,
     /// How long requests are sent.
     pub time: Duration,
-    /// Never sleep. Use this if the generator has its own core, because a sleeping one wakes up about 60 us late.
+    /// Whether to busy-wait instead of sleeping. Use it if the generator has its own core, because a sleeping thread
+    /// wakes about 60 us late.
     pub spin: bool,
     /// Seed for the selection of keys.
     pub seed: u64,
@@ -132,7 +133,7 @@ impl Load {
                     players.iter_mut().find(|player| player.has(number)).expect("each socket belongs to a player");
                 // The clock is read once for all responses that arrived together.
                 let now_ns = nanoseconds(began.elapsed());
-                player.hear(number, event.flags, now_ns, time_ns, &mut buffer)?;
+                player.handle_event(number, event.flags, now_ns, time_ns, &mut buffer)?;
             }
         }
         let seconds = began.elapsed().min(self.time).as_secs_f64();

@@ -22,7 +22,7 @@ pub struct Outcome {
     pub errors: u64,
     /// The first error response.
     pub refusal: Option<String>,
-    /// Requests without a response some time after the end.
+    /// Requests that still had no response when the grace period after the end expired.
     pub unanswered: u64,
     /// Requests that were due but not sent, because every connection had its maximum of pending requests.
     pub unsent: u64,

@@ -32,7 +32,7 @@ pub(crate) struct Player<'a> {
     /// When the next request of an open loop is due, and the interval between requests.
     due_ns: f64,
     interval_ns: f64,
-    /// The next socket in turn.
+    /// The next socket in round-robin order.
     turn: usize,
     /// Sockets with unsent data.
     unsent: Vec<usize>,
@@ -87,7 +87,11 @@ impl<'a> Player<'a> {
     /// When an open loop must send the next request; `None` if it must wait for a response first.
     pub(crate) fn next_due_ns(&self) -> Option<u64> {
         let is_open = self.group.pace != Pace::Closed && !self.is_over && !self.is_full;
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a time since the beginning")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "the time since the start is positive and small"
+        )]
         let due_ns = self.due_ns as u64;
         is_open.then_some(due_ns)
     }
@@ -109,7 +113,7 @@ impl<'a> Player<'a> {
             match self.group.pace {
                 Pace::Closed if self.begun => {}
                 Pace::Closed => (0..self.sockets.len()).for_each(|place| self.fill(place, now_ns)),
-                Pace::PerSecond(_) => self.ask_what_is_due(now_ns),
+                Pace::PerSecond(_) => self.queue_due_requests(now_ns),
             }
             self.begun = true;
         }
@@ -118,7 +122,7 @@ impl<'a> Player<'a> {
 
     /// Distributes the requests of an open loop to the connections in turn. Skips connections with the maximum of
     /// pending requests.
-    fn ask_what_is_due(&mut self, now_ns: u64) {
+    fn queue_due_requests(&mut self, now_ns: u64) {
         let places = self.sockets.len();
         self.is_full = false;
         for asked in 0..DUE_AT_ONCE {
@@ -186,7 +190,7 @@ impl<'a> Player<'a> {
     }
 
     /// Handles an event of a socket.
-    pub(crate) fn hear(
+    pub(crate) fn handle_event(
         &mut self,
         number: usize,
         flags: EventFlags,
@@ -254,7 +258,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_may_ask_nothing_more_sleeps_until_an_answer_comes() {
+    fn open_loop_waits_for_a_response_when_all_connections_are_full() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let load = Load::new(listener.local_addr().unwrap(), Wire::Resp, Duration::from_secs(1), Vec::new());
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC).unwrap();

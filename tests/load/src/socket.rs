@@ -25,7 +25,7 @@ pub(crate) struct Socket {
     sent: usize,
     /// The beginning of an incomplete response.
     rest: Vec<u8>,
-    /// The kernel notifies us when the socket can send again.
+    /// Whether epoll watches the socket for writability.
     pub(crate) waits_to_send: bool,
     pub(crate) is_closed: bool,
 }
@@ -62,12 +62,12 @@ impl Socket {
         true
     }
 
-    /// Receives data through a buffer that all sockets share, and passes each response with its request to `tell`.
+    /// Reads into a buffer that all sockets share, and passes each response with its request to `on_response`.
     pub(crate) fn receive(
         &mut self,
         wire: Wire,
         buffer: &mut [u8],
-        mut tell: impl FnMut(Asked, Reply, &[u8]),
+        mut on_response: impl FnMut(Asked, Reply, &[u8]),
     ) -> io::Result<()> {
         let kept = self.rest.len();
         if kept >= buffer.len() {
@@ -93,7 +93,7 @@ impl Socket {
             let asked = self.asked.pop_front();
             let asked =
                 asked.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "a response without a request"))?;
-            tell(asked, reply, &input[..bytes]);
+            on_response(asked, reply, &input[..bytes]);
             input = &input[bytes..];
         }
         self.rest.clear();

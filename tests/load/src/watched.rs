@@ -10,7 +10,7 @@ const TICKS_PER_SECOND: u64 = 100;
 /// A process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Watched {
-    /// Its pid.
+    /// The process ID.
     pub pid: u32,
 }
 
@@ -24,7 +24,7 @@ impl Watched {
         // The name can contain any characters, including a parenthesis. After it, there are only numbers.
         let (_, fields) = stat.rsplit_once(')').ok_or_else(|| unexpected(&stat))?;
         let field = |place: usize| fields.split_whitespace().nth(place).and_then(|field| field.parse::<u64>().ok());
-        // Fields 14 and 15 of the line. Here they are counted from field 3, which follows the name.
+        // utime and stime are fields 14 and 15 of the line. Here, index 0 is field 3, which follows the name.
         let (Some(user), Some(system)) = (field(11), field(12)) else { return Err(unexpected(&stat)) };
         Ok(Duration::from_millis((user + system) * 1000 / TICKS_PER_SECOND))
     }
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_process_is_seen() {
+    fn reads_cpu_time_and_memory_of_this_process() {
         let this = Watched { pid: std::process::id() };
         let before = this.processor_time().unwrap();
         let mut number = 1_u64;

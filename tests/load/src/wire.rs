@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_told_apart_and_cut_off_ones_wait() {
+    fn responses_are_classified_and_incomplete_ones_yield_none() {
         let cases: [(Wire, &[u8], Reply); 9] = [
             (Wire::JsonLines, b"{\"ok\":null}\n", Reply::Done),
             (Wire::JsonLines, b"{\"ok\":\"v\"}\n", Reply::Value),
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_are_spelled_as_the_protocols_want() {
+    fn requests_are_encoded_for_both_protocols() {
         let mut bytes = Vec::new();
         Wire::Resp.set(b"k", b"vv", &mut bytes);
         Wire::Resp.get(b"k", &mut bytes);

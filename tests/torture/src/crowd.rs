@@ -1,7 +1,10 @@
-//! `Crowd`: misbehaving clients: idle ones, ones that never end their line, and ones that send requests and never read.
+//! `Crowd`: misbehaving clients that stay idle, never finish their request line, or never read responses.
 //!
-//! Invariants: all clients are connected before a measurement begins; a client that the server disconnects reconnects
-//! at once, so that the load stays constant; the clients are not synchronized; the crowd ends when it is dropped.
+//! Invariants:
+//! - All clients are connected before a measurement begins.
+//! - A disconnected client reconnects at once, so that the load stays constant.
+//! - The clients act at different times.
+//! - Dropping the crowd disconnects all clients.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -14,18 +17,17 @@ use std::time::{Duration, Instant};
 /// The interval between the actions of the crowd. A single thread does the work of all clients, a few at a time. If it
 /// did everything at once, it would take CPU time from the measured clients for milliseconds.
 const STEP: Duration = Duration::from_millis(5);
-/// A client that never reads sends requests in one of this many steps: ten times a second.
-const DEAF_STEPS: usize = 20;
-/// A slow client sends a byte in one of this many steps: once a second.
+/// A client that never reads sends requests every this many steps: ten times a second.
+const NON_READER_STEPS: usize = 20;
+/// A slow client sends one byte every this many steps: once a second.
 const SLOW_STEPS: usize = 200;
 /// The timeout for a connection or a response.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// The key of the large value that clients request and do not read.
 pub const LARGE_KEY: &str = "large";
-/// How many requests for it each client sends at first.
+/// How many gets of the large value a client sends right after connecting.
 const LARGE_GETS: usize = 64;
-/// After that, each client sends as many requests as the server accepts: one get of the large value for this many small
-/// requests.
+/// Number of small requests between two later gets of the large value.
 const SMALL_REQUESTS: usize = 200;
 
 /// The number of clients of each kind.
@@ -33,9 +35,9 @@ const SMALL_REQUESTS: usize = 200;
 pub struct Crowd {
     /// Clients that send one request and nothing more.
     pub idle: usize,
-    /// Clients that send single bytes of a line and never end it.
+    /// Clients that send a request one byte at a time and never finish it.
     pub slow: usize,
-    /// Clients that request large and small values as fast as the server accepts it, and never read.
+    /// Clients that send requests as fast as the server accepts them, and never read the responses.
     pub deaf: usize,
 }
 
@@ -62,16 +64,16 @@ impl Crowd {
     /// If a client can't connect.
     pub fn gather(self, addr: SocketAddr) -> io::Result<Gathered> {
         let is_over = Arc::new(AtomicBool::new(false));
-        let (told, (sender, complete)) = (Arc::clone(&is_over), channel());
+        let (stop, (sender, complete)) = (Arc::clone(&is_over), channel());
         let thread = std::thread::spawn(move || {
             let idle = (0..self.idle).map(|_| connect_idle(addr)).collect::<io::Result<Vec<_>>>()?;
             let mut slow = (0..self.slow).map(|_| connect_slow(addr)).collect::<io::Result<Vec<_>>>()?;
-            let mut deaf = (0..self.deaf).map(|_| Deaf::connect(addr)).collect::<io::Result<Vec<_>>>()?;
-            // The receiver is gone if the owner has given up.
+            let mut deaf = (0..self.deaf).map(|_| NonReader::connect(addr)).collect::<io::Result<Vec<_>>>()?;
+            // The send fails if the caller has stopped waiting.
             let _ = sender.send(());
             let mut closed = Closed::default();
             let (mut step, mut next) = (0, Instant::now());
-            while !told.load(Ordering::Relaxed) {
+            while !stop.load(Ordering::Relaxed) {
                 // Use absolute times: if a late step delayed all following ones, the load would be lower on a busy
                 // machine.
                 next += STEP;
@@ -83,10 +85,10 @@ impl Crowd {
                         *client = connect_slow(addr)?;
                     }
                 }
-                for client in deaf.iter_mut().skip(step % DEAF_STEPS).step_by(DEAF_STEPS) {
+                for client in deaf.iter_mut().skip(step % NON_READER_STEPS).step_by(NON_READER_STEPS) {
                     if client.is_closed() {
                         closed.deaf += 1;
-                        *client = Deaf::connect(addr)?;
+                        *client = NonReader::connect(addr)?;
                     }
                 }
             }
@@ -102,9 +104,10 @@ impl Gathered {
     fn wait(mut self, complete: &Receiver<()>) -> io::Result<Self> {
         match complete.recv() {
             Ok(()) => Ok(self),
-            Err(_) => {
-                Err(self.join().err().unwrap_or_else(|| io::Error::other("the crowd went before it was complete")))
-            }
+            Err(_) => Err(self
+                .join()
+                .err()
+                .unwrap_or_else(|| io::Error::other("the crowd's thread exited before all clients were connected"))),
         }
     }
 
@@ -133,8 +136,8 @@ impl Drop for Gathered {
 }
 
 fn connect(addr: SocketAddr) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect_timeout(&addr, PATIENCE)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    let stream = TcpStream::connect_timeout(&addr, TIMEOUT)?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     Ok(stream)
 }
 
@@ -160,7 +163,7 @@ fn connect_slow(addr: SocketAddr) -> io::Result<TcpStream> {
 }
 
 /// A client that sends requests and never reads.
-struct Deaf {
+struct NonReader {
     stream: TcpStream,
     /// The requests of one round.
     requests: Vec<u8>,
@@ -168,7 +171,7 @@ struct Deaf {
     sent: usize,
 }
 
-impl Deaf {
+impl NonReader {
     fn connect(addr: SocketAddr) -> io::Result<Self> {
         let mut stream = connect(addr)?;
         stream.write_all(large_get().repeat(LARGE_GETS).as_bytes())?;

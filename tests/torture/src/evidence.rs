@@ -14,7 +14,7 @@ const PREFIX_BYTES: usize = 40;
 /// The operations that were in progress.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Evidence {
-    /// The output of a compaction was not listed yet, or its inputs were not deleted yet.
+    /// A compaction was in progress: its output is not listed yet, or its inputs are not deleted yet.
     pub compaction: bool,
     /// A segment was being prepared, or a full one was not sealed yet.
     pub rotation: bool,
@@ -25,10 +25,10 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    /// Examines a directory that no process has opened.
+    /// Examines a data directory that no process has open.
     ///
     /// # Errors
-    /// If it can't be read.
+    /// If the directory can't be read.
     pub fn of(folder: &Path) -> io::Result<Self> {
         let mut evidence = Self::default();
         let Ok(manifest) = std::fs::read(folder.join("MANIFEST")) else { return Ok(evidence) };

@@ -41,7 +41,7 @@ pub struct Heard {
 }
 
 impl Scratch {
-    /// Creates an empty one on disk, where syncs take time.
+    /// Creates an empty scratch directory on disk, where fsyncs take time.
     ///
     /// # Errors
     /// If there is no space for temporary files.
@@ -49,8 +49,8 @@ impl Scratch {
         Self::below(&std::env::temp_dir())
     }
 
-    /// Creates an empty one in memory, if this machine has such a directory. Thousands of workloads are much faster
-    /// there. Use it if it only matters what was passed to the operating system.
+    /// Creates an empty scratch directory in memory if possible, which makes thousands of runs much faster. Use it for
+    /// tests that do not depend on real fsyncs.
     ///
     /// # Errors
     /// If there is no space for temporary files.
@@ -117,7 +117,7 @@ impl Scratch {
     }
 }
 
-/// Deletes the directories of tests that were killed.
+/// Deletes the scratch directories of test processes that have exited.
 fn sweep(parent: &Path) {
     for entry in std::fs::read_dir(parent).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -130,11 +130,11 @@ fn sweep(parent: &Path) {
     }
 }
 
-/// Opens a directory without faults, and checks its contents and whether it accepts a write. Returns the number of torn
-/// bytes that were cut off.
+/// Opens a store without faults, checks its contents, and checks that it accepts a write. Returns the number of torn
+/// bytes that recovery truncated.
 ///
 /// # Errors
-/// A violated guarantee.
+/// A description of the violated guarantee.
 pub fn probe(program: &Path, task: &Task, oracle: &mut Oracle) -> Result<u64, String> {
     let mut process = Process::start(program, task).map_err(|error| error.to_string())?;
     oracle.begin(task.run);
@@ -149,16 +149,15 @@ pub fn probe(program: &Path, task: &Task, oracle: &mut Oracle) -> Result<u64, St
     let (code, errors) = process.finish().map_err(|error| error.to_string())?;
     match (code, &last) {
         (Some(0), Some(Report::End(how))) if how == "well" => Ok(torn_bytes),
-        _ => Err(format!("the store did not open and close well: exit code {code:?}, {last:?}, {errors}")),
+        _ => Err(format!("the store did not open and close cleanly: exit code {code:?}, {last:?}, {errors}")),
     }
 }
 
-/// Checks the backup that a workload made or had begun. A backup that was reported as complete must restore all data of
-/// that time; an incomplete one must do that too, or be refused. There is no check if the workload wrote more data
-/// after the backup.
+/// Checks the backup that a workload started. A completed backup must restore all data of that time. An incomplete one
+/// must either do the same or be refused. The check is skipped if the workload wrote after the backup.
 ///
 /// # Errors
-/// A violated guarantee.
+/// A description of the violated guarantee.
 pub fn judge_backup(program: &Path, task: &Task, heard: &Heard, oracle: &Oracle) -> Result<(), String> {
     let reports = || heard.reports.iter().map(|(_, report)| report);
     let Some(begun) = reports().position(|report| *report == Report::Phase("backup".to_owned())) else { return Ok(()) };
@@ -175,7 +174,7 @@ pub fn judge_backup(program: &Path, task: &Task, heard: &Heard, oracle: &Oracle)
                 .map(|_| ())
                 .map_err(|wrong| format!("restored from the backup: {wrong}"))
         }
-        Err(error) if ended && !failed => Err(format!("a backup that was made can't be restored: {error}")),
+        Err(error) if ended && !failed => Err(format!("a completed backup can't be restored: {error}")),
         Err(_) => Ok(()),
     }
 }
@@ -183,7 +182,7 @@ pub fn judge_backup(program: &Path, task: &Task, heard: &Heard, oracle: &Oracle)
 /// Passes the reports of a run to the oracle.
 ///
 /// # Errors
-/// A violated guarantee.
+/// A description of the violated guarantee.
 pub fn hear_all(oracle: &mut Oracle, run: u64, reports: &[(u64, Report)]) -> Result<(), String> {
     oracle.begin(run);
     reports.iter().try_for_each(|(_, report)| oracle.hear(report))

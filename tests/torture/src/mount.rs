@@ -58,7 +58,7 @@ impl FileSystem {
         }
     }
 
-    /// The smallest image for this type, or a practical size, in MiB.
+    /// The minimum image size for this file system, in MiB.
     const fn least_mib(self) -> u64 {
         match self {
             Self::Ext4Ordered | Self::Ext4Writeback => 1,
@@ -88,7 +88,7 @@ impl LoopMount {
     /// # Errors
     /// The output of the shell's commands.
     pub fn new(kind: FileSystem, mib: u64) -> io::Result<Self> {
-        check_rights(kind);
+        check_requirements(kind);
         let scratch = TempDir::new()?;
         std::fs::create_dir(scratch.path().join("mount"))?;
         File::create(scratch.path().join("image"))?.set_len(mib.max(kind.least_mib()) << 20)?;
@@ -107,7 +107,7 @@ impl LoopMount {
         Ok(mount)
     }
 
-    /// The mounted directory, as every process can access it: through the shell's namespace.
+    /// The path through which any process can reach the mount in the shell's namespace.
     #[must_use]
     pub fn folder(&self) -> PathBuf {
         let inside = self.scratch.path().join("mount");
@@ -115,10 +115,10 @@ impl LoopMount {
         Path::new("/proc").join(self.shell.id().to_string()).join("root").join(inside)
     }
 
-    /// Mounts it again after [`unmount`](Self::unmount).
+    /// Mounts the file system again after [`unmount`](Self::unmount).
     ///
     /// # Errors
-    /// The output of `mount`.
+    /// If `mount` fails; the error contains its output.
     pub fn mount(&mut self) -> io::Result<()> {
         self.run(&format!("mount -t {} -o {} image mount", self.kind_word(), self.kind.options()))
     }
@@ -131,26 +131,26 @@ impl LoopMount {
         }
     }
 
-    /// Unmounts it. No process may have a file in it open.
+    /// Unmounts the file system. No process may have one of its files open.
     ///
     /// # Errors
-    /// The output of `umount`.
+    /// If `umount` fails; the error contains its output.
     pub fn unmount(&mut self) -> io::Result<()> {
         self.run("umount mount")
     }
 
-    /// Simulates a power loss: from now on, nothing reaches the device, neither the journal nor cached data.
+    /// Simulates a power loss: neither the journal nor cached data reaches the device after this call.
     ///
     /// # Errors
-    /// The output of `xfs_io`.
+    /// If `xfs_io` fails; the error contains its output.
     pub fn cut_power(&mut self) -> io::Result<()> {
-        // The request has the same number for ext4. Without -f, the part of the journal in memory is lost as well.
+        // ext4 supports the same ioctl as XFS. Without `-f`, the unwritten part of the journal is lost as well.
         self.run("xfs_io -x -c shutdown mount")
     }
 
     /// Runs a command in the parent directory of the mount point.
     fn run(&mut self, command: &str) -> io::Result<()> {
-        let commands = self.commands.as_mut().ok_or_else(|| io::Error::other("the shell has ended"))?;
+        let commands = self.commands.as_mut().ok_or_else(|| io::Error::other("the shell has exited"))?;
         writeln!(commands, "{command} 2>&1 </dev/null; echo \"{END_MARK}$?\"")?;
         commands.flush()?;
         let mut said = String::new();
@@ -178,8 +178,8 @@ impl Drop for LoopMount {
     }
 }
 
-/// Checks the requirements. A missing one must fail the test instead of skipping it silently.
-fn check_rights(kind: FileSystem) {
+/// Panics unless the test runs as root and all required programs are installed. The test must not be skipped silently.
+fn check_requirements(kind: FileSystem) {
     let packages: &[(&str, &str)] = match kind {
         FileSystem::Xfs => &[("mkfs.xfs", "xfsprogs"), ("xfs_io", "xfsprogs")],
         FileSystem::Btrfs => &[("mkfs.btrfs", "btrfs-progs")],
@@ -195,7 +195,7 @@ fn check_rights(kind: FileSystem) {
     }
 }
 
-/// The directories with file system tools may be missing in root's PATH.
+/// `PATH` extended by the directories with the file system tools, which it may lack.
 fn path_with_sbin() -> String {
     format!("{}:/usr/sbin:/sbin:/usr/bin:/bin", std::env::var("PATH").unwrap_or_default())
 }

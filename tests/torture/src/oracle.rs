@@ -1,10 +1,12 @@
 //! Determines which values each key may have after a crash.
 //!
-//! Invariant: a key has the value of an operation that no acknowledged operation has replaced. An operation has
-//! certainly replaced another one if it began after that one was acknowledged; if two operations overlapped, either may
-//! be the last one. An operation that was never acknowledged may have taken effect or not. A value that was read, or
-//! found after opening, counts as acknowledged, because it must not disappear again. A batch shows all of its changes
-//! or none.
+//! Invariants:
+//! - A key has the value of an operation that no acknowledged operation has replaced.
+//! - An operation replaces all operations that were acknowledged before it began. Of two overlapping operations, either
+//!   may be the last.
+//! - An unacknowledged operation may or may not have taken effect.
+//! - A value that was read, or found after opening, counts as acknowledged, because it must not disappear.
+//! - A batch takes effect completely or not at all.
 
 use std::collections::HashMap;
 
@@ -13,7 +15,7 @@ use crate::report::{Change, Report, value_of};
 /// The possible effect of an operation on one key.
 #[derive(Debug, Clone)]
 struct Entry {
-    /// The run and the number; `None` for a value that was found after opening.
+    /// The run and the number of the operation; `None` for a value that was found after opening.
     operation: Option<(u64, u64)>,
     value: Option<String>,
     began: u64,
@@ -29,7 +31,7 @@ pub struct Oracle {
     keys: Vec<Vec<Entry>>,
     /// The values that were found since the last opening.
     found: Vec<Option<Option<String>>>,
-    /// The batches since the last full report, and when they began.
+    /// The batches since the last dump of all values, with their start times.
     batches: HashMap<(u64, u64), (u64, Vec<Change>)>,
     /// The keys of operations that are not acknowledged yet.
     under_way: HashMap<(u64, u64), Vec<usize>>,
@@ -68,7 +70,7 @@ impl Oracle {
     /// Processes one report.
     ///
     /// # Errors
-    /// A violated guarantee: a value was lost, came back or was never written.
+    /// If a value was lost, reappeared, or was never written.
     pub fn hear(&mut self, report: &Report) -> Result<(), String> {
         self.clock += 1;
         match report {
@@ -123,14 +125,14 @@ impl Oracle {
         }
     }
 
-    /// Drops operations that can't be visible any more, so that a key with many writes can still be checked quickly.
+    /// Drops replaced operations, so that checking a key with many writes stays fast.
     fn forget_replaced(&mut self, key: usize) {
         let latest = self.keys[key].iter().filter(|entry| entry.acknowledged.is_some()).map(|entry| entry.began).max();
         let latest = latest.unwrap_or(0);
         self.keys[key].retain(|entry| entry.acknowledged.is_none_or(|at| at >= latest));
     }
 
-    /// The result of a read: the value must be durable from now on.
+    /// Checks the result of a read, and marks the value as acknowledged.
     fn show(&mut self, key: usize, value: &str) -> Result<(), String> {
         let clock = self.clock;
         let found = self.keys[key].iter_mut().find(|entry| entry.value.as_deref() == Some(value));
@@ -172,7 +174,7 @@ impl Oracle {
         words.join(", ")
     }
 
-    /// All values are reported: checks the batches, and takes the values as the new state.
+    /// Runs after a dump of all values: checks that batches are atomic, and adopts the values as the new state.
     fn settle(&mut self) -> Result<(), String> {
         for (operation, (began, changes)) in &self.batches {
             let value = value_of(operation.0, operation.1);
@@ -187,7 +189,7 @@ impl Oracle {
                 let later = |entry: &Entry| entry.acknowledged.is_none_or(|at| at >= *began) && entry.value == *found;
                 if *found != wanted && !self.keys[key].iter().any(later) {
                     return Err(format!(
-                        "key {key} is {found:?}: it shows nothing of batch {operation:?}, other keys do"
+                        "key {key} is {found:?}: batch {operation:?} was applied to other keys, but not to this one"
                     ));
                 }
             }
@@ -204,11 +206,11 @@ impl Oracle {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+    #![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
     use super::*;
 
-    /// Processes a sequence of lines; `=n` stands for the value of operation n in the first run.
-    fn story(lines: &str) -> Result<(), String> {
+    /// Passes reports, separated by `;`, to a new oracle. `=n` stands for the value of operation n in the first run.
+    fn replay(lines: &str) -> Result<(), String> {
         let mut oracle = Oracle::new(2);
         oracle.begin(1);
         for line in lines.split(';') {
@@ -223,50 +225,50 @@ mod tests {
     }
 
     #[test]
-    fn what_was_acknowledged_must_be_there() {
-        story("intent 1 s0; done 1; value 0 =1").unwrap();
-        story("intent 1 s0; done 1; value 0 -").unwrap_err();
-        story("intent 1 s0; done 1; intent 2 s0; done 2; value 0 =1").unwrap_err();
+    fn acknowledged_write_must_survive() {
+        replay("intent 1 s0; done 1; value 0 =1").unwrap();
+        replay("intent 1 s0; done 1; value 0 -").unwrap_err();
+        replay("intent 1 s0; done 1; intent 2 s0; done 2; value 0 =1").unwrap_err();
     }
 
     #[test]
-    fn what_was_not_acknowledged_may_be_there() {
-        story("intent 1 s0; value 0 =1").unwrap();
-        story("intent 1 s0; value 0 -").unwrap();
-        story("intent 1 s0; done 1; intent 2 s0; value 0 =1").unwrap();
-        story("intent 1 s0; refused 1 no-space; value 0 =1").unwrap_err();
-        story("intent 1 s0; value 0 =7").unwrap_err();
+    fn unacknowledged_write_may_survive() {
+        replay("intent 1 s0; value 0 =1").unwrap();
+        replay("intent 1 s0; value 0 -").unwrap();
+        replay("intent 1 s0; done 1; intent 2 s0; value 0 =1").unwrap();
+        replay("intent 1 s0; refused 1 no-space; value 0 =1").unwrap_err();
+        replay("intent 1 s0; value 0 =7").unwrap_err();
     }
 
     #[test]
-    fn what_was_removed_must_not_come_back() {
-        story("intent 1 s0; done 1; intent 2 r0; done 2; value 0 -").unwrap();
-        story("intent 1 s0; done 1; intent 2 r0; done 2; value 0 =1").unwrap_err();
-        story("intent 1 s0; done 1; intent 2 r0; value 0 =1").unwrap();
+    fn removed_key_must_not_reappear() {
+        replay("intent 1 s0; done 1; intent 2 r0; done 2; value 0 -").unwrap();
+        replay("intent 1 s0; done 1; intent 2 r0; done 2; value 0 =1").unwrap_err();
+        replay("intent 1 s0; done 1; intent 2 r0; value 0 =1").unwrap();
     }
 
     #[test]
-    fn of_two_that_overlapped_either_may_be_last() {
+    fn either_of_two_overlapping_writes_may_win() {
         for last in ["=1", "=2"] {
-            story(&format!("intent 1 s0; intent 2 s0; done 2; done 1; value 0 {last}")).unwrap();
+            replay(&format!("intent 1 s0; intent 2 s0; done 2; done 1; value 0 {last}")).unwrap();
         }
-        story("intent 1 s0; intent 2 s0; done 2; done 1; intent 3 s0; done 3; value 0 =2").unwrap_err();
+        replay("intent 1 s0; intent 2 s0; done 2; done 1; intent 3 s0; done 3; value 0 =2").unwrap_err();
     }
 
     #[test]
-    fn what_was_shown_stays() {
-        story("intent 1 s0; read 0 =1; value 0 -").unwrap_err();
-        story("intent 1 s0; read 0 =1; value 0 =1").unwrap();
-        story("intent 1 s0; value 0 =1; value 1 -; dumped; value 0 -").unwrap_err();
-        story("read 0 nonsense").unwrap_err();
+    fn value_that_was_read_must_survive() {
+        replay("intent 1 s0; read 0 =1; value 0 -").unwrap_err();
+        replay("intent 1 s0; read 0 =1; value 0 =1").unwrap();
+        replay("intent 1 s0; value 0 =1; value 1 -; dumped; value 0 -").unwrap_err();
+        replay("read 0 nonsense").unwrap_err();
     }
 
     #[test]
-    fn a_batch_is_there_or_not() {
+    fn batch_must_be_atomic() {
         let begin = "intent 1 s0; done 1; intent 2 s1; done 2; intent 3 s0 s1;";
-        story(&format!("{begin} value 0 =3; value 1 =3; dumped")).unwrap();
-        story(&format!("{begin} value 0 =1; value 1 =2; dumped")).unwrap();
-        story(&format!("{begin} value 0 =3; value 1 =2; dumped")).unwrap_err();
-        story(&format!("{begin} intent 4 s1; value 0 =3; value 1 =4; dumped")).unwrap();
+        replay(&format!("{begin} value 0 =3; value 1 =3; dumped")).unwrap();
+        replay(&format!("{begin} value 0 =1; value 1 =2; dumped")).unwrap();
+        replay(&format!("{begin} value 0 =3; value 1 =2; dumped")).unwrap_err();
+        replay(&format!("{begin} intent 4 s1; value 0 =3; value 1 =4; dumped")).unwrap();
     }
 }

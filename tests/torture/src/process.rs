@@ -13,8 +13,8 @@ use crate::report::Report;
 use crate::task::Task;
 
 /// After this time without a report, a workload counts as hung.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// The most reports that are read in advance.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum number of buffered reports.
 const MAX_REPORTS: usize = 4096;
 
 /// A running workload.
@@ -23,7 +23,7 @@ pub struct Process {
     child: Child,
     reports: Receiver<Report>,
     reader: Option<JoinHandle<()>>,
-    complaints: Option<JoinHandle<String>>,
+    stderr_reader: Option<JoinHandle<String>>,
 }
 
 impl Process {
@@ -50,14 +50,14 @@ impl Process {
                 }
             }
         });
-        let complaints = std::thread::spawn(move || {
+        let stderr_reader = std::thread::spawn(move || {
             let mut text = String::new();
             if let Some(errors) = &mut errors {
                 let _ = errors.read_to_string(&mut text);
             }
             text
         });
-        Ok(Self { child, reports, reader: Some(reader), complaints: Some(complaints) })
+        Ok(Self { child, reports, reader: Some(reader), stderr_reader: Some(stderr_reader) })
     }
 
     /// The next report; `None` when the process has ended.
@@ -65,10 +65,10 @@ impl Process {
     /// # Panics
     /// If no report arrives for a minute.
     pub fn next_report(&mut self) -> Option<Report> {
-        match self.reports.recv_timeout(PATIENCE) {
+        match self.reports.recv_timeout(TIMEOUT) {
             Ok(report) => Some(report),
             Err(RecvTimeoutError::Disconnected) => None,
-            Err(RecvTimeoutError::Timeout) => panic!("the workload says nothing any more: it hangs"),
+            Err(RecvTimeoutError::Timeout) => panic!("the workload hangs: no report arrived within the timeout"),
         }
     }
 
@@ -77,20 +77,20 @@ impl Process {
         self.reports.recv_timeout(time).ok()
     }
 
-    /// Kills it with SIGKILL. Earlier reports can still be read.
+    /// Kills the process with SIGKILL. Its earlier reports can still be read.
     pub fn kill(&mut self) {
         let _ = self.child.kill();
     }
 
-    /// Waits until it ends; returns its exit code, or `None` if it was killed, and its standard error. Unread reports
-    /// are dropped.
+    /// Waits for the process to exit, and discards unread reports. Returns the exit code (`None` if it was killed) and
+    /// the standard error.
     ///
     /// # Errors
     /// If waiting fails.
     pub fn finish(mut self) -> io::Result<(Option<i32>, String)> {
         while self.next_report().is_some() {}
         let code = self.child.wait()?.code();
-        let text = self.complaints.take().and_then(|thread| thread.join().ok()).unwrap_or_default();
+        let text = self.stderr_reader.take().and_then(|thread| thread.join().ok()).unwrap_or_default();
         Ok((code, text))
     }
 }
@@ -99,7 +99,7 @@ impl Drop for Process {
     fn drop(&mut self) {
         self.kill();
         let _ = self.child.wait();
-        while self.reports.recv_timeout(PATIENCE).is_ok() {}
+        while self.reports.recv_timeout(TIMEOUT).is_ok() {}
         if let Some(reader) = self.reader.take() {
             let _ = reader.join();
         }

@@ -1,6 +1,6 @@
 //! Pseudorandom numbers, which are the same for the same seed.
 
-/// A generator (xorshift64*, Vigna 2014) that is short, and good enough to choose keys and moments.
+/// The xorshift64* generator (Vigna 2014). It is simple, and good enough to choose keys and delays.
 #[derive(Debug, Clone)]
 pub struct Random {
     state: u64,

@@ -1,7 +1,7 @@
-//! The reports of a workload on its standard output, one on each line, in the order of the events.
+//! The reports that a workload writes to its standard output, one per line, in the order of the events.
 //!
-//! Invariants: an operation is reported before it begins and after its result, each with one `write` that is small
-//! enough to be atomic for a pipe. So the reader knows which operations were in progress when the process was killed.
+//! Invariants: an operation is reported before it begins and after it returns. Each report is one `write`, small enough
+//! to be atomic on a pipe. So the reader can tell which operations were in progress when the process was killed.
 
 use std::fmt;
 
@@ -27,7 +27,7 @@ impl Change {
 /// One report.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Report {
-    /// The directory was opened, and this many bytes of a torn tail were cut off.
+    /// The store was opened, and recovery truncated this many bytes of a torn tail.
     Opened(u64),
     /// The value of a key after opening.
     Value(usize, Option<String>),
@@ -43,7 +43,7 @@ pub enum Report {
     Failed(u64, String),
     /// A read returned this value.
     Read(usize, String),
-    /// The following reports belong to this kind of work.
+    /// The following reports belong to the phase with this name.
     Phase(String),
     /// Closing the store, or another call without an operation number, failed.
     Trouble(String),
@@ -142,11 +142,11 @@ pub fn key_of(key: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+    #![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
     use super::*;
 
     #[test]
-    fn what_is_filled_up_is_found_again_and_one_that_lost_a_byte_is_not() {
+    fn padding_round_trips_and_a_shortened_value_is_detected() {
         let value = value_of(1, 2);
         assert_eq!(unstored(&stored(&value, 0), 0), value);
         let long = stored(&value, 4096);
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_is_understood() {
+    fn reports_round_trip_through_text() {
         let reports = [
             Report::Opened(17),
             Report::Value(3, None),

@@ -11,7 +11,7 @@ use kvs_load::Watched;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 /// The timeout for the start of a server, on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running server.
 #[derive(Debug)]
@@ -53,7 +53,7 @@ impl Server {
     }
 
     fn wait_until_it_listens(&mut self) -> io::Result<SocketAddr> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let log = self.log();
             let line = log.lines().find(|line| line.contains("is listening"));
@@ -62,13 +62,13 @@ impl Server {
                 return Ok(addr);
             }
             if self.has_ended()? || Instant::now() > deadline {
-                return Err(io::Error::other(format!("the server does not listen: {log}")));
+                return Err(io::Error::other(format!("the server did not start listening: {log}")));
             }
             std::thread::sleep(Duration::from_millis(5));
         }
     }
 
-    /// Its log so far.
+    /// The server's log so far.
     #[must_use]
     pub fn log(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
@@ -80,28 +80,28 @@ impl Server {
         Watched { pid: self.child.id() }
     }
 
-    /// The number of its open file descriptors.
+    /// The number of the server's open file descriptors.
     ///
     /// # Errors
-    /// If the kernel does not provide it.
+    /// If `/proc` can't be read.
     pub fn descriptors(&self) -> io::Result<u64> {
         Ok(std::fs::read_dir(format!("/proc/{}/fd", self.child.id()))?.count() as u64)
     }
 
-    /// Sets its limit of open files to `count`, and the hard limit to `maximum`.
+    /// Sets the server's soft limit of open files to `count`, and its hard limit to `maximum`.
     ///
     /// # Errors
-    /// If the kernel refuses.
+    /// If the system call fails.
     pub fn allow_descriptors(&self, count: u64, maximum: u64) -> io::Result<()> {
         let allowed = Rlimit { current: Some(count), maximum: Some(maximum) };
         prlimit(Some(Pid::from_child(&self.child)), Resource::Nofile, allowed)?;
         Ok(())
     }
 
-    /// Whether the process has ended.
+    /// Whether the process has exited.
     ///
     /// # Errors
-    /// If the kernel does not provide it.
+    /// If its status can't be queried.
     pub fn has_ended(&mut self) -> io::Result<bool> {
         Ok(self.child.try_wait()?.is_some())
     }

@@ -11,7 +11,7 @@ pub fn is_full() -> bool {
     match std::env::var("KVS_TORTURE").as_deref() {
         Err(_) | Ok("") => false,
         Ok("full") => true,
-        Ok(other) => panic!("KVS_TORTURE is {other:?}; say KVS_TORTURE=full, or leave it out"),
+        Ok(other) => panic!("KVS_TORTURE is {other:?}; set KVS_TORTURE=full, or unset it"),
     }
 }
 

@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 
 use kvs_engine::Options;
 
-/// What a workload does after it has reported the contents.
+/// The operations that a workload runs after it has reported the store's contents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Script {
     /// Opens the store, writes once to check that this works, and closes it.
     Probe,
     /// One operation of every kind, in a fixed order on one thread: for faults in a chosen system call.
     Story,
-    /// The same with fewer steps, for large values.
+    /// As [`Script::Story`], with fewer steps, for large values.
     Short,
     /// Random operations on shared keys by many threads, until the process is killed or all are done.
     Mixed,
@@ -33,7 +33,7 @@ const SCRIPTS: [(&str, Script); 5] = [
 pub struct Task {
     /// The data directory.
     pub folder: PathBuf,
-    /// What it does.
+    /// The operations to run.
     pub script: Script,
     /// Distinguishes the values of this run from those of all others.
     pub run: u64,
@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn arguments_say_the_whole_task() {
+    fn task_round_trips_through_arguments() {
         let task = Task { seed: 7, threshold_bytes: 9000, ..Task::new(Path::new("/some/folder"), Script::Mixed) };
         assert_eq!(Task::parse(&task.arguments()), Some(task));
     }

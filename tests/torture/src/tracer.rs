@@ -1,16 +1,14 @@
-//! Runs a program and injects a fault into a chosen system call: the process is killed as it enters the call, or the
-//! call fails, or it writes fewer bytes than requested.
+//! Runs a program and injects a fault into a chosen system call: the process is killed as it enters the call, the call
+//! fails, or the call writes fewer bytes than requested.
 //!
 //! Invariants:
-//! * calls are counted over all threads of the process, in the order in which they are entered. Only calls count that
-//!   can change or sync something in one directory. So a test can repeat the run with the next number, and thereby
-//!   reach every call;
-//! * a call has no effect if the process is killed at its entry, or if the call fails;
-//! * if the program changes files in a way that this tracer can't see (io_uring, a shared writable mapping), the test
-//!   stops.
+//! - Calls are numbered across all threads, in the order of entry. Only calls that can change or fsync a file in the
+//!   watched directory count. So a test reaches every call by repeating the run with the next number.
+//! - A call has no effect if it fails or if the process is killed at its entry.
+//! - If the program changes files in a way that the tracer can't observe (io_uring, a shared writable mapping), the run
+//!   fails.
 //!
-//! It uses ptrace(2), and reads the number and the arguments of a system call from the registers. So it works on x86-64
-//! only.
+//! The tracer uses ptrace(2) and reads each system call from the registers, so it works only on x86-64.
 
 use std::collections::HashMap;
 use std::ffi::OsString;
@@ -31,7 +29,7 @@ pub use nix::unistd::Pid;
 mod calls;
 #[cfg(not(target_arch = "x86_64"))]
 mod calls {
-    //! Other machines name registers differently.
+    //! Other architectures use different registers.
     compile_error!("kvs-torture reads system calls from the registers of x86-64; it can't be built for this machine");
 }
 
@@ -40,8 +38,8 @@ mod calls {
 pub enum Fault {
     /// The process is killed as it enters the call.
     Kill,
-    /// A write transfers half of its bytes, and the process is killed as it returns; any other call kills it at its
-    /// entry.
+    /// A write transfers half of its bytes, and the process is killed as the call returns. For any other call, the
+    /// process is killed at the entry.
     KillHalfway,
     /// The call fails with this error number, once.
     Once(Errno),
@@ -53,17 +51,17 @@ pub enum Fault {
     ShortWrites,
 }
 
-/// The number of the chosen call, from 1, and the effect on it. With number 0, all calls work and are counted.
+/// Which call gets which fault. Calls are numbered from 1; with number 0, all calls succeed and are only counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Plan {
     /// The number of the call.
     pub call: u64,
-    /// The effect on it.
+    /// The fault to inject.
     pub fault: Fault,
 }
 
 impl Plan {
-    /// All calls work.
+    /// A plan without a fault.
     pub const NOTHING: Self = Self { call: 0, fault: Fault::Kill };
 }
 
@@ -80,7 +78,7 @@ pub struct Program<'a> {
     pub output: &'a Path,
     /// The file for its standard error.
     pub errors: &'a Path,
-    /// After this time, it counts as hung and is killed.
+    /// After this time, the program counts as hung and is killed.
     pub time_limit: Duration,
     /// Receives the process ID.
     pub started: Option<Sender<Pid>>,
@@ -117,11 +115,11 @@ pub struct Run {
     pub calls: u64,
     /// The chosen call, if the run reached it.
     pub hit: Option<Hit>,
-    /// The exit code; `None` if it was killed.
+    /// The exit code; `None` if the process was killed.
     pub code: Option<i32>,
-    /// The time of its end.
+    /// When the process exited.
     pub ended: Instant,
-    /// Whether it did not end in time and was killed.
+    /// Whether the process exceeded the time limit and was killed.
     pub hung: bool,
 }
 
@@ -196,7 +194,7 @@ impl Tracer<'_> {
     /// Traces the process until it ends; returns its exit code.
     fn follow(&mut self) -> io::Result<Option<i32>> {
         loop {
-            // Wait only for processes of this thread, because others run their own programs.
+            // Wait only for this thread's children, because other threads trace their own programs.
             let status = match waitpid(None, Some(WaitPidFlag::__WALL | WaitPidFlag::__WNOTHREAD)) {
                 Err(Errno::EINTR) => continue,
                 status => status?,
@@ -205,7 +203,7 @@ impl Tracer<'_> {
                 WaitStatus::Exited(thread, code) if thread == self.pid => return Ok(Some(code)),
                 WaitStatus::Signaled(thread, ..) if thread == self.pid => return Ok(None),
                 WaitStatus::PtraceSyscall(thread) => {
-                    // If the thread is gone, it was killed, and its end is reported next.
+                    // If the thread was killed meanwhile, the next `waitpid` reports its exit.
                     ignore_gone(self.system_call(thread))?;
                     (thread, None)
                 }
@@ -237,7 +235,7 @@ impl Tracer<'_> {
         let Some(path) = paths.iter().find(|path| path.starts_with(self.program.folder)) else { return Ok(()) };
         if name == calls::UNSEEN {
             return Err(io::Error::other(format!(
-                "{} is changed in a way that this tracer does not see",
+                "{} is changed in a way that the tracer can't observe",
                 path.display()
             )));
         }

@@ -1,6 +1,6 @@
 //! Kills the process at the entry of every system call that changes or syncs a file, one after another, until the
 //! workload is complete. Then does the same for the recovery after such a crash.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -19,11 +19,12 @@ const KEYS: usize = 8;
 const LARGE_KEYS: usize = 4;
 /// The size of a large value, in bytes: two of them do not fit into a segment.
 const LARGE_BYTES: usize = 256 * 1024;
-/// The parts of the workload; a crash must hit each of them.
+/// The phases of the workload. At least one crash must hit each phase.
 const KINDS: [&str; 9] = ["open", "set", "remove", "batch", "rotate", "compact", "checkpoint", "backup", "close"];
-/// Calls that a crash must hit, by name and file. Syncs are listed because a missing one causes no loss in memory, and
-/// seldom on a real file system. Changes of names are listed because nothing else would show that the tracer misses
-/// them. An empty name stands for the parent of the data directory.
+/// Calls that a crash must hit, by name and file. An empty file name stands for the parent of the data directory.
+///
+/// Fsyncs are listed because a missing fsync loses nothing in memory, and rarely anything on a real file system.
+/// Directory operations are listed to prove that the tracer intercepts them.
 const CALLS: [(&str, &str); 8] = [
     ("fsync", ""),
     ("fsync", "data"),
@@ -48,7 +49,7 @@ struct Coverage {
     failures: Vec<String>,
 }
 
-/// What the process was doing when it was killed: each of the log's own threads does only one kind of work.
+/// The phase in which the process was killed. Each background thread does only one kind of work, so its name suffices.
 fn kind_of(heard: &Heard, call: &Call) -> String {
     let phase = heard.reports.iter().rev().find_map(|(_, report)| match report {
         Report::Phase(name) => Some(name.clone()),
@@ -64,13 +65,13 @@ fn kind_of(heard: &Heard, call: &Call) -> String {
 
 /// The workload that is repeated.
 #[derive(Debug, Clone, Copy)]
-struct Tale {
+struct Scenario {
     seed: u64,
     /// Uses values so large that segments are preallocated by reserving space instead of writing zeros.
     large: bool,
 }
 
-impl Tale {
+impl Scenario {
     fn keys(self) -> usize {
         if self.large { LARGE_KEYS } else { KEYS }
     }
@@ -87,13 +88,14 @@ impl Tale {
     }
 }
 
-/// One crash; returns the call that it hit, or `None` if the workload was complete before.
-fn die_once(tale: Tale, call: u64, fault: Fault) -> Result<Option<(Scratch, Oracle, Heard)>, String> {
+/// Runs a workload with one crash, and returns the resulting state. Returns `None` if the workload completed before the
+/// call.
+fn crash_once(scenario: Scenario, call: u64, fault: Fault) -> Result<Option<(Scratch, Oracle, Heard)>, String> {
     let scratch = Scratch::in_memory().map_err(|error| error.to_string())?;
     let plan = Plan { call, fault };
-    let task = tale.task(&scratch);
+    let task = scenario.task(&scratch);
     let heard = scratch.trace(Path::new(WORKLOAD), &task, plan).map_err(|error| error.to_string())?;
-    let mut oracle = Oracle::new(tale.keys());
+    let mut oracle = Oracle::new(scenario.keys());
     hear_all(&mut oracle, task.run, &heard.reports)?;
     if heard.run.hit.is_some() {
         return Ok(Some((scratch, oracle, heard)));
@@ -104,11 +106,16 @@ fn die_once(tale: Tale, call: u64, fault: Fault) -> Result<Option<(Scratch, Orac
 }
 
 /// Crashes at every call of the recovery after a first crash.
-fn die_twice(scratch: &Scratch, oracle: &Oracle, tale: Tale, coverage: &Mutex<Coverage>) -> Result<(), String> {
+fn crash_during_recovery(
+    scratch: &Scratch,
+    oracle: &Oracle,
+    scenario: Scenario,
+    coverage: &Mutex<Coverage>,
+) -> Result<(), String> {
     for call in 1.. {
         let scratch = scratch.copy().map_err(|error| error.to_string())?;
         let mut oracle = oracle.clone();
-        let task = tale.task(&scratch).probe(2);
+        let task = scenario.task(&scratch).probe(2);
         let plan = Plan { call, fault: Fault::Kill };
         let heard = scratch.trace(Path::new(WORKLOAD), &task, plan).map_err(|error| error.to_string())?;
         let place = format!("then at call {call} of the recovery");
@@ -123,22 +130,22 @@ fn die_twice(scratch: &Scratch, oracle: &Oracle, tale: Tale, coverage: &Mutex<Co
     Ok(())
 }
 
-/// One crash with all checks and, on request, all crashes of its recovery. Returns the call that it hit, or `None` if
-/// the workload was complete before.
-fn die_at(
-    tale: Tale,
+/// Runs one crash with all checks. With `twice`, also crashes at every call of the recovery. Returns the call that was
+/// hit, or `None` if the workload completed before it.
+fn crash_at(
+    scenario: Scenario,
     call: u64,
     fault: Fault,
     twice: bool,
     coverage: &Mutex<Coverage>,
 ) -> Result<Option<Call>, String> {
-    let Some((scratch, oracle, heard)) = die_once(tale, call, fault)? else { return Ok(None) };
+    let Some((scratch, oracle, heard)) = crash_once(scenario, call, fault)? else { return Ok(None) };
     let hit = heard.run.hit.as_ref().map(|hit| hit.call.clone()).unwrap();
     let failed = |wrong| format!("{fault:?} at {hit:?}: {wrong}");
     if twice {
-        die_twice(&scratch, &oracle, tale, coverage).map_err(failed)?;
+        crash_during_recovery(&scratch, &oracle, scenario, coverage).map_err(failed)?;
     }
-    let task = tale.task(&scratch);
+    let task = scenario.task(&scratch);
     judge_backup(Path::new(WORKLOAD), &task, &heard, &oracle).map_err(failed)?;
     let torn = probe(Path::new(WORKLOAD), &task.probe(2), &mut oracle.clone()).map_err(failed)?;
     let mut coverage = coverage.lock().unwrap();
@@ -154,25 +161,25 @@ fn die_at(
 
 /// Crashes at every `step`-th call of a workload, beginning with `first`. For some of them, also crashes at every call
 /// of the recovery.
-fn die_everywhere(tale: Tale, first: u64, step: u64, double_every: u64, coverage: &Mutex<Coverage>) {
+fn crash_everywhere(scenario: Scenario, first: u64, step: u64, double_every: u64, coverage: &Mutex<Coverage>) {
     let (next, ended) = (AtomicU64::new(first), AtomicBool::new(false));
     std::thread::scope(|scope| {
         for _ in 0..WORKERS {
             scope.spawn(|| {
                 while !ended.load(Ordering::Relaxed) {
                     let call = next.fetch_add(step, Ordering::Relaxed);
-                    let died = die_at(tale, call, Fault::Kill, call % double_every == 0, coverage);
+                    let died = crash_at(scenario, call, Fault::Kill, call % double_every == 0, coverage);
                     // If the call is a write, crash once more, after half of its bytes are in the file.
                     let outcome = died.and_then(|hit| match hit {
                         None => Ok(false),
                         Some(hit) if !["write", "pwrite64"].contains(&hit.name) => Ok(true),
-                        Some(_) => die_at(tale, call, Fault::KillHalfway, false, coverage).map(|_| true),
+                        Some(_) => crash_at(scenario, call, Fault::KillHalfway, false, coverage).map(|_| true),
                     });
                     match outcome {
                         Ok(true) => {}
                         Ok(false) => ended.store(true, Ordering::Relaxed),
                         Err(wrong) => {
-                            coverage.lock().unwrap().failures.push(format!("{tale:?}, call {call}: {wrong}"));
+                            coverage.lock().unwrap().failures.push(format!("{scenario:?}, call {call}: {wrong}"));
                             ended.store(true, Ordering::Relaxed);
                         }
                     }
@@ -182,18 +189,19 @@ fn die_everywhere(tale: Tale, first: u64, step: u64, double_every: u64, coverage
     });
 }
 
-/// If the space of a segment is reserved instead of zero-filled, only its header was written before its first record.
+/// Large segments are preallocated with `fallocate` instead of zeros, so only the header is written before the first
+/// record.
 #[test]
-fn a_crash_beside_reserved_segments_loses_nothing() {
+fn crash_with_fallocated_segments_loses_nothing() {
     let began = Instant::now();
     let (seeds, step) = if is_full() { (4, 1) } else { (1, 4) };
     let coverage = Mutex::new(Coverage::default());
     let reservations = |coverage: &Coverage| coverage.calls.iter().filter(|call| call.name == "fallocate").count();
     for seed in 1..=seeds {
-        // If the short version has not hit a reservation, it tests other calls in another round.
+        // If the short version has not hit an `fallocate` call, it tests other calls in another round.
         for first in 1..=step {
             if first == 1 || reservations(&coverage.lock().unwrap()) == 0 {
-                die_everywhere(Tale { seed, large: true }, first, step, 60 + first, &coverage);
+                crash_everywhere(Scenario { seed, large: true }, first, step, 60 + first, &coverage);
             }
         }
     }
@@ -201,7 +209,7 @@ fn a_crash_beside_reserved_segments_loses_nothing() {
     let points: u64 = coverage.points.values().sum();
     let reserved = reservations(&coverage);
     say(&format!(
-        "{points} crash points beside large values {:?}, {reserved} of them at different reservations; {} in the middle \
+        "{points} crash points with large values {:?}, {reserved} of them at distinct fallocates; {} in the middle \
          of a write, of which {} left a torn tail; {} double crashes; {:.1} s",
         coverage.points,
         coverage.halves,
@@ -210,7 +218,7 @@ fn a_crash_beside_reserved_segments_loses_nothing() {
         began.elapsed().as_secs_f64()
     ));
     assert!(coverage.failures.is_empty(), "{}", coverage.failures.join("\n"));
-    assert!(reserved > 0, "no crash met a reservation");
+    assert!(reserved > 0, "no crash hit an fallocate call");
 }
 
 #[test]
@@ -220,12 +228,12 @@ fn a_crash_at_every_system_call_loses_nothing() {
     let (seeds, double_every, least_points, least_double) =
         if is_full() { (9, 24, 1_500, 200) } else { (1, 60, 100, 50) };
     let coverage = Mutex::new(Coverage::default());
-    (1..=seeds).for_each(|seed| die_everywhere(Tale { seed, large: false }, 1, 1, double_every, &coverage));
+    (1..=seeds).for_each(|seed| crash_everywhere(Scenario { seed, large: false }, 1, 1, double_every, &coverage));
     let coverage = coverage.into_inner().unwrap();
     let points: u64 = coverage.points.values().sum();
     let names: BTreeSet<&str> = coverage.calls.iter().chain(&coverage.double_calls).map(|call| call.name).collect();
     say(&format!(
-        "{points} crash points in {seeds} stories {:?}, {} different calls of {names:?}; {} in the middle of a \
+        "{points} crash points in {seeds} workloads {:?}, {} different calls of {names:?}; {} in the middle of a \
          write, of which {} left a torn tail; {} double crashes at {} different calls of the recovery; {:.1} s",
         coverage.points,
         coverage.calls.len(),
@@ -237,13 +245,13 @@ fn a_crash_at_every_system_call_loses_nothing() {
     ));
     assert!(coverage.failures.is_empty(), "{}", coverage.failures.join("\n"));
     for kind in KINDS {
-        assert!(coverage.points.contains_key(kind), "no crash hit the work {kind:?}");
+        assert!(coverage.points.contains_key(kind), "no crash hit the phase {kind:?}");
     }
     for (name, file) in CALLS {
         let is_met = coverage.calls.iter().any(|call| call.name == name && call.file == file);
         assert!(is_met, "no crash hit {name} of {file:?}");
     }
-    assert!(points >= least_points, "{points} crash points, {least_points} are promised");
-    assert!(coverage.torn > 20, "only {} torn tails were met", coverage.torn);
-    assert!(coverage.double >= least_double, "{} double crashes, {least_double} are promised", coverage.double);
+    assert!(points >= least_points, "{points} crash points, expected at least {least_points}");
+    assert!(coverage.torn > 20, "only {} crashes left a torn tail", coverage.torn);
+    assert!(coverage.double >= least_double, "{} double crashes, expected at least {least_double}", coverage.double);
 }

@@ -1,10 +1,10 @@
-//! The server with misbehaving clients: well-behaved ones are not affected, memory is limited, excess requests are
-//! refused with a typed error instead of being delayed, and the server recovers from running out of file descriptors.
+//! Tests the server with misbehaving clients. Well-behaved clients are not affected, and memory use is bounded. Excess
+//! requests are refused with a typed error instead of being delayed. The server recovers after running out of file
+//! descriptors.
 //!
-//! Invariants: the effect on well-behaved clients is measured with the same load before and during an attack; memory
-//! limits are enforced by the kernel; durations are always printed, but only checked in the long versions, which have
-//! the machine to themselves.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+//! Invariants: well-behaved clients send the same load with and without the misbehaving ones. The kernel enforces the
+//! memory limits. Durations are always printed, but checked only in the long versions, which run alone on the machine.
+#![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -22,23 +22,23 @@ const GROUP_BYTES: u64 = 512 * 1024 * 1024;
 /// The limit for the server's resident memory during the test.
 const RESIDENT_BYTES: u64 = 256 * 1024 * 1024;
 /// The largest allowed increase of the 99th percentile of the latency, as a factor.
-const SLOWER: f64 = 2.0;
+const MAX_SLOWDOWN: f64 = 2.0;
 /// Number of keys that well-behaved clients use.
 const KEYS: u64 = 10_000;
 /// The overload, as a multiple of the server's capacity.
 const OVERLOAD: f64 = 4.0;
 /// The share of its capacity that the server must still reach under overload.
 const GOODPUT: f64 = 0.9;
-/// The server's limit of bytes in flight in a short run, whose clients have fewer pending requests. It is enough for
-/// the normal loads, but not for the overload.
+/// The server's limit of bytes in flight for the short version, whose clients have fewer pending requests. The normal
+/// load stays below it; the overload exceeds it.
 const SHORT_IN_FLIGHT: &str = "8388608";
-/// How long accepting connections fails: long enough for the server's pauses to reach their maximum.
+/// How long `accept` keeps failing: long enough for the server's backoff to reach its maximum.
 const FAILS_FOR: Duration = Duration::from_secs(2);
 /// How soon a server must work again after file descriptors are available.
-const HEALS_WITHIN: Duration = Duration::from_secs(1);
+const RECOVERS_WITHIN: Duration = Duration::from_secs(1);
 
 /// The timeout for expected events, on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 const PING: &str = "{\"ping\":{}}";
 const PONG: &str = "{\"ok\":\"pong\"}\n";
@@ -59,13 +59,13 @@ fn program() -> PathBuf {
 
 /// Waits until a process is nearly idle, after it has handled the first requests of its clients.
 fn settle(watched: Watched) {
-    const LOOK: Duration = Duration::from_millis(200);
-    let deadline = Instant::now() + PATIENCE;
+    const POLL_INTERVAL: Duration = Duration::from_millis(200);
+    let deadline = Instant::now() + TIMEOUT;
     let mut before = watched.processor_time().unwrap();
     loop {
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
         let now = watched.processor_time().unwrap();
-        if now - before <= LOOK / 10 {
+        if now - before <= POLL_INTERVAL / 10 {
             return;
         }
         assert!(Instant::now() < deadline, "the server is never idle, although there are no requests");
@@ -74,15 +74,15 @@ fn settle(watched: Watched) {
 }
 
 /// A client that sends one line and waits for the response.
-struct Asker {
+struct Client {
     stream: TcpStream,
     reader: BufReader<TcpStream>,
 }
 
-impl Asker {
+impl Client {
     fn connect(addr: SocketAddr) -> std::io::Result<Self> {
         let stream = TcpStream::connect(addr)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
         stream.set_nodelay(true)?;
         Ok(Self { reader: BufReader::new(stream.try_clone()?), stream })
     }
@@ -102,14 +102,15 @@ fn fill(addr: SocketAddr) {
     assert_eq!((outcome.done, outcome.trouble()), (KEYS, None));
     let large = "x".repeat(200_000);
     let answer =
-        Asker::connect(addr).unwrap().ask(&format!("{{\"set\":{{\"key\":\"{LARGE_KEY}\",\"value\":\"{large}\"}}}}"));
+        Client::connect(addr).unwrap().ask(&format!("{{\"set\":{{\"key\":\"{LARGE_KEY}\",\"value\":\"{large}\"}}}}"));
     assert_eq!(answer.unwrap(), "{\"ok\":null}\n");
 }
 
-/// The results of well-behaved clients: each sends about ten requests a second, of which one in five is a set.
-fn honest(addr: SocketAddr, clients: usize, time: Duration) -> Outcome {
+/// Runs well-behaved clients and returns their results. Each sends about ten requests a second, of which one in five is
+/// a set.
+fn well_behaved(addr: SocketAddr, clients: usize, time: Duration) -> Outcome {
     let pace = Pace::PerSecond(10.0 * clients as f64);
-    // Few pending requests at once: more of them would compete for the memory that unread large responses use.
+    // Keep few requests pending: more would compete with the unread large responses for memory.
     let group = Group { set_percent: 20, ..Group::gets(clients, 4, KEYS) }.at(pace);
     let outcome = Load::new(addr, Wire::JsonLines, time, vec![group]).run().unwrap().remove(0);
     assert_eq!(outcome.trouble(), None);
@@ -118,17 +119,16 @@ fn honest(addr: SocketAddr, clients: usize, time: Duration) -> Outcome {
 }
 
 /// Sets a flag when it is dropped, even after a panic.
-struct SayOver<'a>(&'a AtomicBool);
+struct SetOnDrop<'a>(&'a AtomicBool);
 
-impl Drop for SayOver<'_> {
+impl Drop for SetOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }
 }
 
-/// Runs a function; returns its result and the highest resident memory of a process during that time, which is checked
-/// every few milliseconds.
-fn with_highest<T>(watched: Watched, work: impl FnOnce() -> T) -> (T, u64) {
+/// Runs `work`. Returns its result and the peak resident memory of the process, sampled every 20 ms.
+fn with_peak_memory<T>(watched: Watched, work: impl FnOnce() -> T) -> (T, u64) {
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let watcher = scope.spawn(|| {
@@ -139,7 +139,7 @@ fn with_highest<T>(watched: Watched, work: impl FnOnce() -> T) -> (T, u64) {
             }
             highest
         });
-        let over = SayOver(&is_over);
+        let over = SetOnDrop(&is_over);
         let done = work();
         drop(over);
         (done, watcher.join().unwrap())
@@ -147,7 +147,7 @@ fn with_highest<T>(watched: Watched, work: impl FnOnce() -> T) -> (T, u64) {
 }
 
 #[test]
-fn honest_clients_do_not_notice_a_crowd_that_means_no_good() {
+fn misbehaving_clients_do_not_slow_down_other_clients() {
     let _turn = alone();
     // The speed of the disk varies over time, so each round measures both cases.
     let (crowd, clients, rounds, seconds) = if is_full() {
@@ -165,14 +165,14 @@ fn honest_clients_do_not_notice_a_crowd_that_means_no_good() {
     // Both measurements use the same load and the same monitoring, and include the CPU usage of the server.
     let measure = || {
         let before = watched.processor_time().unwrap();
-        let outcome = honest(server.addr, clients, time);
+        let outcome = well_behaved(server.addr, clients, time);
         (outcome, (watched.processor_time().unwrap() - before).as_secs_f64() / time.as_secs_f64())
     };
     let (mut slower, mut closed, mut highest) = (Vec::new(), Closed::default(), 0);
     for _ in 0..rounds {
         settle(watched);
-        let ((unloaded, used_before), _) = with_highest(watched, measure);
-        let ((attacked, used_during, of_round), highest_of_round) = with_highest(watched, || {
+        let ((unloaded, used_before), _) = with_peak_memory(watched, measure);
+        let ((attacked, used_during, of_round), highest_of_round) = with_peak_memory(watched, || {
             let gathered = crowd.gather(server.addr).unwrap();
             settle(watched);
             let (attacked, used_during) = measure();
@@ -180,8 +180,8 @@ fn honest_clients_do_not_notice_a_crowd_that_means_no_good() {
         });
         let (before_us, during_us) = (unloaded.latency_us(0.99), attacked.latency_us(0.99));
         say(&format!(
-            "p99 of {clients} honest clients {before_us:.0} us without a crowd, {during_us:.0} us with it; p50 {:.0} and {:.0} us; \
-             the load itself was late by {:.0} and {:.0} us at its p99; {used_before:.2} and {used_during:.2} processors used",
+            "p99 of {clients} well-behaved clients {before_us:.0} us without a crowd, {during_us:.0} us with it; p50 {:.0} and {:.0} us; \
+             the load itself was late by {:.0} and {:.0} us at its p99; {used_before:.2} and {used_during:.2} CPU cores used",
             unloaded.latency_us(0.5),
             attacked.latency_us(0.5),
             unloaded.asked_late_us(0.99),
@@ -192,11 +192,11 @@ fn honest_clients_do_not_notice_a_crowd_that_means_no_good() {
         closed.slow += of_round.slow;
         closed.deaf += of_round.deaf;
     }
-    assert!(!server.has_ended().unwrap(), "the server ended: {}", server.log());
+    assert!(!server.has_ended().unwrap(), "the server exited: {}", server.log());
     slower.sort_by(f64::total_cmp);
     let median = slower[slower.len() / 2];
     say(&format!(
-        "{} idle, {} slow and {} deaf clients ({} and {} closed by the server): p99 of honest ones {median:.2}x, from {:.2}x to \
+        "{} idle, {} slow and {} non-reading clients ({} and {} closed by the server): p99 of well-behaved ones {median:.2}x, from {:.2}x to \
          {:.2}x; {} MiB resident at most, {} MiB charged to the group, {} killed",
         crowd.idle,
         crowd.slow,
@@ -210,24 +210,24 @@ fn honest_clients_do_not_notice_a_crowd_that_means_no_good() {
         group.kills().unwrap(),
     ));
     assert!(highest <= RESIDENT_BYTES, "{highest} bytes resident");
-    assert_eq!(group.kills().unwrap(), 0, "the kernel killed for want of memory");
+    assert_eq!(group.kills().unwrap(), 0, "the kernel killed the server for exceeding its memory limit");
     if is_full() {
-        assert!(median <= SLOWER, "p99 {median:.2}x, {SLOWER}x are promised");
-        // The timeouts are 10 s. So in each round, they apply to every slow client, and to every client that never
-        // reads and whose large responses fit into the memory. The others are refused a little at a time, until the
-        // system's buffers are full.
+        assert!(median <= MAX_SLOWDOWN, "p99 rose {median:.2}x, but at most {MAX_SLOWDOWN}x is allowed");
+        // The timeouts are 10 s. So in each round, the server disconnects every slow client, and every non-reading
+        // client whose large responses fit into memory. The other non-reading clients get refusals until their socket
+        // buffers are full.
         assert!(closed.slow >= 500 && closed.deaf >= 50, "{closed:?}: misbehaving clients must be disconnected");
     }
     drop(server);
 }
 
 #[test]
-fn too_much_work_is_refused_and_the_rest_is_done_at_full_speed() {
+fn overload_is_refused_without_losing_throughput() {
     let _turn = alone();
     let (seconds, depth) = if is_full() { (20, 4_096) } else { (2, 256) };
     let time = Duration::from_secs(seconds);
     let here = tempfile::tempdir().unwrap();
-    // The server runs on the first core, the load on the last one: the number of requests must cause the overload.
+    // Run the server on the first core and the load on the last one, so that only the request rate causes the overload.
     let limits =
         if std::thread::available_parallelism().unwrap().get() > 1 { "taskset -p -c 0 $$ >/dev/null" } else { "" };
     let few_bytes: &[&str] = if is_full() { &[] } else { &["--limits-in-flight-bytes", SHORT_IN_FLIGHT] };
@@ -237,7 +237,7 @@ fn too_much_work_is_refused_and_the_rest_is_done_at_full_speed() {
         let measured = scope.spawn(|| {
             machine::keep_to_last_core().unwrap();
             let load = |group| Load::new(server.addr, Wire::JsonLines, time, vec![group]).run().unwrap().remove(0);
-            // The best result of a moderate and a deep pipeline, both without overload.
+            // Measure the peak throughput without overload: the better result of a moderate and a deep pipeline.
             let peaks = [8, 32].map(|depth| load(Group::sets(200, depth, KEYS)));
             peaks.iter().for_each(|peak| assert_eq!(peak.trouble(), None));
             let peak = peaks.iter().map(Outcome::rate).fold(0.0, f64::max);
@@ -246,8 +246,8 @@ fn too_much_work_is_refused_and_the_rest_is_done_at_full_speed() {
             (peak, overloaded)
         });
         let (peak, overloaded) = measured.join().unwrap();
-        // The requests that were due, and those that were sent. An overloaded server reads less, and then its clients
-        // can't send the rest, because each connection has reached its limit of pending requests.
+        // Compare the requests that were due with those that were sent. An overloaded server reads more slowly, so
+        // connections reach their limit of pending requests and can't send the rest.
         let answered = overloaded.done + overloaded.late + overloaded.busy + overloaded.errors;
         let sent = answered + overloaded.unanswered;
         let times = |count: u64| count as f64 / overloaded.seconds / peak;
@@ -264,26 +264,30 @@ fn too_much_work_is_refused_and_the_rest_is_done_at_full_speed() {
         ));
         assert!(due >= OVERLOAD * 0.95, "only {due:.2} times its capacity was due, instead of {OVERLOAD} times");
         assert_eq!((overloaded.errors, overloaded.closed), (0, 0));
-        assert!(overloaded.done + overloaded.late > 0, "nothing is done any more");
+        assert!(overloaded.done + overloaded.late > 0, "no request succeeded under overload");
         // In a short run without enough CPU time, the limit of pending requests may hold back the whole load.
         if is_full() {
-            assert!(overloaded.rate() >= peak * GOODPUT, "{:.0} of {peak:.0} a second are done", overloaded.rate());
-            assert!(overloaded.busy > 0, "what can't be done is refused, not kept waiting");
+            assert!(
+                overloaded.rate() >= peak * GOODPUT,
+                "the server completed only {:.0} of {peak:.0} requests/s",
+                overloaded.rate()
+            );
+            assert!(overloaded.busy > 0, "excess requests must be refused, not queued");
         }
     });
-    // After the overload, everything works as before.
-    let after = honest(server.addr, 10, Duration::from_secs(3));
+    // After the overload, the server must work normally.
+    let after = well_behaved(server.addr, 10, Duration::from_secs(3));
     assert!(after.done > 0);
 }
 
 #[test]
-fn descriptors_that_ran_out_are_no_end() {
+fn server_recovers_after_running_out_of_descriptors() {
     const KEPT_WAITING: usize = 20;
     let _turn = alone();
     let (limit, clients, times) = if is_full() { (1_024, 2_000, 10) } else { (128, 300, 2) };
     let here = tempfile::tempdir().unwrap();
     let mut server = Server::start(&program(), here.path(), &format!("ulimit -n {limit}"), &[]).unwrap();
-    let mut old = Asker::connect(server.addr).unwrap();
+    let mut old = Client::connect(server.addr).unwrap();
     let mut ping_old = || assert_eq!(old.ask(PING).unwrap(), PONG, "existing connections still work");
     ping_old();
     settle(server.watched());
@@ -292,16 +296,15 @@ fn descriptors_that_ran_out_are_no_end() {
         // No file descriptor is left, so accepting connections fails.
         server.allow_descriptors(server.descriptors().unwrap(), limit).unwrap();
         let open = server.descriptors().unwrap();
-        let waiting: Vec<_> = (0..KEPT_WAITING).map(|_| Asker::connect(server.addr).unwrap()).collect();
-        // Wait for several failures in a row, of which the log shows the first one, until the pause between two
-        // attempts has reached its maximum.
+        let waiting: Vec<_> = (0..KEPT_WAITING).map(|_| Client::connect(server.addr).unwrap()).collect();
+        // Let `accept` fail repeatedly until the backoff reaches its maximum. The server logs only the first failure.
         std::thread::sleep(FAILS_FOR);
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while !server.log().contains("cannot accept a connection") {
-            assert!(Instant::now() < deadline, "accepting does not fail: {}", server.log());
+            assert!(Instant::now() < deadline, "accept never failed: {}", server.log());
             std::thread::sleep(Duration::from_millis(20));
         }
-        assert!(server.descriptors().unwrap() < open + KEPT_WAITING as u64, "all were accepted");
+        assert!(server.descriptors().unwrap() < open + KEPT_WAITING as u64, "the server accepted all connections");
         ping_old();
         let free = Instant::now();
         server.allow_descriptors(limit, limit).unwrap();
@@ -311,21 +314,22 @@ fn descriptors_that_ran_out_are_no_end() {
         after_failures = after_failures.max(free.elapsed());
     }
     for _ in 0..times {
-        // More clients than allowed: they must wait, and the log keeps the file descriptors that it needs.
+        // Connect more clients than the limit allows. They must wait, and the engine must keep the file descriptors
+        // that it needs.
         let held: Vec<TcpStream> = (0..clients).map(|_| TcpStream::connect(server.addr).unwrap()).collect();
         ping_old();
         let free = Instant::now();
         drop(held);
-        assert_eq!(Asker::connect(server.addr).and_then(|mut client| client.ask(PING)).unwrap(), PONG);
+        assert_eq!(Client::connect(server.addr).and_then(|mut client| client.ask(PING)).unwrap(), PONG);
         after_clients = after_clients.max(free.elapsed());
     }
-    assert!(!server.has_ended().unwrap(), "the server ended: {}", server.log());
+    assert!(!server.has_ended().unwrap(), "the server exited: {}", server.log());
     say(&format!(
-        "{times} times no descriptor for anybody: {KEPT_WAITING} clients were served {} ms after there were some; \
-         {times} times {clients} clients where {limit} are allowed: a new one was served {} ms after they went",
+        "{times} times out of descriptors: {KEPT_WAITING} clients were served {} ms after some were freed; \
+         {times} times {clients} clients where {limit} are allowed: a new one was served {} ms after they disconnected",
         after_failures.as_millis(),
         after_clients.as_millis()
     ));
-    let is_soon = after_failures.max(after_clients) <= HEALS_WITHIN;
-    assert!(is_soon || !is_full(), "healed after {after_failures:?}, {after_clients:?}");
+    let is_soon = after_failures.max(after_clients) <= RECOVERS_WITHIN;
+    assert!(is_soon || !is_full(), "recovered only after {after_failures:?}, {after_clients:?}");
 }

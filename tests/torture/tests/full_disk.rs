@@ -1,6 +1,6 @@
 //! The disk fills up: reads continue, writes are refused with a typed error, removals and compaction use the ballast,
 //! the directory can be opened after a crash, and the store resumes by itself once there is space.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::path::Path;
 use std::process::Command;
@@ -33,14 +33,14 @@ fn value(number: u64) -> Vec<u8> {
     value
 }
 
-/// Fills a file system, except for this many bytes.
+/// Fills a file system with one file, leaving `left_bytes` free. Returns the path of the file.
 fn ballast(folder: &Path, left_bytes: u64) -> std::path::PathBuf {
     let path = folder.join("ballast");
     let file = std::fs::OpenOptions::new().create(true).append(true).open(&path).unwrap();
     let free = rustix::fs::statvfs(folder).unwrap();
     let mut wanted = (free.f_bavail * free.f_frsize).saturating_sub(left_bytes);
     let mut step = wanted;
-    // The file system itself needs some space, which only shows when an allocation fails.
+    // The file system needs some space for itself, so halve the step when an allocation fails.
     while step >= 4096 && wanted > 0 {
         let end = file.metadata().unwrap().len();
         match rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), end, step.min(wanted)) {
@@ -73,7 +73,7 @@ fn resumes(store: &KvStore, number: u64) -> Duration {
             Err(Error::NoSpace) => {}
             Err(other) => panic!("while the disk is full, writes must return NoSpace, not: {other}"),
         }
-        assert!(began.elapsed() < RESUME, "there is space again, and writes are refused for {RESUME:?}");
+        assert!(began.elapsed() < RESUME, "writes are still refused {RESUME:?} after space was freed");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -87,7 +87,7 @@ fn check(store: &KvStore, present: std::ops::Range<u64>, removed: &dyn Fn(u64) -
 }
 
 #[test]
-fn a_full_disk_refuses_writes_and_nothing_else() {
+fn full_disk_refuses_sets_but_allows_reads_removals_and_compaction() {
     let kinds: &[FileSystem] = if is_full() { &FileSystem::ALL } else { &[FileSystem::Ext4Ordered] };
     for kind in kinds.iter().copied().chain([FileSystem::Btrfs]) {
         let began = Instant::now();
@@ -98,7 +98,7 @@ fn a_full_disk_refuses_writes_and_nothing_else() {
 
         let full_at = fill(&store, 0);
         assert!(full_at > 150, "only {full_at} writes fitted");
-        assert!(store.stats().read_only, "it says that it is read-only");
+        assert!(store.stats().read_only, "the statistics must report read-only mode");
         check(&store, 0..full_at, &|_| false);
         assert!(matches!(store.set(key(0), value(1)), Err(Error::NoSpace)), "overwriting needs space as well");
 
@@ -107,7 +107,7 @@ fn a_full_disk_refuses_writes_and_nothing_else() {
         for number in (0..full_at).filter(|number| removed(*number)) {
             store.remove(key(number)).unwrap_or_else(|error| panic!("removal {number} on a full disk: {error}"));
         }
-        store.compact().expect("compaction works from its reserve");
+        store.compact().expect("a compaction can use the ballast");
         let after_compaction = resumes(&store, full_at);
         check(&store, 0..full_at, &removed);
 
@@ -121,7 +121,7 @@ fn a_full_disk_refuses_writes_and_nothing_else() {
         // The statistics change when the next segment is created, shortly after the first accepted write.
         let deadline = Instant::now() + RESUME;
         while store.stats().read_only {
-            assert!(Instant::now() < deadline, "it takes writes, and says that it is read-only");
+            assert!(Instant::now() < deadline, "the store accepts writes, but still reports read-only mode");
             std::thread::sleep(Duration::from_millis(20));
         }
         store.close().unwrap();
@@ -142,7 +142,7 @@ fn a_full_disk_refuses_writes_and_nothing_else() {
 /// The last segment of this store was written by an older version, or copied. On btrfs, overwriting its zeros then
 /// needs new space.
 #[test]
-fn a_copied_store_on_a_full_btrfs_refuses_writes_and_nothing_else() {
+fn copied_store_on_a_full_btrfs_refuses_only_sets() {
     let mount = LoopMount::new(FileSystem::Btrfs, IMAGE_MIB).unwrap();
     let (made, folder) = (mount.folder().join("made"), mount.folder().join("data"));
     let store = KvStore::open_with(&made, options()).unwrap();
@@ -167,7 +167,7 @@ fn a_copied_store_on_a_full_btrfs_refuses_writes_and_nothing_else() {
 }
 
 #[test]
-fn a_process_that_is_killed_on_a_full_disk_opens_its_folder_again() {
+fn store_reopens_after_a_kill_on_a_full_disk() {
     let kills = if is_full() { 100 } else { 6 };
     let began = Instant::now();
     let mount = LoopMount::new(FileSystem::Ext4Ordered, IMAGE_MIB).unwrap();
@@ -190,9 +190,10 @@ fn a_process_that_is_killed_on_a_full_disk_opens_its_folder_again() {
         let mut process = Process::start(Path::new(WORKLOAD), &task).unwrap();
         oracle.begin(kill);
         let (mut refused_now, mut done) = (0, 0);
-        // Until the disk was full for some time, or compactions have freed enough space for many writes.
+        // Run until 20 writes were refused, or until compactions have freed enough space for many writes.
         while refused_now < 20 && done < 3_000 {
-            let report = process.next_report().unwrap_or_else(|| panic!("kill {kill}: it ended by itself"));
+            let report =
+                process.next_report().unwrap_or_else(|| panic!("kill {kill}: the workload exited before the kill"));
             assert!(!matches!(report, Report::Failed(..) | Report::Trouble(_)), "kill {kill}: {report:?}");
             refused_now += u64::from(matches!(&report, Report::Refused(_, word) if word == "no-space"));
             done += u64::from(matches!(report, Report::Done(_)));

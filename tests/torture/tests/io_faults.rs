@@ -1,9 +1,9 @@
-//! System calls fail: every call that changes or syncs a file, with each error, once and permanently, and with short
-//! writes. After a failed sync, nothing may be acknowledged, the engine must report that it is poisoned, and a server
-//! must exit by itself. Everything that was acknowledged before must be there when the directory is opened again.
+//! Fails every system call that changes or fsyncs a file: with each error, once and permanently, and with short writes.
 //!
-//! If a page of a mapped file can't be read, the process ends, and only the data in that page is lost.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+//! Invariants: after a failed fsync, no write is acknowledged, the engine reports that it is poisoned, and a server
+//! exits. All previously acknowledged writes survive. If a page of a mapped file can't be read, the process dies, and
+//! only the unreadable data is lost.
+#![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -21,7 +21,7 @@ use kvs_torture::tracer::{self, Errno, Fault, Hit, Plan, Program, Run};
 use kvs_torture::{Oracle, Process, Report, Script, Task, is_full, say};
 
 const WORKLOAD: &str = env!("CARGO_BIN_EXE_workload");
-/// Number of workloads that run in parallel: if space is missing, they mostly wait.
+/// Number of workloads that run in parallel. After an ENOSPC, a workload mostly waits.
 const WORKERS: usize = 6;
 const KEYS: usize = 8;
 const LARGE_KEYS: usize = 4;
@@ -33,7 +33,7 @@ const LEFT_BYTES: u64 = 64 * 1024;
 /// How soon a server must exit after a failed sync. Only checked in the long version, which has the machine to itself.
 const SERVER_ENDS_WITHIN: Duration = Duration::from_secs(1);
 /// The timeout for a server that does not exit by itself, on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// Number of writes that a client sends to a server, one after another.
 const SERVER_SETS: u64 = 30;
 /// A permanent EINTR is left out: such calls are always repeated, and no kernel interrupts a call forever.
@@ -66,17 +66,17 @@ fn is_failed_sync(fault: Fault, hit: &Hit) -> bool {
     fails && ["fdatasync", "fsync", "sync_file_range", "syncfs"].contains(&hit.call.name)
 }
 
-/// Checks what must hold for a run, whatever failed.
+/// Checks the invariants of a run, for any fault.
 fn judge(heard: &Heard, fault: Fault) -> Result<(), String> {
     let hit = heard.run.hit.as_ref();
     if heard.run.hung {
-        return Err("it hangs".to_owned());
+        return Err("the workload hangs".to_owned());
     }
     if heard.run.code.is_none() || heard.errors.contains("panicked") {
-        return Err(format!("it was killed or panicked: {}", heard.errors));
+        return Err(format!("the workload was killed or panicked: {}", heard.errors));
     }
-    // The thread shows to which work the failed call belonged: the log's own threads prepare and seal segments while
-    // the first thread writes.
+    // Find the phase of the failed call. Its thread matters too, because background threads prepare and seal segments
+    // while the main thread writes.
     let mut poisoned = false;
     let mut phase = "";
     let mut phase_of_hit = "";
@@ -97,7 +97,7 @@ fn judge(heard: &Heard, fault: Fault) -> Result<(), String> {
     let Some(hit) = hit.filter(|hit| is_failed_sync(fault, hit) && hit.call.thread == "workload" && writes) else {
         return Ok(());
     };
-    // The only writing thread committed this group itself, and waited for this sync.
+    // The only writer committed this group itself, so its next report is the result of the failed fsync.
     let mut after = heard.reports.iter().filter(|(end, _)| *end > hit.output_bytes).map(|(_, report)| report);
     let answer = after.next();
     match answer {
@@ -113,7 +113,7 @@ fn story(folder: &Path) -> Task {
 }
 
 /// Uses values so large that segments are preallocated by reserving space instead of writing zeros.
-fn story_of_large(folder: &Path) -> Task {
+fn large_workload(folder: &Path) -> Task {
     let segment_bytes = 2 * LARGE_BYTES as u64;
     Task { script: Script::Short, keys: LARGE_KEYS, segment_bytes, value_bytes: LARGE_BYTES, ..story(folder) }
 }
@@ -148,7 +148,8 @@ fn fail_once(
     Ok(true)
 }
 
-/// Repeats a workload. The calls with these numbers fail, each with some of the faults in turn.
+/// Repeats a workload with a fault in every `step`th call, beginning with `first`. Each call gets `faults_each` of the
+/// faults in turn.
 fn fail_everywhere(
     story: fn(&Path) -> Task,
     seeds: u64,
@@ -169,7 +170,7 @@ fn fail_everywhere(
                                 Ok(true) => {}
                                 Ok(false) => ended.store(true, Ordering::Relaxed),
                                 Err(wrong) => {
-                                    let wrong = format!("story {seed}, call {call}: {wrong}");
+                                    let wrong = format!("seed {seed}, call {call}: {wrong}");
                                     outcomes.lock().unwrap().failures.push(wrong);
                                 }
                             }
@@ -182,7 +183,7 @@ fn fail_everywhere(
 }
 
 #[test]
-fn every_failed_system_call_is_survived_and_none_is_papered_over() {
+fn failed_system_calls_are_reported_and_lose_nothing() {
     let began = Instant::now();
     // The short version tests two of the faults for each call, in turn; the long one tests all of them.
     let (seeds, faults_each) = if is_full() { (3, FAULTS.len() as u64) } else { (1, 2) };
@@ -198,38 +199,38 @@ fn every_failed_system_call_is_survived_and_none_is_papered_over() {
         began.elapsed().as_secs_f64()
     ));
     assert!(outcomes.failures.is_empty(), "{}", outcomes.failures.join("\n"));
-    assert!(outcomes.injections >= least, "{} injections, {least} are promised", outcomes.injections);
-    assert!(outcomes.failed_syncs * 10 >= outcomes.injections, "too few of them are syncs");
+    assert!(outcomes.injections >= least, "{} injected faults, expected at least {least}", outcomes.injections);
+    assert!(outcomes.failed_syncs * 10 >= outcomes.injections, "too few of the injected faults hit an fsync");
 }
 
 #[test]
-fn every_failed_system_call_beside_reserved_segments_is_survived() {
+fn failed_system_calls_with_fallocated_segments_lose_nothing() {
     let began = Instant::now();
     let (seeds, step, faults_each) = if is_full() { (2, 1, FAULTS.len() as u64) } else { (1, 4, 1) };
     let outcomes = Mutex::new(Outcomes::default());
-    // If the short version has not hit a reservation, it tests other calls in another round.
+    // If the short version has not hit an `fallocate` call, it tests other calls in another round.
     for first in 1..=step {
         if first == 1 || outcomes.lock().unwrap().reservations == 0 {
-            fail_everywhere(story_of_large, seeds, (first, step), faults_each, &outcomes);
+            fail_everywhere(large_workload, seeds, (first, step), faults_each, &outcomes);
         }
     }
     let outcomes = outcomes.into_inner().unwrap();
     say(&format!(
-        "{} injected faults beside large values, {} of them in reservations; the workloads ended {:?}; {:.1} s",
+        "{} injected faults with large values, {} of them in fallocate calls; the workloads ended {:?}; {:.1} s",
         outcomes.injections,
         outcomes.reservations,
         outcomes.ends,
         began.elapsed().as_secs_f64()
     ));
     assert!(outcomes.failures.is_empty(), "{}", outcomes.failures.join("\n"));
-    assert!(outcomes.reservations > 0, "no reservation failed");
+    assert!(outcomes.reservations > 0, "no fallocate call failed");
 }
 
 /// Truncating a mapped file has the same effect on a reader as a bad sector: SIGBUS.
 #[test]
-fn a_page_that_can_not_be_had_ends_the_process_and_the_next_start_names_it() {
+fn unreadable_mapped_page_kills_the_process_and_the_next_open_reports_it() {
     let scratch = Scratch::in_memory().unwrap();
-    let task = Task { script: Script::Read, ..story_of_large(&scratch.data()) };
+    let task = Task { script: Script::Read, ..large_workload(&scratch.data()) };
     let value = |key: usize| stored(&value_of(1, key as u64), LARGE_BYTES).into_bytes();
     let store = KvStore::open_with(&task.folder, task.options()).unwrap();
     // A segment has room for one of these values.
@@ -244,7 +245,7 @@ fn a_page_that_can_not_be_had_ends_the_process_and_the_next_start_names_it() {
     for report in reports {
         assert!(matches!(&report, Report::Read(key, said) if *said == value_of(1, *key as u64)), "{report:?}");
     }
-    assert_eq!(process.finish().unwrap().0, None, "the signal of the failed read ends it");
+    assert_eq!(process.finish().unwrap().0, None, "SIGBUS must kill the process");
 
     let error = KvStore::open_with(&task.folder, task.options()).expect_err("a segment is damaged");
     let is_named = matches!(&error, Error::Corruption { file, offset: LEFT_BYTES, .. } if *file == segment);
@@ -260,9 +261,8 @@ fn a_page_that_can_not_be_had_ends_the_process_and_the_next_start_names_it() {
     }
 }
 
-/// Runs a server with a fault in its system calls, and a client that writes one key after another until the server
-/// exits or all are written. In the second case, the client stops the server. A server that can't continue must exit by
-/// itself, and is stopped only if it does not.
+/// Runs a server with a fault in one system call, and a client that writes keys one after another. The client stops the
+/// server after the last write. A poisoned server must exit by itself; it is stopped only after a timeout.
 fn fail_server(program: &Path, call: u64) -> Result<ServerEnd, String> {
     let scratch = tempfile::TempDir::with_prefix("kvs-torture-").map_err(|error| error.to_string())?;
     let (data, errors) = (scratch.path().join("data"), scratch.path().join("errors"));
@@ -285,24 +285,24 @@ fn fail_server(program: &Path, call: u64) -> Result<ServerEnd, String> {
         let (errors_path, stopped, has_ended) = (&errors, &stopped_at, &ended);
         let client = scope.spawn(move || {
             let pid = pid.recv().ok()?;
-            let promises = write_until_it_goes(errors_path, has_ended);
+            let acked_at = write_until_failure(errors_path, has_ended);
             *stopped.lock().unwrap() = Some(Instant::now());
             if !has_ended.load(Ordering::SeqCst) {
                 let _ = nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGTERM);
             }
-            promises
+            acked_at
         });
         let run = tracer::run(&program, Plan { call, fault: Fault::Once(Errno::EIO) });
         ended.store(true, Ordering::SeqCst);
         let run = run.map_err(|error| error.to_string())?;
-        let last_promise = client.join().unwrap();
+        let last_ack = client.join().unwrap();
         let errors = std::fs::read_to_string(&errors).unwrap_or_default();
         if run.hung || errors.contains("panicked") {
-            return Err(format!("it hung or panicked: {errors}"));
+            return Err(format!("the server hung or panicked: {errors}"));
         }
         let while_serving =
             stopped_at.lock().unwrap().is_some_and(|stopped| run.hit.as_ref().is_some_and(|hit| hit.at < stopped));
-        Ok(ServerEnd { run, last_promise, while_serving })
+        Ok(ServerEnd { run, last_ack, while_serving })
     })
 }
 
@@ -310,14 +310,15 @@ fn fail_server(program: &Path, call: u64) -> Result<ServerEnd, String> {
 struct ServerEnd {
     run: Run,
     /// When the client received the last acknowledgement.
-    last_promise: Option<Instant>,
+    last_ack: Option<Instant>,
     /// Whether the fault occurred before the server was stopped.
     while_serving: bool,
 }
 
-/// Writes keys to the server whose address is in this file; returns the time of the last acknowledgement.
-fn write_until_it_goes(errors: &Path, has_ended: &AtomicBool) -> Option<Instant> {
-    let deadline = Instant::now() + PATIENCE;
+/// Reads the server's address from its log in `errors`, and writes keys until the server fails. Returns the time of the
+/// last acknowledgement.
+fn write_until_failure(errors: &Path, has_ended: &AtomicBool) -> Option<Instant> {
+    let deadline = Instant::now() + TIMEOUT;
     let addr = loop {
         let log = std::fs::read_to_string(errors).unwrap_or_default();
         let line = log.lines().find(|line| line.contains("is listening"));
@@ -325,7 +326,7 @@ fn write_until_it_goes(errors: &Path, has_ended: &AtomicBool) -> Option<Instant>
         if let Some(addr) = event.and_then(|event| Some(event["addr"].as_str()?.to_owned())) {
             break addr;
         }
-        // If the server could not start, its last message says so.
+        // A server that fails to start prints an error with this prefix.
         if Instant::now() > deadline || log.contains("kvs-server: ") {
             return None;
         }
@@ -334,32 +335,32 @@ fn write_until_it_goes(errors: &Path, has_ended: &AtomicBool) -> Option<Instant>
     let mut stream = std::net::TcpStream::connect(addr).ok()?;
     stream.set_read_timeout(Some(Duration::from_secs(10))).ok()?;
     let mut answers = BufReader::new(stream.try_clone().ok()?);
-    let mut last_promise = None;
+    let mut last_ack = None;
     for number in 0..SERVER_SETS {
         let request = format!("{{\"set\":{{\"key\":\"{number}\",\"value\":\"{number}\"}}}}\n");
         let mut answer = String::new();
         let gone = stream.write_all(request.as_bytes()).is_err() || !matches!(answers.read_line(&mut answer), Ok(1..));
         if gone || answer.contains("\"poisoned\"") {
-            let deadline = Instant::now() + PATIENCE;
+            let deadline = Instant::now() + TIMEOUT;
             while !has_ended.load(Ordering::SeqCst) && Instant::now() < deadline {
                 std::thread::sleep(Duration::from_millis(2));
             }
-            return last_promise;
+            return last_ack;
         }
         if answer == "{\"ok\":null}\n" {
-            last_promise = Some(Instant::now());
+            last_ack = Some(Instant::now());
         }
     }
-    last_promise
+    last_ack
 }
 
 #[test]
-fn a_server_whose_sync_fails_ends_by_itself() {
+fn server_exits_after_a_failed_fsync() {
     let began = Instant::now();
     let program = Path::new(WORKLOAD).with_file_name("kvs-server");
     assert!(program.exists(), "{} is missing; build it first: cargo build -p kvs-server", program.display());
-    // The short version tests every seventh call, beginning with the first one, then with the second one, and so on.
-    // Which calls are syncs depends on the threads, and enough of them must have failed.
+    // The short version tests every seventh call, first from call 1, then from call 2, and so on. It continues until
+    // enough fsyncs have failed, because thread timing decides which calls are fsyncs.
     let (step, least) = if is_full() { (1, 30) } else { (7, 4) };
     let (mut injections, mut syncs, mut slowest) = (0, 0, Duration::ZERO);
     let mut first = 1;
@@ -367,7 +368,7 @@ fn a_server_whose_sync_fails_ends_by_itself() {
     while first == 1 || (first <= step && syncs < least) {
         let end = fail_server(&program, call).unwrap_or_else(|wrong| panic!("call {call}: {wrong}"));
         let Some(hit) = end.run.hit else {
-            assert_eq!(end.run.code, Some(0), "without a fault it ends in good order");
+            assert_eq!(end.run.code, Some(0), "without a fault, the server must exit cleanly");
             first += 1;
             call = first;
             continue;
@@ -385,16 +386,16 @@ fn a_server_whose_sync_fails_ends_by_itself() {
             hit.call,
             end.run.code
         );
-        let most = if is_full() { SERVER_ENDS_WITHIN } else { PATIENCE };
-        assert!(!end.while_serving || took < most, "{:?} failed and it went on for {took:?}", hit.call);
+        let most = if is_full() { SERVER_ENDS_WITHIN } else { TIMEOUT };
+        assert!(!end.while_serving || took < most, "{:?} failed, and the server kept running for {took:?}", hit.call);
         slowest = slowest.max(took);
-        // The log's own threads may sync while a group is being written.
+        // The segment thread may fsync while a write is being committed, so that write may still be acknowledged.
         let own = hit.call.thread != "kvs-segments";
-        let late = end.last_promise.is_some_and(|at| at > hit.at);
+        let late = end.last_ack.is_some_and(|at| at > hit.at);
         assert!(!(own && late), "{:?} failed, and a write was acknowledged after it", hit.call);
     }
     say(&format!(
-        "{injections} faults in a server, {syncs} of them failed syncs, after which it ended within {} ms; {:.1} s",
+        "{injections} faults in a server, {syncs} of them failed syncs, after which it exited within {} ms; {:.1} s",
         slowest.as_millis(),
         began.elapsed().as_secs_f64()
     ));

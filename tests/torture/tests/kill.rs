@@ -1,6 +1,6 @@
 //! Kills the process with SIGKILL at any moment, again and again with the same directory: no acknowledged write may be
 //! lost, no replaced value may come back, and the store must always open.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -11,13 +11,12 @@ use kvs_torture::{Evidence, Oracle, Process, Random, Report, Script, Task, is_fu
 const WORKLOAD: &str = env!("CARGO_BIN_EXE_workload");
 const WRITERS: u64 = 8;
 const KEYS: usize = 400;
-/// The longest delay of a kill after the wanted number of acknowledgements, in microseconds: enough for some syncs.
+/// Maximum delay between the target number of acknowledgements and the kill, in microseconds. It spans several fsyncs.
 const LATEST_KILL_US: u64 = 3_000;
-/// The longest delay of a kill that should hit the opening of the directory, after the start of the process, in
-/// microseconds.
+/// Maximum delay between the start of the process and a kill that targets the opening, in microseconds.
 const LATEST_EARLY_KILL_US: u64 = 12_000;
 
-/// What the kills hit.
+/// How often the kills hit each kind of work.
 #[derive(Debug, Default)]
 struct Coverage {
     kills: u64,
@@ -47,9 +46,9 @@ const FULL: Coverage = Coverage {
     checkpoints: 60,
     openings: 100,
 };
-/// What a kill hits is left to chance, so there are more kills until everything was hit, at most this many times the
-/// wanted number.
-const MOST: u64 = 10;
+/// Kills hit at random, so the test continues until the coverage goal is reached. It gives up at this multiple of the
+/// planned kills.
+const MAX_KILL_FACTOR: u64 = 10;
 
 impl Coverage {
     fn reaches(&self, goal: &Self) -> bool {
@@ -63,7 +62,7 @@ impl Coverage {
 }
 
 #[test]
-fn nothing_acknowledged_is_lost_when_the_process_is_killed() {
+fn acknowledged_writes_survive_sigkill() {
     let goal = if is_full() { FULL } else { SMALL };
     let scratch = Scratch::on_disk().unwrap();
     let began = Instant::now();
@@ -73,7 +72,7 @@ fn nothing_acknowledged_is_lost_when_the_process_is_killed() {
     // Each cycle must contribute its share of the acknowledgements.
     let share = goal.acknowledged * 3 / 2 / goal.kills;
     while !seen.reaches(&goal) {
-        assert!(seen.kills < goal.kills * MOST, "too little was hit: {seen:?}");
+        assert!(seen.kills < goal.kills * MAX_KILL_FACTOR, "the coverage goal was not reached: {seen:?}");
         seen.kills += 1;
         let cycle = seen.kills;
         let task = Task {
@@ -112,7 +111,7 @@ fn nothing_acknowledged_is_lost_when_the_process_is_killed() {
             hear(&report, &mut oracle);
         }
         let (code, errors) = process.finish().unwrap();
-        assert_eq!(code, None, "cycle {cycle}: it ended before it was killed: {errors}");
+        assert_eq!(code, None, "cycle {cycle}: the workload exited before the kill: {errors}");
         seen.openings += u64::from(!heard_all);
         seen.acknowledged = oracle.acknowledged;
         let evidence = Evidence::of(&scratch.data()).unwrap();

@@ -1,6 +1,6 @@
 //! The power fails: a file system is shut down under the running process, so that all unsynced data is lost, including
 //! the part of the journal in memory. All acknowledged data must be there when the file system is mounted again.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -16,9 +16,9 @@ const IMAGE_MIB: u64 = 48;
 const LARGE_KEYS: usize = 12;
 const LARGE_BYTES: usize = 256 * 1024;
 /// How long a process may continue after the power loss: all its writes fail, so it must exit.
-const LAST_WORDS: Duration = Duration::from_secs(10);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the power losses on one file system have hit.
+/// How often the power losses on one file system hit each kind of work.
 #[derive(Default)]
 struct Hits {
     cuts: u64,
@@ -28,7 +28,7 @@ struct Hits {
     torn: u64,
 }
 
-/// Small values, and many of them between two power losses.
+/// A workload with many small writes between two power losses.
 fn small(folder: &Path) -> Task {
     Task {
         writers: WRITERS,
@@ -55,24 +55,25 @@ fn cut_again_and_again(kind: FileSystem, cuts: u64, story: fn(&Path) -> Task) ->
     let mut hits = Hits::default();
     let most_writes = if task.value_bytes > 0 { 40 } else { 400 };
     for cut in 1..=cuts {
-        let context = format!("{}, cut {cut}", kind.name());
+        let context = format!("{}, power loss {cut}", kind.name());
         let task = Task { run: cut, seed: cut, ..task.clone() };
         let mut process = Process::start(Path::new(WORKLOAD), &task).unwrap();
         oracle.begin(cut);
         let wanted = oracle.acknowledged + random.below(most_writes);
         while oracle.acknowledged < wanted {
-            let report = process.next_report().unwrap_or_else(|| panic!("{context}: it ended before the cut"));
+            let report =
+                process.next_report().unwrap_or_else(|| panic!("{context}: the workload exited before the power loss"));
             oracle.hear(&report).unwrap_or_else(|wrong| panic!("{context}: {wrong}"));
         }
         mount.cut_power().unwrap();
-        // The process may still report earlier results. Then every write fails, and it ends.
-        let deadline = Instant::now() + LAST_WORDS;
+        // The process may still report earlier results. Then every write fails, and the process exits.
+        let deadline = Instant::now() + EXIT_TIMEOUT;
         let mut torn = false;
         while let Some(report) = process.next_within(deadline.saturating_duration_since(Instant::now())) {
             torn |= matches!(report, kvs_torture::Report::Opened(bytes) if bytes > 0);
             oracle.hear(&report).unwrap_or_else(|wrong| panic!("{context}: {wrong}"));
         }
-        assert!(Instant::now() < deadline, "{context}: it went on for {LAST_WORDS:?} without a disk");
+        assert!(Instant::now() < deadline, "{context}: the workload kept running for {EXIT_TIMEOUT:?} without a disk");
         let (code, errors) = process.finish().unwrap();
         assert!(code.is_some() && !errors.contains("panicked"), "{context}: {code:?} {errors}");
         hits.cuts += 1;
@@ -92,7 +93,7 @@ fn cut_again_and_again(kind: FileSystem, cuts: u64, story: fn(&Path) -> Task) ->
 }
 
 #[test]
-fn nothing_acknowledged_is_lost_when_the_power_fails() {
+fn acknowledged_writes_survive_power_loss() {
     let cuts = if is_full() { 500 } else { 10 };
     let began = Instant::now();
     let mut all = 0;
@@ -101,7 +102,7 @@ fn nothing_acknowledged_is_lost_when_the_power_fails() {
         let share = cuts / 3 + u64::from((place as u64) < cuts % 3);
         let (hits, acknowledged) = cut_again_and_again(kind, share, small);
         say(&format!(
-            "{}: {} cuts, {acknowledged} acknowledged writes; writes under way at {}, a compaction at {}, a rotation at \
+            "{}: {} power losses, {acknowledged} acknowledged writes; writes in progress at {}, a compaction at {}, a rotation at \
              {}; a torn tail after {}",
             kind.name(),
             hits.cuts,
@@ -110,26 +111,26 @@ fn nothing_acknowledged_is_lost_when_the_power_fails() {
             hits.rotations,
             hits.torn
         ));
-        assert!(hits.under_way * 2 >= hits.cuts, "most cuts must come while something is written");
+        assert!(hits.under_way * 2 >= hits.cuts, "at least half of the power losses must interrupt a write");
         assert!(
             !is_full() || (hits.compactions >= 5 && hits.rotations >= 5),
-            "too few cuts hit a compaction or a rotation"
+            "too few power losses hit a compaction or a rotation"
         );
         all += hits.cuts;
     }
-    say(&format!("{all} cuts of power, {:.1} s", began.elapsed().as_secs_f64()));
+    say(&format!("{all} power losses, {:.1} s", began.elapsed().as_secs_f64()));
     assert!(all >= cuts);
 }
 
-/// The file system marks the blocks of a reserved segment as written only with the sync of a record.
+/// The file system marks the blocks of a fallocated segment as written only when a record is fsynced.
 #[test]
-fn nothing_acknowledged_is_lost_beside_reserved_segments() {
+fn acknowledged_writes_in_fallocated_segments_survive_power_loss() {
     let cuts = if is_full() { 20 } else { 2 };
     let began = Instant::now();
     for kind in FileSystem::ALL {
         let (hits, acknowledged) = cut_again_and_again(kind, cuts, large);
         say(&format!(
-            "{}: {} cuts beside large values, {acknowledged} acknowledged writes; a torn tail after {}; {:.1} s",
+            "{}: {} power losses with large values, {acknowledged} acknowledged writes; a torn tail after {}; {:.1} s",
             kind.name(),
             hits.cuts,
             hits.torn,

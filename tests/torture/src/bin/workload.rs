@@ -1,8 +1,8 @@
-//! bin `workload`: opens a directory, reports its contents, and then reports each operation. `kvs_torture::report`
+//! The `workload` program: opens a store, reports its contents, and then reports each operation. `kvs_torture::report`
 //! defines the format.
 //!
-//! Invariants: it continues after every error, so that the test notices writes that must not be acknowledged; it exits
-//! when its output is closed.
+//! Invariants: the program continues after errors, so that the test notices writes that must not be acknowledged. It
+//! exits when its output is closed.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -20,22 +20,25 @@ use kvs_torture::{Change, Random, Report, Script, Task};
 /// The exit code for wrong arguments.
 const EXIT_USAGE: u8 = 2;
 /// The exit code if the output is closed.
-const EXIT_DEAF: i32 = 4;
-/// The most changes in a batch.
+const EXIT_OUTPUT_CLOSED: i32 = 4;
+/// Maximum number of changes in a batch.
 const MAX_BATCH: u64 = 4;
-/// The most characters of a value in a report: more than a valid value has.
-const MOST_SAID: usize = 1_000;
+/// Maximum length of a value in a report, in characters. Every valid value is shorter.
+const MAX_REPORTED_CHARS: usize = 1_000;
 /// Enough sets to fill more than two of the smallest segments.
 const FILLING_SETS: usize = 24;
-/// One in this many keys is written most of the time.
+/// Most operations use only the first `1 / HOT_SHARE` of the keys.
 const HOT_SHARE: u64 = 10;
-/// The longest wait of a step for the log's own threads.
-const REST: Duration = Duration::from_millis(500);
+/// Maximum time that a step waits for the background threads to become idle.
+const IDLE_TIMEOUT: Duration = Duration::from_millis(500);
 
 fn main() -> ExitCode {
     let arguments: Vec<_> = std::env::args_os().skip(1).collect();
     let Some(task) = Task::parse(&arguments) else {
-        let _ = writeln!(std::io::stderr(), "workload: it is started by the tests of kvs-torture");
+        let _ = writeln!(
+            std::io::stderr(),
+            "workload: invalid arguments; only the tests of kvs-torture should start this program"
+        );
         return ExitCode::from(EXIT_USAGE);
     };
     let output = match std::io::stdout().as_fd().try_clone_to_owned() {
@@ -51,14 +54,14 @@ fn main() -> ExitCode {
         }
         Err(error) => {
             workload.say(&Report::Trouble(format!("opening: {error}")));
-            workload.say(&Report::End(format!("not-open {}", word_of(&error))));
+            workload.say(&Report::End(format!("not-open {}", error_name(&error))));
             ExitCode::FAILURE
         }
     }
 }
 
 /// The name of an error in reports.
-fn word_of(error: &Error) -> &'static str {
+fn error_name(error: &Error) -> &'static str {
     match error {
         Error::KeyNotFound => "absent",
         Error::TooLarge { .. } => "too-large",
@@ -74,7 +77,7 @@ fn word_of(error: &Error) -> &'static str {
 }
 
 /// Whether all other threads are blocked, according to the kernel.
-fn others_sleep() -> bool {
+fn others_are_blocked() -> bool {
     let own = std::fs::read_link("/proc/thread-self").ok();
     let own = own.as_ref().and_then(|path| path.file_name());
     std::fs::read_dir("/proc/self/task").is_ok_and(|tasks| {
@@ -98,7 +101,7 @@ struct Workload {
 impl Workload {
     fn say(&self, report: &Report) {
         if (&self.output).write_all(format!("{report}\n").as_bytes()).is_err() {
-            std::process::exit(EXIT_DEAF);
+            std::process::exit(EXIT_OUTPUT_CLOSED);
         }
     }
 
@@ -156,11 +159,11 @@ impl Workload {
     fn remember(&self, error: &Error) {
         let mut trouble = self.trouble.lock().unwrap_or_else(PoisonError::into_inner);
         if trouble.is_none() || matches!(error, Error::Poisoned { .. }) {
-            *trouble = Some(word_of(error).to_owned());
+            *trouble = Some(error_name(error).to_owned());
         }
     }
 
-    /// Reports an operation before and after it; returns whether the store can take more operations.
+    /// Applies changes, and reports both the intent and the result. Returns whether the store accepts more operations.
     fn write(&self, store: &KvStore, changes: Vec<Change>) -> bool {
         let number = self.numbers.fetch_add(1, Ordering::Relaxed);
         let value = || stored(&value_of(self.task.run, number), self.task.value_bytes).into_bytes();
@@ -181,7 +184,7 @@ impl Workload {
         match result {
             Ok(()) => self.say(&Report::Done(number)),
             Err(error) => {
-                let word = word_of(&error).to_owned();
+                let word = error_name(&error).to_owned();
                 match error {
                     Error::KeyNotFound => self.say(&Report::Refused(number, word)),
                     Error::NoSpace | Error::Closed | Error::TooLarge { .. } => {
@@ -199,13 +202,13 @@ impl Workload {
         true
     }
 
-    /// The value in stored bytes, shortened for a report.
+    /// Removes the padding of a stored value, and shortens the value for a report.
     fn value_in(&self, bytes: &[u8]) -> String {
         let text = String::from_utf8_lossy(bytes);
-        unstored(&text, self.task.value_bytes).chars().take(MOST_SAID).collect()
+        unstored(&text, self.task.value_bytes).chars().take(MAX_REPORTED_CHARS).collect()
     }
 
-    /// Reads a key. A value that was read must stay.
+    /// Reads a key and reports its value. The oracle then requires that value to be durable.
     fn read(&self, store: &KvStore, key: usize) {
         match store.get(key_of(key)) {
             Ok(Some(value)) => self.say(&Report::Read(key, self.value_in(&value))),
@@ -217,9 +220,10 @@ impl Workload {
         }
     }
 
-    /// One operation of every kind, on one thread, in a fixed order that varies slightly with the seed. With an odd
-    /// seed, each step waits until the log's own threads are idle, so that every run makes the same calls in the same
-    /// order. With an even seed, they run in parallel.
+    /// Runs every kind of operation on one thread, in a fixed order that varies slightly with the seed.
+    ///
+    /// With an odd seed, each step waits until the background threads are idle, so that every run makes the same calls
+    /// in the same order. With an even seed, the background threads run concurrently.
     fn story(&self) -> Result<(), Error> {
         let mut random = Random::new(self.task.seed);
         let keys = self.task.keys;
@@ -298,13 +302,13 @@ impl Workload {
         if self.task.seed.is_multiple_of(2) {
             return;
         }
-        let deadline = Instant::now() + REST;
-        while Instant::now() < deadline && !others_sleep() {
+        let deadline = Instant::now() + IDLE_TIMEOUT;
+        while Instant::now() < deadline && !others_are_blocked() {
             std::thread::sleep(Duration::from_micros(200));
         }
     }
 
-    /// Random operations on many threads, until each has done its number or the store is poisoned.
+    /// Runs random operations on many threads, until each thread has done `task.operations` or the store is poisoned.
     fn mixed(&self) -> Result<(), Error> {
         let store = self.open()?;
         self.phase("mixed");
@@ -315,7 +319,7 @@ impl Workload {
                 scope.spawn(move || {
                     let mut random = Random::new(self.task.seed.wrapping_mul(1_000).wrapping_add(writer));
                     for _ in 0..self.task.operations {
-                        if !self.one_of_many(&store, &mut random) {
+                        if !self.random_operation(&store, &mut random) {
                             return;
                         }
                     }
@@ -327,10 +331,10 @@ impl Workload {
         Ok(())
     }
 
-    fn one_of_many(&self, store: &KvStore, random: &mut Random) -> bool {
+    fn random_operation(&self, store: &KvStore, random: &mut Random) -> bool {
         let keys = self.task.keys as u64;
-        // Most operations use a few keys. Records of the other keys stay in segments that are not compacted for a long
-        // time, while their removals are in segments that soon are.
+        // Most operations use a few hot keys. So the records of cold keys stay in segments that are rarely compacted,
+        // while their removals are in segments that are compacted soon.
         let key = |random: &mut Random| {
             let limit = if random.below(8) == 0 { keys } else { keys / HOT_SHARE };
             usize::try_from(random.below(limit.max(1))).unwrap_or(0)
