@@ -1,23 +1,23 @@
-//! Keys and values: the same ones, in the same order, for every peer.
+//! Generates the same keys and values, in the same order, for every peer.
 //!
-//! What must hold: the key of an index never depends on peer, round or process, so that a child process can look up
-//! what another one stored; keys are in random order by their bytes; values don't compress.
+//! Invariants: a key depends only on its index, so that one child process can read the keys that another one stored.
+//! Keys are in random byte order. Values are incompressible.
 
 use serde::{Deserialize, Serialize};
 
-/// Bytes of a key unless a figure says otherwise.
+/// Default size of a key, in bytes.
 pub const KEY_BYTES: usize = 24;
-/// Bytes of a value unless a figure says otherwise.
+/// Default size of a value, in bytes.
 pub const VALUE_BYTES: usize = 150;
-/// What a value is a slice of: large enough that no cache of a peer sees the same bytes often.
+/// Size of the pool from which values are sliced. It is large enough that a peer's cache rarely sees the same bytes.
 const POOL_BYTES: usize = 1 << 20;
-/// The letters of printable data: six bits each, none that JSON must escape.
+/// 64 printable characters that need no escapes in JSON.
 const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-/// What keys and values are made of.
+/// The kind of bytes in keys and values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Kind {
-    /// Letters, digits and two signs: what the log holds as JSON text.
+    /// Letters, digits, `-` and `_`, which the log stores as JSON text.
     Text,
     /// Any bytes.
     Binary,
@@ -31,7 +31,7 @@ pub struct Data {
     pool: Vec<u8>,
 }
 
-/// The next of a well-mixed sequence of numbers (SplitMix64, Steele, Lea and Flood 2014).
+/// Scrambles a number with SplitMix64 (Steele, Lea and Flood 2014).
 pub fn mix(number: u64) -> u64 {
     let mut mixed = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -40,7 +40,7 @@ pub fn mix(number: u64) -> u64 {
 }
 
 impl Data {
-    /// Keys and values of such sizes.
+    /// Creates a source of keys and values with these sizes.
     pub fn with_sizes(kind: Kind, key_bytes: usize, value_bytes: usize) -> Self {
         let mut pool = Vec::with_capacity(POOL_BYTES);
         let mut state = 1;
@@ -51,7 +51,7 @@ impl Data {
         Self { kind, key_bytes, value_bytes, pool }
     }
 
-    /// Bytes that a user stored with so many keys.
+    /// The total size of `keys` keys and their values, in bytes.
     pub fn user_bytes(&self, keys: u64) -> u64 {
         keys * (self.key_bytes + self.value_bytes) as u64
     }
@@ -74,7 +74,7 @@ impl Data {
         key
     }
 
-    /// The value that an index has in a version.
+    /// The value for an index and a version.
     pub fn value(&self, index: u64, version: u64) -> &[u8] {
         let places = (self.pool.len() - self.value_bytes) as u64;
         let place = mix(mix(index) ^ version) % places;
@@ -83,7 +83,7 @@ impl Data {
     }
 }
 
-/// Appends what 64 random bits give: ten letters or eight bytes.
+/// Appends ten letters or eight bytes, derived from 64 random bits.
 fn push(bytes: &mut Vec<u8>, mut random: u64, kind: Kind) {
     match kind {
         Kind::Text => {
@@ -96,16 +96,16 @@ fn push(bytes: &mut Vec<u8>, mut random: u64, kind: Kind) {
     }
 }
 
-/// A cheap sequence of random numbers.
+/// A fast pseudorandom number generator.
 pub struct Random(u64);
 
 impl Random {
-    /// The sequence of a seed.
+    /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Self {
         Self(mix(seed))
     }
 
-    /// A number below a bound, evenly enough for bounds far below 2^32.
+    /// A number below `bound`. The distribution is uniform enough for bounds far below 2^32.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         ((mix(self.0) >> 32) * bound) >> 32

@@ -1,6 +1,6 @@
-//! What a figure is, and how its rounds are run.
+//! The `Figure` trait, which defines one benchmark, and the runner for its rounds.
 //!
-//! What must hold: in each round every peer has its turn, and no peer has the same place in every round.
+//! Invariants: each round measures every peer, and the order of the peers rotates between rounds.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,23 +16,23 @@ use crate::row::{Measured, Row};
 use crate::scale::Scale;
 use crate::{Result, machine};
 
-/// What figures share: the folder, the scale, and stores that more than one of them uses.
+/// State shared by all figures: the directory, the scale, and the stores that several figures use.
 pub struct Bench {
-    /// Where stores lie while they are measured.
+    /// The directory that contains the stores.
     pub folder: PathBuf,
-    /// How much is done.
+    /// The size of the run.
     pub scale: Scale,
-    /// Stores that were loaded and closed cleanly, until somebody needs them no more.
+    /// Stores that were loaded and closed cleanly, kept for later figures.
     loaded: BTreeMap<(Name, Kind), PathBuf>,
-    /// Stores that were loaded and then killed while they were written; never opened, only copied.
+    /// Stores that were loaded and then killed during writes. Figures open only copies of them.
     killed: BTreeMap<Name, PathBuf>,
 }
 
-/// Keys of the figures that share a loaded store.
+/// Number of keys in a shared, loaded store.
 const LOADED_KEYS: u64 = 2_000_000;
 
 impl Bench {
-    /// Works in a folder, which is emptied first and taken away in the end.
+    /// Creates the working directory. Deletes its previous contents now, and the directory itself on drop.
     pub fn new(folder: &Path, scale: Scale) -> Result<Self> {
         if folder.exists() {
             fs::remove_dir_all(folder)?;
@@ -41,7 +41,7 @@ impl Bench {
         Ok(Self { folder: folder.canonicalize()?, scale, loaded: BTreeMap::new(), killed: BTreeMap::new() })
     }
 
-    /// The folder of a store that does not exist yet.
+    /// The path for a new store. Deletes any previous store at that path.
     pub fn fresh(&self, peer: Name, purpose: &str) -> Result<PathBuf> {
         let folder = self.folder.join(format!("{peer}-{purpose}"));
         if folder.exists() {
@@ -63,7 +63,7 @@ impl Bench {
         }
     }
 
-    /// Loads the store of [`loaded`](Self::loaded) anew; its folder and what was measured.
+    /// Loads the store of [`loaded`](Self::loaded) again. Returns its directory and the metrics of the load.
     pub fn load(&mut self, peer: Name, kind: Kind) -> Result<(PathBuf, Metrics)> {
         self.loaded.remove(&(peer, kind));
         let folder = self.fresh(peer, if kind == Kind::Text { "text" } else { "binary" })?;
@@ -99,7 +99,7 @@ impl Bench {
         Ok(())
     }
 
-    /// Removes a loaded store that is not any more what the next figure expects.
+    /// Deletes a loaded store, for example after a figure has changed it.
     pub fn forget_loaded(&mut self, peer: Name, kind: Kind) -> Result<()> {
         match self.loaded.remove(&(peer, kind)) {
             Some(folder) => Ok(fs::remove_dir_all(folder)?),
@@ -130,18 +130,18 @@ impl Drop for Bench {
     }
 }
 
-/// One figure: a way to measure, and the rows that it yields.
+/// One benchmark: a measurement, and the rows that it reports.
 pub trait Figure {
-    /// The word for `--only`.
+    /// The name for `--only`.
     fn name(&self) -> &'static str;
 
-    /// Whether a store can take part.
+    /// Whether this figure measures the peer.
     fn takes(&self, peer: Name) -> bool;
 
-    /// Rounds that a store gets in a whole run.
+    /// Number of rounds for the peer in a full run.
     fn rounds(&self, peer: Name) -> usize;
 
-    /// Whether it has rows of the bytes that reach the device, which some file systems hide.
+    /// Whether the figure reports bytes written to the device, which some file systems do not expose.
     fn counts_device_bytes(&self) -> bool {
         false
     }
@@ -149,12 +149,12 @@ pub trait Figure {
     /// Measures one store once.
     fn round(&self, bench: &mut Bench, peer: Name, round: usize) -> Result<Metrics>;
 
-    /// Takes away what only this figure needs.
+    /// Deletes the data that only this figure needs.
     fn end(&self, _bench: &mut Bench) -> Result<()> {
         Ok(())
     }
 
-    /// What is reported.
+    /// The rows to report.
     fn rows(&self) -> Vec<Row>;
 }
 

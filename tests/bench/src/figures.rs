@@ -1,5 +1,5 @@
-//! The figures, one file each, in the order of a whole run: who needs the loaded stores unchanged comes before who
-//! changes them.
+//! The figures, one per file, in the order of a full run. Figures that need unchanged loaded stores run before figures
+//! that change them.
 
 pub mod bulk_load;
 pub mod compaction;
@@ -14,7 +14,7 @@ pub mod reopen;
 use crate::data::Kind;
 use crate::figure::Figure;
 
-/// All figures of a whole run.
+/// All figures of a full run.
 pub fn all() -> Vec<Box<dyn Figure>> {
     vec![
         Box::new(durable_many::DurableMany),

@@ -1,7 +1,7 @@
-//! One measurement in a process of its own: what the parent asks and how the child answers.
+//! Runs one measurement in a child process: the job that the parent sends, and the metrics that the child returns.
 //!
-//! What must hold: the child ends with its parent, however that ends; what it measures of itself (processor time,
-//! memory) is the work of the one store that it opened.
+//! Invariants: the child exits with its parent, even if the parent is killed. Each child opens one store, so its CPU
+//! time and memory belong to that store.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -16,15 +16,15 @@ use crate::figures;
 use crate::measure::Metrics;
 use crate::peer::Name;
 
-/// How long a child goes on writing between saying that it is ready and being killed.
+/// How long a child keeps writing between reporting its metrics and being killed.
 const WRITING: Duration = Duration::from_millis(300);
 
-/// What a child does.
+/// The measurement that a child runs.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Action {
     /// Many threads, each setting one value after another.
     DurableMany(figures::durable_many::Work),
-    /// One thread that sets one value after another, in turns with the probe.
+    /// One thread that alternates between sets and the fsync probe.
     DurableOne(figures::durable_one::Work),
     /// Loads a store.
     Load(figures::bulk_load::Work),
@@ -34,33 +34,33 @@ pub enum Action {
     Open(figures::reopen::Work),
     /// Overwrites every key.
     Overwrite(figures::overwrite::Work),
-    /// Sets and gets beside a compaction.
+    /// Sets and gets during a compaction.
     Compact(figures::compaction::Work),
-    /// What redb's own benchmark does.
+    /// The phases of redb's benchmark.
     RedbShape(figures::redb_shape::Work),
 }
 
-/// A store and what is to be done with it.
+/// A store and the measurement to run on it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Job {
     /// The store.
     pub peer: Name,
-    /// Its folder.
+    /// The store's directory.
     pub folder: PathBuf,
-    /// The data's kind.
+    /// The kind of data.
     pub kind: Kind,
     /// Bytes of a key.
     pub key_bytes: usize,
     /// Bytes of a value.
     pub value_bytes: usize,
-    /// How many keys the store holds, or is to hold.
+    /// Number of keys that the store holds, or that the job loads.
     pub keys: u64,
-    /// What is to be done.
+    /// The measurement to run.
     pub action: Action,
 }
 
 impl Job {
-    /// A job on a store with keys and values of the usual sizes.
+    /// A job with the default key and value sizes.
     pub fn new(peer: Name, folder: &Path, kind: Kind, keys: u64, action: Action) -> Self {
         Self {
             peer,
@@ -78,7 +78,7 @@ impl Job {
         Data::with_sizes(self.kind, self.key_bytes, self.value_bytes)
     }
 
-    /// Runs the job in a child and returns what it measured.
+    /// Runs the job in a child process and returns its metrics.
     pub fn run(&self) -> Result<Metrics> {
         let mut child = Running::start(self)?;
         let metrics = child.metrics()?;
@@ -86,8 +86,8 @@ impl Job {
         Ok(metrics)
     }
 
-    /// Runs the job in a child that is killed, without a chance to close anything, a moment after it
-    /// has answered and while it is writing.
+    /// Runs the job in a child process, and kills the child during its writes, shortly after it has reported its
+    /// metrics.
     pub fn run_and_kill(&self) -> Result<Metrics> {
         let mut child = Running::start(self)?;
         let metrics = child.metrics()?;
@@ -96,7 +96,7 @@ impl Job {
         Ok(metrics)
     }
 
-    /// What the child does.
+    /// Runs the job in this process. The child calls this.
     pub fn work(&self) -> Result<Metrics> {
         match &self.action {
             Action::DurableMany(work) => work.run(self),
@@ -111,14 +111,14 @@ impl Job {
     }
 }
 
-/// Tells the parent what was measured.
+/// Sends the metrics to the parent.
 pub fn answer(metrics: &Metrics) -> Result<()> {
     let mut output = std::io::stdout().lock();
     writeln!(output, "{}", serde_json::to_string(metrics)?)?;
     Ok(output.flush()?)
 }
 
-/// A child, which does not outlive this.
+/// A child process that is killed on drop.
 struct Running {
     child: Child,
     description: String,
@@ -158,7 +158,7 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // Ends a child whose answer could not be had; one that has ended is no error.
+        // Kill a child that did not report. Errors only mean that it has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

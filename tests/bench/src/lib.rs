@@ -1,4 +1,4 @@
-//! What the benchmarks of the engine and of the server share: data, the machine, measuring, rows and reports.
+//! Code shared by the engine and server benchmarks: test data, system statistics, measurements, rows and reports.
 
 pub mod data;
 pub mod machine;
@@ -7,5 +7,5 @@ pub mod report;
 pub mod row;
 pub mod scale;
 
-/// What fails here fails the run: any error, with its text.
+/// The result type of the benchmarks. Any error fails the run.
 pub type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;

@@ -1,5 +1,5 @@
-//! What the machine says about a measurement: processor time, memory, bytes written to the device, load, and how fast
-//! the disk syncs at this moment.
+//! System statistics for a measurement: CPU time, memory, bytes written to the device, load average, and the current
+//! fsync latency.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -16,12 +16,12 @@ use crate::Result;
 
 /// Bytes that the probe writes before each sync.
 const PROBE_BYTES: usize = 200;
-/// The probe's file: filled with zeroes before it is used.
+/// The size of the probe's file, which is filled with zeros in advance.
 const PROBE_FILE_BYTES: usize = 4 << 20;
-/// Bytes of a sector in /proc/diskstats, whatever the device.
+/// The sector size in /proc/diskstats, which is the same for all devices.
 const SECTOR_BYTES: u64 = 512;
 
-/// Processor time of this process so far, of all its threads, user and system.
+/// The user and system CPU time of all threads of this process so far.
 pub fn processor_time() -> Result<Duration> {
     let usage = getrusage(UsageWho::RUSAGE_SELF)?;
     let duration = |seconds: i64, microseconds: i64| {
@@ -31,7 +31,7 @@ pub fn processor_time() -> Result<Duration> {
     Ok(duration(user.tv_sec(), user.tv_usec()) + duration(system.tv_sec(), system.tv_usec()))
 }
 
-/// Anonymous memory of this process, in bytes: what the kernel can't take back.
+/// The anonymous memory of this process, which the kernel can't reclaim, in bytes.
 pub fn anonymous_bytes() -> Result<u64> {
     let status = fs::read_to_string("/proc/self/status")?;
     let line =
@@ -46,11 +46,11 @@ pub fn load() -> f64 {
     line.split(' ').next().and_then(|word| word.parse().ok()).unwrap_or(f64::NAN)
 }
 
-/// What was measured on, in one line.
+/// A one-line description of the machine.
 pub fn description() -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let information = read("/proc/cpuinfo");
-    // All of them, also those that this process is kept from.
+    // Count all cores, including those outside this process's affinity mask.
     let cores = information.lines().filter(|line| line.starts_with("processor")).count();
     let model =
         information.lines().find(|line| line.starts_with("model name")).and_then(|line| line.split(": ").nth(1));
@@ -58,13 +58,13 @@ pub fn description() -> String {
     format!("{cores} cores ({}), Linux {}, load {}", model.unwrap_or("unknown"), kernel.trim(), load())
 }
 
-/// Writes everything of the file system of a folder to its device.
+/// Flushes the whole file system that contains a directory.
 pub fn sync_file_system(folder: &Path) -> Result<()> {
     Ok(nix::unistd::syncfs(File::open(folder)?)?)
 }
 
-/// Bytes written so far to the device that a folder lies on, or `None` where the file system hides its device.
-/// /proc/PID/io counts pages that were made dirty, which is another thing.
+/// Bytes written so far to the device that contains a directory; `None` if the file system does not expose its device.
+/// /proc/PID/io is unsuitable, because it counts dirtied pages.
 pub fn device_written_bytes(folder: &Path) -> Result<Option<u64>> {
     let device = fs::metadata(folder)?.dev();
     let (major, minor) = (nix::sys::stat::major(device).to_string(), nix::sys::stat::minor(device).to_string());
@@ -77,9 +77,9 @@ pub fn device_written_bytes(folder: &Path) -> Result<Option<u64>> {
     Ok(None)
 }
 
-/// Bytes that a folder takes on disk.
+/// The disk usage of a directory, in bytes.
 pub fn disk_bytes(folder: &Path) -> u64 {
-    // Files come and go meanwhile.
+    // Ignore errors, because the store creates and deletes files concurrently.
     let Ok(entries) = fs::read_dir(folder) else { return 0 };
     let of_entry = |entry: fs::DirEntry| match entry.metadata() {
         Ok(metadata) if metadata.is_dir() => disk_bytes(&entry.path()),
@@ -89,14 +89,14 @@ pub fn disk_bytes(folder: &Path) -> u64 {
     entries.flatten().map(of_entry).sum()
 }
 
-/// Watches a number from a thread of its own and keeps the highest.
+/// Samples a number on a separate thread and keeps the maximum.
 pub struct Highest {
     is_over: Arc<AtomicBool>,
     thread: JoinHandle<u64>,
 }
 
 impl Highest {
-    /// Looks at a number at every interval.
+    /// Starts sampling `look` at every interval.
     pub fn watch(interval: Duration, mut look: impl FnMut() -> u64 + Send + 'static) -> Self {
         let is_over = Arc::new(AtomicBool::new(false));
         let told = Arc::clone(&is_over);
@@ -111,14 +111,14 @@ impl Highest {
         Self { is_over, thread }
     }
 
-    /// The highest so far.
+    /// Stops sampling and returns the maximum.
     pub fn end(self) -> Result<u64> {
         self.is_over.store(true, Ordering::Relaxed);
         self.thread.join().map_err(|_| "the thread that watches panicked".into())
     }
 }
 
-/// The sync probe: small writes into a file that does not grow, a sync after each.
+/// The fsync probe: small writes to a preallocated file, each followed by an fsync.
 pub struct Probe {
     file: File,
     offset: usize,
@@ -126,21 +126,21 @@ pub struct Probe {
 }
 
 impl Probe {
-    /// A probe whose file lies beside a store's folder, on the same file system.
+    /// Creates a probe whose file is next to a store's directory, on the same file system.
     pub fn new(store: &Path) -> Result<Self> {
         let folder = store.parent().unwrap_or(store);
         let path = folder.join("sync-probe");
         let mut file = File::create(&path)?;
-        // Without a large buffer: the C library gives memory in another way once one was freed, to the store as well.
+        // Avoid a large buffer: freeing one changes how the C library allocates memory, which would affect the store.
         io::copy(&mut io::repeat(0).take(PROBE_FILE_BYTES as u64), &mut file)?;
         file.sync_all()?;
-        // The file goes with its descriptor.
+        // Unlink the file now, so that it is deleted when its descriptor is closed.
         fs::remove_file(&path)?;
         File::open(folder)?.sync_all()?;
         Ok(Self { file, offset: 0, times: Vec::new() })
     }
 
-    /// Writes and syncs so many times.
+    /// Writes and fsyncs `count` times.
     pub fn run(&mut self, count: usize) -> Result<()> {
         for _ in 0..count {
             if self.offset + PROBE_BYTES > PROBE_FILE_BYTES {

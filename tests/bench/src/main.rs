@@ -1,5 +1,5 @@
-//! Measures the kvs engine beside its peers: same folder, same run, interleaved rounds. tests/bench/README.md says what
-//! each figure means.
+//! Compares the kvs engine with its peers in one run, with interleaved rounds and in the same directory.
+//! tests/bench/README.md explains each figure.
 
 mod figure;
 mod figures;
@@ -31,35 +31,35 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// One measurement; the parent starts it.
+    /// Runs one measurement. Started by the parent process.
     #[command(hide = true)]
     Child { job: String },
 }
 
 #[derive(Args)]
 struct Run {
-    /// Only these figures
+    /// Run only these figures
     #[arg(long, value_name = "FIGURE", value_delimiter = ',')]
     only: Vec<String>,
-    /// Only these peers beside ours
+    /// Compare only with these peers
     #[arg(long, value_delimiter = ',')]
     peers: Option<Vec<Name>>,
-    /// Rounds of every figure, instead of its own number
+    /// Number of rounds for every figure, instead of each figure's default
     #[arg(long)]
     rounds: Option<usize>,
-    /// A twentieth of the counts and one round: whether it works, not how fast
+    /// Smoke test: one round with a twentieth of the counts
     #[arg(long)]
     quick: bool,
-    /// Where results and, while it runs, data go
+    /// Directory for results and temporary data
     #[arg(long, default_value = "target/bench")]
     folder: PathBuf,
-    /// Write the rows into the table of this document; its other rows stay
+    /// Update the measured rows in the table of this document, and keep its other rows
     #[arg(long, value_name = "FILE")]
     document: Option<PathBuf>,
     /// Measure nothing; show the results of the last run
     #[arg(long)]
     show: bool,
-    /// The names of all figures
+    /// List the names of all figures
     #[arg(long)]
     list: bool,
 }
@@ -152,8 +152,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_whose_device_is_hidden_is_refused_before_anything_is_measured() {
-        // A file system in memory has none.
+    fn directory_without_a_visible_device_is_refused_before_measuring() {
+        // An in-memory file system has no device.
         let folder = format!("/dev/shm/kvs-bench-{}", std::process::id());
         let arguments = Arguments::parse_from(["kvs-bench", "--quick", "--folder", &folder]);
         let error = run(&arguments.run).unwrap_err().to_string();

@@ -1,4 +1,4 @@
-//! Numbers that a measurement yields, and what is noted beside each.
+//! Helpers for measurements: quantiles, and the costs that are recorded with each result.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 use crate::Result;
 use crate::machine::{self, Probe};
 
-/// What a child measured, by name.
+/// The values that a child measured, by name.
 pub type Metrics = BTreeMap<String, f64>;
 
-/// Runs of the sync probe before and after what a [`Meter`] measures, each.
+/// Number of fsync probes that a [`Meter`] runs before a measurement, and again after it.
 const PROBES: usize = 100;
 
-/// What one of several measurements of a round yielded, for rows [of that part](crate::row::Row::of_part).
+/// Prefixes the metric names of one of several measurements in a round, for [`Row::of_part`](crate::row::Row::of_part).
 pub fn of_part(prefix: &str, metrics: Metrics) -> Metrics {
     metrics.into_iter().map(|(name, value)| (format!("{prefix}{name}"), value)).collect()
 }
@@ -23,7 +23,7 @@ pub fn nanoseconds(duration: &Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// The value below which a share of all values lies; zero of none.
+/// The quantile of the values for `share`, from 0 to 1; zero if there are no values.
 pub fn quantile(mut values: Vec<u64>, share: f64) -> f64 {
     if values.is_empty() {
         return 0.0;
@@ -33,8 +33,8 @@ pub fn quantile(mut values: Vec<u64>, share: f64) -> f64 {
     values[(place as usize).min(values.len() - 1)] as f64
 }
 
-/// Measures what stands beside every row: time, processor time and bytes written to the device from its start to
-/// [`finish`](Self::finish), and the sync probe before and after.
+/// Measures the costs that accompany every row: elapsed time, CPU time and bytes written to the device until
+/// [`finish`](Self::finish), and the fsync latency before and after.
 pub struct Meter {
     folder: PathBuf,
     probe: Probe,
@@ -44,7 +44,7 @@ pub struct Meter {
 }
 
 impl Meter {
-    /// Starts for the store of a folder, once nothing is left to be written from before.
+    /// Flushes earlier writes to the device, and starts measuring the store in `folder`.
     pub fn start(folder: &Path) -> Result<Self> {
         let mut probe = Probe::new(folder)?;
         probe.run(PROBES)?;
@@ -58,8 +58,8 @@ impl Meter {
         })
     }
 
-    /// Notes the time of so many operations as `seconds`, for each operation `cpu_us` and `device_bytes`, and `probe_us`.
-    /// What is still in the page cache is written to the device first, so that nobody is charged less for being late.
+    /// Records `seconds`, `probe_us`, and `cpu_us` and `device_bytes` per operation. Flushes the page cache first, so
+    /// that a store that defers its writes is still charged for them.
     pub fn finish(mut self, operations: u64, metrics: &mut Metrics) -> Result<f64> {
         let seconds = self.start.elapsed().as_secs_f64();
         let processor = machine::processor_time()?.saturating_sub(self.processor);
@@ -76,18 +76,18 @@ impl Meter {
     }
 }
 
-/// Returns when this process has done nearly nothing for a while: the store's own threads have caught up with what was
-/// asked of them. Gives up after a bound, so that a store that is never quiet is measured all the same.
+/// Waits until this process is nearly idle, which means that the store's background threads have caught up. Gives up
+/// after 20 s, so that a store that is never idle is still measured.
 pub fn settle() -> Result<()> {
-    const LOOK: Duration = Duration::from_millis(200);
+    const POLL_INTERVAL: Duration = Duration::from_millis(200);
     const QUIET_SHARE: f64 = 0.05;
     const LONGEST: Duration = Duration::from_secs(20);
     let start = Instant::now();
     let mut before = machine::processor_time()?;
     while start.elapsed() < LONGEST {
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
         let now = machine::processor_time()?;
-        if now.saturating_sub(before).as_secs_f64() < LOOK.as_secs_f64() * QUIET_SHARE {
+        if now.saturating_sub(before).as_secs_f64() < POLL_INTERVAL.as_secs_f64() * QUIET_SHARE {
             break;
         }
         before = now;
@@ -100,7 +100,7 @@ mod tests {
     use super::quantile;
 
     #[test]
-    fn quantiles_of_few_and_of_many() {
+    fn quantiles_of_empty_small_and_large_samples() {
         assert!(quantile(vec![], 0.5).abs() < f64::EPSILON);
         assert!((quantile(vec![3, 1, 2], 0.5) - 2.0).abs() < f64::EPSILON);
         assert!((quantile((1..=1_000).rev().collect(), 0.999) - 1_000.0).abs() < 1.5);

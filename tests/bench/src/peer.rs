@@ -1,10 +1,10 @@
-//! What every store must do to be measured, and the list of stores.
+//! The interface that a store implements to be measured, and the list of stores.
 //!
-//! What must hold for every peer:
-//! * `set_durable`, `batch_durable` and `remove_durable` return when the change would survive a power cut, as far as
-//!   the store can do that at all ([`Name::is_durable`]);
-//! * caches that can be set are set to [`CACHE_BYTES`], compression is off, everything else is the store's default
-//!   or, where it says so, its better setting.
+//! Invariants for every peer:
+//! - `set_durable`, `batch_durable` and `remove_durable` return when the change would survive a power loss, if the
+//!   store supports that ([`Name::is_durable`]).
+//! - Configurable caches have [`CACHE_BYTES`], and compression is off. Other settings are the defaults, unless the
+//!   peer's module names a faster one.
 
 use std::ops::Range;
 use std::path::Path;
@@ -12,7 +12,7 @@ use std::path::Path;
 use crate::Result;
 use crate::data::Data;
 
-/// The cache that a store gets if it wants one of its own: more than all data of a figure with two million keys.
+/// The cache size for stores that have their own cache. It exceeds the data of a figure with two million keys.
 pub const CACHE_BYTES: u64 = 2 << 30;
 /// Changes in one batch.
 pub const BATCH: usize = 1_000;
@@ -22,20 +22,20 @@ pub trait Peer: Send + Sync {
     /// Stores one value; durable on return.
     fn set_durable(&self, key: &[u8], value: &[u8]) -> Result<()>;
 
-    /// Stores the values that some indexes have in a version, atomically where the store can; durable on return.
+    /// Stores the values for some indexes and a version, atomically if the store supports it; durable on return.
     fn batch_durable(&self, data: &Data, indexes: &[u64], version: u64) -> Result<()>;
 
-    /// Removes keys, each of which is there, in the store's fastest way; all durable on return.
+    /// Removes existing keys with the store's fastest method; durable on return.
     fn remove_durable(&self, data: &Data, indexes: Range<u64>) -> Result<()>;
 
-    /// Stores a range of indexes in the store's fastest way; all durable on return, nothing promised before.
+    /// Stores a range of indexes with the store's fastest method; durable on return, but not necessarily earlier.
     fn bulk_load(&self, data: &Data, indexes: Range<u64>) -> Result<()>;
 
-    /// What one thread reads through. Where the store has read transactions this is one, kept for all reads of the
-    /// thread: the fastest way that the store has.
+    /// Creates a reader for one thread. If the store has read transactions, the reader keeps one open for all its
+    /// reads, which is fastest.
     fn reader(&self) -> Result<Box<dyn Reader + '_>>;
 
-    /// Compacts everything while other threads read and write; false if the store has no such thing.
+    /// Runs a full compaction while other threads read and write. Returns false if the store does not support that.
     fn compact(&self) -> Result<bool> {
         Ok(false)
     }
@@ -44,9 +44,9 @@ pub trait Peer: Send + Sync {
     fn close(self: Box<Self>) -> Result<()>;
 }
 
-/// One thread's way to read.
+/// Reads from a store on one thread.
 pub trait Reader {
-    /// Shows the value of a key, without a copy where the store can; false if there is none.
+    /// Passes the value of a key to a callback, without a copy if possible. Returns false if the key is missing.
     fn get(&mut self, key: &[u8], see: &mut dyn FnMut(&[u8])) -> Result<bool>;
 }
 
@@ -67,7 +67,7 @@ macro_rules! peers {
             /// Every store of this build, ours first.
             pub const ALL: &[Self] = &[Self::Ours, Self::Naive, $(#[cfg(feature = $feature)] Self::$variant,)*];
 
-            /// As in the results.
+            /// The name in the results.
             pub fn as_str(self) -> &'static str {
                 match self {
                     Self::Ours => "ours",
@@ -76,7 +76,7 @@ macro_rules! peers {
                 }
             }
 
-            /// Opens the store of a folder, which is made if it is missing.
+            /// Opens the store in a directory, and creates the directory if it is missing.
             pub fn open(self, folder: &Path) -> Result<Box<dyn Peer>> {
                 std::fs::create_dir_all(folder)?;
                 match self {
@@ -98,12 +98,12 @@ peers! {
 }
 
 impl Name {
-    /// Whether the store can promise that a write survives a power cut.
+    /// Whether the store can guarantee that a write survives a power loss.
     pub fn is_durable(self) -> bool {
         self != Self::Naive
     }
 
-    /// Whether the store takes keys and values of any bytes.
+    /// Whether the store accepts binary keys and values.
     pub fn is_binary(self) -> bool {
         self != Self::Naive
     }

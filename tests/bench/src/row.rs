@@ -1,4 +1,4 @@
-//! A row of the result: one number of each store, its ratio to ours, and what we wanted.
+//! A row of the results: one value per store, its ratio to ours, and our goals.
 
 use std::collections::BTreeMap;
 
@@ -9,25 +9,25 @@ use crate::measure::Metrics;
 /// The name of our own store, with which all others are compared.
 pub const OURS: &str = "ours";
 
-/// What every store measured in every round, and how it failed if so.
+/// The metrics of all stores and rounds of a figure, and its failures.
 #[derive(Debug, Default)]
 pub struct Measured {
-    /// By store, in the order of rounds.
+    /// The metrics by store, in the order of the rounds.
     pub metrics: BTreeMap<String, Vec<Metrics>>,
-    /// What did not work.
+    /// Descriptions of failed measurements.
     pub failures: Vec<String>,
 }
 
-/// Which of two values is the better one.
+/// Whether higher or lower values are better.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Better {
-    /// A rate.
+    /// Higher is better, as for a rate.
     Higher,
-    /// A time, a size.
+    /// Lower is better, as for a time or a size.
     Lower,
 }
 
-/// Something that our value is to meet.
+/// A goal for our value.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Goal {
     /// Our ratio to a peer is at least this.
@@ -40,10 +40,10 @@ pub enum Goal {
     AtLeast(f64),
 }
 
-/// What a row shows.
+/// The definition of a row.
 #[derive(Debug)]
 pub struct Row {
-    /// What is measured.
+    /// The name of the measurement.
     pub name: String,
     unit: &'static str,
     metric: String,
@@ -67,8 +67,8 @@ impl Row {
         }
     }
 
-    /// The same row for one of several measurements of a round, whose metrics begin with this text; what is noted
-    /// beside it is that measurement's, too.
+    /// Restricts the row to one of several measurements in a round. Its value and its costs come from the metrics with
+    /// this prefix.
     #[must_use]
     pub fn of_part(mut self, prefix: &str) -> Self {
         self.metric = format!("{prefix}{}", self.metric);
@@ -76,7 +76,7 @@ impl Row {
         self
     }
 
-    /// The same row with what is to be reached and what is aimed at.
+    /// Sets the required goals (`reach`) and the stretch goals (`aim`).
     #[must_use]
     pub fn goals(mut self, reach: Vec<Goal>, aim: Vec<Goal>) -> Self {
         self.reach = reach;
@@ -84,7 +84,7 @@ impl Row {
         self
     }
 
-    /// The row's values; `None` if ours has none.
+    /// Computes the row's values; `None` if our store has no value.
     pub fn result(&self, measured: &Measured) -> Option<RowResult> {
         let ours = measured.metrics.get(OURS)?;
         let mut spread = BTreeMap::new();
@@ -101,7 +101,7 @@ impl Row {
                 continue;
             }
             peers.insert(name.clone(), rounded(value));
-            // Round by round, so that what slowed a whole round down slows no ratio down.
+            // Compute ratios per round, so that a slowdown of a whole round cancels out.
             let ratios = ours.iter().zip(rounds).filter_map(|(ours, theirs)| {
                 let (ours, theirs) = (*ours.get(&self.metric)?, *theirs.get(&self.metric)?);
                 let ratio = if self.better == Better::Higher { ours / theirs } else { theirs / ours };
@@ -141,7 +141,7 @@ impl Row {
 }
 
 impl Goal {
-    /// Whether it is met, as far as what it compares with was measured.
+    /// Whether the goal is met; `None` if its peer was not measured.
     fn is_met(&self, value: f64, ratio: &BTreeMap<String, f64>) -> Option<bool> {
         match self {
             Self::Times(peer, factor) => ratio.get(*peer).map(|ratio| ratio >= factor),
@@ -167,12 +167,12 @@ impl std::fmt::Display for Goal {
     }
 }
 
-/// A row's values: one line of engine.jsonl or server.jsonl. The first seven fields are what a reader needs.
+/// A row's values: one line of engine.jsonl or server.jsonl. The first seven fields are the summary.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct RowResult {
-    /// What was measured.
+    /// The name of the measurement.
     pub bench: String,
-    /// Its unit.
+    /// The unit of the values.
     pub unit: String,
     /// Our median.
     pub ours: f64,
@@ -180,36 +180,36 @@ pub struct RowResult {
     pub peers: BTreeMap<String, f64>,
     /// How many times better ours is than each peer: the median of the rounds' ratios.
     pub ratio: BTreeMap<String, f64>,
-    /// Our rounds.
+    /// The number of rounds for our store.
     pub rounds: usize,
     /// The median of the load averages after each measurement.
     pub load: f64,
     /// Whether a higher or a lower value is better.
     pub better: String,
-    /// Least and greatest of the rounds, of each store.
+    /// The minimum and maximum over the rounds, by store.
     pub spread: BTreeMap<String, [f64; 2]>,
-    /// What was noted beside, of each store.
+    /// The costs, by store.
     pub beside: BTreeMap<String, Beside>,
-    /// What is to be reached.
+    /// The required goals.
     pub reach: String,
-    /// Whether it is; `None` if a peer that it names was not measured.
+    /// Whether the required goals are met; `None` if one of their peers was not measured.
     pub reach_met: Option<bool>,
-    /// What is aimed at.
+    /// The stretch goals.
     pub aim: String,
-    /// Whether it is met, likewise.
+    /// Whether the stretch goals are met; `None` if one of their peers was not measured.
     pub aim_met: Option<bool>,
 }
 
-/// What is noted beside a value, medians of the rounds.
+/// The costs and conditions of a measurement, as medians over the rounds.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Beside {
-    /// Processor time for each operation.
+    /// CPU time per operation, in microseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cpu_us_per_op: Option<f64>,
-    /// Bytes written to the device for each operation.
+    /// Bytes written to the device per operation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub device_bytes_per_op: Option<f64>,
-    /// The median of the sync probe.
+    /// The median latency of the fsync probe, in microseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub probe_us: Option<f64>,
     /// The load average.
@@ -221,10 +221,10 @@ pub struct Beside {
 }
 
 impl Beside {
-    /// What may be noted, as people read it, in the order of the fields.
+    /// The column titles, in the order of the fields.
     pub const TITLES: [&str; 5] = ["cpu us/op", "device B/op", "probe us", "load", "resident MiB"];
 
-    /// What was noted, with its title.
+    /// The recorded values, with their titles.
     pub fn noted(&self) -> impl Iterator<Item = (&'static str, f64)> {
         let Self { cpu_us_per_op, device_bytes_per_op, probe_us, load, resident_mib } = *self;
         let values = [cpu_us_per_op, device_bytes_per_op, probe_us, load, resident_mib];
@@ -250,7 +250,7 @@ fn values(rounds: &[Metrics], metric: &str) -> Vec<f64> {
     rounds.iter().filter_map(|metrics| metrics.get(metric).copied()).collect()
 }
 
-/// The middle value, or the mean of the two in the middle.
+/// The median.
 fn median(mut values: Vec<f64>) -> Option<f64> {
     values.sort_by(f64::total_cmp);
     let middle = values.len() / 2;
@@ -261,7 +261,7 @@ fn median(mut values: Vec<f64>) -> Option<f64> {
     }
 }
 
-/// Four digits: more would be noise.
+/// Rounds to four significant digits, because further digits are noise.
 fn rounded(value: f64) -> f64 {
     if value == 0.0 || !value.is_finite() {
         return value;

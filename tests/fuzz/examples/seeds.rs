@@ -41,7 +41,7 @@ fn main() -> io::Result<()> {
                 b'[' => "pair".into(),
                 _ => String::from_utf8_lossy(&payload[2..5]),
             };
-            // After a word with two letters, its closing quotation mark remains.
+            // The two-letter kind `rm` still has its closing quotation mark.
             let kind = kind.trim_end_matches('"');
             write("record", &format!("{kind}-{}", payload.len()), b"\x01a", payload)?;
         }
@@ -93,7 +93,7 @@ fn checkpoint_parts() -> Vec<u8> {
     let mut parts = [segments.as_bytes(), b"\n"].concat();
     for key in [3_u8, 4] {
         let offset = ends[usize::from(key)] as u64;
-        // As in `location.rs`: slot 0, the offset, no batch, a charge of ten bytes.
+        // The layout of `location.rs`: slot 0, the offset, no batch, and a charge of ten bytes.
         let place = offset << 14 | 10;
         parts.push(key);
         parts.extend([0; 4]);
@@ -119,26 +119,26 @@ fn fill(store: &KvStore) {
         store.write_batch(vec![set(b"c", b"3"), Mutation::Remove { key: b"a".to_vec() }, set(b"\xff", b"4")]),
         store.write_batch((0..3_u8).map(|number| set(&[b'g', number], &[b'v'; 300])).collect()),
     ];
-    done.into_iter().collect::<Result<(), _>>().expect("memory takes it");
+    done.into_iter().collect::<Result<(), _>>().expect("in-memory writes succeed");
 }
 
 fn closed(store: &KvStore, storage: &MemoryStorage) -> MemoryStorage {
-    store.close().expect("memory takes it");
+    store.close().expect("in-memory writes succeed");
     storage.after_kill()
 }
 
 fn compacted(storage: &MemoryStorage) -> MemoryStorage {
     let storage = storage.after_kill();
     let store = open(&storage);
-    store.compact().expect("memory takes it");
-    store.close().expect("memory takes it");
+    store.compact().expect("in-memory writes succeed");
+    store.close().expect("in-memory writes succeed");
     storage
 }
 
 fn read(storage: &MemoryStorage, name: &str) -> Vec<u8> {
-    let file = storage.open(name).expect("it was listed");
-    let mut bytes = vec![0; usize::try_from(file.length().expect("it is in memory")).expect("it is in memory")];
-    let count = file.read_at(&mut bytes, 0).expect("it is in memory");
+    let file = storage.open(name).expect("the file exists");
+    let mut bytes = vec![0; usize::try_from(file.length().expect("the file is in memory")).expect("a small file")];
+    let count = file.read_at(&mut bytes, 0).expect("the file is in memory");
     bytes.truncate(count);
     bytes
 }

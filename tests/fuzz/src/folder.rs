@@ -1,5 +1,4 @@
-//! Directories in memory with arbitrary files, and lines with corrected lengths and checksums, which a fuzzer can't
-//! guess.
+//! Builds in-memory directories from fuzz input. Lines can get valid lengths and checksums, which a fuzzer can't guess.
 
 use kvs_engine::fuzzing;
 use kvs_engine::storage::{MemoryStorage, Storage};
@@ -14,7 +13,7 @@ pub fn put(storage: &MemoryStorage, name: &str, bytes: &[u8]) {
     let file = storage.create(name).expect("names are used once");
     let mut offset = 0;
     while offset < bytes.len() {
-        offset += file.write_at(&bytes[offset..], offset as u64).expect("memory takes it");
+        offset += file.write_at(&bytes[offset..], offset as u64).expect("in-memory writes succeed");
     }
 }
 
@@ -34,9 +33,11 @@ pub fn sequence_of(line: &[u8]) -> Option<u64> {
     digits.bytes().all(|digit| digit.is_ascii_hexdigit()).then(|| u64::from_str_radix(digits, 16).ok())?
 }
 
-/// Builds lines from text: a line with a prefix keeps its sequence; any other text becomes a payload with the next
-/// sequence. Lengths and checksums are correct, and the lag is if possible. `rewrite` may change a payload.
-pub fn mend(text: &[u8], next: &mut u64, rewrite: impl Fn(&[u8]) -> Vec<u8>) -> Vec<u8> {
+/// Builds log lines with valid lengths and checksums from text.
+///
+/// A line with a prefix keeps its sequence and, if possible, its lag. Any other line becomes a payload with the next
+/// sequence. `rewrite` may change each payload.
+pub fn repair_lines(text: &[u8], next: &mut u64, rewrite: impl Fn(&[u8]) -> Vec<u8>) -> Vec<u8> {
     let mut lines = Vec::new();
     for chunk in text.split(|byte| *byte == b'\n').filter(|chunk| !chunk.is_empty()) {
         let sequence = sequence_of(chunk);

@@ -23,8 +23,8 @@ fn content(store: &KvStore) -> Result<Content, Error> {
     loop {
         let page = store.scan(&scan)?;
         for entry in page.entries {
-            let value = entry.value.expect("values were asked for");
-            assert!(content.insert(entry.key, value).is_none(), "a scan shows a key twice");
+            let value = entry.value.expect("the scan requested values");
+            assert!(content.insert(entry.key, value).is_none(), "a scan returned a key twice");
         }
         match page.next {
             None => return Ok(content),
@@ -47,7 +47,7 @@ pub fn check(storage: &MemoryStorage) {
     let _ = open(storage).map(|store| store.close());
 }
 
-/// Opens a directory whose records have the engine's own format. If that succeeds, all operations must succeed as well.
+/// Opens a directory whose records are in the engine's own encoding. If the store opens, all operations must succeed.
 pub fn check_canonical(storage: &MemoryStorage, kill: bool) {
     let Ok(store) = open(storage) else { return };
     let mut expected = content(&store).expect("an opened store can be read");
@@ -56,10 +56,10 @@ pub fn check_canonical(storage: &MemoryStorage, kill: bool) {
     }
     let write = |store: &KvStore, expected: &mut Content| {
         if let Some((key, _)) = expected.pop_first() {
-            store.remove(key).expect("it is there");
+            store.remove(key).expect("the key exists");
         }
         let value = expected.len().to_string().into_bytes();
-        store.set("key", value.clone()).expect("there is room");
+        store.set("key", value.clone()).expect("in-memory writes succeed");
         expected.insert(b"key".to_vec(), value);
     };
     write(&store, &mut expected);
@@ -67,7 +67,7 @@ pub fn check_canonical(storage: &MemoryStorage, kill: bool) {
         let storage = storage.after_kill();
         (storage.clone(), open(&storage).expect("the directory is intact after a crash"))
     } else {
-        store.close().expect("memory takes it");
+        store.close().expect("in-memory writes succeed");
         drop(store);
         (storage.clone(), open(storage).expect("a closed store can be opened"))
     };
@@ -75,7 +75,7 @@ pub fn check_canonical(storage: &MemoryStorage, kill: bool) {
     write(&store, &mut expected);
     store.compact().expect("an opened store can be compacted");
     assert_eq!(content(&store).expect("a compacted store can be read"), expected);
-    store.close().expect("memory takes it");
+    store.close().expect("in-memory writes succeed");
     drop(store);
     let store = open(&storage).expect("a closed store can be opened");
     assert_eq!(content(&store).expect("a compacted store can be read"), expected);

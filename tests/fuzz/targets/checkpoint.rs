@@ -21,15 +21,15 @@ const SHARDS: usize = 256;
 const HASH_KEY: [u8; 16] = [7; 16];
 /// The size of an entry in the input, in bytes.
 const ENTRY_BYTES: usize = 13;
-/// The most parts after the first one.
-const MOST_PARTS: usize = 4;
+/// Maximum number of deltas.
+const MAX_DELTAS: usize = 4;
 
 fuzz_target!(|input: &[u8]| {
     let Some((&made, rest)) = input.split_first() else { return };
     let file = match made {
         0 => rest.to_vec(),
-        3 => made_of(rest, 3),
-        _ => made_of(rest, 4),
+        3 => checkpoint_of(rest, 3),
+        _ => checkpoint_of(rest, 4),
     };
     let (storage, _) = two_segments();
     put(&storage, "CHECKPOINT", &file);
@@ -37,7 +37,7 @@ fuzz_target!(|input: &[u8]| {
 });
 
 /// Builds a checkpoint file from an input.
-fn made_of(input: &[u8], version: u8) -> Vec<u8> {
+fn checkpoint_of(input: &[u8], version: u8) -> Vec<u8> {
     let Some((&sequence, rest)) = input.split_first() else { return Vec::new() };
     let sequence = u64::from(sequence);
     let end = rest.iter().position(|byte| *byte == b'\n').unwrap_or(rest.len());
@@ -48,7 +48,7 @@ fn made_of(input: &[u8], version: u8) -> Vec<u8> {
     let first_bytes = if version == 4 { ENTRY_BYTES } else { entries.len() };
     let (first, others) = entries.split_at(first_bytes.min(entries.len()));
     file.extend(part_of(first, segments, sequence));
-    for entry in others.chunks_exact(ENTRY_BYTES).take(MOST_PARTS) {
+    for entry in others.chunks_exact(ENTRY_BYTES).take(MAX_DELTAS) {
         file.extend(part_of(entry, segments, sequence));
     }
     file

@@ -8,7 +8,7 @@ use kvs_server::fuzzing::{self, Guard};
 use kvs_server::limits::MAX_FAILED_AUTHS;
 use libfuzzer_sys::fuzz_target;
 
-/// More than the responses to the longest input take, in bytes.
+/// An upper bound for all responses to the longest input, in bytes.
 const MAX_ANSWER_BYTES: usize = 4 * 1024 * 1024;
 
 fuzz_target!(|input: &[u8]| {
@@ -20,10 +20,10 @@ fuzz_target!(|input: &[u8]| {
     let differs = [&b"info"[..], b"client", b"hello", b"scan", b"backup"];
     let lower = bytes.to_ascii_lowercase();
     let count = |word: &[u8]| lower.windows(word.len()).filter(|window| *window == word).count();
-    // A client with too many failed logins is disconnected when the server notices it, which depends on how much was
-    // read until then.
-    let is_expelled = count(b"auth") >= MAX_FAILED_AUTHS as usize;
-    if !is_expelled && differs.iter().all(|word| count(word) == 0) {
+    // The server disconnects a client after too many failed logins. When that happens depends on how the input is
+    // split.
+    let is_locked_out = count(b"auth") >= MAX_FAILED_AUTHS as usize;
+    if !is_locked_out && differs.iter().all(|word| count(word) == 0) {
         assert_eq!(answered, fuzzing::converse(guard, bytes, bytes.len()));
     }
 });

@@ -5,7 +5,7 @@
 use kvs_protocol::{Request, Response};
 use libfuzzer_sys::fuzz_target;
 
-/// The longest error message, in bytes: it never repeats the input.
+/// Maximum length of an error response, in bytes. An error never echoes the input.
 const MAX_REFUSAL_BYTES: usize = 1024;
 
 fuzz_target!(|input: &[u8]| {
@@ -15,7 +15,7 @@ fuzz_target!(|input: &[u8]| {
             request.encode(&mut written);
             let line = written.strip_suffix(b"\n").expect("a request ends its line");
             assert!(!line.contains(&b'\n'));
-            assert_eq!(Request::decode(line).expect("what is written is read"), request);
+            assert_eq!(Request::decode(line).expect("an encoded request can be decoded"), request);
         }
         Err(refusal) => {
             refusal.encode(&mut written);
@@ -26,6 +26,6 @@ fuzz_target!(|input: &[u8]| {
         let mut written = Vec::new();
         response.encode(&mut written);
         let line = written.strip_suffix(b"\n").expect("a response ends its line");
-        assert_eq!(Response::decode(line).expect("what is written is read"), response);
+        assert_eq!(Response::decode(line).expect("an encoded response can be decoded"), response);
     }
 });

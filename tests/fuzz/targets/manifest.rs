@@ -1,6 +1,6 @@
-//! The manifest, alone and with the files that it lists.
+//! Fuzzes the manifest, alone and with the files that it lists.
 //!
-//! The first byte determines whether the rest is the file or, if the byte is odd, the payload of its line.
+//! If the first byte is even, the rest is the whole file. If it is odd, the rest is the payload of a valid line.
 #![no_main]
 
 use kvs_engine::fuzzing;
@@ -9,14 +9,14 @@ use kvs_fuzz::folder::{header, put, segment_name};
 use kvs_fuzz::store;
 use libfuzzer_sys::fuzz_target;
 
-/// The highest segment number for which a file is created, so that the store can open it.
+/// Segment files are created for the numbers 1 to `FILES`, so that a manifest that lists them can open.
 const FILES: u64 = 8;
 /// The size of these files, in bytes.
 const FILE_BYTES: usize = 1024;
 
 fuzz_target!(|input: &[u8]| {
-    let Some((&mended, file)) = input.split_first() else { return };
-    let file = match mended & 1 {
+    let Some((&repaired, file)) = input.split_first() else { return };
+    let file = match repaired & 1 {
         0 => file.to_vec(),
         _ if file.contains(&b'\n') => return,
         _ => fuzzing::line(generation(file).unwrap_or(1), 0, file),
@@ -32,7 +32,7 @@ fuzz_target!(|input: &[u8]| {
     store::check(&storage);
 });
 
-/// The generation in a payload, which the sequence of its line must repeat.
+/// The generation in a payload. The sequence of the manifest's line must equal it.
 fn generation(payload: &[u8]) -> Option<u64> {
     let name = br#""generation":"#;
     let start = payload.windows(name.len()).position(|window| window == name)? + name.len();

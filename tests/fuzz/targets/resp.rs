@@ -30,8 +30,8 @@ fn read(bytes: &[u8], piece_bytes: usize) -> (Vec<What>, Option<ProtocolError>) 
     (found, None)
 }
 
-/// Encodes a response of every kind, in the shape of a request.
-fn spell(reply: &Reply, replies: &mut Replies, out: &mut Vec<u8>) {
+/// Encodes each kind of answer as the response to one request.
+fn encode_answers(reply: &Reply, replies: &mut Replies, out: &mut Vec<u8>) {
     let answers = [Answer::Null, Answer::Bytes(b"v".to_vec()), Answer::Bool(true), Answer::Number(7)];
     for answer in answers {
         replies.encode(reply.clone(), Ok(answer), out);
@@ -47,7 +47,7 @@ fuzz_target!(|input: &[u8]| {
     for what in &found {
         match what {
             What::Nothing => {}
-            What::Ask(_, reply) | What::Last(_, reply) => spell(reply, &mut replies, &mut out),
+            What::Ask(_, reply) | What::Last(_, reply) => encode_answers(reply, &mut replies, &mut out),
             What::Refuse(WireError { code, message }) | What::Unsupported(_, WireError { code, message }) => {
                 assert!(message.len() < 1024, "{message}");
                 replies.encode(Reply::Value, Err(WireError::new(*code, message.clone())), &mut out);

@@ -13,7 +13,7 @@ use std::cell::Cell;
 
 use kvs_engine::fuzzing;
 use kvs_engine::storage::MemoryStorage;
-use kvs_fuzz::folder::{PREFIX_BYTES, header, mend, put, put_manifest, segment_name, sequence_of};
+use kvs_fuzz::folder::{PREFIX_BYTES, header, put, put_manifest, repair_lines, segment_name, sequence_of};
 use kvs_fuzz::store;
 use libfuzzer_sys::fuzz_target;
 
@@ -23,18 +23,18 @@ const TAIL_BYTES: usize = 600;
 fuzz_target!(|input: &[u8]| {
     let [flags, share, text @ ..] = input else { return };
     let is_set = |bit: u8| flags >> bit & 1 == 1;
-    let (sealed, compacted, mended, canonical, headless) = (is_set(0), is_set(1), is_set(2), is_set(3), is_set(4));
+    let (sealed, compacted, repaired, canonical, headless) = (is_set(0), is_set(1), is_set(2), is_set(3), is_set(4));
     let (kill, durable) = (is_set(5), is_set(6));
 
     let cut = if *share == 0 { text.len() } else { text.len() * usize::from(*share) / 256 };
     let (first, second) = text.split_at(cut);
     let mut next = 1;
     let foreign = Cell::new(false);
-    let mut body = |text: &[u8]| match mended {
+    let mut body = |text: &[u8]| match repaired {
         false => text.to_vec(),
-        true => mend(text, &mut next, |payload| {
+        true => repair_lines(text, &mut next, |payload| {
             let written = if canonical { fuzzing::canonical(payload) } else { None };
-            // Announcements of groups are not records, but the engine writes them.
+            // Group headers are not records, but the engine writes them, so they do not count as foreign.
             foreign.set(foreign.get() || written.is_none() && !payload.starts_with(br#"{"group":{"lines":"#));
             written.unwrap_or(payload.to_vec())
         }),
@@ -68,7 +68,7 @@ fuzz_target!(|input: &[u8]| {
     let durable = if durable { last } else { sealed_through };
     put_manifest(&storage, durable, sealed_through, &entries.join(","));
 
-    if mended && !foreign.get() { store::check_canonical(&storage, kill) } else { store::check(&storage) }
+    if repaired && !foreign.get() { store::check_canonical(&storage, kill) } else { store::check(&storage) }
 });
 
 /// The sequences in the prefixes of lines.

@@ -1,5 +1,5 @@
-//! Loading keys in random order in the store's fastest way, all durable in the end. Other figures load their stores
-//! with the same work.
+//! Measures a bulk load: keys in random order, with the store's fastest method, all durable at the end. Other figures
+//! load their stores with the same code.
 
 use std::time::Instant;
 
@@ -14,19 +14,19 @@ use crate::measure::{Meter, Metrics};
 use crate::peer::Name;
 use crate::row::{Better, Goal, Row};
 
-/// What the child does after it has loaded.
+/// The child's action after the load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Then {
     /// Closes the store.
     Close,
-    /// Goes on with single durable sets until it is killed.
+    /// Continues with single durable sets until the child is killed.
     WriteUntilKilled,
 }
 
-/// What the child does.
+/// The parameters of the child process.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Work {
-    /// After the load.
+    /// The action after the load.
     pub then: Then,
 }
 
@@ -61,7 +61,7 @@ impl Work {
 
 /// The figure.
 pub struct BulkLoad {
-    /// The data's kind.
+    /// The kind of data.
     pub kind: Kind,
 }
 
@@ -83,7 +83,7 @@ impl Figure for BulkLoad {
     }
 
     fn round(&self, bench: &mut Bench, peer: Name, _round: usize) -> Result<Metrics> {
-        // The last round's store serves the figures that follow.
+        // The following figures reuse the store of the last round.
         bench.load(peer, self.kind).map(|(_, metrics)| metrics)
     }
 

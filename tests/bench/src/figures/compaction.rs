@@ -1,7 +1,7 @@
-//! What a full compaction does to those who use the store meanwhile, and how much memory it takes.
+//! Measures the latency of sets and gets during a full compaction, and the compaction's memory use.
 //!
-//! One thread sets one value after another. Another one gets at a fixed pace, because a thread that never pauses would
-//! measure how the kernel shares two cores among three threads, not what the store does.
+//! One thread sets values back to back. Another thread gets values at a fixed rate. If it never paused, the figure
+//! would measure how the kernel shares two cores among three threads.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -17,24 +17,24 @@ use crate::measure::{Meter, Metrics, nanoseconds, quantile, settle};
 use crate::peer::{BATCH, Name, Peer};
 use crate::row::{Better, Goal, Row};
 
-/// The share of keys that is overwritten first: together with what the sets before the compaction overwrite, less than makes
-/// our own start by itself.
+/// One in this many keys is overwritten first. Together with the later sets, that stays below our engine's threshold
+/// for an automatic compaction.
 const DEAD_SHARE: u64 = 12;
 const IDLE_SECONDS: f64 = 6.0;
 /// Time between two gets.
 const PACE: Duration = Duration::from_micros(100);
-/// The most samples of one phase; their memory is touched before, so that it counts as no growth.
+/// Maximum number of samples in one phase. Their memory is touched in advance, so that it does not count as growth.
 const SAMPLES: usize = 1 << 20;
-/// How often memory is looked at.
-const LOOK: Duration = Duration::from_millis(5);
+/// The sampling interval for memory use.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// What the child does.
+/// The parameters of the child process.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Work {
     seconds: f64,
 }
 
-/// Times of one phase, in nanoseconds.
+/// The latencies of one phase, in nanoseconds.
 struct Phase {
     sets: Vec<u64>,
     gets: Vec<u64>,
@@ -42,7 +42,7 @@ struct Phase {
 
 impl Phase {
     fn new() -> Self {
-        // Not zero: such memory would be touched when it is used.
+        // Fill with ones: zeroed pages would be allocated only during the measurement.
         Self { sets: vec![1; SAMPLES], gets: vec![1; SAMPLES] }
     }
 
@@ -89,7 +89,7 @@ fn get_until(store: &dyn Peer, data: &Data, keys: u64, is_over: &AtomicBool, tim
         if due > now {
             std::thread::sleep(due - now);
         } else {
-            // Who is late goes on from here: the next get is not to blame.
+            // Restart the schedule after a delay, so that the delay does not affect the next get.
             due = now;
         }
         let key = data.key(random.below(keys));
@@ -104,7 +104,7 @@ fn get_until(store: &dyn Peer, data: &Data, keys: u64, is_over: &AtomicBool, tim
 }
 
 impl Work {
-    /// Overwrites some, then measures without and with a compaction.
+    /// Overwrites some keys, then measures latencies without and with a compaction.
     pub fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
         let store = job.peer.open(&job.folder)?;
@@ -122,7 +122,7 @@ impl Work {
         let mut metrics = Metrics::new();
         let meter = Meter::start(&job.folder)?;
         let before = machine::anonymous_bytes()?;
-        let highest = Highest::watch(LOOK, || machine::anonymous_bytes().unwrap_or(0));
+        let highest = Highest::watch(POLL_INTERVAL, || machine::anonymous_bytes().unwrap_or(0));
         let (mut seconds, mut has_compacted) = (0.0, false);
         busy.run(store.as_ref(), &data, job.keys, || {
             let start = Instant::now();
@@ -131,7 +131,7 @@ impl Work {
             Ok(())
         })?;
         let growth = highest.end()?.saturating_sub(before);
-        // What the compaction costs is charged to the sets and gets beside it.
+        // The cost of the compaction is attributed to the concurrent sets and gets.
         meter.finish((busy.sets.len() + busy.gets.len()) as u64, &mut metrics)?;
         store.close()?;
         if !has_compacted {

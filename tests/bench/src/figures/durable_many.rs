@@ -1,4 +1,4 @@
-//! Durable sets per second of 64 threads that each wait for their own, into an empty store.
+//! Measures durable sets per second into an empty store, with 64 threads that each wait for every set.
 
 use std::fs;
 use std::sync::Barrier;
@@ -18,7 +18,7 @@ use crate::row::{Better, Goal, Row};
 const THREADS: u64 = 64;
 const SECONDS: f64 = 3.0;
 
-/// What the child does.
+/// The parameters of the child process.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Work {
     threads: u64,
@@ -26,7 +26,7 @@ pub struct Work {
 }
 
 impl Work {
-    /// Sets in all threads until the time is over.
+    /// Runs sets on all threads for the configured time.
     pub fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
         let store = job.peer.open(&job.folder)?;

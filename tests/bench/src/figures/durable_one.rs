@@ -1,5 +1,5 @@
-//! How long one thread waits for a durable set, as a multiple of the sync probe, which takes turns with it because a
-//! disk's speed changes within seconds.
+//! Measures the latency of a durable set on one thread, as a multiple of the fsync probe's latency. Sets and probes
+//! alternate, because a disk's speed changes within seconds.
 
 use std::fs;
 use std::time::Instant;
@@ -16,19 +16,19 @@ use crate::peer::Name;
 use crate::row::{Better, Goal, Row};
 
 const SETS: u64 = 3_000;
-/// Sets, and half as many runs of the probe, in one turn.
+/// Number of sets in one turn. The probe runs half as often.
 const TURN: u64 = 20;
 
-/// What the child does.
+/// The parameters of the child process.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Work {
     sets: u64,
-    /// The index of the first key to set: one that is not there.
+    /// The index of the first key to set. That key must not exist yet.
     first: u64,
 }
 
 impl Work {
-    /// Sets and probes in turns.
+    /// Alternates between sets and probes.
     pub fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
         let store = job.peer.open(&job.folder)?;
@@ -37,7 +37,7 @@ impl Work {
         let mut key = Vec::new();
         let mut times = Vec::new();
         let mut index = self.first;
-        // The first turn warms up everything that is made at the first write.
+        // The first turn is a warm-up, which triggers any lazy initialization.
         for turn in 0..=self.sets.div_ceil(TURN) {
             if turn == 1 {
                 probe = Probe::new(&job.folder)?;
@@ -53,7 +53,7 @@ impl Work {
                 index += 1;
             }
         }
-        // Processor time and device bytes without the probe's share.
+        // Measure CPU time and device bytes separately, without the probe.
         let mut metrics = Metrics::new();
         let meter = Meter::start(&job.folder)?;
         for _ in 0..TURN * 10 {
@@ -72,7 +72,7 @@ impl Work {
     }
 }
 
-/// The figure: into an empty store, or into a loaded one that was closed and opened again.
+/// The figure, for an empty store or for a loaded, reopened one.
 pub struct DurableOne {
     /// Whether the store is a loaded one.
     pub is_reopened: bool,
@@ -88,7 +88,7 @@ impl Figure for DurableOne {
     }
 
     fn rounds(&self, peer: Name) -> usize {
-        // Our goal here is a number of our own, so its spread is worth more rounds.
+        // Our goal is an absolute bound, so our store gets more rounds to reduce the noise.
         if peer == Name::Ours { 5 } else { 3 }
     }
 

@@ -1,5 +1,5 @@
-//! Ten million keys: how long the store takes to open, and how much memory it takes for each key. One load serves all:
-//! its process is killed, the store is opened, closed, and opened again.
+//! Measures the time to open a store with ten million keys, and its memory per key. One load serves all rows: the
+//! loading process is killed, and then the store is opened, closed, and opened again.
 
 use std::fs;
 
@@ -14,9 +14,9 @@ use crate::peer::Name;
 use crate::row::{Better, Goal, Row};
 
 const KEYS: u64 = 10_000_000;
-/// A key that nobody would want to keep in memory.
+/// The size of a key that is too long to keep in memory.
 const LONG_KEY_BYTES: usize = 128;
-/// A value beside it that keeps the load short.
+/// The value size for long keys. It is small, so that the load is fast.
 const SHORT_VALUE_BYTES: usize = 16;
 
 /// The figure.
@@ -31,12 +31,12 @@ impl Figure for ManyKeys {
     }
 
     fn takes(&self, peer: Name) -> bool {
-        // The others' memory is a cache whose size one chooses, and their loads take minutes.
+        // The other peers' memory is a cache of configurable size, and their loads take minutes.
         matches!(peer.as_str(), "ours" | "naive") || (!self.is_long && matches!(peer.as_str(), "rocksdb" | "fjall"))
     }
 
     fn rounds(&self, peer: Name) -> usize {
-        // Long keys are there for their memory, which is the same every time.
+        // Long keys only measure memory, which does not vary between rounds.
         if peer == Name::Ours && !self.is_long { 3 } else { 1 }
     }
 

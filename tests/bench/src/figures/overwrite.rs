@@ -1,5 +1,5 @@
-//! Every key overwritten, in random order, in durable batches: how long a pass takes, how large the store gets on disk,
-//! and how many bytes reach the device for each byte that the user wrote.
+//! Overwrites every key in random order, in durable batches. Measures the time per pass, the peak disk usage, and the
+//! write amplification.
 
 use std::time::Duration;
 
@@ -14,21 +14,21 @@ use crate::measure::{Meter, Metrics, settle};
 use crate::peer::{BATCH, Name};
 use crate::row::{Better, Goal, Row};
 
-/// How often the size on disk is looked at.
-const LOOK: Duration = Duration::from_millis(50);
-/// Keys that are looked up in the end: each must have the value of the last pass.
+/// The sampling interval for disk usage.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Number of keys that are checked at the end. Each must have the value of the last pass.
 const LOOKED_UP: u64 = 1_000;
-/// Passes over ours, and over a peer.
+/// Number of passes for our store, and for a peer.
 const PASSES: (u64, u64) = (3, 1);
 
-/// What the child does.
+/// The parameters of the child process.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Work {
     passes: u64,
 }
 
 impl Work {
-    /// Overwrites in passes and closes the store, which is part of what is written.
+    /// Runs the passes and closes the store. Bytes written by the close are counted too.
     pub fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
         let store = job.peer.open(&job.folder)?;
@@ -37,7 +37,7 @@ impl Work {
         let folder = job.folder.clone();
         let mut metrics = Metrics::new();
         let meter = Meter::start(&job.folder)?;
-        let highest = Highest::watch(LOOK, move || machine::disk_bytes(&folder));
+        let highest = Highest::watch(POLL_INTERVAL, move || machine::disk_bytes(&folder));
         let start = std::time::Instant::now();
         for (version, order) in (1..).zip(&orders) {
             for batch in order.chunks(BATCH) {
@@ -93,7 +93,7 @@ impl Figure for Overwrite {
     }
 
     fn round(&self, bench: &mut Bench, peer: Name, round: usize) -> Result<Metrics> {
-        // A store that was overwritten before is another one.
+        // Reload the store for later rounds, because an overwritten store behaves differently.
         let folder = if round == 0 { bench.loaded(peer, Kind::Text)? } else { bench.load(peer, Kind::Text)?.0 };
         let passes = if peer == Name::Ours { PASSES.0 } else { PASSES.1 };
         Job::new(peer, &folder, Kind::Text, bench.loaded_keys(), Action::Overwrite(Work { passes })).run()

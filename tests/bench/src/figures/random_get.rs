@@ -1,4 +1,4 @@
-//! Random reads of a loaded store that lies in memory: the page cache, or the store's own cache, which is large enough.
+//! Measures random reads of a loaded store that fits into memory: into the page cache or into the store's own cache.
 
 use std::hint::black_box;
 use std::time::{Duration, Instant};
@@ -14,12 +14,12 @@ use crate::peer::{Name, Peer};
 use crate::row::{Better, Goal, Row};
 
 const SECONDS: f64 = 2.0;
-/// Reads between two looks at the clock.
+/// Number of reads between two checks of the clock.
 const CHUNK: u64 = 1_000;
-/// Every how many-th value of the first pass is compared byte for byte.
+/// The first pass compares one in this many values byte for byte.
 const COMPARED: u64 = 16;
 
-/// What the child does.
+/// The parameters of the child process.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Work {
     seconds: f64,
@@ -55,7 +55,7 @@ impl Work {
     }
 }
 
-/// Runs two closures on a thread each.
+/// Runs two closures on two threads.
 fn both<T: Send>(closures: [impl FnOnce() -> Result<T> + Send; 2]) -> Result<[T; 2]> {
     let [first, second] = closures;
     std::thread::scope(|scope| {
@@ -65,7 +65,7 @@ fn both<T: Send>(closures: [impl FnOnce() -> Result<T> + Send; 2]) -> Result<[T;
     })
 }
 
-/// Reads a range of keys in order of their indexes, which is random order for the store, and compares many.
+/// Reads a range of keys and checks a sample of the values. Index order is random order for the store.
 fn read_all(store: &dyn Peer, data: &Data, indexes: std::ops::Range<u64>) -> Result<()> {
     let mut reader = store.reader()?;
     let mut key = Vec::new();
@@ -82,8 +82,8 @@ fn read_all(store: &dyn Peer, data: &Data, indexes: std::ops::Range<u64>) -> Res
     Ok(())
 }
 
-/// Reads random keys, every byte of each value, as long as `go_on` likes the count and the time so far; how many, in how
-/// many seconds.
+/// Reads random keys and touches every byte of their values, while `go_on(count, elapsed)` is true. Returns the number
+/// of reads and the seconds taken.
 pub fn read_random(
     store: &dyn Peer,
     data: &Data,
@@ -117,7 +117,7 @@ fn add_all(sum: u64, value: &[u8]) -> u64 {
 
 /// The figure.
 pub struct RandomGet {
-    /// The data's kind.
+    /// The kind of data.
     pub kind: Kind,
 }
 
@@ -147,7 +147,7 @@ impl Figure for RandomGet {
         if self.kind == Kind::Text {
             return Ok(());
         }
-        // Nobody else reads binary data.
+        // No later figure uses the binary stores.
         Name::ALL.iter().try_for_each(|peer| bench.forget_loaded(*peer, self.kind))
     }
 

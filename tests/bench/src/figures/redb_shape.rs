@@ -1,6 +1,8 @@
-//! The phases of redb's own benchmark, which others measure with too: random binary keys of 24 bytes and values of 150,
-//! a bulk load, a thousand durable writes, a hundred durable batches of a thousand, random reads, the removal of half.
-//! With a million keys instead of five, so that every store has its turn within minutes.
+//! Runs the phases of redb's widely used benchmark: a bulk load, 1,000 durable writes, 100 durable batches of 1,000,
+//! random reads, and the removal of half the keys.
+//!
+//! Keys have 24 random bytes and values 150. This version uses one million keys instead of five million, so that every
+//! store finishes within minutes.
 
 use std::fs;
 
@@ -21,7 +23,7 @@ const WRITES: u64 = 1_000;
 const BATCHES: u64 = 100;
 const READS: u64 = 1_000_000;
 
-/// What the child does.
+/// The parameters of the child process.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Work {
     writes: u64,
@@ -30,7 +32,7 @@ pub struct Work {
 }
 
 impl Work {
-    /// All phases, one after the other.
+    /// Runs all phases in order.
     pub fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
         let store = job.peer.open(&job.folder)?;
@@ -97,7 +99,7 @@ impl Figure for RedbShape {
         };
         let phases = ["bulk", "individual", "batches", "reads", "removals"];
         let mut rows: Vec<Row> = phases.map(|phase| row(phase, "ms", "ms", phase)).into();
-        // What the last phase leaves.
+        // The disk usage after the last phase.
         rows.push(row("size", "MiB", "disk_mib", "removals"));
         rows
     }

@@ -1,5 +1,5 @@
-//! How long a store takes from being opened to its first answer, after it was closed cleanly and after its process was
-//! killed while it wrote. The files lie in the page cache.
+//! Measures the time from opening a store to its first read, after a clean close and after a kill during writes. The
+//! files are in the page cache.
 
 use std::fs;
 use std::time::Instant;
@@ -15,15 +15,15 @@ use crate::measure::{Meter, Metrics};
 use crate::peer::Name;
 use crate::row::{Better, Goal, Row};
 
-/// Keys that are looked up after the clock was stopped: what was loaded must be there.
+/// Number of loaded keys that are checked after the measurement.
 const LOOKED_UP: u64 = 1_000;
 
-/// What the child does.
+/// The parameters of the child process.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Work {}
 
 impl Work {
-    /// Opens the store and reads one key; then looks many up.
+    /// Opens the store and reads one key, then checks a sample of the keys.
     pub fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
         let key = data.key(job.keys / 2);
@@ -35,7 +35,7 @@ impl Work {
         let is_there = store.reader()?.get(&key, &mut |_| ())?;
         let seconds = start.elapsed().as_secs_f64();
         let grown = machine::anonymous_bytes()?.saturating_sub(anonymous_bytes);
-        // The one operation is the whole opening.
+        // The whole opening counts as one operation.
         meter.finish(1, &mut metrics)?;
         let mut missing = u64::from(!is_there);
         let mut random = Random::new(job.keys);

@@ -1,5 +1,5 @@
-//! fjall: an LSM tree with a journal. `SyncData` for every durable change, no compression; a bulk load is batches that
-//! are not synced, and one sync at the end.
+//! fjall: an LSM tree with a journal. Durable changes use `SyncData`, and compression is off. A bulk load writes
+//! unsynced batches and fsyncs once at the end.
 
 use std::ops::Range;
 use std::path::Path;

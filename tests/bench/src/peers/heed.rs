@@ -1,5 +1,5 @@
-//! heed, which is LMDB: one writer, a map of the file. Its default flags sync every commit; a bulk load is one
-//! transaction.
+//! heed, a wrapper of LMDB: one writer and a memory-mapped file. The default flags fsync every commit. A bulk load is
+//! one transaction.
 
 use std::ops::Range;
 use std::path::Path;
@@ -11,9 +11,9 @@ use crate::Result;
 use crate::data::Data;
 use crate::peer::{Peer, Reader};
 
-/// The most that the file can grow to. Only address space, so that no figure meets it.
+/// The maximum file size. It only reserves address space, so it is large enough for every figure.
 const MAP_BYTES: usize = 64 << 30;
-/// Threads that may read at once: every thread of a figure.
+/// Maximum number of concurrent readers: enough for all threads of a figure.
 const READERS: u32 = 126;
 
 struct Heed {

@@ -1,5 +1,5 @@
-//! The store of the textbook: a `HashMap` from key to place, a `BufWriter`, one line of serde_json for each change.
-//! No checksum, no sync, no compaction; what its writer's buffer holds when the process is killed is lost.
+//! The textbook store: a `HashMap` from key to file offset, a `BufWriter`, and one JSON line per change. It has no
+//! checksums, fsyncs or compaction. A kill loses the contents of the write buffer.
 
 use std::collections::HashMap;
 use std::fs::{File, OpenOptions};
@@ -20,7 +20,7 @@ enum Line {
     Remove { key: String },
 }
 
-/// Where a line lies in the file.
+/// The location of a line in the file.
 #[derive(Clone, Copy)]
 struct Pointer {
     offset: u64,
@@ -48,7 +48,7 @@ pub fn open(folder: &Path) -> Result<Box<dyn Peer>> {
     loop {
         line.clear();
         let bytes = reader.read_line(&mut line)? as u64;
-        // A line without its end is what a kill left of the last one.
+        // A line without a newline was torn by a kill.
         if !line.ends_with('\n') {
             break;
         }
@@ -143,7 +143,7 @@ impl Reader for NaiveReader<'_> {
     fn get(&mut self, key: &[u8], see: &mut dyn FnMut(&[u8])) -> Result<bool> {
         let Some(pointer) = self.store.lock().index.get(std::str::from_utf8(key)?).copied() else { return Ok(false) };
         self.file.seek(SeekFrom::Start(pointer.offset))?;
-        // Exactly as the textbook has it: parsed straight from a reader that ends with the line.
+        // As in the textbook, parse directly from a reader that is limited to the line.
         match serde_json::from_reader(BufReader::new((&self.file).take(pointer.bytes)))? {
             Line::Set { value, .. } => see(value.as_bytes()),
             Line::Remove { .. } => return Ok(false),

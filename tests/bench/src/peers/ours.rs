@@ -1,4 +1,4 @@
-//! The engine of this repository, by its public interface and with its default options.
+//! The engine of this repository, used through its public interface with default options.
 
 use std::ops::Range;
 use std::path::Path;
@@ -18,7 +18,7 @@ pub fn open(folder: &Path) -> Result<Box<dyn Peer>> {
     Ok(Box::new(Ours(KvStore::open(folder)?)))
 }
 
-/// Takes the answers of a bulk load.
+/// Collects the results of a bulk load.
 #[derive(Default)]
 struct Answers {
     count: AtomicU64,
@@ -44,7 +44,7 @@ impl Ours {
             submitted += 1;
         }
         self.0.flush()?;
-        // What a flush has made durable is answered by the thread that synced it, at the latest now.
+        // The committing thread may still be delivering results after the flush has returned.
         while answers.count.load(Ordering::Acquire) < submitted {
             std::thread::yield_now();
         }
@@ -55,7 +55,7 @@ impl Ours {
     }
 }
 
-/// The ranges of a batch each that a range is made of.
+/// Splits a range into ranges of one batch each.
 fn batches(indexes: Range<u64>) -> impl Iterator<Item = Range<u64>> {
     let end = indexes.end;
     indexes.step_by(BATCH).map(move |start| start..end.min(start + BATCH as u64))
@@ -79,7 +79,7 @@ impl Peer for Ours {
     }
 
     fn bulk_load(&self, data: &Data, indexes: Range<u64>) -> Result<()> {
-        // KVS_BENCH_BULK compares our ways to load.
+        // KVS_BENCH_BULK selects the load method, for comparisons.
         let set = |index| Mutation::Set { key: data.key(index), value: data.value(index, 0).to_vec() };
         match std::env::var("KVS_BENCH_BULK").as_deref() {
             Ok("batches") => self.pipeline(batches(indexes).map(|batch| Operation::Batch(batch.map(set).collect()))),
@@ -89,7 +89,7 @@ impl Peer for Ours {
                 }
                 Ok(self.0.flush()?)
             }
-            // The fastest: 2.0 s for 2 M keys, where batches that are not waited for take 2.2 s.
+            // The fastest method: 2.0 s for 2 million keys (pipelined batches: 2.2 s).
             _ => self.pipeline(
                 indexes.map(|index| Operation::Set { key: data.key(index), value: data.value(index, 0).to_vec() }),
             ),

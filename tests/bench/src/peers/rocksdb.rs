@@ -1,5 +1,6 @@
-//! RocksDB, Debian's library. `sync = true` for every durable change, logs recycled and the write pipelined (both are
-//! faster than the defaults), no compression; a bulk load is batches that are not synced, and one sync at the end.
+//! RocksDB, from Debian's library. Durable changes use `sync = true`, and compression is off. Log recycling and
+//! pipelined writes are on, because both are faster than the defaults. A bulk load writes unsynced batches and fsyncs
+//! once at the end.
 
 use std::ops::Range;
 use std::path::Path;
@@ -13,9 +14,9 @@ use crate::Result;
 use crate::data::Data;
 use crate::peer::{BATCH, CACHE_BYTES, Peer, Reader};
 
-/// Logs that are kept to be written again, so that a sync changes no metadata.
+/// Number of log files kept for reuse, so that an fsync changes no metadata.
 const RECYCLED_LOGS: usize = 4;
-/// Bits of the filter for each key, as RocksDB's own guide has it.
+/// Bloom filter bits per key, as RocksDB's guide recommends.
 const FILTER_BITS: f64 = 10.0;
 
 struct Rocksdb(DB);
@@ -81,7 +82,7 @@ impl Peer for Rocksdb {
     }
 
     fn compact(&self) -> Result<bool> {
-        // The last level too: a full compaction is one that leaves no dead bytes anywhere.
+        // Include the last level, because a full compaction must leave no reclaimable space.
         let mut options = CompactOptions::default();
         options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
         self.0.compact_range_opt(None::<&[u8]>, None::<&[u8]>, &options);

@@ -1,5 +1,5 @@
-//! sled 0.34. Its `flush` is no barrier (it asks for writeback, not for the device's cache), so an `fdatasync` of its
-//! file follows each; without compression, which this build of sled doesn't have.
+//! sled 0.34, built without compression. Its `flush` starts writeback but does not flush the device's cache, so an
+//! `fdatasync` of its file follows each `flush`.
 
 use std::fs::File;
 use std::ops::Range;
@@ -13,7 +13,7 @@ use crate::peer::{BATCH, CACHE_BYTES, Peer, Reader};
 
 struct Sled {
     database: Db,
-    /// Everything but large values, which no figure has, lies in this one file.
+    /// sled's main file. It holds all data except large values, which no figure uses.
     file: File,
 }
 

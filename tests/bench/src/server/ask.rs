@@ -1,4 +1,4 @@
-//! One question to a server on a connection of its own, and one page of the admin port.
+//! Sends single requests to a server, each on its own connection, and reads metrics from the admin port.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -7,19 +7,19 @@ use std::time::Duration;
 use kvs_bench::Result;
 use kvs_load::{Reply, Wire, keys};
 
-/// How long an answer is waited for.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Sets in one batch of a load.
+/// The timeout for a response.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// Number of sets in one batch of a load.
 const BATCH: u64 = 1_000;
 
 fn connect(addr: SocketAddr) -> Result<TcpStream> {
     let stream = TcpStream::connect(addr)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     stream.set_nodelay(true)?;
     Ok(stream)
 }
 
-/// Sends a request and gives what its answer says.
+/// Sends a request and returns the type of its response.
 pub fn ask(addr: SocketAddr, wire: Wire, request: &[u8]) -> Result<Reply> {
     exchange(&mut connect(addr)?, wire, request)
 }
@@ -38,14 +38,14 @@ fn exchange(stream: &mut TcpStream, wire: Wire, request: &[u8]) -> Result<Reply>
     }
 }
 
-/// Asks for a key.
+/// Gets a key.
 pub fn get(addr: SocketAddr, wire: Wire, index: u64) -> Result<Reply> {
     let mut request = Vec::new();
     wire.get(&keys::key(index), &mut request);
     ask(addr, wire, &request)
 }
 
-/// Stores a range of keys in our server in its fastest durable way.
+/// Stores a range of keys in our server with its fastest durable method.
 pub fn load_in_batches(addr: SocketAddr, from: u64, to: u64) -> Result<()> {
     let mut stream = connect(addr)?;
     let values = keys::Values::new(keys::VALUE_BYTES);
@@ -57,7 +57,7 @@ pub fn load_in_batches(addr: SocketAddr, from: u64, to: u64) -> Result<()> {
                 line.push(b',');
             }
             Wire::JsonLines.set(&keys::key(index), values.value(numbers.number()), &mut line);
-            // A change in a batch has no line of its own.
+            // Remove the newline, because the whole batch is one line.
             line.pop();
         }
         line.extend_from_slice(b"]}\n");
@@ -69,7 +69,7 @@ pub fn load_in_batches(addr: SocketAddr, from: u64, to: u64) -> Result<()> {
     Ok(())
 }
 
-/// The metrics of an admin port, with the head of the answer.
+/// The metrics page of an admin port, including the HTTP header.
 pub fn metrics(admin: SocketAddr) -> Result<String> {
     let mut stream = connect(admin)?;
     write!(stream, "GET /metrics HTTP/1.1\r\nHost: bench\r\nConnection: close\r\n\r\n")?;
@@ -78,7 +78,7 @@ pub fn metrics(admin: SocketAddr) -> Result<String> {
     Ok(text)
 }
 
-/// How many series there are in metrics.
+/// The number of series on a metrics page.
 pub fn series(metrics: &str) -> usize {
     let body = metrics.split_once("\r\n\r\n").map_or("", |(_, body)| body);
     body.lines().filter(|line| !line.starts_with('#')).count()

@@ -1,4 +1,4 @@
-//! The chart of the pool strategies: for each load, each strategy's rate as a share of the best one, written as SVG.
+//! Draws the SVG chart of the pool strategies: for each load, each strategy's rate as a share of the best rate.
 
 use std::fmt::Write as _;
 
@@ -8,15 +8,15 @@ use kvs_bench::row::RowResult;
 use crate::figures::strategies::{ENGINES, STRATEGIES};
 use crate::strategies_report::{names, rates};
 
-/// Pixels.
+/// The dimensions of the chart, in pixels.
 const BAR: usize = 12;
 const GAP: usize = 18;
 const LEFT: usize = 70;
 const TOP: usize = 60;
 const HEIGHT: usize = 150;
-/// Under the bars: the load, and the best rate.
+/// The height of the labels below the bars: the load and the best rate.
 const FOOT: usize = 60;
-/// Readable on white and on black, and apart for people who don't see red and green.
+/// Colours that are readable on white and on black, and with red-green colour blindness.
 const COLOURS: [&str; STRATEGIES.len()] = ["#0072b2", "#e69f00", "#009e73", "#cc79a7"];
 
 /// Draws the rows.
@@ -59,7 +59,7 @@ pub fn draw(rows: &[RowResult]) -> String {
     svg
 }
 
-/// The bars of one load, and what stands under them.
+/// Draws the bars of one load and their labels.
 fn group(svg: &mut String, row: &RowResult, x: usize, floor: usize) {
     let rates = rates(row);
     let best = rates.iter().copied().fold(f64::MIN_POSITIVE, f64::max);

@@ -1,4 +1,4 @@
-//! Who takes part, and the programs that it takes.
+//! The servers that are compared, and the paths of their programs.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -14,7 +14,7 @@ pub enum Contestant {
     Ours,
     /// Redis, `appendfsync always`.
     Redis,
-    /// Redis, `appendfsync everysec`: up to a second of acknowledged writes goes with the power.
+    /// Redis, `appendfsync everysec`: a power loss loses up to a second of acknowledged writes.
     RedisEverysec,
     /// Valkey, `appendfsync always`.
     Valkey,
@@ -22,7 +22,7 @@ pub enum Contestant {
 
 impl Contestant {
     pub const ALL: [Self; 4] = [Self::Ours, Self::Redis, Self::RedisEverysec, Self::Valkey];
-    /// Those whose acknowledged writes survive the loss of power.
+    /// The servers whose acknowledged writes survive a power loss.
     pub const DURABLE: [Self; 3] = [Self::Ours, Self::Redis, Self::Valkey];
 
     pub const fn as_str(self) -> &'static str {
@@ -39,7 +39,7 @@ impl Contestant {
         found.ok_or_else(|| format!("there is no server {name}").into())
     }
 
-    /// What it is asked in to see whether it answers.
+    /// The protocol and the request for a readiness check.
     pub const fn ping(self) -> (Wire, &'static [u8]) {
         match self {
             Self::Ours => (Wire::JsonLines, b"{\"ping\":{}}\n"),
@@ -48,7 +48,7 @@ impl Contestant {
     }
 }
 
-/// The programs.
+/// The paths of the programs.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Programs {
     /// Our server
@@ -74,7 +74,7 @@ impl Programs {
         }
     }
 
-    /// What each program says of itself.
+    /// The version of each program.
     pub fn versions(&self) -> String {
         let version = |program: &PathBuf| match Command::new(program).arg("--version").output() {
             Ok(output) => String::from_utf8_lossy(&output.stdout).trim().to_owned(),

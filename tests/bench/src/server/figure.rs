@@ -1,7 +1,7 @@
-//! What a figure is, the servers that figures share, and how rounds are run.
+//! The `Figure` trait, the servers that figures share, and the runner for rounds.
 //!
-//! What must hold: in each round every server has its turn, and none has the same place in every round; while one is
-//! measured the others are idle.
+//! Invariants: each round measures every server, and the order rotates between rounds. While one server is measured,
+//! the others are idle.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,20 +17,20 @@ use kvs_load::{Group, Load, Outcome};
 use crate::contestant::{Contestant, Programs};
 use crate::running::{Options, Running};
 
-/// Keys of a loaded server.
+/// Number of keys in a loaded server.
 const LOADED_KEYS: u64 = 1_000_000;
 
-/// What figures share.
+/// State shared by all figures.
 pub struct Bench {
     pub folder: PathBuf,
     pub scale: Scale,
     pub programs: Programs,
-    /// Servers with all keys.
+    /// Running servers that hold all keys.
     loaded: BTreeMap<Contestant, Running>,
 }
 
 impl Bench {
-    /// Works in a folder, which is emptied first and taken away in the end.
+    /// Creates the working directory. Deletes its previous contents now, and the directory itself on drop.
     pub fn new(folder: &Path, scale: Scale, programs: Programs) -> Result<Self> {
         if folder.exists() {
             fs::remove_dir_all(folder)?;
@@ -44,7 +44,7 @@ impl Bench {
         self.scale.count(LOADED_KEYS)
     }
 
-    /// A server with all keys, started and loaded when it is first wanted.
+    /// A server that holds all keys. It is started and loaded on first use.
     pub fn loaded(&mut self, contestant: Contestant) -> Result<&mut Running> {
         if !self.loaded.contains_key(&contestant) {
             let running = self.fresh(contestant, "loaded", Options::default())?;
@@ -55,7 +55,7 @@ impl Bench {
         Ok(self.loaded.get_mut(&contestant).expect("it was put there"))
     }
 
-    /// A server on an empty folder.
+    /// Starts a server with an empty directory.
     pub fn fresh(&self, contestant: Contestant, purpose: &str, options: Options) -> Result<Running> {
         let folder = self.folder.join(format!("{}-{purpose}", contestant.as_str()));
         if folder.exists() {
@@ -64,7 +64,7 @@ impl Bench {
         Running::start(&self.programs, contestant, &folder, options)
     }
 
-    /// Ends the loaded servers, whose memory and disk others need.
+    /// Stops the loaded servers, to free memory and disk space for later figures.
     pub fn forget_loaded(&mut self) -> Result<()> {
         while let Some((_, running)) = self.loaded.pop_first() {
             let folder = running.folder.clone();
@@ -84,26 +84,26 @@ impl Drop for Bench {
     }
 }
 
-/// One figure: a way to measure, and the rows that it yields.
+/// One benchmark: a measurement, and the rows that it reports.
 pub trait Figure {
-    /// The word for `--only`.
+    /// The name for `--only`.
     fn name(&self) -> String;
 
-    /// Who takes part, ours under the name that rows look for.
+    /// The servers to measure. Ours must have the name that rows expect.
     fn contestants(&self) -> Vec<&'static str>;
 
-    /// Rounds of a whole run.
+    /// Number of rounds in a full run.
     fn rounds(&self) -> usize;
 
-    /// Measures one of them once.
+    /// Measures one server once.
     fn round(&self, bench: &mut Bench, contestant: &str, round: usize) -> Result<Metrics>;
 
-    /// Takes away what only this figure needs.
+    /// Deletes the data that only this figure needs.
     fn end(&self, _bench: &mut Bench) -> Result<()> {
         Ok(())
     }
 
-    /// What is reported.
+    /// The rows to report.
     fn rows(&self) -> Vec<Row>;
 }
 
@@ -112,7 +112,7 @@ pub fn names(contestants: &[Contestant]) -> Vec<&'static str> {
     contestants.iter().map(|contestant| contestant.as_str()).collect()
 }
 
-/// Runs all rounds of a figure with ours and, if any are named, only these peers.
+/// Runs all rounds of a figure. If peers are named, measures only those and our server.
 pub fn run(figure: &dyn Figure, bench: &mut Bench, peers: &[String]) -> Measured {
     let mut measured = Measured::default();
     let mut contestants = figure.contestants();
@@ -121,7 +121,7 @@ pub fn run(figure: &dyn Figure, bench: &mut Bench, peers: &[String]) -> Measured
         let mut turn = contestants.clone();
         turn.rotate_left(round % contestants.len().max(1));
         for name in turn {
-            // Who failed once is left out from then on: its rounds would not be those of the others.
+            // Skip a server after its first failure, because its rounds would not match those of the others.
             if measured.failures.iter().any(|line| line.starts_with(&format!("{name}: "))) {
                 continue;
             }
@@ -146,13 +146,13 @@ pub fn run(figure: &dyn Figure, bench: &mut Bench, peers: &[String]) -> Measured
     measured
 }
 
-/// Metrics with names that are made at run time.
+/// Builds metrics from names that are known only at run time.
 pub fn metrics<const COUNT: usize>(named: [(&str, f64); COUNT]) -> Metrics {
     named.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
-/// Does something to a server that yields a number of operations, and notes what it cost: `{prefix}cpu_us` for each
-/// operation, and `{prefix}resident_mib`.
+/// Runs work that returns a number of operations, and records its cost on the server: `{prefix}cpu_us` per operation,
+/// and `{prefix}resident_mib`.
 pub fn with_cost<T>(
     server: &Running,
     prefix: &str,
@@ -168,7 +168,7 @@ pub fn with_cost<T>(
     Ok(done)
 }
 
-/// Runs a load that must go without trouble, on the generator's own core.
+/// Runs a load on the generator's own core. Fails if any request fails.
 pub fn drive(load: &Load) -> Result<Vec<Outcome>> {
     let outcomes = load.run()?;
     match outcomes.iter().find_map(Outcome::trouble) {
@@ -177,7 +177,7 @@ pub fn drive(load: &Load) -> Result<Vec<Outcome>> {
     }
 }
 
-/// A load from a core of its own for some seconds.
+/// A load of some seconds, for a generator that has its own core.
 pub fn load_of(server: &Running, seconds: f64, groups: Vec<Group>) -> Load {
     let time = std::time::Duration::from_secs_f64(seconds);
     Load { spin: true, ..Load::new(server.addr, server.wire(), time, groups) }

@@ -1,4 +1,5 @@
-//! The figures, one file each, in the order of a whole run: who needs the loaded servers comes before who ends them.
+//! The figures, one per file, in the order of a full run. Figures that need the loaded servers run before figures that
+//! stop them.
 
 pub mod counter;
 pub mod durable_sets;
@@ -14,7 +15,7 @@ pub mod strategies;
 
 use crate::figure::Figure;
 
-/// All figures of a whole run.
+/// All figures of a full run.
 pub fn all() -> Vec<Box<dyn Figure>> {
     vec![
         Box::new(gets::Gets { pipeline: 1 }),

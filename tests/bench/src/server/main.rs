@@ -1,5 +1,5 @@
-//! Measures the server beside Redis and Valkey: same machine, same run, interleaved rounds; the server on one core, the
-//! load on another. tests/bench/README.md says what each figure means.
+//! Compares the server with Redis and Valkey in one run, with interleaved rounds. The server runs on one core, the load
+//! on another. tests/bench/README.md explains each figure.
 
 mod ask;
 mod chart;
@@ -29,28 +29,28 @@ use figure::{Bench, Figure};
 struct Arguments {
     #[command(flatten)]
     programs: Programs,
-    /// Only these figures
+    /// Run only these figures
     #[arg(long, value_name = "FIGURE", value_delimiter = ',')]
     only: Vec<String>,
-    /// Only these peers beside ours
+    /// Compare only with these peers
     #[arg(long, value_delimiter = ',')]
     peers: Vec<String>,
-    /// Rounds of every figure, instead of its own number
+    /// Number of rounds for every figure, instead of each figure's default
     #[arg(long)]
     rounds: Option<usize>,
-    /// A twentieth of the counts and one round: whether it works, not how fast
+    /// Smoke test: one round with a twentieth of the counts
     #[arg(long)]
     quick: bool,
-    /// Where results and, while it runs, data go
+    /// Directory for results and temporary data
     #[arg(long, default_value = "target/bench")]
     folder: PathBuf,
-    /// Write the rows into the tables of this document, and the chart beside it; its other rows stay
+    /// Update the chart and the measured rows in the tables of this document, and keep its other rows
     #[arg(long, value_name = "FILE")]
     document: Option<PathBuf>,
     /// Measure nothing; show the results of the last run
     #[arg(long)]
     show: bool,
-    /// The names of all figures
+    /// List the names of all figures
     #[arg(long)]
     list: bool,
 }

@@ -1,4 +1,4 @@
-//! redis-benchmark, run on the core of the load, and what it says.
+//! Runs redis-benchmark on the load generator's core, and parses its output.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -7,17 +7,17 @@ use std::process::Command;
 use kvs_bench::Result;
 use kvs_load::keys::VALUE_BYTES;
 
-/// One way to run it.
+/// The parameters of a redis-benchmark run.
 #[derive(Debug, Clone, Copy)]
 pub struct Shape {
     /// `set`, `get` or `incr`.
     pub test: &'static str,
     pub clients: u64,
-    /// Requests that a client sends at once.
+    /// The pipeline depth of each client.
     pub pipeline: u64,
 }
 
-/// What it measured.
+/// The result of a run.
 #[derive(Debug, Clone, Copy)]
 pub struct Answer {
     pub requests: u64,
@@ -26,7 +26,7 @@ pub struct Answer {
     pub p99_us: f64,
 }
 
-/// Runs so many requests on random ones of the first keys.
+/// Sends a number of requests for random keys among the first `keys`.
 pub fn run(program: &Path, addr: SocketAddr, shape: Shape, keys: u64, requests: u64) -> Result<Answer> {
     let Shape { test, clients, pipeline } = shape;
     let numbers = [("-c", clients), ("-P", pipeline), ("-n", requests), ("-r", keys), ("-d", VALUE_BYTES as u64)];
@@ -52,17 +52,17 @@ pub fn run(program: &Path, addr: SocketAddr, shape: Shape, keys: u64, requests: 
     }
 }
 
-/// A short run that tells the rate, and warms up.
+/// Estimates the request rate with a short run, which also warms up the server.
 pub fn rate(program: &Path, addr: SocketAddr, shape: Shape, keys: u64) -> Result<f64> {
     Ok(run(program, addr, shape, keys, few(shape))?.per_second)
 }
 
-/// Runs for about so many seconds at about such a rate.
+/// Runs for about the given number of seconds, based on the estimated rate.
 pub fn run_for(program: &Path, addr: SocketAddr, shape: Shape, keys: u64, seconds: f64, rate: f64) -> Result<Answer> {
     run(program, addr, shape, keys, ((rate * seconds) as u64).max(few(shape)))
 }
 
-/// The requests of a short run: some for each client.
+/// The number of requests in a short run: a few for each client.
 fn few(shape: Shape) -> u64 {
     (shape.clients * shape.pipeline * 100).max(1_000)
 }

@@ -1,6 +1,7 @@
-//! `Running`: a server's process on its core, from start to end.
+//! `Running`: a server process, pinned to its core.
 //!
-//! What must hold: it ends with the benchmark, however that ends; every server listens on loopback only.
+//! Invariants: the server exits with the benchmark, even if the benchmark is killed. Every server listens only on
+//! loopback.
 
 use std::fs::{self, File};
 use std::net::{SocketAddr, TcpListener};
@@ -18,21 +19,21 @@ use crate::contestant::{Contestant, Programs};
 
 /// The core of the server; the benchmark itself is started on another one.
 const SERVER_CORE: &str = "0";
-/// How long a server may take until it answers, or until it has ended.
-const PATIENCE: Duration = Duration::from_secs(120);
-/// How often it is asked meanwhile.
-const LOOK: Duration = Duration::from_millis(1);
+/// The timeout for a server to start or to exit.
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// The polling interval during that wait.
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// What a server is started with beside its program.
+/// Options for starting a server.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
-    /// Flags of ours.
+    /// Additional flags for our server.
     pub flags: Vec<String>,
-    /// A library that is loaded first.
+    /// A library for `LD_PRELOAD`.
     pub preload: Option<PathBuf>,
-    /// It may use every core: what it does in the background must not take the time of what it does for clients.
+    /// Whether the server may use all cores, so that background work does not take CPU time from clients.
     pub on_every_core: bool,
-    /// Its memory is accounted for together with that of its children.
+    /// Whether the server runs in a cgroup, so that its memory includes that of its child processes.
     pub in_a_group: bool,
 }
 
@@ -48,7 +49,7 @@ pub struct Running {
 }
 
 impl Running {
-    /// Starts a server on a folder, which may hold data, and waits until it answers.
+    /// Starts a server in a directory that may hold data, and waits until it responds.
     pub fn start(programs: &Programs, contestant: Contestant, folder: &Path, options: Options) -> Result<Self> {
         fs::create_dir_all(folder)?;
         let (addr, admin) = (free_address()?, free_address()?);
@@ -62,7 +63,7 @@ impl Running {
         Ok(running)
     }
 
-    /// What a load speaks to it.
+    /// The protocol that loads use with this server.
     pub const fn wire(&self) -> Wire {
         Wire::Resp
     }
@@ -77,7 +78,7 @@ impl Running {
             return ask::load_in_batches(self.addr, from, to);
         }
         let group = Group { once_from: Some(from), ..Group::sets(50, 200, to) };
-        let load = Load { spin: true, ..Load::new(self.addr, self.wire(), PATIENCE * 4, vec![group]) };
+        let load = Load { spin: true, ..Load::new(self.addr, self.wire(), TIMEOUT * 4, vec![group]) };
         let outcome = load.run()?.remove(0);
         match outcome.trouble() {
             None if outcome.done == to - from => Ok(()),
@@ -85,7 +86,7 @@ impl Running {
         }
     }
 
-    /// Returns when the process has done nearly nothing for a while, or after some time all the same.
+    /// Waits until the process is nearly idle, or until a timeout.
     pub fn settle(&self) -> Result<()> {
         const QUIET: Duration = Duration::from_millis(500);
         const LONGEST: Duration = Duration::from_secs(30);
@@ -94,7 +95,7 @@ impl Running {
         while began.elapsed() < LONGEST {
             std::thread::sleep(QUIET);
             let now = self.watched().processor_time()?;
-            // Two ticks of the kernel's account.
+            // 20 ms are two ticks of the kernel's CPU accounting.
             if now.saturating_sub(before) <= Duration::from_millis(20) {
                 break;
             }
@@ -103,8 +104,8 @@ impl Running {
         Ok(())
     }
 
-    /// Ends it as a power switch would end the process, and starts it again at once on the same folder; gives the time
-    /// from the start to the first answer to a get.
+    /// Kills the server with SIGKILL and restarts it in the same directory. Returns the time from the start to the
+    /// first response to a get.
     pub fn kill_and_restart(&mut self, programs: &Programs) -> Result<Duration> {
         self.child.kill()?;
         self.child.wait()?;
@@ -116,15 +117,15 @@ impl Running {
         Ok(began.elapsed())
     }
 
-    /// Asks it to end in good order, and waits.
+    /// Shuts the server down gracefully, and waits for it to exit.
     pub fn stop(mut self) -> Result<()> {
         kill(Pid::from_raw(i32::try_from(self.child.id())?), Signal::SIGTERM)?;
         let began = Instant::now();
         while self.child.try_wait()?.is_none() {
-            if began.elapsed() > PATIENCE {
+            if began.elapsed() > TIMEOUT {
                 return Err(format!("{} does not end", self.contestant.as_str()).into());
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
@@ -132,11 +133,11 @@ impl Running {
     fn wait_until(&mut self, is_there: impl Fn(&Self) -> bool) -> Result<()> {
         let began = Instant::now();
         while !is_there(self) {
-            if self.child.try_wait()?.is_some() || began.elapsed() > PATIENCE {
+            if self.child.try_wait()?.is_some() || began.elapsed() > TIMEOUT {
                 let log = fs::read_to_string(self.folder.join("log")).unwrap_or_default();
                 return Err(format!("{} does not answer; its log: {log}", self.contestant.as_str()).into());
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
@@ -144,7 +145,7 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // Its end is all that matters here; it may have come already.
+        // Ignore errors: the process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -162,7 +163,7 @@ fn launch(
     if let Some(group) = group {
         script.push_str(&format!("echo 0 >{} && ", group.door().display()));
     }
-    // It dies with the benchmark.
+    // The server must die with the benchmark.
     script.push_str("exec setpriv --pdeathsig KILL ");
     let cores = if options.on_every_core { format!("0-{}", cores() - 1) } else { SERVER_CORE.to_owned() };
     script.push_str(&format!("taskset --cpu-list {cores} "));
@@ -190,7 +191,7 @@ fn launch(
                 "",
             ]);
             command.args(["--appendonly", "yes", "--appendfsync", sync, "--no-appendfsync-on-rewrite", "no"]);
-            // No rewrite begins by itself: it would come in the middle of some figure.
+            // Disable automatic rewrites, which would disturb a measurement.
             command.args(["--auto-aof-rewrite-percentage", "0", "--loglevel", "warning", "--dir"]).arg(folder);
         }
     }
@@ -201,13 +202,13 @@ fn launch(
     Ok(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?)
 }
 
-/// All cores of the machine; this process itself is kept to one of them.
+/// All cores of the machine, although this process is pinned to one of them.
 fn cores() -> usize {
     let text = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     text.lines().filter(|line| line.starts_with("processor")).count().max(1)
 }
 
-/// An address on loopback that nobody listens on.
+/// A loopback address with a free port.
 fn free_address() -> Result<SocketAddr> {
     Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?)
 }

@@ -1,4 +1,5 @@
-//! The library that makes every `fdatasync` of a server slower, as a network disk would; disclosed wherever it is used.
+//! A preloaded library that delays every `fdatasync` of a server, to simulate a network disk. Results that use it say
+//! so.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,12 +10,12 @@ use kvs_load::{Group, Load};
 
 use crate::running::Running;
 
-/// Compiled when it is needed.
+/// The C source, compiled on demand.
 const SOURCE: &str = include_str!("shim.c");
-/// What it adds, in microseconds. The source has the same number.
+/// The added delay, in microseconds. It must match the value in shim.c.
 pub const DELAY_US: f64 = 5_000.0;
 
-/// Compiles it into a folder.
+/// Compiles the library into a directory.
 pub fn build(folder: &Path) -> Result<PathBuf> {
     let (source, library) = (folder.join("shim.c"), folder.join("slow-fdatasync.so"));
     fs::write(&source, SOURCE)?;
@@ -25,7 +26,7 @@ pub fn build(folder: &Path) -> Result<PathBuf> {
     Ok(library)
 }
 
-/// Fails if a server syncs without the delay: one that is linked statically does not load the library.
+/// Fails if a server fsyncs without the delay. A statically linked server does not load the library.
 pub fn check(server: &Running) -> Result<()> {
     let time = std::time::Duration::from_millis(500);
     let outcome = Load::new(server.addr, server.wire(), time, vec![Group::sets(1, 1, 1_000)]).run()?.remove(0);

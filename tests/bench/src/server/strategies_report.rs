@@ -1,4 +1,4 @@
-//! The pool strategies as one table, and which of them the numbers choose.
+//! Formats the results of the pool strategies as one table, and names the best strategy.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -8,7 +8,7 @@ use kvs_bench::row::{OURS, RowResult};
 
 use crate::figures::strategies::{ENGINES, PREFIX, STRATEGIES};
 
-/// Whether a row belongs here.
+/// Whether a row belongs to the strategies figure.
 pub fn is_of_strategies(row: &RowResult) -> bool {
     row.bench.starts_with(PREFIX)
 }
@@ -18,13 +18,13 @@ pub fn rates(row: &RowResult) -> [f64; STRATEGIES.len()] {
     STRATEGIES.map(|(name, _)| if name == OURS { row.ours } else { row.peers.get(name).copied().unwrap_or(0.0) })
 }
 
-/// A row's engine, what was done, and over how many connections.
+/// A row's engine, workload and number of connections.
 pub fn names(row: &RowResult) -> [&str; 3] {
     let mut words = row.bench.split('-').skip(1);
     [(); 3].map(|()| words.next().unwrap_or("?"))
 }
 
-/// All rows, then what they choose.
+/// The table of all rows, followed by the best strategy.
 pub fn table(rows: &[RowResult]) -> String {
     if rows.is_empty() {
         return String::new();

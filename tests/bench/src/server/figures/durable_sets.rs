@@ -1,4 +1,4 @@
-//! Durable sets per second by redis-benchmark, and the processor time that each costs the server.
+//! Measures durable sets per second with redis-benchmark, and the server's CPU time per set.
 
 use kvs_bench::Result;
 use kvs_bench::measure::Metrics;
@@ -10,7 +10,7 @@ use crate::redis_benchmark::{Shape, rate, run_for};
 
 const SECONDS: f64 = 3.0;
 
-/// The figure, for so many clients that send so many sets at once.
+/// The figure, for a number of clients and a pipeline depth.
 pub struct DurableSets {
     pub clients: u64,
     pub pipeline: u64,
@@ -37,7 +37,7 @@ impl Figure for DurableSets {
             (bench.scale.seconds(SECONDS), bench.keys(), bench.programs.redis_benchmark.clone());
         let server = bench.loaded(Contestant::of(contestant)?)?;
         let shape = Shape { test: "set", clients: self.clients, pipeline: self.pipeline };
-        // The first run tells the rate, and is what warms up.
+        // The first run estimates the rate and warms up the server.
         let rate = rate(&program, server.addr, shape, keys)?;
         let mut cost = Metrics::new();
         let answer = with_cost(server, "", &mut cost, || {

@@ -11,7 +11,7 @@ use crate::redis_benchmark::{Shape, rate, run_for};
 const CLIENTS: u64 = 64;
 const SECONDS: f64 = 2.0;
 
-/// The figure, for clients that send so many gets at once.
+/// The figure, for a pipeline depth.
 pub struct Gets {
     pub pipeline: u64,
 }
@@ -26,7 +26,7 @@ impl Figure for Gets {
     }
 
     fn contestants(&self) -> Vec<&'static str> {
-        // How Redis writes makes no difference to reads alone.
+        // Redis' fsync policy does not affect a read-only load.
         names(&Contestant::DURABLE)
     }
 

@@ -1,4 +1,4 @@
-//! JSON lines against RESP on our own server, by our own generator: the same requests, the same connections.
+//! Compares JSON lines with RESP on our server, using our load generator with the same requests and connections.
 
 use kvs_bench::Result;
 use kvs_bench::measure::Metrics;
@@ -11,7 +11,7 @@ use crate::figure::{Bench, Figure, drive, load_of, with_cost};
 const SECONDS: f64 = 1.5;
 const CLIENTS: usize = 64;
 
-/// What is asked: its name, whether it is a get, and how many are sent at once.
+/// The loads: name, whether the requests are gets, and pipeline depth.
 const PARTS: [(&str, bool, usize); 4] =
     [("get-64", true, 1), ("get-64-pipeline-16", true, 16), ("set-64", false, 1), ("set-64-pipeline-16", false, 16)];
 
@@ -37,7 +37,7 @@ impl Figure for JsonByResp {
         let mut all = Metrics::new();
         for (name, is_get, depth) in PARTS {
             let mut rates = [0.0; 2];
-            // There and back, so that neither is always the first.
+            // Run the protocols in the order A, B, B, A, so that the order favours neither.
             for (place, wire) in [(0, Wire::Resp), (1, Wire::JsonLines), (1, Wire::JsonLines), (0, Wire::Resp)] {
                 let group = if is_get { Group::gets(CLIENTS, depth, keys) } else { Group::sets(CLIENTS, depth, keys) };
                 let load = Load { wire, ..load_of(server, seconds / 2.0, vec![group]) };

@@ -1,4 +1,5 @@
-//! Latencies at a rate that every server can do: requests come when they come, whether or not earlier ones are answered.
+//! Measures latencies in an open loop, at a rate that every server can sustain. Requests are sent on schedule, whether
+//! or not earlier ones have completed.
 
 use kvs_bench::Result;
 use kvs_bench::measure::Metrics;
@@ -12,7 +13,7 @@ const SECONDS: f64 = 4.0;
 const GETS_PER_SECOND: f64 = 20_000.0;
 const SETS_PER_SECOND: f64 = 2_000.0;
 const CLIENTS: usize = 32;
-/// Requests of one client under way at most.
+/// Maximum number of pending requests per client.
 const DEPTH: usize = 1_024;
 
 /// The figure.

@@ -1,4 +1,5 @@
-//! 50 clients that get beside 8 that set durably; once as the disk is, once with 5 ms added to every fdatasync.
+//! Measures 50 reading clients alongside 8 durably writing ones: once on the real disk, and once with 5 ms added to
+//! every fdatasync.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -18,12 +19,12 @@ const READERS: usize = 50;
 const WRITERS: usize = 8;
 const SECONDS: f64 = 3.0;
 
-/// Servers with the shim, which no other figure wants. One thread uses them.
+/// The servers with the fdatasync shim, which only this figure uses. Only one thread accesses them.
 static SLOW: Mutex<BTreeMap<Contestant, Running>> = Mutex::new(BTreeMap::new());
 
 /// The figure.
 pub struct ReadersBesideWriters {
-    /// With the shim.
+    /// Whether the shim delays every fdatasync.
     pub slow_disk: bool,
 }
 

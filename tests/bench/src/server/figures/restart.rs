@@ -1,4 +1,5 @@
-//! From the start of a server that was killed while it was written to, to its first answer to a get.
+//! Measures the restart of a server that was killed during writes: the time from its start to its first response to a
+//! get.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use kvs_load::{Group, Load};
 use crate::contestant::Contestant;
 use crate::figure::{Bench, Figure, mebibytes, metrics, names};
 
-/// How long it is written to before it is killed, in the middle of it.
+/// How long the server receives writes before it is killed.
 const WRITING: Duration = Duration::from_secs(1);
 
 /// The figure.
@@ -34,7 +35,7 @@ impl Figure for Restart {
         let server = bench.loaded(Contestant::of(contestant)?)?;
         let load = Load::new(server.addr, server.wire(), WRITING, vec![Group::sets(8, 1, keys)]);
         let took = std::thread::scope(|scope| -> Result<Duration> {
-            // It ends in trouble: its server dies.
+            // This load is expected to fail, because the server is killed.
             let writer = scope.spawn(move || load.run().map(|outcomes| outcomes[0].done));
             std::thread::sleep(WRITING / 2);
             let took = server.kill_and_restart(&programs);
@@ -44,7 +45,7 @@ impl Figure for Restart {
         let processor = server.watched().processor_time()?;
         let resident = mebibytes(server.watched().resident_bytes()?);
         server.settle()?;
-        // What it cost, as a whole: there is one operation.
+        // The whole restart counts as one operation.
         Ok(metrics([
             ("restart_ms", took.as_secs_f64() * 1e3),
             ("cpu_us", processor.as_secs_f64() * 1e6),

@@ -1,9 +1,8 @@
-//! What clients see, and how memory grows, when a server begins to rewrite its log under load: our compaction beside
-//! BGREWRITEAOF.
+//! Measures latency and memory growth when a server rewrites its log under load: our compaction against BGREWRITEAOF.
 //!
-//! The load comes at a fixed pace, and every server has all cores: a background process on the core of the one that
-//! serves would be another figure. Ours gets no command: its threshold is set so that compaction begins under the load,
-//! and the metrics say when it did.
+//! The load has a fixed rate. Every server may use all cores, so that background work does not compete with the serving
+//! core. Our server gets no command: its threshold is set so that a compaction starts under the load, and its metrics
+//! show when.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,13 +23,13 @@ const CLIENTS: usize = 50;
 const DEPTH: usize = 1_024;
 const PER_SECOND: f64 = 2_000.0;
 const SECONDS: f64 = 8.0;
-/// When the rewrite is to begin.
+/// When the rewrite should start.
 const BEGINS_AFTER: Duration = Duration::from_secs(2);
-/// How often memory and progress are looked at.
-const LOOK: Duration = Duration::from_millis(10);
-/// The least growth that counts, in MiB: a ratio to nothing would say nothing.
+/// The sampling interval for memory and progress.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The lower bound for the reported growth, in MiB, because a ratio to zero is meaningless.
 const LEAST_GROWTH_MIB: f64 = 1.0;
-/// A threshold that is never met.
+/// A threshold that is never reached.
 const NEVER: u64 = 1 << 40;
 const DEAD_BYTES: &str = "kvs_engine_log_bytes{kind=\"dead\"}";
 const RUNS: &str = "kvs_compaction_runs_total{result=\"ok\"}";
@@ -39,7 +38,7 @@ const IN_PROGRESS: &str = "kvs_compaction_in_progress";
 /// The figure.
 pub struct Rewrite;
 
-/// What the helper saw beside the load.
+/// When the rewrite began, and how much the memory grew.
 struct Seen {
     began: Duration,
     growth_bytes: u64,
@@ -51,7 +50,7 @@ impl Rewrite {
         Options { flags: flags.unwrap_or_default(), on_every_core: true, in_a_group: true, ..Options::default() }
     }
 
-    /// A server in whose log each key stands twice.
+    /// Starts a server whose log contains each key twice.
     fn prepare(bench: &Bench, contestant: Contestant, keys: u64) -> Result<Running> {
         let server =
             bench.fresh(contestant, "rewrite", Self::options((contestant == Contestant::Ours).then_some(NEVER)))?;
@@ -71,7 +70,7 @@ impl Rewrite {
         Ok(server)
     }
 
-    /// Sees to it that the rewrite begins, notes when, and watches memory until the load is over.
+    /// Triggers the rewrite, records its start time, and samples memory until the load ends.
     fn watch(server: (Contestant, SocketAddr, SocketAddr), group: &ControlGroup, is_over: &AtomicBool) -> Result<Seen> {
         let (contestant, addr, admin) = server;
         let start = Instant::now();
@@ -82,13 +81,13 @@ impl Rewrite {
             highest = highest.max(group.anonymous_bytes()?);
             if began.is_none() && contestant == Contestant::Ours {
                 let has_begun = ask::metric(admin, IN_PROGRESS)? > 0.0 || ask::metric(admin, RUNS)? > runs_before;
-                // It began between the last look and this one.
-                began = has_begun.then(|| start.elapsed().saturating_sub(LOOK * 2));
+                // The rewrite began between the previous sample and this one.
+                began = has_begun.then(|| start.elapsed().saturating_sub(POLL_INTERVAL * 2));
             } else if began.is_none() && start.elapsed() >= BEGINS_AFTER {
                 began = Some(start.elapsed());
                 ask::ask(addr, kvs_load::Wire::Resp, b"*1\r\n$12\r\nBGREWRITEAOF\r\n")?;
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
         let began = began.ok_or("no rewrite began under the load")?;
         Ok(Seen { began, growth_bytes: highest.saturating_sub(before) })

@@ -1,6 +1,8 @@
-//! What being watched costs: throughput beside a Prometheus that scrapes every second, as a share of that without one; how
-//! long a scrape takes under full load, of a thousand the tenth longest; how many series a server has; and how much of a
-//! processor a scrape of every second takes, which says what the share of throughput says and is disturbed by nobody.
+//! Measures the cost of Prometheus scrapes:
+//! - throughput with one scrape per second, as a share of the throughput without scrapes;
+//! - the p99 latency of a scrape under full load;
+//! - the number of series;
+//! - the CPU share of one scrape per second, which shows the same cost as the throughput, with less noise.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,13 +20,13 @@ use crate::figure::{Bench, Figure, drive, load_of, metrics, with_cost};
 const SECONDS: f64 = 3.0;
 const CLIENTS: usize = 16;
 const PIPELINE: usize = 4;
-/// Far more often than anybody scrapes.
+/// The scrape interval, far shorter than in production.
 const EVERY: Duration = Duration::from_secs(1);
-/// Between two of the scrapes that are timed: they are to be many, and still a small part of the load.
+/// The pause between two timed scrapes. It allows many scrapes, while they stay a small part of the load.
 const PAUSE: Duration = Duration::from_millis(2);
-/// Scrapes that are timed, at least.
+/// Minimum number of timed scrapes.
 const SCRAPES: usize = 1_000;
-/// Loads of [`SECONDS`] that these may take: beyond, a scrape takes so long that its p99 is known to be too long.
+/// Maximum number of loads of [`SECONDS`] for the timed scrapes. If they need more, their p99 is certainly too high.
 const MOST_LOADS: usize = 20;
 
 /// The figure.
@@ -49,7 +51,7 @@ impl Figure for Scrapes {
         let rate = || -> Result<f64> {
             Ok(drive(&load_of(server, seconds, vec![Group::gets(CLIENTS, PIPELINE, keys)]))?.remove(0).rate())
         };
-        // Which comes first must make no difference.
+        // Alternate the order between rounds, so that it does not bias the result.
         let (alone, beside) = if round.is_multiple_of(2) {
             let alone = rate()?;
             (alone, watched(server.admin, EVERY, rate)?.0)
@@ -105,7 +107,8 @@ impl Figure for Scrapes {
     }
 }
 
-/// What some work yields beside scrapes that begin so far apart at least, and how long each of these took, in milliseconds.
+/// Runs work during scrapes that start at least one interval apart. Returns its result and the duration of each scrape
+/// in milliseconds.
 fn watched<T>(admin: SocketAddr, every: Duration, work: impl FnOnce() -> Result<T>) -> Result<(T, Vec<f64>)> {
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {

@@ -1,6 +1,6 @@
-//! All pool strategies on both engines: 1, 8, 64 and 1,000 connections that read, write durably, or do both.
+//! Measures all pool strategies on both engines: 1, 8, 64 and 1,000 connections that read, write durably, or do both.
 //!
-//! What must hold: in a round every strategy meets the same load on a store with the same keys, one after another.
+//! Invariant: within a round, the strategies run one after another, with the same load and the same keys.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -14,21 +14,21 @@ use crate::contestant::Contestant;
 use crate::figure::{Bench, Figure, drive, load_of, with_cost};
 use crate::running::{Options, Running};
 
-/// What every row of this figure is called first.
+/// The prefix of this figure's row names.
 pub const PREFIX: &str = "strategy";
-/// The strategies; the default stands under our name.
+/// The strategies. The default one is reported under our name.
 pub const STRATEGIES: [(&str, &str); 4] =
     [(OURS, "inline"), ("naive", "naive"), ("sharedQueue", "sharedQueue"), ("rayon", "rayon")];
 pub const ENGINES: [&str; 2] = ["kvs", "sled"];
 pub const CONNECTIONS: [usize; 4] = [1, 8, 64, 1_000];
-/// What is done, and how many of a hundred requests are sets.
+/// The workloads, each with its percentage of sets.
 pub const WORKS: [(&str, u64); 3] = [("reads", 0), ("sets", 100), ("mixed", 10)];
 const KEYS: u64 = 100_000;
 const SECONDS: f64 = 0.8;
 
 /// The figure.
 pub struct Strategies {
-    /// Every combination's server, started when it is first wanted.
+    /// The server for each combination of strategy and engine, started on first use.
     servers: Mutex<BTreeMap<(String, &'static str), Running>>,
 }
 
@@ -38,7 +38,7 @@ impl Strategies {
     }
 }
 
-/// The part of a round that one cell is.
+/// The metric prefix for one cell of the table.
 pub fn cell(engine: &str, work: &str, connections: usize) -> String {
     format!("{engine}-{work}-{connections}")
 }
