@@ -1,6 +1,6 @@
 //! Authentication, the limits for unauthenticated clients, and the protection of secrets. `access_matrix.rs` tests the
 //! permissions.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -54,7 +54,7 @@ fn authenticate(client: &mut Talk, protocol: Protocol, token: &str) -> String {
 const PROTOCOLS: [Protocol; 2] = [Protocol::Json, Protocol::Resp];
 
 #[test]
-fn a_stranger_has_little_room_and_little_time() {
+fn unauthenticated_clients_have_a_small_frame_limit_and_a_deadline() {
     let here = tempdir().unwrap();
     std::fs::write(here.path().join("tokens"), tokens(false)).unwrap();
     let server = Process::start(here.path(), &["--auth-tokens", "tokens", "--limits-auth-deadline-ms", "700"]);
@@ -72,7 +72,7 @@ fn a_stranger_has_little_room_and_little_time() {
     assert_eq!(client.line().unwrap(), r#"{"ok":null}"#);
     assert_eq!(client.line().unwrap(), r#"{"ok":null}"#);
 
-    // Only one request at a time, but a single command can become several requests.
+    // An unauthenticated client may have only one pending request, but one command can expand to several requests.
     let mut stranger = Talk::plain(server.addr);
     stranger.send(resp(&["DEL", "a", "b", "c"]));
     assert!(stranger.line().unwrap().starts_with("-NOAUTH "), "the client gets an error at once");
@@ -91,7 +91,7 @@ fn a_stranger_has_little_room_and_little_time() {
 }
 
 #[test]
-fn a_client_whose_token_is_revoked_has_little_time_again() {
+fn revoking_a_token_restarts_the_authentication_deadline() {
     let here = tempdir().unwrap();
     let file = here.path().join("tokens");
     std::fs::write(&file, tokens(true)).unwrap();
@@ -113,7 +113,11 @@ fn a_client_whose_token_is_revoked_has_little_time_again() {
     until("the server has reloaded the tokens", || server.log().contains("2 tokens and 2 names").then_some(()));
     authenticate(renewed, Protocol::Json, WRITER);
     assert_eq!(silent.line(), None, "the silent client is disconnected");
-    assert!(began.elapsed() >= Duration::from_millis(700), "not before the deadline: {:?}", began.elapsed());
+    assert!(
+        began.elapsed() >= Duration::from_millis(700),
+        "disconnected before the deadline, after {:?}",
+        began.elapsed()
+    );
     for client in [reader, renewed] {
         assert_eq!(
             client.ask(r#"{"get":{"key":"k"}}"#).unwrap(),
@@ -124,7 +128,7 @@ fn a_client_whose_token_is_revoked_has_little_time_again() {
 }
 
 #[test]
-fn guessing_is_slow_counted_and_ends() {
+fn failed_authentications_are_delayed_counted_and_close_the_connection() {
     let here = tempdir().unwrap();
     std::fs::write(here.path().join("tokens"), tokens(false)).unwrap();
     let server = Process::start(here.path(), &["--auth-tokens", "tokens"]);
@@ -149,8 +153,8 @@ fn guessing_is_slow_counted_and_ends() {
     // Meanwhile, a client with a valid token can still connect.
     let mut client = Talk::plain(server.addr);
     assert_eq!(authenticate(&mut client, Protocol::Json, READER), r#"{"ok":null}"#);
-    // An authenticated client may send many requests in advance, but it has no additional guesses: a valid token after
-    // them is too late.
+    // An authenticated client may pipeline many requests, but that gives it no additional guesses. A valid token after
+    // too many wrong ones is refused.
     let guesses = "{\"auth\":{\"token\":\"guess\"}}\n".repeat(100);
     client.send(format!(
         "{guesses}{{\"auth\":{{\"token\":\"{WRITER}\"}}}}\n{{\"set\":{{\"key\":\"k\",\"value\":\"v\"}}}}\n"
@@ -161,7 +165,7 @@ fn guessing_is_slow_counted_and_ends() {
 }
 
 #[test]
-fn a_required_certificate_alone_is_enough_where_no_file_says_more() {
+fn a_required_client_certificate_grants_access_without_a_token_file() {
     let here = tempdir().unwrap();
     let authority = Authority::new();
     let files = Files::write(here.path(), &authority, &authority.server());
@@ -173,9 +177,9 @@ fn a_required_certificate_alone_is_enough_where_no_file_says_more() {
 }
 
 #[test]
-fn without_authentication_only_loopback_is_served_unless_told_otherwise() {
+fn a_public_address_needs_authentication_or_allow_unauthenticated() {
     let here = tempdir().unwrap();
-    // A server that starts by mistake would run forever. The file in place of its data directory makes it exit.
+    // If the server wrongly starts, it would run forever. A file at the path of its data directory makes it exit.
     std::fs::write(here.path().join("kvs"), "no folder").unwrap();
     let (code, _, error) = output(command().current_dir(here.path()).args(["--addr", "0.0.0.0:0"]));
     std::fs::remove_file(here.path().join("kvs")).unwrap();
@@ -189,7 +193,7 @@ fn without_authentication_only_loopback_is_served_unless_told_otherwise() {
     Process::spawn(command().current_dir(here.path()).args(guarded)).stop();
 }
 
-/// The environment variable also selects a store for `kvs-client`, so it may be set for another reason.
+/// `kvs-client` also reads `KVS_STORE`, so the environment variable may not be meant for the server.
 #[test]
 fn a_store_in_the_environment_does_not_permit_unauthenticated_access() {
     let here = tempdir().unwrap();
@@ -214,13 +218,13 @@ fn a_store_in_the_environment_does_not_permit_unauthenticated_access() {
         assert_eq!(code, Some(0), "{arguments:?} {variables:?}: {error}");
         assert!(out.contains("store: shop/orders  #") && out.contains("allowUnauthenticated: true  #"), "{out}");
     }
-    // The name still applies if only local clients can connect.
+    // The store name from the environment still applies on a loopback address.
     let (_, out, _) = print(&["--addr=127.0.0.1:0"], &[variable]);
     assert!(out.contains("store: shop/orders  # variable KVS_STORE"), "{out}");
 }
 
 #[test]
-fn tokens_change_while_the_server_runs_and_a_wrong_file_changes_nothing() {
+fn tokens_are_reloaded_and_an_invalid_file_keeps_the_old_ones() {
     let here = tempdir().unwrap();
     let file = here.path().join("tokens");
     std::fs::write(&file, tokens(false)).unwrap();
@@ -233,7 +237,7 @@ fn tokens_change_while_the_server_runs_and_a_wrong_file_changes_nothing() {
     std::fs::write(&file, "tokens: [canary-in-a-wrong-file").unwrap();
     until("the reload has failed", || (server.metric("kvs_config_last_reload_successful") == 0.0).then_some(()));
     assert_eq!(reader.ask(get).unwrap(), r#"{"ok":null}"#, "the old tokens stay valid");
-    until("it is logged", || server.log().contains("not understood at line 1").then_some(()));
+    until("the error is logged", || server.log().contains("not understood at line 1").then_some(()));
     assert!(!server.log().contains("canary"), "{}", server.log());
 
     // Without a signal, as when Kubernetes replaces a Secret.
@@ -258,7 +262,7 @@ fn files_with(folder: &Path, needle: &[u8]) -> Vec<std::path::PathBuf> {
 }
 
 #[test]
-fn secrets_stay_where_they_belong() {
+fn secrets_do_not_leak_into_logs_responses_or_files() {
     let here = tempdir().unwrap();
     let (token, wrong, value) = ("canary-token-41c9d6", "canary-guess-77ab02", "canary-value-e0d1f5");
     std::fs::write(here.path().join("tokens"), format!("tokens:\n- {{name: a, role: write, token: {token}}}\n"))
@@ -299,8 +303,7 @@ fn secrets_stay_where_they_belong() {
     }
     let environment = std::fs::read(format!("/proc/{}/environ", server.pid())).unwrap();
     seen.push(String::from_utf8_lossy(&environment).into_owned());
-    // The server's memory contains the secrets, so the kernel must not write it to a disk. The hard limit can't be
-    // raised.
+    // The server's memory contains the secrets, so core dumps must be disabled by the hard limit.
     let limits = std::fs::read_to_string(format!("/proc/{}/limits", server.pid())).unwrap();
     let longest = limits.lines().find_map(|line| line.strip_prefix("Max core file size")).unwrap();
     assert!(matches!(longest.split_whitespace().nth(1), Some("0" | "1")), "{longest}");

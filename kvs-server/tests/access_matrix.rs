@@ -1,7 +1,7 @@
 //! Permissions: every verb with every role, over every transport, in both protocols, in every state of a connection.
 //!
 //! Invariants: the cells are generated, so that none is missing; a cell counts only if its response was checked.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -26,7 +26,7 @@ const REVOKED: &str = "a-writer-that-is-revoked";
 const LOWERED: &str = "a-writer-that-is-to-read";
 const WRONG: &str = "a-wrong-token-of-some-length";
 
-/// The role that a client has proved.
+/// The role that a client has authenticated for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Role {
     None,
@@ -53,9 +53,9 @@ enum Protocol {
 /// The state of a connection before the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
-    /// The client did nothing else.
+    /// The request directly follows the authentication.
     Straight,
-    /// One authentication attempt has failed since.
+    /// One authentication attempt has failed after the client got its role.
     AfterFailure,
     /// Too many attempts have failed, and the request was sent together with them.
     Expelled,
@@ -70,7 +70,7 @@ const TRANSPORTS: [Transport; 4] =
 const PROTOCOLS: [Protocol; 2] = [Protocol::Json, Protocol::Resp];
 const ROLES: [Role; 3] = [Role::None, Role::Read, Role::Write];
 
-/// One combination: is the verb permitted there?
+/// One combination of transport, protocol, role, state and verb.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Cell {
     transport: Transport,
@@ -86,7 +86,7 @@ impl Cell {
         let mut cells = Vec::new();
         for transport in TRANSPORTS {
             for protocol in PROTOCOLS {
-                // No client had more than the highest role before.
+                // A revocation lowers the role, so the role afterwards is never `write`.
                 for role in ROLES.into_iter().filter(|role| state != State::AfterRevocation || *role != Role::Write) {
                     let verbs = VerbName::ALL.iter().filter(|verb| request(**verb, protocol).is_some());
                     cells.extend(verbs.map(|verb| Self { transport, protocol, role, state, verb: *verb }));
@@ -118,7 +118,7 @@ impl Cell {
     fn token(&self) -> Option<&'static str> {
         match (self.transport, self.state, self.role) {
             (Transport::Certificate, _, _) => None,
-            // Only the certificate is valid there.
+            // After the revocation, the role comes from the certificate alone.
             (Transport::CertificateAndToken, State::AfterRevocation, _) => Some(REVOKED),
             (_, State::AfterRevocation, Role::None) => Some(REVOKED),
             (_, State::AfterRevocation, _) => Some(LOWERED),
@@ -129,7 +129,7 @@ impl Cell {
     }
 }
 
-/// The expected permission, written by hand independently of the server's code.
+/// The expected permission. It is deliberately independent of the server's code.
 fn is_permitted(verb: VerbName, role: Role) -> bool {
     match verb {
         VerbName::Ping | VerbName::Auth => true,
@@ -196,7 +196,7 @@ fn resp(words: &[&str]) -> String {
     text
 }
 
-/// The file of tokens and names, before or after some of them lose what they had.
+/// The credentials file, before or after the revocation.
 fn grants(is_before: bool) -> String {
     let (lowered, more) = match is_before {
         true => ("write", format!("- {{name: old, role: write, token: {REVOKED}}}\n")),
@@ -225,8 +225,8 @@ struct Servers {
 }
 
 impl Servers {
-    /// Starts servers with this maximum of pending requests per connection. With one, a request can be delayed by the
-    /// previous one.
+    /// Starts servers with this limit of pending requests per connection. With a limit of one, a slow request delays
+    /// the next request.
     fn start(requests: &str) -> Self {
         let authority = Authority::new();
         let folders = [tempdir().unwrap(), tempdir().unwrap()];
@@ -312,7 +312,7 @@ fn is_refusal(answer: &str, role: Role) -> bool {
     refused
 }
 
-/// Checks a response.
+/// Checks that a request was refused exactly if the cell does not permit it.
 fn judge(cell: &Cell, answer: &str) {
     assert_eq!(!is_refusal(answer, cell.role), cell.is_permitted(), "{cell:?}: {answer}");
 }
@@ -335,7 +335,7 @@ fn judge_all(servers: &Servers, mut connections: Vec<(Cell, Talk)>) -> usize {
     connections.len()
 }
 
-/// Sends the request of each cell together with too many failed attempts. All responses after those must be refusals.
+/// Sends the request of each cell after too many failed attempts, in one write. Every response must be an error.
 fn judge_expelled(servers: &Servers) -> usize {
     let cells = Cell::all(State::Expelled);
     let mut clients: Vec<(Cell, Talk)> = cells.into_iter().map(|cell| (cell, servers.connect(&cell))).collect();
@@ -353,9 +353,10 @@ fn judge_expelled(servers: &Servers) -> usize {
     clients.len()
 }
 
-/// Sends the requests of all cells to servers that are shutting down. The requests follow failed attempts, whose
-/// responses take so long that the shutdown begins before the requests are processed. Returns the number of cells;
-/// `None` if the shutdown began so late that requests may have been processed before it.
+/// Sends the requests of all cells to servers that are shutting down. Each request follows failed attempts, which delay
+/// it until the shutdown has begun.
+///
+/// Returns the number of cells, or `None` if the shutdown began too late to be sure of that order.
 fn judge_draining() -> Option<usize> {
     const ATTEMPTS: u32 = 2;
     let servers = Servers::start("1");
@@ -387,13 +388,13 @@ fn judge_draining() -> Option<usize> {
             let answer = client.line().unwrap_or_else(|| panic!("{cell:?}: closed"));
             assert!(is_failed_attempt(&answer), "{cell:?}: {answer}");
         }
-        judge(cell, &client.line().unwrap_or_else(|| panic!("{cell:?}: closed without an answer")));
+        judge(cell, &client.line().unwrap_or_else(|| panic!("{cell:?}: closed without a response")));
     }
     is_in_time.then_some(clients.len())
 }
 
 #[test]
-fn every_verb_in_every_role_over_every_transport_in_every_state() {
+fn permissions_hold_for_every_verb_role_transport_and_state() {
     let servers = Servers::start("16");
     for transport in [Transport::Plain, Transport::Tls] {
         let (protocol, role, state, verb) = (Protocol::Json, Role::Write, State::Straight, VerbName::Set);
@@ -432,6 +433,6 @@ fn every_verb_in_every_role_over_every_transport_in_every_state() {
     // Finally, servers that are shutting down: permissions are still checked, and permitted requests still run.
     let draining = (0..5).find_map(|_| judge_draining()).expect("one of five shutdowns begins within a second");
     judged += draining;
-    support::say(&format!("{judged} cells were judged, {draining} of them of servers that end"));
+    support::say(&format!("{judged} combinations were checked, {draining} of them during a shutdown"));
     assert!(judged >= 1_000, "{judged}");
 }

@@ -1,5 +1,5 @@
 //! The admin port: health, status and metrics, even while the server is overloaded.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -17,7 +17,7 @@ use tempfile::tempdir;
 const MAX_SERIES: usize = 600;
 
 #[test]
-fn health_status_and_version_answer_and_nothing_else_does() {
+fn the_admin_port_serves_health_status_and_version_and_404_otherwise() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &["--pool", "rayon"]);
     assert_eq!(server.admin("/livez"), (200, "ok\n".into()));
@@ -32,7 +32,7 @@ fn health_status_and_version_answer_and_nothing_else_does() {
         (code, &status["engine"], &status["pool"], &status["keys"]),
         (200, &"kvs".into(), &"rayon".into(), &1.into())
     );
-    assert_eq!(server.admin("/status?pretty").0, 200, "a query changes nothing");
+    assert_eq!(server.admin("/status?pretty").0, 200, "the query string is ignored");
     for path in ["/", "/metrics/", "/../livez", "/debug"] {
         assert_eq!(server.admin(path).0, 404, "{path}");
     }
@@ -63,7 +63,7 @@ fn invalid_requests_close_only_their_own_connection() {
 }
 
 #[test]
-fn clients_that_read_nothing_do_not_keep_the_probes_out() {
+fn stalled_readers_do_not_block_probes() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let requests = "GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n".repeat(1000);
@@ -82,7 +82,7 @@ fn clients_that_read_nothing_do_not_keep_the_probes_out() {
 }
 
 #[test]
-fn clients_that_say_nothing_do_not_keep_the_probes_out() {
+fn silent_clients_do_not_block_probes() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let connect = |_| TcpStream::connect(server.admin_addr.unwrap()).unwrap();
@@ -96,7 +96,7 @@ fn clients_that_say_nothing_do_not_keep_the_probes_out() {
 }
 
 #[test]
-fn without_the_flag_there_is_no_admin_port() {
+fn the_admin_port_is_off_by_default() {
     let here = tempdir().unwrap();
     let server = Process::spawn(command().current_dir(here.path()).args(["--addr", "127.0.0.1:0"]));
     assert_eq!(server.admin_addr, None);
@@ -128,7 +128,7 @@ fn families(text: &str) -> HashMap<String, (String, Vec<(String, f64)>)> {
 }
 
 #[test]
-fn metrics_are_those_of_the_catalogue_and_well_formed() {
+fn metrics_match_the_catalogue_and_are_well_formed() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &["--pool", "sharedQueue"]);
     let mut client = Wire::connect(server.addr);
@@ -188,9 +188,9 @@ fn metrics_are_those_of_the_catalogue_and_well_formed() {
     assert!(server.metric("process_resident_memory_bytes") > 1e6);
 }
 
-/// After a change of the engine, a zero would look like the loss of all data.
+/// After a switch to another engine, a value of zero would look like the loss of all data.
 #[test]
-fn figures_that_an_engine_lacks_are_left_out() {
+fn metrics_that_an_engine_lacks_are_omitted() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &["--engine", "sled"]);
     Wire::connect(server.addr).ask(r#"{"set":{"key":"k","value":"v"}}"#);

@@ -1,5 +1,5 @@
 //! Compares the replies of the server with those of Redis, command by command.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -14,7 +14,7 @@ use tempfile::tempdir;
 
 /// One command per line. `@name` is the text of a script.
 const COMMANDS: &str = include_str!("support/redis_commands.txt");
-/// Debian's package redis-tools contains the server's program under this name.
+/// Debian's package redis-tools installs the `redis-server` binary under this name.
 const PROGRAM: &str = "/usr/bin/redis-check-rdb";
 
 /// A Redis without data, killed when the test ends.
@@ -47,8 +47,8 @@ fn words(line: &str) -> Vec<String> {
     line.split(' ').map(word).collect()
 }
 
-/// Whether two replies agree. Errors may say more than those of Redis, and times to live differ by the time between the
-/// two commands.
+/// Whether two replies agree. An error may be longer than the error of Redis. TTLs may differ, because the two commands
+/// run at different times.
 fn agree(redis: &Reply, ours: &Reply) -> bool {
     match (redis, ours) {
         (Reply::Error(redis), Reply::Error(ours)) => ours.starts_with(redis.trim_end_matches([' ', '.'])),
@@ -63,7 +63,7 @@ fn agree(redis: &Reply, ours: &Reply) -> bool {
 }
 
 #[test]
-fn the_replies_are_those_of_redis() {
+fn replies_match_those_of_redis() {
     if !Path::new(PROGRAM).exists() {
         assert!(std::env::var_os("CI").is_none(), "CI needs the package redis-tools");
         return say("not compared with Redis: install the package redis-tools");

@@ -1,5 +1,5 @@
 //! The command line, tested with real processes.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -34,7 +34,7 @@ fn version_and_help_go_to_standard_output() {
 }
 
 #[test]
-fn wrong_arguments_get_one_clear_line() {
+fn invalid_arguments_print_a_one_line_error() {
     let here = tempdir().unwrap();
     for (arguments, expected) in [
         (&["--frob"][..], "unexpected argument '--frob' found"),
@@ -65,7 +65,7 @@ fn wrong_arguments_get_one_clear_line() {
 }
 
 #[test]
-fn a_wrong_value_is_looked_for_where_it_stands() {
+fn an_invalid_value_is_reported_with_its_source() {
     let here = tempdir().unwrap();
     let said = |arguments: &[&str]| {
         let (code, _, err) = output(command().current_dir(here.path()).args(arguments).env("KVS_ADMIN_ADDR", "9090"));
@@ -78,7 +78,7 @@ fn a_wrong_value_is_looked_for_where_it_stands() {
 }
 
 #[test]
-fn a_taken_port_is_named_before_data_is_touched() {
+fn a_port_in_use_is_reported_before_data_is_written() {
     let here = tempdir().unwrap();
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = taken.local_addr().unwrap().to_string();
@@ -106,14 +106,15 @@ fn version_engine_and_address_are_logged_at_the_start() {
 #[test]
 fn the_default_address_is_loopback_4000() {
     let here = tempdir().unwrap();
-    // Another process may also use the port. In either case, the server must report that address.
+    // The bind fails if another process uses the port. In both cases the port is taken, and the server must report its
+    // address.
     let _held = TcpListener::bind("127.0.0.1:4000");
     let line = refused(here.path(), &[]);
     assert!(line.contains("cannot listen on 127.0.0.1:4000"), "{line}");
 }
 
 #[test]
-fn the_engine_whose_data_lies_here_is_chosen_and_another_is_refused() {
+fn the_engine_is_detected_from_the_data_and_a_mismatch_is_refused() {
     for (engine, other) in [("kvs", "sled"), ("sled", "kvs")] {
         let here = tempdir().unwrap();
         let server = Process::start(here.path(), &["--engine", engine]);
@@ -135,7 +136,7 @@ fn the_engine_whose_data_lies_here_is_chosen_and_another_is_refused() {
 }
 
 #[test]
-fn a_named_data_folder_works_alike() {
+fn the_engine_is_also_detected_in_a_custom_data_directory() {
     let here = tempdir().unwrap();
     let folder = here.path().join("deep/in/data");
     let folder = folder.to_str().unwrap();
@@ -148,7 +149,7 @@ fn a_named_data_folder_works_alike() {
 }
 
 #[test]
-fn two_servers_never_share_a_folder() {
+fn a_second_server_on_the_same_directory_is_refused() {
     let here = tempdir().unwrap();
     let first = Process::start(here.path(), &[]);
     let line = refused(here.path(), &["--addr", "127.0.0.1:0"]);
@@ -159,7 +160,7 @@ fn two_servers_never_share_a_folder() {
 }
 
 #[test]
-fn flags_win_over_variables_and_these_over_the_file() {
+fn flags_override_the_environment_which_overrides_the_file() {
     let here = tempdir().unwrap();
     std::fs::write(here.path().join("kvs.yaml"), "pool: naive\nthreads: 3\nsync: os\naddr: 127.0.0.1:0\n").unwrap();
     let server = Process::spawn(command().current_dir(here.path()).args(["--pool", "rayon"]).envs([
@@ -175,7 +176,7 @@ fn flags_win_over_variables_and_these_over_the_file() {
 }
 
 #[test]
-fn a_mistake_in_the_file_is_named_with_its_place() {
+fn an_error_in_the_configuration_file_is_reported_with_its_line() {
     let here = tempdir().unwrap();
     std::fs::write(here.path().join("kvs.yaml"), "engine: kvs\npoool: rayon\n").unwrap();
     let line = refused(here.path(), &["--config", "kvs.yaml"]);
@@ -185,7 +186,7 @@ fn a_mistake_in_the_file_is_named_with_its_place() {
 }
 
 #[test]
-fn a_folder_remembers_its_store_and_refuses_another() {
+fn a_data_directory_of_another_store_is_refused() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &["--store", "default/a"]);
     let (_, status) = server.admin("/status");
@@ -207,7 +208,7 @@ fn a_folder_remembers_its_store_and_refuses_another() {
 }
 
 #[test]
-fn a_configuration_that_is_refused_still_says_where_its_refusal_goes() {
+fn an_invalid_configuration_is_still_reported_to_its_termination_log() {
     let here = tempdir().unwrap();
     let (cause, file) = (here.path().join("cause"), here.path().join("config.yaml"));
     for wrong in ["noSuchSetting: 1", "threads: 0", "addr: [", "engine: rocks"] {
@@ -220,7 +221,7 @@ fn a_configuration_that_is_refused_still_says_where_its_refusal_goes() {
 }
 
 #[test]
-fn damaged_data_is_named_and_not_opened() {
+fn corrupt_data_is_reported_and_not_opened() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let mut client = Wire::connect(server.addr);
@@ -249,7 +250,7 @@ fn damaged_data_is_named_and_not_opened() {
 }
 
 #[test]
-fn a_server_whose_log_nobody_reads_ends_in_good_order() {
+fn the_server_shuts_down_cleanly_after_its_log_pipe_closes() {
     let here = tempdir().unwrap();
     let mut child = command()
         .current_dir(here.path())
@@ -268,7 +269,7 @@ fn a_server_whose_log_nobody_reads_ends_in_good_order() {
 }
 
 #[test]
-fn the_last_word_of_a_failed_start_is_whole_and_waits_for_no_reader() {
+fn a_long_startup_error_is_complete_and_does_not_block_the_exit() {
     let here = tempdir().unwrap();
     // Longer than the buffer of a pipe.
     let level = "loud".repeat(25_000);
@@ -284,7 +285,7 @@ fn the_last_word_of_a_failed_start_is_whole_and_waits_for_no_reader() {
 }
 
 #[test]
-fn both_signals_end_the_server_in_good_order() {
+fn sigterm_and_sigint_shut_down_cleanly() {
     for signal in [Signal::TERM, Signal::INT] {
         let here = tempdir().unwrap();
         let server = Process::start(here.path(), &[]);

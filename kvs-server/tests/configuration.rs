@@ -1,5 +1,5 @@
-//! The configuration: its check, its output, its reload while the server runs, and its documentation.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+//! The configuration: `config check`, `config print`, reloads, and docs/configuration.md.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -20,7 +20,7 @@ fn config(folder: &Path, arguments: &[&str]) -> (Option<i32>, String, String) {
 }
 
 #[test]
-fn a_file_is_checked_with_the_files_that_it_names() {
+fn config_check_validates_the_file_and_the_files_it_references() {
     let here = tempdir().unwrap();
     let authority = Authority::new();
     Files::write(here.path(), &authority, &authority.server());
@@ -33,7 +33,7 @@ fn a_file_is_checked_with_the_files_that_it_names() {
         limits:\n  connections: 100\n  idleDeadlineMs: 60000\nlog: {level: debug}\n";
     let well = (Some(0), "kvs.yaml: the configuration is valid\n".into(), String::new());
     assert_eq!(check(whole), well);
-    assert_eq!(check("\u{feff}pool: rayon\r\nthreads: 2\r\n"), well, "as some editors write it");
+    assert_eq!(check("\u{feff}pool: rayon\r\nthreads: 2\r\n"), well, "a byte order mark and CRLF are accepted");
     for (text, expected) in [
         ("poool: rayon\n", "kvs.yaml: unknown field `poool`, expected one of `addr`, `adminAddr`, "),
         ("limits:\n  conections: 3\n", "unknown field `conections`, expected one of `connections`, "),
@@ -95,7 +95,7 @@ fn piped(file: &Path) -> ChildStdout {
 }
 
 #[test]
-fn a_file_that_can_be_read_only_once_holds_all_the_same() {
+fn the_configuration_can_be_read_from_a_pipe() {
     let here = tempdir().unwrap();
     let file = here.path().join("kvs.yaml");
     std::fs::write(&file, "addr: 127.0.0.1:0\npool: naive\nlimits: {idleDeadlineMs: 60000}\n").unwrap();
@@ -116,7 +116,7 @@ fn a_file_that_can_be_read_only_once_holds_all_the_same() {
 }
 
 #[test]
-fn a_reload_takes_over_what_can_change_and_names_what_can_not() {
+fn a_reload_applies_dynamic_settings_and_logs_those_that_need_a_restart() {
     let here = tempdir().unwrap();
     let file = here.path().join("kvs.yaml");
     std::fs::write(&file, "log: {level: info}\n").unwrap();
@@ -168,7 +168,7 @@ fn a_reload_takes_over_what_can_change_and_names_what_can_not() {
 }
 
 #[test]
-fn a_largest_value_that_stays_keeps_the_room_that_it_needs() {
+fn a_reload_keeps_the_memory_limit_that_max_value_bytes_needs() {
     let here = tempdir().unwrap();
     let file = here.path().join("kvs.yaml");
     std::fs::write(&file, "maxValueBytes: 67108864\n").unwrap();
@@ -183,7 +183,7 @@ fn a_largest_value_that_stays_keeps_the_room_that_it_needs() {
 }
 
 #[test]
-fn a_file_that_changes_is_read_again_without_a_signal() {
+fn a_changed_file_is_reloaded_without_a_signal() {
     let here = tempdir().unwrap();
     let file = here.path().join("kvs.yaml");
     std::fs::write(&file, "log: {level: info}\n").unwrap();
@@ -192,7 +192,7 @@ fn a_file_that_changes_is_read_again_without_a_signal() {
     let said = |words: &str| server.log().lines().filter(|line| line.contains(words)).count();
     until("the new level is in use", || (said("log.level from info to debug") == 1).then_some(()));
     std::fs::write(&file, "log: {level: loud}\n").unwrap();
-    until("the log has the mistake", || (said("log level 'loud' is unknown") == 1).then_some(()));
+    until("the error is logged", || (said("log level 'loud' is unknown") == 1).then_some(()));
     std::fs::write(&file, "log: {level: warn}\n").unwrap();
     until("the next reload succeeds", || (server.metric("kvs_config_last_reload_successful") == 1.0).then_some(()));
     assert_eq!(said("log level 'loud' is unknown"), 1, "once");
@@ -201,7 +201,7 @@ fn a_file_that_changes_is_read_again_without_a_signal() {
 
 /// Opening a pipe blocks until its other end is opened, and would delay all other reloads.
 #[test]
-fn a_pipe_in_the_place_of_a_file_holds_up_no_reload() {
+fn a_fifo_in_place_of_a_file_does_not_block_reloads() {
     let here = tempdir().unwrap();
     let authority = Authority::new();
     let mut flags = Files::write(here.path(), &authority, &authority.server()).flags();
@@ -224,7 +224,7 @@ fn a_pipe_in_the_place_of_a_file_holds_up_no_reload() {
 }
 
 #[test]
-fn a_failed_reload_shows_until_that_part_is_reloaded() {
+fn a_failed_reload_is_reported_until_the_same_file_reloads() {
     let here = tempdir().unwrap();
     let (settings, tokens) = (here.path().join("kvs.yaml"), here.path().join("tokens"));
     std::fs::write(&settings, "log: {level: info}\n").unwrap();
@@ -249,7 +249,7 @@ fn a_failed_reload_shows_until_that_part_is_reloaded() {
 }
 
 #[test]
-fn variables_and_the_file_have_the_words_of_the_flags() {
+fn environment_variables_are_named_after_the_flags() {
     let here = tempdir().unwrap();
     let variables =
         [("KVS_LIMITS_OUTPUT_BYTES", "8192"), ("KVS_ALLOW_UNAUTHENTICATED", "true"), ("KVS_ADDR", "0.0.0.0:0")];
@@ -263,7 +263,7 @@ fn variables_and_the_file_have_the_words_of_the_flags() {
 }
 
 #[test]
-fn a_variable_that_is_set_to_nothing_is_none() {
+fn an_empty_environment_variable_counts_as_unset() {
     let here = tempdir().unwrap();
     let printed = |variables: &[String]| {
         let mut command = command();
@@ -278,7 +278,7 @@ fn a_variable_that_is_set_to_nothing_is_none() {
 }
 
 #[test]
-fn the_document_has_every_word_with_its_default_and_whether_it_reloads() {
+fn the_document_lists_every_setting_with_its_default_and_reloadability() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/configuration.md");
     let document = std::fs::read_to_string(&path).unwrap();
     let (begin, end) = ("<!-- the table of all fields -->\n", "<!-- end of the table -->\n");

@@ -1,5 +1,5 @@
 //! Connections of normal clients: idle ones stay open, and long pipelines get all responses.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -38,10 +38,10 @@ fn keepalive_probes_are_sent_on_idle_connections() {
     assert!(seconds <= KEEPALIVE_IDLE.as_secs(), "the first probe is sent after {seconds} s");
 }
 
-/// One protocol for requests and responses, over a plain socket.
+/// The text of requests and responses in one protocol.
 struct Dialect {
     pair: fn(usize, &str) -> Vec<u8>,
-    /// What follows a value in its response.
+    /// The text that follows a value in a response.
     value_end: &'static str,
     ok: &'static str,
     error: &'static str,
@@ -106,7 +106,7 @@ fn a_client_may_write_8000_pairs_before_it_reads() {
 }
 
 #[test]
-fn a_few_large_responses_may_wait_too() {
+fn a_client_may_pipeline_a_few_large_values_before_it_reads() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let read = RESP.write_all_then_read(&server, 14, &"x".repeat(1_000_000), Duration::from_secs(1));
@@ -142,9 +142,9 @@ fn a_client_that_writes_faster_than_it_reads_gets_all_responses() {
     assert_eq!(String::from_utf8(responses).unwrap().matches(&value).count(), PAIRS);
 }
 
-/// A quarter of `limits.inFlightBytes` is the limit of one connection.
+/// One connection may use a quarter of `limits.inFlightBytes`.
 #[test]
-fn a_longer_pipeline_ends_with_an_error_that_names_the_setting() {
+fn an_oversized_pipeline_fails_with_an_error_that_names_the_setting() {
     const LIMIT_BYTES: usize = 16 * 1024 * 1024;
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
@@ -157,6 +157,6 @@ fn a_longer_pipeline_ends_with_an_error_that_names_the_setting() {
     }
     let log = server.stop();
     let lines: Vec<&str> = log.lines().filter(|line| line.contains("limits.inFlightBytes")).collect();
-    assert_eq!(lines.len(), 3, "one for each connection: {log}");
+    assert_eq!(lines.len(), 3, "expected one log line per connection: {log}");
     assert!(lines.iter().all(|line| line.contains("\"client\":\"127.0.0.1:")), "{lines:?}");
 }

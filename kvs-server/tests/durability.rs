@@ -1,5 +1,5 @@
 //! Acknowledged writes survive SIGTERM and SIGKILL under load.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -124,19 +124,19 @@ fn sigkill_under_load_loses_nothing_acknowledged() {
 }
 
 #[test]
-fn sigterm_loses_nothing_when_syncs_are_left_to_the_interval() {
+fn sigterm_loses_nothing_with_interval_sync() {
     rounds(tempdir().unwrap().path(), &["--sync", "interval"], Signal::TERM, 3);
 }
 
 #[cfg(feature = "sled")]
 #[test]
-fn sled_loses_nothing_acknowledged_either() {
+fn sled_loses_nothing_acknowledged_on_sigterm_or_sigkill() {
     rounds(tempdir().unwrap().path(), &["--engine", "sled"], Signal::TERM, 2);
     rounds(tempdir().unwrap().path(), &["--engine", "sled"], Signal::KILL, 3);
 }
 
 #[test]
-fn the_end_waits_for_what_is_in_flight_and_idle_clients_hold_nothing_up() {
+fn idle_clients_do_not_delay_the_shutdown() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let idle: Vec<Wire> = (0..50).map(|_| Wire::connect(server.addr)).collect();
@@ -144,7 +144,7 @@ fn the_end_waits_for_what_is_in_flight_and_idle_clients_hold_nothing_up() {
     client.ask(r#"{"set":{"key":"k","value":"v"}}"#);
     let began = std::time::Instant::now();
     server.signal(Signal::TERM);
-    // The connection is closed without a reset. Before that, the admin port reported that the server is not ready.
+    // The server closes the connection without a reset.
     assert_eq!(client.line(), None);
     drop(idle);
     let (status, log) = server.wait();

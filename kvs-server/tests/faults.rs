@@ -1,5 +1,5 @@
 //! The behaviour of the server when the engine or a job fails, tested with engines that fail on purpose.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -30,7 +30,7 @@ type Held = Vec<(Operation, Completion)>;
 struct Switched {
     memory: MemoryEngine,
     poisoned: Arc<AtomicBool>,
-    /// While this is `Some`, completions of sets are kept here.
+    /// While this is `Some`, sets are held here instead of being completed.
     held: Arc<Mutex<Option<Held>>>,
     /// A clear waits for the test here when it begins, and again before it ends.
     clears: Option<Arc<Barrier>>,
@@ -45,7 +45,7 @@ impl Switched {
         self.held.lock().unwrap().as_ref().map_or(0, Vec::len)
     }
 
-    /// Completes all kept operations in reverse order, and stops keeping new ones.
+    /// Completes all held operations in reverse order, and stops holding new ones.
     fn release_backwards(&self) {
         let held = self.held.lock().unwrap().take().unwrap();
         for (operation, completion) in held.into_iter().rev() {
@@ -113,7 +113,7 @@ impl KvsEngine for Switched {
 }
 
 #[test]
-fn a_poisoned_engine_is_answered_and_ends_the_server() {
+fn a_poisoned_engine_returns_an_error_and_stops_the_server() {
     for strategy in PoolStrategy::ALL {
         let server = Embedded::start(Switched::default(), *strategy);
         let mut client = Wire::connect(server.addr);
@@ -124,12 +124,12 @@ fn a_poisoned_engine_is_answered_and_ends_the_server() {
         let took = began.elapsed();
         assert!(matches!(error, ServerError::Engine(Error::Poisoned { .. })), "{strategy}: {error}");
         assert!(error.to_string().contains("a test pulled the disk"), "{error}");
-        say(&format!("{strategy}: a poisoned server ended after {} ms; 1 s is promised", took.as_millis()));
+        say(&format!("{strategy}: a poisoned server exited after {} ms (documented: 1 s)", took.as_millis()));
     }
 }
 
 #[test]
-fn a_failure_that_no_request_meets_ends_the_server_too() {
+fn a_background_failure_of_the_engine_stops_the_server() {
     let engine = Switched::default();
     let server = Embedded::start(engine.clone(), PoolStrategy::Inline);
     engine.poisoned.store(true, Ordering::SeqCst);
@@ -137,7 +137,7 @@ fn a_failure_that_no_request_meets_ends_the_server_too() {
 }
 
 #[test]
-fn a_panic_costs_its_request_a_typed_error_and_nothing_else() {
+fn a_panic_fails_only_its_own_request() {
     for strategy in PoolStrategy::ALL {
         let server = Embedded::start(Switched::default(), *strategy);
         let mut client = Wire::connect(server.addr);
@@ -150,7 +150,7 @@ fn a_panic_costs_its_request_a_typed_error_and_nothing_else() {
         assert_documented(&line, ErrorCode::Internal);
         assert!(line.ends_with(",\"id\":2}"), "{strategy}: {line}");
         assert_eq!(client.line().unwrap(), r#"{"ok":"1"}"#, "{strategy}: the later request runs");
-        // Also if the panic happens before the engine gets the request.
+        // The same applies to a panic before the engine gets the request.
         assert_documented(&client.ask(r#"{"take":{"key":"panic"}}"#), ErrorCode::Internal);
         assert_eq!(client.ask(r#"{"take":{"key":"a"}}"#), r#"{"ok":"1"}"#, "{strategy}");
         // The job is counted after its responses are sent.
@@ -161,7 +161,7 @@ fn a_panic_costs_its_request_a_typed_error_and_nothing_else() {
 }
 
 #[test]
-fn a_panic_that_may_cost_data_ends_the_server() {
+fn a_panic_during_fsync_stops_the_server() {
     for strategy in PoolStrategy::ALL {
         let disk = MemoryStorage::new();
         let armed = Arc::new(AtomicBool::new(false));
@@ -189,9 +189,9 @@ fn a_panic_that_may_cost_data_ends_the_server() {
     }
 }
 
-/// The next server and Prometheus have no other source for this failure.
+/// Without the file, neither the next server nor Prometheus could report this failure.
 #[test]
-fn a_disk_that_fails_while_the_server_ends_is_noted() {
+fn a_disk_failure_during_shutdown_is_recorded() {
     let folder = tempfile::tempdir().unwrap();
     // The shutdown truncates the last log file. No other operation does.
     let storage = Hooked::new(&MemoryStorage::new(), |call, file| {
@@ -209,7 +209,7 @@ fn a_disk_that_fails_while_the_server_ends_is_noted() {
 
 /// The number of writes that share an fsync depends on the number of waiting clients, not on the number of workers.
 #[test]
-fn the_writes_of_many_connections_share_syncs_under_every_strategy() {
+fn writes_of_many_connections_share_fsyncs_with_every_strategy() {
     const CLIENTS: u64 = 64;
     const SETS: u64 = 10;
     for strategy in PoolStrategy::ALL {
@@ -241,20 +241,23 @@ fn the_writes_of_many_connections_share_syncs_under_every_strategy() {
         });
         let took = syncs.load(Ordering::SeqCst) - before;
         let shared = (CLIENTS * SETS) / took.max(1);
-        say(&format!("{strategy}: {} sets of {CLIENTS} clients took {took} syncs, {shared} a sync", CLIENTS * SETS));
+        say(&format!(
+            "{strategy}: {} sets of {CLIENTS} clients took {took} fsyncs, {shared} sets per fsync",
+            CLIENTS * SETS
+        ));
         // If the two workers waited for their fsyncs, each fsync would have two writes.
-        assert!(shared >= CLIENTS / 4, "{strategy}: {shared} sets share a sync");
+        assert!(shared >= CLIENTS / 4, "{strategy}: only {shared} sets per fsync");
         server.stop().unwrap();
     }
 }
 
 #[test]
-fn answers_come_in_the_order_of_the_requests_whatever_the_engine_does() {
+fn responses_keep_request_order_when_the_engine_completes_out_of_order() {
     for strategy in PoolStrategy::ALL {
         let engine = Switched::holding();
         let server = Embedded::start(engine.clone(), *strategy);
         let mut client = Wire::connect(server.addr);
-        // Even requests are kept and completed in reverse order, odd ones are completed at once.
+        // Even requests are held and completed in reverse order. Odd requests are completed at once.
         let lines: String = (0..200)
             .map(|id| match id % 2 {
                 0 => format!("{{\"set\":{{\"key\":\"k\",\"value\":\"v\"}},\"id\":{id}}}\n"),
@@ -276,7 +279,7 @@ fn answers_come_in_the_order_of_the_requests_whatever_the_engine_does() {
 }
 
 #[test]
-fn a_pipeline_goes_no_deeper_than_its_limit() {
+fn pending_requests_per_connection_are_limited() {
     const SETS: usize = 3_000;
     for strategy in PoolStrategy::ALL {
         let engine = Switched::holding();
@@ -300,7 +303,7 @@ fn a_pipeline_goes_no_deeper_than_its_limit() {
 }
 
 #[test]
-fn the_end_waits_for_answers_that_are_on_their_way() {
+fn shutdown_waits_for_pending_responses() {
     let engine = Switched::holding();
     let server = Embedded::start(engine.clone(), PoolStrategy::SharedQueue);
     let mut client = Wire::connect(server.addr);
@@ -310,7 +313,7 @@ fn the_end_waits_for_answers_that_are_on_their_way() {
     let stopping = std::thread::spawn(move || server.stop());
     until("the server is not ready", || (http_get(admin, "/readyz") == (503, "draining\n".into())).then_some(()));
     assert_eq!(http_get(admin, "/livez").0, 200, "the liveness probe succeeds");
-    // Only a server whose engine has failed exits this early.
+    // Outlasts the short drain deadline, which applies only after a failure of the engine.
     std::thread::sleep(FATAL_DRAIN_DEADLINE + Duration::from_millis(100));
     engine.release_backwards();
     for _ in 0..50 {
@@ -330,7 +333,7 @@ fn figure(server: &Embedded, series: &str) -> f64 {
 const LONGEST_WAIT: &str = "kvs_request_longest_wait_seconds";
 
 #[test]
-fn a_request_that_hangs_is_seen_while_it_does() {
+fn a_hanging_request_shows_in_the_longest_wait_metric() {
     for strategy in PoolStrategy::ALL {
         let engine = Switched::holding();
         let server = Embedded::start(engine.clone(), *strategy);
@@ -347,10 +350,10 @@ fn a_request_that_hangs_is_seen_while_it_does() {
     }
 }
 
-/// While the disk hangs, writers block inside the engine and hold locks. The metrics must still report this, and the
-/// liveness probe must succeed, because Kubernetes would restart the server otherwise.
+/// While the disk hangs, writers block inside the engine and hold locks. The metrics must still show the waiting
+/// requests. The liveness probe must succeed, or Kubernetes would restart the server.
 #[test]
-fn a_disk_that_stands_still_holds_up_no_probe() {
+fn a_hanging_disk_does_not_block_probes_or_metrics() {
     for strategy in [PoolStrategy::SharedQueue, PoolStrategy::Inline] {
         let stands = Arc::new(AtomicBool::new(false));
         let storage = {
@@ -389,7 +392,7 @@ fn a_disk_that_stands_still_holds_up_no_probe() {
     }
 }
 
-/// A server in the middle of a clear, which waits for the test, and the client that sent it.
+/// Returns a barrier, a server whose clear is blocked at that barrier, and the client that sent the clear.
 fn clearing() -> (Arc<Barrier>, Embedded, Wire) {
     let meeting = Arc::new(Barrier::new(2));
     let engine = Switched { clears: Some(Arc::clone(&meeting)), ..Switched::default() };
@@ -400,9 +403,9 @@ fn clearing() -> (Arc<Barrier>, Embedded, Wire) {
     (meeting, server, client)
 }
 
-/// Clients repeat a request after a timeout, and only few threads scan the store.
+/// Clients retry after a timeout. Waiting clears must not occupy the few threads that scan the store.
 #[test]
-fn a_clear_that_is_asked_for_again_holds_up_nobody() {
+fn a_second_clear_gets_busy_and_blocks_no_other_request() {
     let (meeting, server, mut first) = clearing();
     assert_eq!(code_of(&Wire::connect(server.addr).ask(r#"{"clear":{}}"#)), "busy");
     assert_eq!(Wire::connect(server.addr).ask(r#"{"count":{}}"#), r#"{"ok":0}"#);
@@ -411,9 +414,9 @@ fn a_clear_that_is_asked_for_again_holds_up_nobody() {
     server.stop().unwrap();
 }
 
-/// A client that has given up on its clear continues with the store as the first clear left it.
+/// A client that has abandoned its clear may write again, and the abandoned clear must not delete those writes.
 #[test]
-fn a_clear_that_was_given_up_removes_nothing_that_is_set_later() {
+fn an_abandoned_clear_does_not_remove_later_writes() {
     let (meeting, server, mut first) = clearing();
     std::thread::sleep(2 * CLEARS_TOGETHER);
     Wire::connect(server.addr).send("{\"clear\":{}}\n");
@@ -434,9 +437,9 @@ fn a_clear_that_was_given_up_removes_nothing_that_is_set_later() {
     server.stop().unwrap();
 }
 
-/// Tests that run in parallel begin with a clear.
+/// Test suites of applications often run in parallel, and each test begins with a clear.
 #[test]
-fn two_that_clear_at_once_are_both_served() {
+fn two_concurrent_clears_both_succeed() {
     let storage = Hooked::new(&MemoryStorage::new(), |call, _| {
         if call == "sync" {
             std::thread::sleep(Duration::from_millis(50));
@@ -453,7 +456,7 @@ fn two_that_clear_at_once_are_both_served() {
 }
 
 #[test]
-fn a_full_disk_is_named_and_reads_go_on() {
+fn a_full_disk_returns_no_space_and_reads_still_work() {
     let disk = MemoryStorage::new();
     let server = Embedded::start(
         KvStore::open_storage(Arc::new(disk.clone()), Options::default()).unwrap(),
@@ -473,7 +476,7 @@ fn a_full_disk_is_named_and_reads_go_on() {
 }
 
 #[test]
-fn a_damaged_record_is_named_and_others_are_served() {
+fn a_corrupt_record_returns_an_error_and_other_keys_are_served() {
     let folder = tempfile::tempdir().unwrap();
     let server = Embedded::start(KvStore::open(folder.path()).unwrap(), PoolStrategy::Inline);
     let mut client = Wire::connect(server.addr);
@@ -493,7 +496,7 @@ fn a_damaged_record_is_named_and_others_are_served() {
 }
 
 #[test]
-fn a_store_that_is_closing_is_named() {
+fn a_closed_store_returns_shutting_down() {
     let engine = MemoryEngine::new();
     let server = Embedded::start(engine.clone(), PoolStrategy::Inline);
     engine.close().unwrap();
@@ -504,13 +507,13 @@ fn a_store_that_is_closing_is_named() {
 
 #[test]
 fn slow_reads_do_not_delay_a_commit() {
-    /// Sets are completed when a commit is requested; each get takes long.
+    /// Completes sets when a commit is requested. Each get takes a millisecond.
     #[derive(Clone, Default)]
     struct Gathers(Arc<Mutex<Told>>);
     #[derive(Default)]
     struct Told {
         waiting: Vec<Completion>,
-        /// The number of gets since a set is waiting, and its maximum.
+        /// The number of gets that ran while a set was waiting, and its maximum.
         gets: usize,
         most_gets: usize,
     }
@@ -563,7 +566,7 @@ fn slow_reads_do_not_delay_a_commit() {
 }
 
 #[test]
-fn a_full_pool_answers_busy_in_the_end_and_the_connection_goes_on() {
+fn a_full_pool_eventually_returns_busy_and_keeps_the_connection() {
     // Gets block the only worker while the gate is locked. The queue has room for 4,096 jobs, one per connection.
     #[derive(Clone)]
     struct Gated(MemoryEngine, Arc<Mutex<()>>);
@@ -598,10 +601,10 @@ fn a_full_pool_answers_busy_in_the_end_and_the_connection_goes_on() {
     for client in &mut clients {
         client.send("{\"get\":{\"key\":\"k\"},\"id\":1}\n");
     }
-    // 4,096 requests wait and one is running. The others get an error in the end, although no request has completed.
+    // 4,096 requests are queued and one is running. The other 19 time out with an error.
     let busy = "kvs_request_errors_total{code=\"busy\"} 19";
     until("the other requests are refused", || http_get(server.admin_addr, "/metrics").1.contains(busy).then_some(()));
-    // Each one counts once, regardless of its retries.
+    // Each rejected request counts once, regardless of its retries.
     let metrics = http_get(server.admin_addr, "/metrics").1;
     assert!(metrics.contains("kvs_pool_rejected_jobs_total{pool=\"sharedQueue\"} 19\n"), "{metrics}");
     drop(shut);

@@ -1,6 +1,6 @@
 //! Malformed, oversized, slow and greedy clients get an error or a closed connection. Memory use is limited, and the
 //! server continues to serve others.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -22,12 +22,12 @@ use tempfile::tempdir;
 const GROWTH_BYTES: usize = 128 * 1024 * 1024;
 
 /// Checks that the server responds to another client.
-fn goes_on(server: &Process) {
+fn assert_responsive(server: &Process) {
     assert_eq!(Wire::connect(server.addr).ask(r#"{"ping":{}}"#), r#"{"ok":"pong"}"#);
 }
 
 #[test]
-fn a_line_that_is_no_json_gets_one_error_and_nothing_after_it_is_done() {
+fn invalid_json_gets_one_error_and_closes_the_connection() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     for garbage in
@@ -52,7 +52,7 @@ fn a_line_that_is_no_json_gets_one_error_and_nothing_after_it_is_done() {
 }
 
 #[test]
-fn other_protocols_get_one_line_and_nothing_after_it_is_done() {
+fn other_protocols_get_one_error_and_are_disconnected() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let smuggled = "{\"set\":{\"key\":\"smuggled\",\"value\":\"v\"}}\n";
@@ -75,7 +75,7 @@ fn other_protocols_get_one_line_and_nothing_after_it_is_done() {
         }
         assert_eq!(client.line(), None, "the connection is closed after one line");
     }
-    // No second byte arrives that could begin a PING.
+    // A single `P` could begin a PING, but the client closes its side before the second byte.
     let mut client = Wire::connect(server.addr);
     client.send("P");
     client.stream.shutdown(Shutdown::Write).unwrap();
@@ -85,7 +85,7 @@ fn other_protocols_get_one_line_and_nothing_after_it_is_done() {
 }
 
 #[test]
-fn a_line_over_the_limit_is_refused_by_name_and_memory_stays() {
+fn an_oversized_line_is_refused_with_bounded_memory() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let before = server.resident_bytes();
@@ -120,12 +120,12 @@ fn a_line_over_the_limit_is_refused_by_name_and_memory_stays() {
     });
     let grown = server.resident_bytes().saturating_sub(before);
     assert!(grown < GROWTH_BYTES, "grown by {grown} bytes");
-    goes_on(&server);
+    assert_responsive(&server);
     until("all bytes in flight are released", || (server.metric("kvs_in_flight_bytes") == 0.0).then_some(()));
 }
 
 #[test]
-fn the_longest_value_that_can_be_configured_passes_and_one_byte_more_is_refused_by_name() {
+fn the_largest_configurable_value_is_accepted_and_one_more_byte_is_refused() {
     const LIMIT: usize = HIGHEST_MAX_VALUE_BYTES;
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &["--max-value-bytes", &LIMIT.to_string(), "--sync", "os"]);
@@ -152,7 +152,7 @@ fn the_longest_value_that_can_be_configured_passes_and_one_byte_more_is_refused_
 }
 
 #[test]
-fn many_long_lines_together_are_bounded_and_small_requests_pass() {
+fn long_lines_share_a_memory_limit_and_small_requests_still_pass() {
     const CLIENTS: usize = 40;
     const LINE_BYTES: usize = 6_000_000;
     let here = tempdir().unwrap();
@@ -176,15 +176,15 @@ fn many_long_lines_together_are_bounded_and_small_requests_pass() {
             .collect();
         while !senders.iter().all(thread::ScopedJoinHandle::is_finished) {
             highest = highest.max(server.resident_bytes());
-            goes_on(&server);
+            assert_responsive(&server);
         }
     });
-    let busy = until("clients without room get an error", || {
+    let busy = until("clients beyond the memory limit get an error", || {
         highest = highest.max(server.resident_bytes());
         let closed = server.metric("kvs_connections_closed_total{listener=\"client\",reason=\"busy\"}");
         (closed >= (CLIENTS / 2) as f64).then_some(closed)
     });
-    assert!(busy < CLIENTS as f64, "some of the clients have room");
+    assert!(busy < CLIENTS as f64, "some clients are within the memory limit");
     let told = clients.iter().filter(|client| {
         client.stream.set_read_timeout(Some(Duration::from_millis(10))).unwrap();
         let mut line = [0; 64];
@@ -198,11 +198,11 @@ fn many_long_lines_together_are_bounded_and_small_requests_pass() {
     until("all bytes in flight are released", || (server.metric("kvs_in_flight_bytes") == 0.0).then_some(()));
     let value = "x".repeat(1_000_000);
     let answer = Wire::connect(server.addr).ask(&format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{value}\"}}}}"));
-    assert_eq!(answer, r#"{"ok":null}"#, "there is room again");
+    assert_eq!(answer, r#"{"ok":null}"#, "memory is available again");
 }
 
 #[test]
-fn a_slow_client_is_told_and_closed_while_others_are_served() {
+fn a_slow_sender_times_out_while_others_are_served() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let began = Instant::now();
@@ -222,13 +222,13 @@ fn a_slow_client_is_told_and_closed_while_others_are_served() {
         }
     });
     for _ in 0..20 {
-        goes_on(&server);
+        assert_responsive(&server);
     }
     for mut client in [trickling, silent, undecided] {
         let line = client.line().unwrap();
         assert_eq!(code_of(&line), "timeout", "{line}");
         assert_eq!(client.line(), None);
-        assert!(began.elapsed() >= FRAME_DEADLINE, "not before the deadline: {:?}", began.elapsed());
+        assert!(began.elapsed() >= FRAME_DEADLINE, "closed before the deadline, after {:?}", began.elapsed());
         client.stream.shutdown(Shutdown::Both).unwrap_or_default();
     }
     dripping.join().unwrap();
@@ -262,10 +262,10 @@ fn a_client_that_never_reads_is_closed_at_the_write_deadline() {
     let mut highest = 0;
     until("the server has closed them all", || {
         highest = highest.max(server.resident_bytes());
-        goes_on(&server);
+        assert_responsive(&server);
         (server.metric("kvs_connections_closed_total{listener=\"client\",reason=\"unread\"}") >= 20.0).then_some(())
     });
-    assert!(began.elapsed() >= WRITE_DEADLINE, "not before the deadline: {:?}", began.elapsed());
+    assert!(began.elapsed() >= WRITE_DEADLINE, "closed before the deadline, after {:?}", began.elapsed());
     // Each connection uses at most its output limit and one more response, and twice as much while buffers grow.
     let bound = 20 * 4 * MAX_OUTPUT_BYTES;
     assert!(highest - before < bound, "grown by {} bytes, more than {bound}", highest - before);
@@ -279,20 +279,20 @@ fn a_client_that_never_reads_is_closed_at_the_write_deadline() {
 
 /// With two strategies, because values are buffered in different places if another thread reads them.
 #[test]
-fn large_answers_that_nobody_reads_are_bounded_together() {
+fn unread_large_responses_share_a_memory_limit() {
     for pool in ["inline", "sharedQueue"] {
-        large_answers_are_bounded(pool);
+        large_responses_are_bounded(pool);
     }
 }
 
-fn large_answers_are_bounded(pool: &str) {
+fn large_responses_are_bounded(pool: &str) {
     const CLIENTS: usize = 100;
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &["--pool", pool]);
     let value = "x".repeat(1_000_000);
     Wire::connect(server.addr).ask(&format!("{{\"set\":{{\"key\":\"big\",\"value\":\"{value}\"}}}}"));
     let before = server.resident_bytes();
-    // At least 2 MB for each client, if the server kept all responses.
+    // If the server buffered all responses, it would need at least 2 MB per client.
     let mut clients: Vec<Wire> = (0..CLIENTS)
         .map(|_| {
             let mut client = Wire::connect(server.addr);
@@ -301,39 +301,39 @@ fn large_answers_are_bounded(pool: &str) {
         })
         .collect();
     let mut highest = before;
-    until("clients without room get an error", || {
+    until("clients beyond the memory limit get an error", || {
         highest = highest.max(server.resident_bytes());
         let (_, text) = server.admin("/metrics");
         let series = "kvs_request_errors_total{code=\"busy\"} ";
         let refused: f64 = text.lines().find_map(|line| line.strip_prefix(series))?.parse().unwrap();
-        // About as many clients as have no room, because each one has only one request at a time then.
+        // Under memory pressure each client has one request at a time, so there is about one error per refused client.
         (refused >= CLIENTS as f64 / 5.0).then_some(())
     });
     let grown = highest.max(server.resident_bytes()) - before;
     assert!(grown < GROWTH_BYTES, "{pool}: grown by {grown} bytes");
-    goes_on(&server);
+    assert_responsive(&server);
     for _ in 0..4 {
         let line = clients.last_mut().unwrap().line().unwrap();
-        assert!(line.ends_with(",\"id\":7}"), "the error has no id of its request: {}", &line[line.len() - 100..]);
+        assert!(line.ends_with(",\"id\":7}"), "the error lacks the id of its request: {}", &line[line.len() - 100..]);
     }
     drop(clients);
     until("all bytes in flight are released", || (server.metric("kvs_in_flight_bytes") == 0.0).then_some(()));
     assert_eq!(Wire::connect(server.addr).ask("{\"get\":{\"key\":\"big\"}}").len(), 1_000_009);
 }
 
-/// Otherwise a few such clients, with one short request each, would block nearly all values for others. With two
-/// strategies, as above.
+/// Otherwise a few stalled readers, with one short request each, would block nearly all gets of other clients. Runs
+/// with two strategies, because they buffer values in different places.
 #[test]
 fn stalled_readers_delay_large_values_but_not_small_ones() {
     for pool in ["inline", "sharedQueue"] {
-        values_are_given_beside_the_deaf(pool);
+        small_values_pass_stalled_readers(pool);
     }
 }
 
-fn values_are_given_beside_the_deaf(pool: &str) {
+fn small_values_pass_stalled_readers(pool: &str) {
     const IN_FLIGHT_BYTES: usize = 8 * 1024 * 1024;
     // Encoded in JSON, the requested value takes 1 MiB of memory for each client.
-    const DEAF: usize = 8;
+    const STALLED_READERS: usize = 8;
     const LONG_BYTES: usize = 128 * 1024;
     const SHORT_BYTES: usize = 16_000;
     const PIPELINE: usize = 40;
@@ -346,7 +346,7 @@ fn values_are_given_beside_the_deaf(pool: &str) {
     {
         assert_eq!(client.ask(&format!("{{\"set\":{{\"key\":\"{key}\",\"value\":\"{value}\"}}}}")), r#"{"ok":null}"#);
     }
-    let _deaf: Vec<Wire> = (0..DEAF)
+    let _deaf: Vec<Wire> = (0..STALLED_READERS)
         .map(|_| {
             let mut deaf = Wire::connect(server.addr);
             deaf.send("{\"get\":{\"key\":\"deaf\"}}\n");
@@ -367,10 +367,10 @@ fn values_are_given_beside_the_deaf(pool: &str) {
     until("large values are sent again", || {
         (client.ask("{\"get\":{\"key\":\"long\"}}").len() == LONG_BYTES + 9).then_some(())
     });
-    assert!(began.elapsed() < 2 * UNTAKEN_DEADLINE, "{pool}: only after {:?}", began.elapsed());
+    assert!(began.elapsed() < 2 * UNTAKEN_DEADLINE, "{pool}: large values were blocked for {:?}", began.elapsed());
 }
 
-/// Memory for large values is freed. Otherwise clients that continue with small requests would block others.
+/// Otherwise a client that continues with small requests would keep its reservation and block other clients.
 #[test]
 fn large_values_leave_no_reserved_memory_behind() {
     const CLIENTS: usize = 80;
@@ -394,7 +394,7 @@ fn large_values_leave_no_reserved_memory_behind() {
 
 /// A value that was removed from the store must not be dropped, so its memory is reserved before the removal.
 #[test]
-fn values_that_are_taken_and_that_nobody_reads_are_bounded_together() {
+fn unread_getdel_responses_share_a_memory_limit_and_lose_no_value() {
     const CLIENTS: usize = 24;
     const KEYS: usize = 12;
     let here = tempdir().unwrap();
@@ -413,10 +413,10 @@ fn values_that_are_taken_and_that_nobody_reads_are_bounded_together() {
         connection.send((0..KEYS).flat_map(words).collect::<Vec<u8>>());
     }
     let (began, mut highest) = (Instant::now(), before);
-    // A client that reads nothing for twice as long is disconnected.
+    // Stays below the deadline after which a stalled reader is disconnected.
     while began.elapsed() < UNTAKEN_DEADLINE / 2 {
         highest = highest.max(server.resident_beside_files_bytes());
-        goes_on(&server);
+        assert_responsive(&server);
     }
     let grown = highest - before;
     assert!(grown < GROWTH_BYTES, "grown by {grown} bytes");
@@ -446,7 +446,7 @@ fn values_that_are_taken_and_that_nobody_reads_are_bounded_together() {
 
 /// Sends the same request repeatedly over many connections, as often as the server accepts it, and reads nothing.
 /// Returns the maximum growth of the server's memory in bytes.
-fn grown_by_the_deaf(server: &Process, clients: usize, request: &[u8]) -> usize {
+fn growth_from_stalled_readers(server: &Process, clients: usize, request: &[u8]) -> usize {
     const ATTACK: Duration = Duration::from_secs(3);
     let before = server.resident_bytes();
     let requests = request.repeat((64 * 1024 / request.len()).max(1));
@@ -469,18 +469,18 @@ fn grown_by_the_deaf(server: &Process, clients: usize, request: &[u8]) -> usize 
 }
 
 #[test]
-fn long_answers_to_short_requests_are_bounded_together() {
+fn long_responses_to_short_requests_share_a_memory_limit() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
-    // Each client has a thousand of the most expensive requests pending. A slow machine must complete them before those
-    // of the next client.
-    let grown = grown_by_the_deaf(&server, 100, b"{\"info\":{}}\n");
+    // Each client has a thousand of the most expensive requests pending. Even a slow machine must complete them before
+    // it serves the next client.
+    let grown = growth_from_stalled_readers(&server, 100, b"{\"info\":{}}\n");
     assert!(grown < GROWTH_BYTES, "grown by {grown} bytes");
-    goes_on(&server);
+    assert_responsive(&server);
 }
 
 #[test]
-fn the_system_keeps_little_for_a_client_that_reads_nothing() {
+fn the_kernel_buffers_little_for_a_stalled_reader() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let value = "x".repeat(1_000_000);
@@ -494,12 +494,12 @@ fn the_system_keeps_little_for_a_client_that_reads_nothing() {
         let now = sent();
         (std::mem::replace(&mut before, now) == now && now > 1_000.0).then_some(now)
     });
-    assert!(kept < 1024.0 * 1024.0, "{kept} bytes are reserved for it");
+    assert!(kept < 1024.0 * 1024.0, "the kernel buffers {kept} bytes for the client");
 }
 
 /// The size of the kernel's buffers for the server's side of a connection, in bytes: responses that the client has not
 /// read, and requests that the server has not read. `None` after the server has closed the connection.
-fn held_by_the_system(server: SocketAddr, client: &TcpStream) -> Option<(usize, usize)> {
+fn kernel_buffer_bytes(server: SocketAddr, client: &TcpStream) -> Option<(usize, usize)> {
     let spelled = |addr: SocketAddr| match addr {
         SocketAddr::V4(addr) => format!("{:08X}:{:04X}", u32::from_ne_bytes(addr.ip().octets()), addr.port()),
         SocketAddr::V6(_) => panic!("the tests' servers listen on 127.0.0.1"),
@@ -514,7 +514,7 @@ fn held_by_the_system(server: SocketAddr, client: &TcpStream) -> Option<(usize, 
 
 /// The kernel's buffers count toward the memory limit of a pod.
 #[test]
-fn the_system_keeps_little_for_a_client_that_was_fast_before() {
+fn the_kernel_buffers_little_for_a_fast_client_that_stalls() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &["--sync", "os"]);
     let set = format!("{{\"set\":{{\"key\":\"big\",\"value\":\"{}\"}}}}\n", "x".repeat(1_000_000));
@@ -528,13 +528,13 @@ fn the_system_keeps_little_for_a_client_that_was_fast_before() {
     deaf.stream.set_write_timeout(Some(Duration::from_millis(200))).unwrap();
     let more = "{\"ping\":{}}\n".repeat(5_000);
     while matches!(deaf.stream.write(more.as_bytes()), Ok(1..)) {}
-    let (untaken, unread) = held_by_the_system(server.addr, &deaf.stream).expect("the connection is still open");
+    let (untaken, unread) = kernel_buffer_bytes(server.addr, &deaf.stream).expect("the connection is still open");
     assert!(untaken < 160 * 1024, "{untaken} bytes of responses");
     assert!(unread < 400 * 1024, "{unread} bytes of requests");
 }
 
-/// Otherwise the kernel would retransmit it for minutes, and a client that reconnects repeatedly would use more memory
-/// each time.
+/// Otherwise the kernel would retransmit the responses for minutes, and a client that reconnects repeatedly would use
+/// more memory each time.
 #[test]
 fn unread_responses_are_freed_with_their_connection() {
     let here = tempdir().unwrap();
@@ -546,23 +546,23 @@ fn unread_responses_are_freed_with_their_connection() {
     deaf.send("{\"get\":{\"key\":\"k\"}}\n");
     let ended = "kvs_connections_closed_total{listener=\"client\",reason=\"unread\"}";
     until("the connection is closed", || (server.metric(ended) == 1.0).then_some(()));
-    assert_eq!(held_by_the_system(server.addr, &deaf.stream), None);
+    assert_eq!(kernel_buffer_bytes(server.addr, &deaf.stream), None);
 }
 
 #[test]
-fn strangers_that_read_nothing_are_not_read() {
+fn unauthenticated_stalled_readers_use_little_memory() {
     let here = tempdir().unwrap();
     let tokens = here.path().join("tokens");
     std::fs::write(&tokens, format!("tokens: [{{name: n, role: write, token: {}}}]\n", "t".repeat(16))).unwrap();
     let server = Process::start(here.path(), &["--auth-tokens", tokens.to_str().unwrap()]);
     let echo = command_of(&["ECHO", &"x".repeat(16_000)]);
-    let grown = grown_by_the_deaf(&server, 300, &echo);
+    let grown = growth_from_stalled_readers(&server, 300, &echo);
     assert!(grown < GROWTH_BYTES / 2, "grown by {grown} bytes");
-    goes_on(&server);
+    assert_responsive(&server);
 }
 
 #[test]
-fn a_deep_pipeline_is_answered_in_order_with_bounded_memory() {
+fn a_deep_pipeline_gets_ordered_responses_with_bounded_memory() {
     const REQUESTS: usize = 200_000;
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
@@ -584,7 +584,7 @@ fn a_deep_pipeline_is_answered_in_order_with_bounded_memory() {
 }
 
 #[test]
-fn random_bytes_never_end_the_server() {
+fn random_bytes_never_crash_the_server() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let before = server.resident_bytes();
@@ -618,14 +618,14 @@ fn random_bytes_never_end_the_server() {
             serde_json::from_slice::<serde_json::Value>(line).expect("each response is JSON");
         }
     }
-    goes_on(&server);
+    assert_responsive(&server);
     let grown = server.resident_bytes().saturating_sub(before);
     assert!(grown < 16 * 1024 * 1024, "grown by {grown} bytes");
     assert!(!server.log().contains("a fault of the server"), "{}", server.log());
 }
 
 #[test]
-fn clients_never_take_the_descriptors_that_the_log_needs() {
+fn clients_cannot_use_up_the_file_descriptors_of_the_log() {
     let here = tempdir().unwrap();
     // The shell lowers both the soft and the hard limit, so that the server can't raise its own.
     let program = command();
@@ -644,7 +644,7 @@ fn clients_never_take_the_descriptors_that_the_log_needs() {
         assert_eq!(client.ask(&line), r#"{"ok":null}"#, "{}", server.log());
     }
     drop(held);
-    goes_on(&server);
+    assert_responsive(&server);
 }
 
 #[test]
@@ -673,7 +673,7 @@ fn a_client_beyond_the_limit_waits_until_another_one_leaves() {
     assert_eq!(open(), 2.0);
 }
 
-/// Otherwise clients that connect often enough would keep all others out.
+/// Otherwise silent clients could occupy all connections and lock other clients out.
 #[test]
 fn silent_clients_are_disconnected_for_new_ones() {
     let here = tempdir().unwrap();
@@ -696,7 +696,7 @@ fn silent_clients_are_disconnected_for_new_ones() {
 }
 
 #[test]
-fn idle_clients_cost_little() {
+fn idle_clients_use_little_memory() {
     const IDLE: usize = 2000;
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
@@ -709,5 +709,7 @@ fn idle_clients_cost_little() {
     assert!(each < 24 * 1024, "{each} bytes for each idle client");
     assert_eq!(server.metric("kvs_connections{listener=\"client\"}"), 2000.0);
     drop(idle);
-    until("all are closed", || (server.metric("kvs_connections{listener=\"client\"}") == 0.0).then_some(()));
+    until("all connections are closed", || {
+        (server.metric("kvs_connections{listener=\"client\"}") == 0.0).then_some(())
+    });
 }

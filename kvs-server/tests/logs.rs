@@ -1,6 +1,6 @@
 //! The server's log: each line is JSON, even under adverse conditions, and docs/logs.md describes every field that the
 //! sources of server and operator can write. A log that is not read delays no request.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -47,7 +47,7 @@ fn fields(log: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn every_line_of_a_rough_run_is_json_with_known_fields_and_without_keys_and_values() {
+fn log_lines_are_json_with_documented_fields_and_no_keys_or_values() {
     let here = tempdir().unwrap();
     let data = here.path().join("data");
     let file = here.path().join("kvs.yaml");
@@ -137,31 +137,31 @@ fn fields_of_sources(folder: &Path, found: &mut BTreeSet<String>) {
 }
 
 /// Compares the fields of every log call in these sources with the document, in both directions.
-fn hold_against_the_document(program: &str, sources: &[&str], expected: &[&str]) {
+fn compare_with_the_document(program: &str, sources: &[&str], expected: &[&str]) {
     let mut found = BTreeSet::new();
     for folder in sources {
         fields_of_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(folder), &mut found);
     }
     for name in expected {
-        assert!(found.contains(*name), "no line of the {program} with {name} was found: {found:?}");
+        assert!(found.contains(*name), "found no log line of the {program} with the field {name}: {found:?}");
     }
     let known = documented(program);
     let unknown: Vec<&String> = found.difference(&known).collect();
-    assert!(unknown.is_empty(), "docs/logs.md, {program}, lacks {unknown:?}");
+    assert!(unknown.is_empty(), "the section {program} of docs/logs.md lacks {unknown:?}");
     found.extend(["timestamp", "level", "target", "message"].map(str::to_owned));
     let gone: Vec<&String> = known.difference(&found).collect();
-    assert!(gone.is_empty(), "docs/logs.md, {program}, has {gone:?}, which no line has");
+    assert!(gone.is_empty(), "the section {program} of docs/logs.md lists the unused fields {gone:?}");
 }
 
 #[test]
-fn the_document_knows_the_fields_of_every_line_that_the_source_has_a_place_for() {
+fn the_document_lists_every_log_field_of_the_server() {
     let expected = ["error", "segment", "took_us", "data_dir", "answer_us"];
-    hold_against_the_document("Server", &["src", "../kvs-engine/src"], &expected);
+    compare_with_the_document("Server", &["src", "../kvs-engine/src"], &expected);
 }
 
 #[test]
-fn the_document_knows_the_fields_of_every_line_of_the_operator() {
-    hold_against_the_document("Operator", &["../kvs-operator/src"], &["error", "store", "lease", "kind", "object"]);
+fn the_document_lists_every_log_field_of_the_operator() {
+    compare_with_the_document("Operator", &["../kvs-operator/src"], &["error", "store", "lease", "kind", "object"]);
 }
 
 /// Flips a bit at the position in a directory's files that contains these bytes.
@@ -178,7 +178,7 @@ fn flip_a_bit(folder: &Path, bytes: &[u8]) {
 }
 
 #[test]
-fn a_request_that_failed_is_told_by_its_numbers_and_the_name_that_its_client_has_for_it() {
+fn a_failed_request_is_logged_with_its_connection_number_and_id() {
     let here = tempdir().unwrap();
     let data = here.path().join("data");
     let server = Process::start(here.path(), &["--data-dir", data.to_str().unwrap()]);
@@ -188,7 +188,9 @@ fn a_request_that_failed_is_told_by_its_numbers_and_the_name_that_its_client_has
     flip_a_bit(&data, b"canary-value");
     let answer = client.ask(r#"{"get":{"key":"canary-key"},"id":"order-7"}"#);
     assert_eq!(support::code_of(&answer), "corruption", "{answer}");
-    let line = until("it is logged", || server.log().lines().find(|line| line.contains("order-7")).map(str::to_owned));
+    let line = until("the failure is logged", || {
+        server.log().lines().find(|line| line.contains("order-7")).map(str::to_owned)
+    });
     let line: Value = serde_json::from_str(&line).unwrap();
     assert_eq!((&line["level"], &line["op"], &line["code"]), (&"ERROR".into(), &"get".into(), &"corruption".into()));
     assert_eq!((&line["id"], &line["request"], &line["failed"]), (&"order-7".into(), &2.into(), &1.into()), "{line}");
@@ -197,9 +199,9 @@ fn a_request_that_failed_is_told_by_its_numbers_and_the_name_that_its_client_has
     assert!(!server.log().contains("canary"), "{}", server.log());
 }
 
-/// The next server would begin with the data at that path, and miss the writes of this one.
+/// After a restart, the server would open the directory at the original path, which lacks the latest writes.
 #[test]
-fn a_data_folder_that_is_not_in_its_place_is_told_of_once_and_so_is_its_return() {
+fn a_moved_data_directory_is_logged_once_and_again_when_it_returns() {
     let here = tempdir().unwrap();
     let (place, aside) = (here.path().join("kvs"), here.path().join("aside"));
     let server = Process::start(here.path(), &[]);
@@ -220,7 +222,7 @@ fn a_data_folder_that_is_not_in_its_place_is_told_of_once_and_so_is_its_return()
 }
 
 #[test]
-fn a_log_that_nobody_reads_holds_up_no_client_and_no_end() {
+fn an_unread_log_blocks_neither_clients_nor_the_shutdown() {
     let here = tempdir().unwrap();
     let authority = Authority::new();
     let mut flags = Files::write(here.path(), &authority, &authority.server()).flags();

@@ -1,5 +1,5 @@
 //! Another program removes, replaces or truncates files of the data directory while the server runs.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::streamed_backup::{entries, receive};
 use crate::support;
@@ -58,7 +58,7 @@ fn is_noticed(server: &Process, path: &Path) {
 }
 
 #[test]
-fn a_missing_file_is_reported_and_the_server_is_not_ready_but_serves() {
+fn a_missing_file_makes_the_server_unready_but_it_still_serves() {
     type Harm = fn(&Path);
     let harms: [(&str, Harm); 6] = [
         ("", remove),
@@ -74,7 +74,7 @@ fn a_missing_file_is_reported_and_the_server_is_not_ready_but_serves() {
         let server = Process::start(here.path(), &["--data-dir", data.to_str().unwrap()]);
         let mut client = Wire::connect(server.addr);
         assert_eq!(client.ask(r#"{"set":{"key":"k","value":"v"}}"#), r#"{"ok":null}"#);
-        // A new manifest lists the next segment, and would replace a damaged manifest.
+        // Preparing the next segment rewrites the manifest, which would undo the damage.
         until("the next segment is prepared", || (server.metric("kvs_engine_segments") > 1.0).then_some(()));
         let path = if name.is_empty() { segment(&data) } else { data.join(name) };
         assert_eq!((server.admin("/readyz").0, server.metric(MISSING_FILES)), (200, 0.0));
@@ -92,7 +92,7 @@ fn a_missing_file_is_reported_and_the_server_is_not_ready_but_serves() {
 }
 
 #[test]
-fn a_server_whose_data_directory_was_removed_refuses_writes_until_a_backup_is_taken() {
+fn a_server_without_its_data_directory_refuses_writes_but_streams_a_backup() {
     let here = tempdir().unwrap();
     let data = here.path().join("kvs");
     let server = Process::start(here.path(), &[]);
@@ -129,13 +129,13 @@ fn the_server_writes_its_identity_again_after_another_program_removed_it() {
     let before = fs::read(&identity).unwrap();
     remove(&identity);
     until("the identity is written again", || fs::read(&identity).ok().filter(|found| *found == before));
-    until("the log says so", || server.log().contains("identity.json").then_some(()));
+    until("the log names the file", || server.log().contains("identity.json").then_some(()));
     assert_eq!((server.admin("/readyz").0, server.metric(MISSING_FILES)), (200, 0.0));
     assert!(server.stop().contains("all acknowledged writes are durable"));
 }
 
 #[test]
-fn a_file_that_is_moved_back_is_not_missing_any_more() {
+fn the_server_is_ready_again_when_a_missing_file_returns() {
     let here = tempdir().unwrap();
     let data = here.path().join("kvs");
     let server = Process::start(here.path(), &["--data-dir", data.to_str().unwrap()]);
@@ -148,7 +148,7 @@ fn a_file_that_is_moved_back_is_not_missing_any_more() {
 }
 
 #[test]
-fn sled_reports_its_missing_files_as_well() {
+fn sled_reports_missing_files() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &["--engine", "sled"]);
     remove(&here.path().join("sled/db"));

@@ -1,6 +1,6 @@
 //! Commands that an administrator runs on the data directory of a service user: read-only commands change no file, and
 //! files that other commands write belong to the owner of the directory.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -38,7 +38,7 @@ fn all_in(directory: &Path) -> Vec<PathBuf> {
     std::iter::once(directory.to_owned()).chain(within).collect()
 }
 
-/// Everything that changes with a file or directory, except the time of the last access.
+/// The metadata and contents of all files in a directory, without access times.
 fn state(directory: &Path) -> BTreeMap<PathBuf, (Vec<u64>, Vec<u8>)> {
     let state = |path: PathBuf| {
         let found = path.symlink_metadata().unwrap();
@@ -105,7 +105,7 @@ fn commands_that_read_change_no_file_in_the_data_directory() {
 
 /// Otherwise `shred` or `chown -R` on an old backup would also change the store.
 #[test]
-fn a_backup_shares_files_with_its_store_only_on_request() {
+fn a_backup_uses_hard_links_only_on_request() {
     let here = tempdir().unwrap();
     let options = kvs_engine::Options { segment_bytes: 4096, ..kvs_engine::Options::default() };
     let store = KvStore::open_with(here.path().join("kvs"), options).unwrap();
@@ -217,7 +217,7 @@ fn restored_and_repaired_files_belong_to_the_owner_of_the_directory() {
     run(&data, command().args(["restore", "--from", "backups/monday", "--data-dir", "of-root"]));
     assert!(
         all_in(&data.join("of-root")).iter().all(|path| path.metadata().unwrap().uid() == 0),
-        "the directory existed before"
+        "an existing directory keeps its owner"
     );
     let kvs = data.join("kvs");
     fs::set_permissions(&kvs, fs::Permissions::from_mode(0o750)).unwrap();

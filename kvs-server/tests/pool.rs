@@ -1,5 +1,5 @@
 //! The thread pools as a library: every strategy passes the same tests.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Barrier, Mutex, mpsc};
@@ -35,11 +35,11 @@ macro_rules! for_each_pool {
 for_each_pool!(
     every_job_runs_once,
     dropping_a_pool_waits_for_its_jobs,
-    a_panic_costs_only_its_job,
+    a_panic_fails_only_its_own_job,
     a_closed_pool_refuses_and_drops_the_job,
     a_job_may_drop_the_pool_that_runs_it,
     the_number_of_threads_is_checked,
-    the_observer_hears_everything,
+    the_observer_is_notified_of_every_job,
 );
 
 fn every_job_runs_once<P: Pool>() {
@@ -82,7 +82,7 @@ fn dropping_a_pool_waits_for_its_jobs<P: Pool>() {
     assert_eq!(ended.load(Ordering::SeqCst), 20);
 }
 
-fn a_panic_costs_only_its_job<P: Pool>() {
+fn a_panic_fails_only_its_own_job<P: Pool>() {
     let pool = P::new(1).unwrap();
     let (sender, receiver) = mpsc::channel();
     for number in 0..10 {
@@ -93,7 +93,7 @@ fn a_panic_costs_only_its_job<P: Pool>() {
     let mut numbers: Vec<i32> = (0..10).map(|_| receiver.recv_timeout(PATIENCE).unwrap()).collect();
     numbers.sort_unstable();
     assert_eq!(numbers, (0..10).collect::<Vec<_>>());
-    until("the panicked jobs are counted as ended", || pool.figures().busy_workers == 0);
+    until("no worker is busy after the panics", || pool.figures().busy_workers == 0);
 }
 
 fn a_closed_pool_refuses_and_drops_the_job<P: Pool>() {
@@ -103,7 +103,7 @@ fn a_closed_pool_refuses_and_drops_the_job<P: Pool>() {
     let held = Arc::new(());
     let job = Arc::clone(&held);
     assert_eq!(pool.spawn(move || drop(job)), Err(Busy));
-    assert_eq!(Arc::strong_count(&held), 1, "the refused job is gone");
+    assert_eq!(Arc::strong_count(&held), 1, "the refused job was dropped");
 }
 
 fn a_job_may_drop_the_pool_that_runs_it<P: Pool>() {
@@ -130,7 +130,7 @@ fn a_job_may_drop_the_pool_that_runs_it<P: Pool>() {
 }
 
 #[test]
-fn a_job_that_shuts_its_pool_down_waits_for_no_other() {
+fn shutdown_from_within_a_job_does_not_wait_for_other_jobs() {
     fn story<P: Pool>() {
         let pool = Arc::new(P::new(2).unwrap());
         let (sender, receiver) = mpsc::channel();
@@ -180,7 +180,7 @@ impl PoolObserver for Counting {
     }
 }
 
-fn the_observer_hears_everything<P: Pool>() {
+fn the_observer_is_notified_of_every_job<P: Pool>() {
     let heard = Arc::new(Counting::default());
     let pool = P::with_options(PoolOptions { observer: heard.clone(), ..PoolOptions::new(2) }).unwrap();
     for number in 0..10 {
@@ -205,7 +205,7 @@ fn fill<P: Pool>(queue_jobs: usize) -> (P, Arc<Barrier>, usize) {
 }
 
 #[test]
-fn a_full_queue_is_busy_at_once_and_has_room_again_later() {
+fn a_full_queue_rejects_jobs_until_it_drains() {
     fn story<P: Pool>() {
         let (pool, gate, taken) = fill::<P>(8);
         assert_eq!(taken, 8);
@@ -248,7 +248,7 @@ fn the_inline_pool_runs_the_job_before_it_returns() {
 }
 
 #[test]
-fn workers_of_the_shared_queue_work_at_the_same_time() {
+fn workers_of_the_shared_queue_run_concurrently() {
     let pool = SharedQueuePool::new(4).unwrap();
     let together = Arc::new(Barrier::new(5));
     for _ in 0..4 {

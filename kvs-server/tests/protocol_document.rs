@@ -1,5 +1,5 @@
 //! Tests PROTOCOL.md: each example is run against a server, and every error code has an example.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -12,7 +12,7 @@ use support::{Process, Wire};
 use tempfile::tempdir;
 
 #[test]
-fn a_line_with_gaps_fits_what_it_stands_for() {
+fn an_ellipsis_in_an_example_matches_any_text() {
     for (expected, found, fit) in
         [("a", "a", true), ("a", "ab", false), ("a…c", "abc", true), ("a…b…d", "axbyd", true), ("a…", "b", false)]
     {
@@ -42,7 +42,7 @@ fn play(server: &Process, blocks: Vec<(usize, Vec<&str>)>, filler: &str, line_en
 }
 
 #[test]
-fn every_exchange_happens_as_it_is_written() {
+fn every_documented_exchange_matches_the_server() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let exchanges = blocks("exchange");
@@ -56,7 +56,7 @@ fn every_exchange_happens_as_it_is_written() {
 }
 
 #[test]
-fn protocol_examples_that_depend_on_the_server_are_correct() {
+fn documented_exchanges_with_authentication_and_sled_match_the_server() {
     let here = tempdir().unwrap();
     let grants = "tokens: [{name: a, role: read, token: token-that-may-read}]\n";
     std::fs::write(here.path().join("grants"), grants).unwrap();
@@ -66,7 +66,7 @@ fn protocol_examples_that_depend_on_the_server_are_correct() {
 }
 
 #[test]
-fn every_answer_of_a_server_in_trouble_is_one_that_a_test_produces() {
+fn every_documented_failure_response_is_produced_by_a_test() {
     let shown = shown_by_others();
     let code = |line: &&str| Response::decode(line.as_bytes()).unwrap().body.unwrap_err().code;
     assert_eq!(shown.iter().map(code).collect::<Vec<_>>(), IN_TROUBLE);
@@ -110,7 +110,7 @@ fn every_error_code_has_an_example() {
 }
 
 #[test]
-fn the_limits_are_those_of_the_code() {
+fn documented_limits_match_the_code() {
     let table = DOCUMENT.split_once("## Limits").unwrap().1;
     for (row, numbers) in [
         ("| key |", vec![wire::MAX_KEY_BYTES]),

@@ -1,5 +1,5 @@
 //! Tests docs/redis-compatibility.md: the server supports every command in it, and no command is missing.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -33,7 +33,7 @@ fn every_command_has_a_row_and_every_row_is_a_command() {
 }
 
 #[test]
-fn the_server_knows_exactly_the_documented_commands() {
+fn the_server_supports_exactly_the_documented_commands() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let mut client = Client::connect(server.addr);
@@ -65,7 +65,7 @@ fn the_server_knows_exactly_the_documented_commands() {
 }
 
 #[test]
-fn the_limits_are_those_of_the_code() {
+fn documented_limits_match_the_code() {
     for (number, what) in [
         (MAX_BATCH_CHANGES, "10,000 pairs"),
         (MAX_PAGE_ENTRIES as usize, "10,000 keys"),

@@ -1,6 +1,5 @@
-//! Requests that scan the store, and those that read and write atomically, over JSON: on every pool, and in order with
-//! other requests.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+//! Scans and atomic read-modify-write requests over JSON, with every pool and in pipelines.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -19,7 +18,7 @@ fn answer(client: &mut Wire) -> Answer {
 }
 
 #[test]
-fn walks_keep_their_place_in_a_pipeline() {
+fn scans_counts_and_clears_keep_their_order_in_a_pipeline() {
     for pool in PoolStrategy::ALL {
         let server = Embedded::start(MemoryEngine::new(), *pool);
         let mut client = Wire::connect(server.addr);
@@ -49,7 +48,7 @@ fn walks_keep_their_place_in_a_pipeline() {
 }
 
 #[test]
-fn empty_and_blank_lines_between_requests_ask_for_nothing() {
+fn blank_lines_between_requests_are_ignored() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Wire::connect(server.addr);
     let lines = "{\"ping\":{},\"id\":1}\n\n\r\n \t\r\n  \n{\"ping\":{},\"id\":2}\r\n\n";
@@ -63,7 +62,7 @@ fn empty_and_blank_lines_between_requests_ask_for_nothing() {
 }
 
 #[test]
-fn the_last_line_needs_no_newline_but_all_of_its_object() {
+fn the_last_request_needs_no_newline_but_must_be_complete() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let end_with = |last: &str| {
         let mut client = Wire::connect(server.addr);
@@ -112,7 +111,7 @@ fn a_scan_in_pages_finds_every_entry_once() {
 }
 
 #[test]
-fn every_verb_is_answered_and_counted_under_a_name_of_its_own() {
+fn every_verb_is_served_and_has_its_own_metric_label() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let mut client = Wire::connect(server.addr);

@@ -1,5 +1,5 @@
 //! RESP2 against a server: every command, split at every byte, and invalid input.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -78,7 +78,7 @@ fn story() -> Vec<(Vec<u8>, Reply)> {
 }
 
 #[test]
-fn a_story_is_told_the_same_way_whoever_serves_it_and_however_it_arrives() {
+fn replies_are_the_same_for_every_pool_and_fragmentation() {
     for pool in PoolStrategy::ALL {
         let server = Embedded::start(MemoryEngine::new(), *pool);
         let mut client = Client::connect(server.addr);
@@ -91,7 +91,12 @@ fn a_story_is_told_the_same_way_whoever_serves_it_and_however_it_arrives() {
         for piece in [whole.len(), 1, 7] {
             whole.chunks(piece).for_each(|bytes| client.send(bytes));
             for (sent, expected) in story() {
-                assert_eq!(client.reply().unwrap(), expected, "{pool}, in {piece}: {}", sent.escape_ascii());
+                assert_eq!(
+                    client.reply().unwrap(),
+                    expected,
+                    "{pool}, in pieces of {piece} bytes: {}",
+                    sent.escape_ascii()
+                );
             }
         }
         server.stop().unwrap();
@@ -99,7 +104,7 @@ fn a_story_is_told_the_same_way_whoever_serves_it_and_however_it_arrives() {
 }
 
 #[test]
-fn the_story_is_the_same_on_every_engine_and_outlives_the_server() {
+fn replies_are_the_same_on_every_engine_and_data_survives_a_kill() {
     for engine in ["kvs", "sled"] {
         let here = tempdir().unwrap();
         let server = Process::start(here.path(), &["--engine", engine]);
@@ -123,7 +128,7 @@ fn the_story_is_the_same_on_every_engine_and_outlives_the_server() {
 }
 
 #[test]
-fn all_bytes_come_back() {
+fn binary_keys_and_values_round_trip() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
     let all: Vec<u8> = (0..=255).collect();
@@ -142,7 +147,7 @@ fn all_bytes_come_back() {
 }
 
 #[test]
-fn commands_of_thousands_of_keys_keep_their_order_and_their_bounds() {
+fn commands_with_thousands_of_keys_keep_their_order_and_limits() {
     const KEYS: usize = 5_000;
     const TIMES: usize = 5;
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
@@ -173,18 +178,18 @@ fn commands_of_thousands_of_keys_keep_their_order_and_their_bounds() {
 }
 
 #[test]
-fn a_command_of_more_keys_than_are_read_ahead_has_its_answer_at_once() {
+fn a_command_with_more_keys_than_the_pipeline_limit_does_not_stall() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
     let began = Instant::now();
-    // Only the last key produces a response, so no written response triggers the processing of the next keys.
+    // Only the last key produces a response, so the server must continue with the next keys without a write to wake it.
     for keys in [MAX_PIPELINE_REQUESTS, MAX_PIPELINE_REQUESTS + 1, 2 * MAX_PIPELINE_REQUESTS + 1] {
         for name in ["DEL", "EXISTS"] {
             let reply = client.ask(&[vec![name], vec!["k"; keys]].concat());
             assert_eq!(reply, Reply::Number(0), "{name} of {keys} keys");
         }
     }
-    // This also works if the client sends nothing more.
+    // The command also completes after the client has closed its side.
     client.send(command(&[vec!["DEL"], vec!["k"; 2 * MAX_PIPELINE_REQUESTS]].concat()));
     client.stream.shutdown(Shutdown::Write).unwrap();
     assert_eq!(client.reply(), Some(Reply::Number(0)));
@@ -246,7 +251,7 @@ fn a_scan_finds_every_key_once_on_both_engines() {
 }
 
 #[test]
-fn errors_say_what_clients_of_redis_look_for() {
+fn error_messages_match_those_of_redis() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
     for (sent, beginning) in [
@@ -300,7 +305,7 @@ fn errors_say_what_clients_of_redis_look_for() {
 }
 
 #[test]
-fn greetings_are_what_client_libraries_read() {
+fn hello_client_and_info_have_the_fields_that_libraries_read() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let (mut client, mut other) = (Client::connect(server.addr), Client::connect(server.addr));
@@ -317,7 +322,7 @@ fn greetings_are_what_client_libraries_read() {
     let (all, own) = (lines("LIST"), lines("INFO"));
     assert_eq!((all.len(), own.len()), (2, 1), "{all:?} {own:?}");
     drop(other);
-    until("the list is shorter", || (lines("LIST").len() == 1).then_some(()));
+    until("the closed connection leaves the list", || (lines("LIST").len() == 1).then_some(()));
     let addr = client.stream.local_addr().unwrap().to_string();
     for line in [&all[0], &own[0]] {
         let value = |name: &str| line.trim_end().split(' ').find_map(|word| word.strip_prefix(&format!("{name}=")));
@@ -360,13 +365,13 @@ fn greetings_are_what_client_libraries_read() {
 }
 
 #[test]
-fn version_3_differs_in_what_is_missing_and_in_maps() {
+fn resp3_differs_only_in_nulls_and_maps() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
     let Reply::Map(hello) = client.ask(&["HELLO", "3", "SETNAME", "me"]) else { panic!("no greeting") };
     let field = |name: &str| hello.chunks(2).find(|pair| pair[0] == bulk(name)).unwrap()[1].clone();
     assert_eq!((field("proto"), field("role"), field("modules")), (Reply::Number(3), bulk("master"), array([])));
-    // The same responses in version 2, with a single value for all kinds of null.
+    // The responses are those of version 2, except that version 3 has a single null type.
     let renamed = |expected: Reply| match expected {
         Reply::Nil => Reply::Null,
         Reply::Array(items) => {
@@ -399,7 +404,7 @@ fn version_3_differs_in_what_is_missing_and_in_maps() {
     client.ask(&["HELLO", "3"]);
     assert_eq!(client.ask(&["RESET"]), Reply::Word("RESET".into()));
     assert_eq!(client.ask(&["GET", "nobody"]), Reply::Nil);
-    // A refused greeting changes nothing, not even for the next one.
+    // A refused HELLO changes neither the name nor the protocol version.
     assert!(is_error(&client.ask(&["HELLO", "3", "AUTH", "default", "guess", "SETNAME", "bob"]), "ERR"));
     assert_eq!(client.ask(&["CLIENT", "GETNAME"]), Reply::Nil);
     assert!(matches!(client.ask(&["HELLO"]), Reply::Array(fields) if fields.len() == 14));
@@ -408,7 +413,7 @@ fn version_3_differs_in_what_is_missing_and_in_maps() {
 }
 
 #[test]
-fn the_first_bad_byte_ends_the_connection_and_nothing_after_it_is_done() {
+fn a_protocol_error_closes_the_connection_and_drops_later_commands() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let smuggled = words(["SET", "smuggled", "v"]);
     for (garbage, beginning) in [
@@ -444,7 +449,7 @@ fn the_first_bad_byte_ends_the_connection_and_nothing_after_it_is_done() {
 }
 
 #[test]
-fn a_ping_in_plain_text_is_answered_and_nothing_else_is() {
+fn inline_ping_is_accepted_and_inline_get_is_refused() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     for ping in ["PING\r\n", "PING\n", "ping\r\n"] {
         let mut client = Client::connect(server.addr);
@@ -462,7 +467,7 @@ fn a_ping_in_plain_text_is_answered_and_nothing_else_is() {
 }
 
 #[test]
-fn the_check_that_haproxy_describes_finds_a_master() {
+fn the_redis_health_check_of_haproxy_finds_a_master() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
     client.send("PING\r\n");

@@ -1,5 +1,5 @@
 //! The server restarts under load: clients that retry see only closed connections, and no acknowledged write is lost.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -59,8 +59,8 @@ fn write_until(over: &AtomicBool, addr: SocketAddr, client: usize, acknowledged:
     next
 }
 
-/// An address outside of the system's range for automatic ports. Otherwise a client that retries while no server is
-/// listening could get this port as its own, and connect to itself.
+/// An address outside the range of ephemeral ports. Otherwise a client that retries while no server is listening could
+/// get this port as its own, and connect to itself.
 fn quiet_addr() -> SocketAddr {
     let offset = u16::try_from(std::process::id() % 10_000).unwrap();
     let free = (0..10_000).map(|next| SocketAddr::from(([127, 0, 0, 1], 15_000 + (offset + next) % 10_000)));
@@ -79,7 +79,7 @@ impl Drop for Ended {
 }
 
 #[test]
-fn a_server_that_opens_its_store_ends_at_the_first_signal() {
+fn sigterm_stops_a_server_that_is_still_opening_its_store() {
     let here = tempdir().unwrap();
     // The sled crate opens this file for reading, and blocks until the other end of the pipe is opened.
     let parameters = here.path().join("sled/conf");
@@ -100,7 +100,7 @@ fn a_server_that_opens_its_store_ends_at_the_first_signal() {
 }
 
 #[test]
-fn a_second_signal_ends_a_drain_that_would_last() {
+fn a_second_signal_cuts_the_drain_short() {
     let here = tempdir().unwrap();
     // Neither deadline expires during this test.
     let deadlines = ["--limits-drain-deadline-ms", "3600000", "--limits-write-deadline-ms", "3600000"];
@@ -149,7 +149,7 @@ fn restarts_under_load_lose_nothing_and_show_only_closed_connections() {
             let began = Instant::now();
             server.signal(Signal::TERM);
             if restart % 3 == 2 {
-                // The second signal shortens the shutdown, and no write is lost either.
+                // The second signal shortens the shutdown, and must not lose a write.
                 server.signal(Signal::TERM);
             }
             let (status, log) = server.wait();
@@ -170,7 +170,7 @@ fn restarts_under_load_lose_nothing_and_show_only_closed_connections() {
     }
     drop((reader, server));
     say(&format!(
-        "{} acknowledged writes over {restarts} restarts, the slowest end took {longest:?}",
+        "{} acknowledged writes over {restarts} restarts, the slowest shutdown took {longest:?}",
         numbers.iter().sum::<u64>()
     ));
 }

@@ -1,5 +1,5 @@
 //! The slow log shows slow requests and how their time is divided, but never a key or a value.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -21,8 +21,8 @@ use kvs_server::{Server, Settings, Stop};
 use serde_json::Value;
 use support::{Wire, http_get, until};
 
-/// A server with a disk in memory, whose fsyncs take as long as the test specifies. Requests count as slow from 20 ms
-/// on.
+/// A server with an in-memory disk, whose fsyncs take as long as the test specifies. The threshold for slow requests is
+/// 20 ms.
 struct Slow {
     addr: std::net::SocketAddr,
     admin_addr: std::net::SocketAddr,
@@ -92,7 +92,7 @@ fn ms(entry: &Value, part: &str) -> f64 {
 }
 
 #[test]
-fn a_slow_sync_is_told_as_one_and_quick_requests_are_not_told() {
+fn a_slow_fsync_is_attributed_to_the_sync_phase() {
     let server = Slow::start(PoolStrategy::Inline, 1);
     let mut client = Wire::connect(server.addr);
     for number in 0..50 {
@@ -111,7 +111,7 @@ fn a_slow_sync_is_told_as_one_and_quick_requests_are_not_told() {
     let parts: f64 = ["queueUs", "indexUs", "logUs", "syncUs", "answerUs"].map(|part| ms(entry, part)).iter().sum();
     assert!((parts - ms(entry, "tookUs")).abs() < 1.0, "the parts add up to the total: {entry}");
     assert!(!log.to_string().contains("secret"), "{log}");
-    // The request for the log can be slow itself. Then both numbers have increased at the next check.
+    // The request for the slow log can itself be slow and increase the total, so the comparison is retried.
     until("metrics and log have the same number", || {
         let counted = format!("\nkvs_slow_requests_total {}\n", server.slow_log()["total"]);
         http_get(server.admin_addr, "/metrics").1.contains(&counted).then_some(())
@@ -119,7 +119,7 @@ fn a_slow_sync_is_told_as_one_and_quick_requests_are_not_told() {
 }
 
 #[test]
-fn a_client_that_takes_no_answers_is_told_as_waiting_for_itself() {
+fn time_spent_on_a_stalled_reader_is_attributed_to_response_and_queue() {
     let server = Slow::start(PoolStrategy::SharedQueue, 1);
     let mut client = Wire::connect(server.addr);
     client.ask(&format!("{{\"set\":{{\"key\":\"large\",\"value\":\"{}\"}}}}", "v".repeat(1_000_000)));
@@ -146,14 +146,14 @@ fn a_client_that_takes_no_answers_is_told_as_waiting_for_itself() {
     let requests = log["requests"].as_array().unwrap();
     // Some requests were completed, but the client did not read the responses.
     assert!(requests.iter().any(|entry| ms(entry, "answerUs") >= 200.0), "{log}");
-    // A request that waited for room before it began has spent this time in the queue.
+    // The time that a request waits for buffer space counts as queue time.
     let behind = requests.iter().find(|entry| entry["id"] == "behind").unwrap_or_else(|| panic!("{log}"));
     assert!(ms(behind, "queueUs") >= 200.0, "{behind}");
     assert_eq!(behind["request"], 42, "{behind}");
 }
 
 #[test]
-fn waiting_for_a_worker_and_working_are_told_apart() {
+fn queue_time_and_execution_time_are_reported_separately() {
     for pool in [PoolStrategy::SharedQueue, PoolStrategy::Rayon] {
         let sleeps = Arc::new(AtomicBool::new(true));
         let asleep = Arc::clone(&sleeps);
@@ -190,11 +190,11 @@ fn waiting_for_a_worker_and_working_are_told_apart() {
 }
 
 #[test]
-fn the_section_is_bounded_and_apart_from_the_others() {
+fn the_slow_log_is_bounded_and_not_part_of_the_default_info() {
     let server = Slow::start(PoolStrategy::Inline, 1);
     server.sync_ms.store(25, Ordering::SeqCst);
     let mut client = Wire::connect(server.addr);
-    // Each group of requests is slow as a whole.
+    // The requests share slow fsyncs, so all of them are slow.
     let lines: String =
         (0..300).map(|id| format!("{{\"set\":{{\"key\":\"k\",\"value\":\"v\"}},\"id\":{id}}}\n")).collect();
     client.send(lines);

@@ -1,5 +1,5 @@
 //! Runs the same tests over sockets for every strategy with every engine.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -39,16 +39,16 @@ fn each_strategy<E: KvsEngine>(open: impl Fn() -> E, story: fn(&Embedded, &str))
 }
 
 stories!(
-    the_verbs_do_what_they_say,
+    basic_verbs_return_the_expected_responses,
     a_pipeline_reads_its_own_writes,
     a_write_does_not_wait_for_the_scan_behind_it,
-    one_of_many_removes_succeeds,
-    readers_see_a_writer_go_forward_only,
-    a_large_value_passes_beside_small_ones,
-    a_client_that_says_no_more_gets_all_its_answers,
+    only_one_of_concurrent_removes_succeeds,
+    reads_are_monotonic,
+    large_and_small_values_mix_in_a_pipeline,
+    a_half_closed_client_gets_all_its_responses,
 );
 
-fn the_verbs_do_what_they_say(server: &Embedded, strategy: &str) {
+fn basic_verbs_return_the_expected_responses(server: &Embedded, strategy: &str) {
     let mut client = Wire::connect(server.addr);
     for (line, expected) in [
         (r#"{"ping":{}}"#, r#"{"ok":"pong"}"#),
@@ -105,8 +105,8 @@ fn a_pipeline_reads_its_own_writes(server: &Embedded, strategy: &str) {
     });
 }
 
-/// A scan runs on another thread. A previous write without a commit would wait up to a second for the log's periodic
-/// check.
+/// A scan runs on another thread, so the write before it must request its own commit. Otherwise the write would wait up
+/// to a second for the log's periodic check.
 fn a_write_does_not_wait_for_the_scan_behind_it(server: &Embedded, strategy: &str) {
     const ROUNDS: u32 = 40;
     let mut client = Wire::connect(server.addr);
@@ -122,7 +122,7 @@ fn a_write_does_not_wait_for_the_scan_behind_it(server: &Embedded, strategy: &st
 }
 
 /// Many connections set, get and remove one key in pipelines. Between two sets, at most one remove succeeds.
-fn one_of_many_removes_succeeds(server: &Embedded, strategy: &str) {
+fn only_one_of_concurrent_removes_succeeds(server: &Embedded, strategy: &str) {
     let mut first = Wire::connect(server.addr);
     let mut clients: Vec<Wire> = (0..6).map(|_| Wire::connect(server.addr)).collect();
     for round in 0..30 {
@@ -164,7 +164,7 @@ fn one_of_many_removes_succeeds(server: &Embedded, strategy: &str) {
 }
 
 /// One writer increments a number in a pipeline. Readers never see a lower number than before.
-fn readers_see_a_writer_go_forward_only(server: &Embedded, strategy: &str) {
+fn reads_are_monotonic(server: &Embedded, strategy: &str) {
     const COUNT: u64 = 1000;
     let done = AtomicBool::new(false);
     Wire::connect(server.addr).ask(r#"{"set":{"key":"counter","value":"0"}}"#);
@@ -199,7 +199,7 @@ fn readers_see_a_writer_go_forward_only(server: &Embedded, strategy: &str) {
     });
 }
 
-fn a_large_value_passes_beside_small_ones(server: &Embedded, strategy: &str) {
+fn large_and_small_values_mix_in_a_pipeline(server: &Embedded, strategy: &str) {
     let large = "x".repeat(1024 * 1024);
     let mut client = Wire::connect(server.addr);
     // Ten responses of 1 MiB exceed the limit of a connection, so the requests wait for room and then complete.
@@ -224,7 +224,7 @@ fn a_large_value_passes_beside_small_ones(server: &Embedded, strategy: &str) {
     assert_eq!(client.ask(r#"{"rm":{"key":"large"}}"#), r#"{"ok":null}"#, "{strategy}: the connection stays open");
 }
 
-fn a_client_that_says_no_more_gets_all_its_answers(server: &Embedded, strategy: &str) {
+fn a_half_closed_client_gets_all_its_responses(server: &Embedded, strategy: &str) {
     let mut client = Wire::connect(server.addr);
     for number in 0..5000 {
         client

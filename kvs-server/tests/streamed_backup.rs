@@ -1,5 +1,5 @@
-//! Backups that are sent to clients: complete, checked, at the speed of the reader, and without a delay for others.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+//! Streamed backups are complete and checksummed, follow the speed of the reader, and do not delay other clients.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -84,7 +84,7 @@ fn a_backup_after_all_files_were_removed_can_be_restored() {
 }
 
 #[test]
-fn a_backup_that_was_streamed_beside_writers_can_be_restored() {
+fn a_backup_streamed_during_writes_can_be_restored() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let mut client = Wire::connect(server.addr);
@@ -142,7 +142,7 @@ fn a_backup_that_was_streamed_beside_writers_can_be_restored() {
 
 /// A separate thread makes the backup, regardless of the pool for requests.
 #[test]
-fn requests_behind_a_backup_wait_for_its_end() {
+fn requests_after_a_backup_wait_until_it_completes() {
     const BACKUP: &str = r#"{"backup":{}}"#;
     for pool in PoolStrategy::ALL {
         let here = tempdir().unwrap();
@@ -163,8 +163,8 @@ fn requests_behind_a_backup_wait_for_its_end() {
     }
 }
 
-/// Creates a store with this number of 100 kB values without the server, because memory that the server has already
-/// used would hide its growth.
+/// Creates a store with this number of 100 kB values. The server is not used for this, because the memory that it
+/// allocated would hide its later growth.
 fn filled(folder: &Path, values: usize) {
     let options = Options { sync: SyncPolicy::Os, ..Options::default() };
     let store = KvStore::open_with(folder.join("kvs"), options).unwrap();
@@ -173,7 +173,7 @@ fn filled(folder: &Path, values: usize) {
 }
 
 #[test]
-fn a_backup_ends_with_the_right_to_it() {
+fn revoking_the_write_role_aborts_a_backup() {
     const VALUES: usize = 400;
     const AUTH: &str = r#"{"auth":{"token":"a-token-of-some-length"}}"#;
     let here = tempdir().unwrap();
@@ -195,7 +195,7 @@ fn a_backup_ends_with_the_right_to_it() {
         assert_eq!(other.ask(AUTH), r#"{"ok":null}"#);
         other.ask(r#"{"rm":{"key":"nobody"}}"#).contains("forbidden").then_some(())
     });
-    // The data in transit is less than the whole store.
+    // Only the data that is already in transit may arrive before the error.
     let mut bytes = 0;
     let last = loop {
         let line = client.line().unwrap();
@@ -223,7 +223,7 @@ fn an_unread_backup_delays_no_other_client_and_uses_little_memory() {
     assert!(lazy.line().unwrap().contains("\"file\""), "the backup has begun");
     let mut other = Wire::connect(server.addr);
     let (began, mut highest) = (Instant::now(), 0);
-    // Several times as long as a thread without backpressure would need.
+    // Without backpressure, the server would buffer the whole backup in a fraction of this time.
     while began.elapsed() < Duration::from_secs(2) {
         assert_eq!(other.ask(r#"{"set":{"key":"k","value":"v"}}"#), r#"{"ok":null}"#);
         highest = highest.max(server.resident_bytes());
@@ -246,14 +246,14 @@ fn an_unread_backup_delays_no_other_client_and_uses_little_memory() {
 }
 
 #[test]
-fn an_engine_without_backups_says_what_to_do() {
+fn an_engine_without_backups_suggests_a_scan() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &["--engine", "sled"]);
     let line = Wire::connect(server.addr).ask(r#"{"backup":{},"id":"b"}"#);
     assert_eq!(code_of(&line), "not_supported");
     assert!(line.contains("scan it") && line.ends_with("\"id\":\"b\"}"), "{line}");
-    // Even if many clients send this at once: an engine without backups must never return `busy`, because clients would
-    // retry forever.
+    // An engine without backups must not return `busy`, even for concurrent requests, because clients would retry
+    // forever.
     let mut clients: Vec<Wire> = (0..20).map(|_| Wire::connect(server.addr)).collect();
     for _ in 0..5 {
         clients.iter_mut().for_each(|client| client.send("{\"backup\":{}}\n"));

@@ -1,5 +1,5 @@
 //! TLS for clients: versions, certificates, and reloads of the files.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -26,7 +26,7 @@ fn start(folder: &std::path::Path, flags: &[String]) -> Process {
 }
 
 #[test]
-fn both_versions_are_spoken_and_a_foreign_authority_is_not_believed() {
+fn tls_1_2_and_1_3_work_and_a_client_with_another_ca_fails() {
     let here = tempdir().unwrap();
     let authority = Authority::new();
     let mut identity = authority.server();
@@ -42,15 +42,17 @@ fn both_versions_are_spoken_and_a_foreign_authority_is_not_believed() {
     assert!(error.contains("invalid peer certificate"), "{error}");
     let [start, expiry] =
         ["start", "expiry"].map(|end| server.metric(&format!("kvs_tls_certificate_{end}_timestamp_seconds")));
-    // The server's own certificate is valid until the year 4096. The chain expires with its first certificate.
+    // The server's own certificate is valid until the year 4096. The metric shows the earliest expiry in the chain.
     assert_eq!(expiry, 2_240_524_800.0);
     assert!(start > 0.0 && start < expiry, "{start}");
-    until("it is counted", || (server.metric("kvs_tls_handshakes_total{result=\"error\"}") == 1.0).then_some(()));
+    until("the failed handshake is counted", || {
+        (server.metric("kvs_tls_handshakes_total{result=\"error\"}") == 1.0).then_some(())
+    });
     assert_eq!(server.metric("kvs_tls_handshakes_total{result=\"ok\"}"), 2.0);
 }
 
 #[test]
-fn large_values_and_long_pipelines_go_through_tls_whole() {
+fn large_values_and_long_pipelines_work_over_tls() {
     let here = tempdir().unwrap();
     let authority = Authority::new();
     let files = Files::write(here.path(), &authority, &authority.server());
@@ -85,22 +87,26 @@ fn clients_without_tls_are_disconnected_and_logged() {
         let _ = client.stream.read_to_end(&mut answer);
         assert_eq!(answer, b"", "{bytes:?}");
     }
-    until("all are counted", || (server.metric("kvs_tls_handshakes_total{result=\"error\"}") == 4.0).then_some(()));
+    until("all failed handshakes are counted", || {
+        (server.metric("kvs_tls_handshakes_total{result=\"error\"}") == 4.0).then_some(())
+    });
     // Load balancers check the port this way.
     for _ in 0..5 {
         drop(TcpStream::connect(server.addr).unwrap());
     }
     let config = client_config(&authority, None);
     assert_eq!(Talk::secure(server.addr, &config).unwrap().ask(PING).unwrap(), PONG, "other clients are served");
-    until("all are closed", || (server.metric("kvs_connections{listener=\"client\"}") == 0.0).then_some(()));
+    until("all connections are closed", || {
+        (server.metric("kvs_connections{listener=\"client\"}") == 0.0).then_some(())
+    });
     assert_eq!(server.metric("kvs_tls_handshakes_total{result=\"error\"}"), 4.0, "a silent client does not count");
     let log = server.stop();
     let said = log.lines().filter(|line| line.contains("it does not use TLS; start the client with --tls-ca")).count();
-    assert_eq!(said, 1, "four failures within seconds are one line: {log}");
+    assert_eq!(said, 1, "four failures within seconds are logged once: {log}");
 }
 
 #[test]
-fn a_handshake_that_is_not_done_in_time_ends() {
+fn a_slow_handshake_times_out() {
     let here = tempdir().unwrap();
     let authority = Authority::new();
     let files = Files::write(here.path(), &authority, &authority.server());
@@ -114,7 +120,9 @@ fn a_handshake_that_is_not_done_in_time_ends() {
         let _ = client.stream.read(&mut [0; 64]);
         assert!(began.elapsed() >= Duration::from_millis(300), "the deadline was too short");
     }
-    until("they are counted", || (server.metric("kvs_tls_handshakes_total{result=\"error\"}") == 3.0).then_some(()));
+    until("the failed handshakes are counted", || {
+        (server.metric("kvs_tls_handshakes_total{result=\"error\"}") == 3.0).then_some(())
+    });
     // A client in the middle of a handshake does not delay the shutdown.
     let _idle = TcpStream::connect(server.addr).unwrap();
     server.stop();
@@ -128,12 +136,12 @@ fn endless_message(kind: u8) -> Vec<u8> {
 }
 
 #[test]
-fn an_endless_handshake_is_not_kept() {
+fn an_oversized_handshake_message_closes_the_connection() {
     let here = tempdir().unwrap();
     let authority = Authority::new();
     let files = Files::write(here.path(), &authority, &authority.server());
     let mut flags = files.flags();
-    // No deadline ends the handshake.
+    // The deadline is so long that only the size limit can close the connection.
     flags.extend(["--limits-handshake-deadline-ms", "3600000"].map(str::to_owned));
     let server = start(here.path(), &flags);
     let mut client = Wire::connect(server.addr);
@@ -143,13 +151,15 @@ fn an_endless_handshake_is_not_kept() {
         // The server may close the connection before it has read everything.
         let _ = client.stream.write_all(&[&[0x16, 3, 1], &length[..], piece].concat());
     }
-    until("it is disconnected", || (server.metric("kvs_tls_handshakes_total{result=\"error\"}") == 1.0).then_some(()));
+    until("the client is disconnected", || {
+        (server.metric("kvs_tls_handshakes_total{result=\"error\"}") == 1.0).then_some(())
+    });
     let log = server.stop();
     assert!(log.contains("bytes of TLS without a complete message"), "{log}");
 }
 
 #[test]
-fn an_endless_message_behind_the_handshake_is_not_kept_either() {
+fn an_oversized_message_after_the_handshake_closes_the_connection() {
     let here = tempdir().unwrap();
     let authority = Authority::new();
     let files = Files::write(here.path(), &authority, &authority.server());
@@ -165,7 +175,7 @@ fn an_endless_message_behind_the_handshake_is_not_kept_either() {
         ConnectionTrafficSecrets::Aes256Gcm { key, iv } => (&AES_256_GCM, key, iv),
         ConnectionTrafficSecrets::Aes128Gcm { key, iv } => (&AES_128_GCM, key, iv),
         ConnectionTrafficSecrets::Chacha20Poly1305 { key, iv } => (&CHACHA20_POLY1305, key, iv),
-        _ => panic!("a cipher of TLS 1.3"),
+        _ => panic!("not a cipher of TLS 1.3"),
     };
     let key = LessSafeKey::new(UnboundKey::new(algorithm, key.as_ref()).unwrap());
     const KEY_UPDATE: u8 = 24;
@@ -180,11 +190,11 @@ fn an_endless_message_behind_the_handshake_is_not_kept_either() {
         let _ = sock.write_all(&[head, record].concat());
     }
     let open = || server.metric("kvs_connections{listener=\"client\"}");
-    until("it is disconnected", || (open() == 0.0).then_some(()));
+    until("the client is disconnected", || (open() == 0.0).then_some(()));
 }
 
 #[test]
-fn clients_that_take_nothing_are_disconnected_inside_tls_too() {
+fn stalled_readers_are_disconnected_over_tls() {
     let here = tempdir().unwrap();
     let authority = Authority::new();
     let files = Files::write(here.path(), &authority, &authority.server());
@@ -216,7 +226,7 @@ fn answered(server: &Process, config: &Arc<rustls::ClientConfig>) -> Option<Stri
 }
 
 #[test]
-fn client_certificates_are_asked_for_as_configured() {
+fn client_certificates_are_required_or_optional_as_configured() {
     let here = tempdir().unwrap();
     let authority = Authority::new();
     let files = Files::write(here.path(), &authority, &authority.server());
@@ -232,7 +242,7 @@ fn client_certificates_are_asked_for_as_configured() {
 }
 
 #[test]
-fn a_client_certificate_opens_no_connection_after_its_end() {
+fn an_expired_client_certificate_cannot_resume_a_session() {
     let here = tempdir().unwrap();
     let authority = Authority::new();
     let files = Files::write(here.path(), &authority, &authority.server());
@@ -250,7 +260,7 @@ fn a_client_certificate_opens_no_connection_after_its_end() {
 }
 
 #[test]
-fn our_own_client_reaches_it_and_believes_nobody_else() {
+fn the_client_library_connects_and_verifies_the_server_name() {
     let here = tempdir().unwrap();
     let authority = Authority::new();
     let files = Files::write(here.path(), &authority, &authority.server());
@@ -325,7 +335,7 @@ fn certificates_change_under_load_and_no_request_fails() {
 }
 
 #[test]
-fn a_pair_that_does_not_fit_changes_nothing_and_is_logged_once() {
+fn an_invalid_key_pair_keeps_the_old_certificate_and_is_logged_once() {
     let here = tempdir().unwrap();
     let authority = Authority::new();
     let files = Files::write(here.path(), &authority, &authority.server());
@@ -357,7 +367,7 @@ fn a_pair_that_does_not_fit_changes_nothing_and_is_logged_once() {
 }
 
 #[test]
-fn another_authority_of_clients_is_taken_over_and_a_broken_one_changes_nothing() {
+fn the_client_ca_is_reloaded_and_an_invalid_file_keeps_the_old_one() {
     let here = tempdir().unwrap();
     let (authority, other) = (Authority::new(), Authority::new());
     let files = Files::write(here.path(), &authority, &authority.server());

@@ -1,5 +1,5 @@
 //! Expiry, counters, conditions and transactions over both protocols, with every pool and engine.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -20,7 +20,7 @@ fn queued() -> Reply {
     Reply::Word("QUEUED".into())
 }
 
-/// A number that clients change in different ways, in both protocols.
+/// Clients increment one counter concurrently, in four ways over both protocols. No increment may be lost.
 fn count_together(addr: SocketAddr) {
     let add = |client: usize| {
         let (mut resp, mut json) = (Client::connect(addr), Wire::connect(addr));
@@ -69,7 +69,7 @@ fn add_with_condition(client: &mut Wire) {
 }
 
 #[test]
-fn no_change_of_eight_clients_is_lost() {
+fn concurrent_increments_are_not_lost() {
     for pool in PoolStrategy::ALL {
         let server = Embedded::start(MemoryEngine::new(), *pool);
         count_together(server.addr);
@@ -104,7 +104,7 @@ fn an_expired_key_is_missing_in_both_protocols_and_after_a_restart() {
 }
 
 #[test]
-fn a_transaction_has_limits_and_leaves_nothing_behind() {
+fn transactions_enforce_their_limits_and_release_their_memory() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
     // Too many keys.
@@ -119,7 +119,7 @@ fn a_transaction_has_limits_and_leaves_nothing_behind() {
     let refused = (0..17).map(|_| client.ask(&["SET", "k", &value])).find(|reply| *reply != queued());
     assert!(refused.is_some_and(|reply| is_error(&reply, "ERR a transaction has at most")));
     assert!(is_error(&client.ask(&["EXEC"]), "EXECABORT"));
-    // More than one command can have.
+    // A transaction may be larger than the limit of a single command.
     client.ask(&["MULTI"]);
     (0..8).for_each(|_| assert_eq!(client.ask(&["SET", "large", &value]), queued()));
     assert_eq!(client.ask(&["EXEC"]), Reply::Array(vec![ok(); 8]));
@@ -128,7 +128,7 @@ fn a_transaction_has_limits_and_leaves_nothing_behind() {
     let refused = (0..10).map(|_| client.ask(&["WATCH", &long])).find(|reply| *reply != ok());
     assert!(refused.is_some_and(|reply| is_error(&reply, "ERR the watched keys take more than")));
     assert_eq!(client.ask(&["UNWATCH"]), ok());
-    // Commands about all keys.
+    // Commands that concern the whole store are refused in a transaction.
     for refused in [&["SCAN", "0"][..], &["KEYS", "*"], &["FLUSHDB"], &["INFO"], &["DBSIZE"]] {
         client.ask(&["MULTI"]);
         assert!(error(&client.ask(refused)).is_some_and(|text| text.contains("transaction")), "{refused:?}");
@@ -141,7 +141,7 @@ fn a_transaction_has_limits_and_leaves_nothing_behind() {
 }
 
 #[test]
-fn a_script_that_fails_in_a_transaction_has_one_error() {
+fn a_failed_script_in_a_transaction_returns_one_error() {
     let script = include_str!("../../kvs-protocol/src/resp/scripts/rate-limit-redis-increment-3.0.0.lua");
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
@@ -156,7 +156,7 @@ fn a_script_that_fails_in_a_transaction_has_one_error() {
 }
 
 #[test]
-fn a_transaction_needs_the_role_of_its_parts() {
+fn a_transaction_needs_the_role_of_each_of_its_commands() {
     let here = tempdir().unwrap();
     let tokens = "tokens: [{name: r, role: read, token: reader-token-of-some-length}]\n";
     std::fs::write(here.path().join("tokens"), tokens).unwrap();
@@ -217,17 +217,17 @@ fn each_unsupported_command_and_script_is_logged_once_with_its_library() {
 }
 
 #[test]
-fn open_transactions_do_not_keep_the_memory_of_others() {
+fn open_transactions_do_not_starve_other_clients_of_memory() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let value = "v".repeat(1_000_000);
-    // Together, they need more memory than all connections have.
+    // Together, these transactions exceed the memory limit that all connections share.
     let mut clients: Vec<Client> = (0..20).map(|_| Client::connect(server.addr)).collect();
     for client in &mut clients {
         client.ask(&["MULTI"]);
         (0..6).for_each(|_| assert_eq!(client.ask(&["SET", "k", &value]), queued()));
     }
     let large = || Client::connect(server.addr).ask(&["SET", "large", &value]) == ok();
-    until("others have memory", || large().then_some(()));
+    until("another client can set a large value", || large().then_some(()));
     let replies: Vec<Reply> = clients.iter_mut().map(|client| client.ask(&["EXEC"])).collect();
     assert!(replies.iter().any(|reply| is_error(reply, "EXECABORT")), "{replies:?}");
     assert!(replies.iter().all(|reply| error(reply).is_some() || *reply == Reply::Array(vec![ok(); 6])), "{replies:?}");

@@ -1,6 +1,6 @@
 //! The commands of `kvs-server`, with real processes: their output, their exit codes, and the files that they must not
 //! change.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
 
@@ -45,7 +45,7 @@ fn lines(text: &str) -> BTreeMap<String, Value> {
     text.lines().map(|line| (line.to_owned(), serde_json::from_str(line).unwrap())).collect()
 }
 
-/// Flips a bit after a text in the only segment.
+/// Flips a bit in the byte that follows `text` in the only segment.
 fn damage(folder: &Path, text: &str) -> PathBuf {
     let path = folder.join("00000001.log");
     let mut bytes = fs::read(&path).unwrap();
@@ -62,7 +62,7 @@ fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[test]
-fn help_names_every_verb_and_each_has_its_own() {
+fn help_lists_every_command_and_each_command_has_help() {
     let here = tempdir().unwrap();
     let help = well(here.path(), &["--help"]);
     for name in ["verify", "repair", "backup", "restore", "dump", "scan", "batch", "stats", "flush"] {
@@ -75,7 +75,7 @@ fn help_names_every_verb_and_each_has_its_own() {
 }
 
 #[test]
-fn a_sound_store_is_verified_and_left_as_it_is() {
+fn verify_accepts_an_intact_store_and_changes_nothing() {
     let here = with_store();
     let before = contents(&here.path().join("kvs"));
     let out = well(here.path(), &["verify"]);
@@ -88,9 +88,9 @@ fn a_sound_store_is_verified_and_left_as_it_is() {
 }
 
 #[test]
-fn damage_is_found_said_and_repaired_into_a_new_folder() {
+fn damage_is_reported_and_repaired_into_a_new_directory() {
     let here = with_store();
-    // An overwritten value, the value of a removed key, and the removal.
+    // Damages an overwritten value, the value of a removed key, and the record of that removal.
     for text in [r#""key-00","value":"value 0"#, r#""key-01","value":"value 1"#, r#"{"rm":{"key":"key-01""#] {
         damage(&here.path().join("kvs"), text);
     }
@@ -115,7 +115,7 @@ fn damage_is_found_said_and_repaired_into_a_new_folder() {
         assert!(out.contains(said), "{said} is missing in {out}");
     }
     let (code, out, _) = verb(here.path(), &["repair", "--to", "saved", "--json"]);
-    assert_eq!(code, Some(65), "something is lost");
+    assert_eq!(code, Some(65), "the exit code reports lost data");
     let repaired: Value = serde_json::from_str(&out).unwrap();
     assert_eq!((&repaired["repaired"]["keys"], &repaired["savedKeys"]), (&22.into(), &22.into()));
     assert_eq!(contents(&here.path().join("kvs")), before, "the damaged directory is unchanged");
@@ -130,7 +130,7 @@ fn damage_is_found_said_and_repaired_into_a_new_folder() {
 }
 
 #[test]
-fn a_repairs_report_fits_where_kubernetes_keeps_it() {
+fn the_repair_report_fits_into_a_termination_message() {
     let here = with_store();
     let report = here.path().join("report");
     let repair =
@@ -139,7 +139,7 @@ fn a_repairs_report_fits_where_kubernetes_keeps_it() {
     let said: Value = serde_json::from_str(&fs::read_to_string(&report).unwrap()).unwrap();
     assert_eq!((&said["savedKeys"], &said["losses"]), (&22.into(), &serde_json::json!([])));
 
-    // Every second record, so that each one is a separate damaged range.
+    // Damages every second record, so that each one is a separate damaged range.
     for number in (0..20).step_by(2) {
         damage(&here.path().join("kvs"), &format!(r#""key-{number:02}","value":"value {number}"#));
     }
@@ -159,7 +159,7 @@ fn a_repairs_report_fits_where_kubernetes_keeps_it() {
 }
 
 #[test]
-fn a_backup_is_made_verified_restored_and_guarded() {
+fn backup_and_restore_round_trip_and_refuse_invalid_directories() {
     let here = with_store();
     let out = well(here.path(), &["backup", "--to", "backup"]);
     assert!(out.starts_with("backed up to backup: 25 records up to sequence 25"), "{out}");
@@ -177,10 +177,13 @@ fn a_backup_is_made_verified_restored_and_guarded() {
     assert!(code == Some(65) && err.contains("backup/00000001.log"), "{code:?} {err}");
     let (code, _, err) = verb(here.path(), &["restore", "--from", "kvs", "--data-dir", "again"]);
     assert!(code == Some(1) && err.contains("holds no backup"), "{err}");
-    assert!(!here.path().join("again").exists() && !here.path().join("again.restoring").exists(), "nothing is left");
+    assert!(
+        !here.path().join("again").exists() && !here.path().join("again.restoring").exists(),
+        "a failed restore leaves no files"
+    );
 }
 
-/// A backup that was changed could not be restored any more.
+/// A modified backup could not be restored.
 #[test]
 fn commands_read_a_backup_and_refuse_to_write_it() {
     let here = with_store();
@@ -204,7 +207,7 @@ fn commands_read_a_backup_and_refuse_to_write_it() {
 }
 
 #[test]
-fn a_store_may_hold_its_backups_in_a_folder_of_any_name() {
+fn backups_can_be_stored_inside_the_data_directory() {
     let here = with_store();
     for day in ["kvs/BACKUP/monday", "kvs/BACKUP/tuesday"] {
         well(here.path(), &["backup", "--to", day]);
@@ -212,7 +215,7 @@ fn a_store_may_hold_its_backups_in_a_folder_of_any_name() {
 }
 
 #[test]
-fn a_repaired_store_takes_the_place_of_the_damaged_one() {
+fn repair_replace_swaps_in_the_repaired_store() {
     let here = with_store();
     let (kvs, damaged) = (here.path().join("kvs"), here.path().join("kvs.damaged"));
     assert!(well(here.path(), &["repair", "--replace"]).contains("nothing was written"), "the store is intact");
@@ -225,7 +228,7 @@ fn a_repaired_store_takes_the_place_of_the_damaged_one() {
     fs::create_dir(here.path().join("kvs.repairing")).unwrap();
     fs::write(here.path().join("kvs.repairing/00000001.log"), "half").unwrap();
     let (code, out, err) = verb(here.path(), &["repair", "--replace"]);
-    assert_eq!(code, Some(65), "something is lost: {err}");
+    assert_eq!(code, Some(65), "the exit code reports lost data: {err}");
     assert!(out.contains("key-05") && out.contains("saved: 21 keys into ./kvs"), "{out}");
     let kept = contents(&damaged);
     let names = |files: &BTreeMap<PathBuf, Vec<u8>>| {
@@ -235,7 +238,7 @@ fn a_repaired_store_takes_the_place_of_the_damaged_one() {
     assert!(well(here.path(), &["verify"]).starts_with("sound: "));
     assert_eq!(fs::read_to_string(kvs.join("identity.json")).unwrap(), IDENTITY, "the identity is unchanged");
 
-    // Killed before the second rename: the next run completes it.
+    // Simulates a run that was killed before the second rename. The next run completes the rename.
     fs::rename(&damaged, here.path().join("kvs.repairing")).unwrap();
     well(here.path(), &["repair", "--replace"]);
     assert_eq!(contents(&damaged).len(), before.len());
@@ -247,7 +250,7 @@ fn a_repaired_store_takes_the_place_of_the_damaged_one() {
 const IDENTITY: &str = "{\"version\":1,\"engine\":\"kvs\",\"storeId\":\"00\",\"nodeId\":\"01\"}";
 
 #[test]
-fn a_restore_that_was_cut_off_begins_anew_and_one_that_ended_is_known_again() {
+fn an_interrupted_restore_starts_over_and_a_completed_one_is_skipped() {
     let here = with_store();
     let restore = ["restore", "--from", "backup", "--data-dir", "volume/data", "--store", "shop/copy"];
     well(here.path(), &["backup", "--to", "backup"]);
@@ -268,7 +271,7 @@ fn a_restore_that_was_cut_off_begins_anew_and_one_that_ended_is_known_again() {
     assert!(well(here.path(), &["dump", "--data-dir", "volume/data"]).contains("since"));
     assert!(
         well(here.path(), &["verify", "--data-dir", "volume/data"]).starts_with("sound: "),
-        "verify accepts the note"
+        "verify accepts restored.json"
     );
 
     // A different backup of the same store is refused.
@@ -278,10 +281,11 @@ fn a_restore_that_was_cut_off_begins_anew_and_one_that_ended_is_known_again() {
 }
 
 #[test]
-fn a_pipe_holds_up_no_restore() {
+fn a_fifo_in_place_of_a_file_does_not_block_a_restore() {
     let here = with_store();
     well(here.path(), &["backup", "--to", "backup"]);
-    // The files in reverse order of reading. An interrupted restore has left a lock.
+    // The list is in reverse order of reading, so each new FIFO is reached first. An interrupted restore has left the
+    // lock.
     fs::create_dir(here.path().join("data.restoring")).unwrap();
     for name in ["data.restoring/LOCK", "backup.sha256", "backup/BACKUP"] {
         let _ = fs::remove_file(here.path().join(name));
@@ -312,7 +316,7 @@ fn a_backup_is_restored_into_the_root_of_a_volume() {
     assert!(volume.join("lost+found").is_dir() && !within.exists() && !beside.exists());
     assert_eq!(dump("volume"), dump("kvs"));
 
-    // Killed before all files were moved.
+    // Simulates a restore that was killed before it had moved all files.
     fs::create_dir(&within).unwrap();
     for name in ["MANIFEST", "restored.json"] {
         fs::rename(volume.join(name), within.join(name)).unwrap();
@@ -322,7 +326,8 @@ fn a_backup_is_restored_into_the_root_of_a_volume() {
     assert!(!within.exists());
     assert_eq!(dump("volume"), dump("kvs"));
 
-    // Killed before the note was moved. Afterwards, a user has deleted all files except hidden ones.
+    // Simulates a restore that was killed before it moved restored.json. Then a user deleted all files except the
+    // hidden ones.
     fs::create_dir(&within).unwrap();
     fs::rename(volume.join("restored.json"), within.join("restored.json")).unwrap();
     for entry in fs::read_dir(&volume).unwrap().map(Result::unwrap).filter(|entry| entry.path().is_file()) {
@@ -332,9 +337,9 @@ fn a_backup_is_restored_into_the_root_of_a_volume() {
     assert_eq!(dump("volume"), dump("kvs"));
 }
 
-/// The checksums next to a backup, and their own checksum, which is stored elsewhere.
+/// The checksum file is next to the backup. `--sha256` gives the checksum of that file.
 #[test]
-fn a_backup_whose_checksums_do_not_fit_is_not_restored() {
+fn a_backup_with_wrong_checksums_is_not_restored() {
     let here = with_store();
     well(here.path(), &["backup", "--to", "backup"]);
     let shell = |script: &str| {
@@ -367,7 +372,7 @@ fn a_backup_whose_checksums_do_not_fit_is_not_restored() {
 }
 
 #[test]
-fn a_damaged_identity_is_damage() {
+fn verify_reports_a_corrupt_identity_file() {
     let here = with_store();
     fs::write(here.path().join("kvs/identity.json"), "{\"version\":1").unwrap();
     let (code, _, err) = verb(here.path(), &["verify"]);
@@ -388,7 +393,7 @@ fn a_store_without_its_manifest_is_damaged() {
 
 /// The identity is part of the backup, so a restored store keeps its ids.
 #[test]
-fn a_server_serves_what_was_restored() {
+fn commands_refuse_a_directory_in_use_and_a_server_serves_a_restored_store() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &["--store", "default/a"]);
     let mut client = Wire::connect(server.addr);
@@ -451,7 +456,7 @@ fn dump_scan_stats_and_flush_work_on_both_engines() {
 }
 
 #[test]
-fn a_batch_from_standard_input_is_done_whole_or_not_at_all() {
+fn a_batch_from_standard_input_is_atomic() {
     let here = with_store();
     let batch = |lines: &str| {
         fs::write(here.path().join("lines"), lines).unwrap();
@@ -482,7 +487,7 @@ fn a_batch_from_standard_input_is_done_whole_or_not_at_all() {
 
 /// As in `kvs-server dump | head -1`.
 #[test]
-fn a_closed_output_pipe_is_no_failure() {
+fn a_closed_output_pipe_is_not_an_error() {
     let here = with_store();
     let mut child = command()
         .current_dir(here.path())
@@ -497,7 +502,7 @@ fn a_closed_output_pipe_is_no_failure() {
 }
 
 #[test]
-fn a_folder_without_a_store_is_named_and_nothing_is_made() {
+fn a_directory_without_a_store_is_reported_and_left_unchanged() {
     let here = tempdir().unwrap();
     fs::create_dir(here.path().join("empty")).unwrap();
     for name in ["verify", "repair", "dump", "scan", "batch", "stats", "flush"] {
@@ -514,7 +519,7 @@ fn a_folder_without_a_store_is_named_and_nothing_is_made() {
 /// Environment variables for the server or the client do not affect commands, except those that select the data
 /// directory.
 #[test]
-fn variables_of_the_server_count_for_verbs() {
+fn commands_ignore_unrelated_environment_variables() {
     let here = with_store();
     let mut command = command();
     let variables = [("KVS_DATA_DIR", "kvs"), ("KVS_POOL", "rayon"), ("KVS_ADDR", "store.example:4000")];

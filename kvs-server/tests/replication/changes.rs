@@ -1,5 +1,5 @@
 //! An administrator restarts servers with another list of members or another secret, while clients write.
-#![allow(clippy::unwrap_used, reason = "a test ends at the unexpected")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use crate::support::{Over, Wire, is_full, say, until};
 
 /// How many writes are acknowledged with each number of members.
 const WRITES: usize = 500;
-/// How many clients write on each member that keeps running.
+/// The number of writing clients on each member that is not restarted.
 const CLIENTS: usize = 4;
 
 #[test]
@@ -39,11 +39,12 @@ fn a_store_with_data_grows_to_five_members_and_shrinks_to_one_under_writes() {
         }
         histories.wait_for_writes(WRITES);
     });
-    let old = until("a read is answered", || Client::new(&members, 0).ask(&json!({"get": {"key": "old"}})));
+    let old = until("a read succeeds", || Client::new(&members, 0).ask(&json!({"get": {"key": "old"}})));
     assert_eq!(old, "kept");
 }
 
-/// Counts up on a member until `is_over`. Returns the number of requests and the duration of the longest one.
+/// Increments a counter on a member until `is_over` is set. Returns the number of requests and the duration of the
+/// longest one.
 fn count_up(members: &Members, number: usize, is_over: &AtomicBool) -> (u64, Duration) {
     let (mut client, mut count, mut longest) = (Wire::connect(members.addrs[number]), 0, Duration::ZERO);
     while !is_over.load(Ordering::SeqCst) {
@@ -91,5 +92,5 @@ fn no_request_fails_while_the_secret_is_rotated_by_restarts() {
     }
     let stored = Client::new(&members, 0).ask(&json!({"get": {"key": "sum"}})).unwrap();
     assert_eq!(stored, sum.to_string());
-    say(&format!("{sum} requests; the longest one at each stop of a leader took {pauses:.0?}"));
+    say(&format!("{sum} requests; longest request during each shutdown of a leader: {pauses:.0?}"));
 }

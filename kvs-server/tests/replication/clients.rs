@@ -1,5 +1,5 @@
-//! Clients that write and read concurrently, and the check of what they were answered.
-#![allow(clippy::unwrap_used, reason = "a test ends at the unexpected")]
+//! Clients that write and read concurrently, and the linearizability check of their history.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::collections::HashMap;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -16,14 +16,14 @@ use crate::history::{Action, Event, is_explained};
 use crate::support::{Over, PATIENCE, say, until};
 
 const CLIENTS: u64 = 12;
-/// The most operations on one key, which limits the search of the checker.
+/// The maximum number of operations on one key. It limits the search of the checker.
 const OPERATIONS_OF_KEY: u64 = 80;
-/// After so many operations, one of the clients goes to the next member, so that all members always have clients.
+/// After this many operations, one client moves to the next member, so that all members always have clients.
 const OPERATIONS_TO_MOVE: u64 = 500;
 /// How long a client waits for a response.
 const CLIENT_PATIENCE: Duration = Duration::from_secs(5);
 
-/// A client that goes to another member when its connection breaks.
+/// A client that connects to the next member when its connection breaks.
 pub(crate) struct Client<'a> {
     addrs: &'a [SocketAddr],
     next: usize,
@@ -31,16 +31,16 @@ pub(crate) struct Client<'a> {
 }
 
 impl<'a> Client<'a> {
-    /// Begins with the member after this one.
+    /// The client first connects to the member after `last`.
     pub(crate) fn new(members: &'a Members, last: usize) -> Self {
         Self { addrs: &members.addrs, next: last, connection: None }
     }
 
-    /// The result of a request; `None` if it may have been done or not.
+    /// Sends a request. Returns its result, or `None` if the outcome is unknown.
     pub(crate) fn ask(&mut self, request: &Value) -> Option<Value> {
         let begin = Instant::now();
         loop {
-            assert!(begin.elapsed() < PATIENCE, "no member does {request}");
+            assert!(begin.elapsed() < PATIENCE, "no member accepts {request}");
             if self.connection.is_none() {
                 self.next = (self.next + 1) % self.addrs.len();
                 let Ok(stream) = TcpStream::connect(self.addrs[self.next]) else {
@@ -70,7 +70,7 @@ impl<'a> Client<'a> {
     }
 }
 
-/// Asks for a random operation. Returns it with its result, and whether there was a response.
+/// Sends a random operation. Returns the operation with its result, and whether there was a response.
 fn act(client: &mut Client<'_>, random: u64, key: &str, value: &str) -> Option<(Action, bool)> {
     let text = |value: &Value| value.as_str().map(|text| text.as_bytes().to_vec());
     let new = || value.as_bytes().to_vec();
@@ -92,19 +92,19 @@ fn act(client: &mut Client<'_>, random: u64, key: &str, value: &str) -> Option<(
     })
 }
 
-/// What clients did to each key.
+/// The history of operations on each key.
 #[derive(Default)]
 pub(crate) struct Histories {
     clock: AtomicU64,
     operations: AtomicU64,
-    /// When writes were acknowledged.
+    /// The times at which writes were acknowledged.
     writes: Mutex<Vec<Instant>>,
     is_over: AtomicBool,
     events: Mutex<HashMap<u64, Vec<Event>>>,
 }
 
 impl Histories {
-    /// Whether the clients still work and have begun fewer operations than that.
+    /// Whether the clients are still running and have begun fewer than `operations` operations.
     pub(crate) fn are_below(&self, operations: u64) -> bool {
         !self.is_over.load(Ordering::SeqCst) && self.operations.load(Ordering::SeqCst) < operations
     }
@@ -128,13 +128,13 @@ impl Histories {
     }
 
     fn work(&self, members: &Members, worker: u64) {
-        // If a client fails, all others end.
+        // If one client fails, all clients stop.
         let _over = Over(&self.is_over);
         let mut client = Client::new(members, usize::try_from(worker).unwrap() % MEMBERS);
         let mut random = worker + 1;
         while !self.is_over.load(Ordering::SeqCst) {
             let number = self.operations.fetch_add(1, Ordering::SeqCst);
-            // All clients work on a few keys, and then on others.
+            // All clients share four keys at a time, and then move on to the next four.
             random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             if number.is_multiple_of(OPERATIONS_TO_MOVE) {
                 client.connection = None;
@@ -155,7 +155,7 @@ impl Histories {
     }
 }
 
-/// Lets clients work until `faults` returns, and checks that their history is linearizable.
+/// Runs clients until `faults` returns, and checks that their history is linearizable.
 pub(crate) fn work_during(members: &Members, faults: impl FnOnce(&Histories)) {
     let (begin, histories) = (Instant::now(), Histories::default());
     std::thread::scope(|scope| {
@@ -171,6 +171,6 @@ pub(crate) fn work_during(members: &Members, faults: impl FnOnce(&Histories)) {
     let unknown = events.values().flatten().filter(|event| event.optional).count();
     say(&format!("{operations} operations in {took:.0?}, {unknown} without a response"));
     for (key, events) in &events {
-        assert!(is_explained(events), "key {key}: no order explains {events:#?}");
+        assert!(is_explained(events), "the history of key {key} is not linearizable: {events:#?}");
     }
 }

@@ -1,5 +1,5 @@
-//! The disk of one of three members is full for a while or loses its power, and clients write.
-#![allow(clippy::unwrap_used, reason = "a test ends at the unexpected")]
+//! Clients write while the disk of one of three members fills up or loses power.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::fs::File;
 use std::io;
@@ -19,7 +19,7 @@ const DISK_MIB: u64 = 256;
 /// How many writes are acknowledged while a disk is full.
 const WRITES: usize = 2_000;
 
-/// A file system whose directory for data is also at this path.
+/// Mounts a new file system, and makes `path` a symbolic link to its data directory.
 fn disk_for(path: &Path) -> LoopMount {
     let disk = LoopMount::new(FileSystem::Ext4Ordered, DISK_MIB).unwrap();
     let data = disk.folder().join("data");
@@ -29,7 +29,7 @@ fn disk_for(path: &Path) -> LoopMount {
 }
 
 #[test]
-fn what_three_members_answer_is_linearizable_while_a_disk_is_full() {
+fn three_members_stay_linearizable_while_a_disk_is_full() {
     if !is_full() {
         return say("full disks: only with KVS_TORTURE=full");
     }
@@ -44,7 +44,7 @@ fn what_three_members_answer_is_linearizable_while_a_disk_is_full() {
             let filled = io::copy(&mut io::repeat(0), &mut File::create(&filler).unwrap());
             assert_eq!(filled.unwrap_err().kind(), io::ErrorKind::StorageFull);
             let (begin, mut client) = (Instant::now(), Client::new(&members, full));
-            // Uses up what the member has reserved.
+            // Uses up the disk space that the member has preallocated.
             let mut number = 0;
             until("the member has no space", || {
                 number += 1;
@@ -52,7 +52,7 @@ fn what_three_members_answer_is_linearizable_while_a_disk_is_full() {
                 members.is_out_of_space(full).then_some(())
             });
             histories.wait_for_writes(WRITES);
-            assert!(members.is_out_of_space(full), "it has space again");
+            assert!(members.is_out_of_space(full), "the member has space although its disk is full");
             let (pause, end) = (histories.longest_pause(begin), Instant::now());
             std::fs::remove_file(filler).unwrap();
             until("the member has space", || (!members.is_out_of_space(full)).then_some(()));
@@ -66,7 +66,7 @@ fn what_three_members_answer_is_linearizable_while_a_disk_is_full() {
 }
 
 #[test]
-fn what_three_members_answer_is_linearizable_while_one_loses_its_power() {
+fn three_members_stay_linearizable_while_one_loses_power() {
     if !is_full() {
         return say("power losses: only with KVS_TORTURE=full");
     }
@@ -74,12 +74,12 @@ fn what_three_members_answer_is_linearizable_while_one_loses_its_power() {
     let mut disks: Vec<_> = (0..MEMBERS).map(|number| disk_for(&folder.path().join(number.to_string()))).collect();
     let members = Members::start_in(folder, None);
     work_during(&members, |histories| {
-        // The leader twice as often as a follower.
+        // The leader loses power twice as often as a follower.
         for place in [0, 1, 0, 0, 2, 0] {
             histories.wait_for_writes(WRITES);
             let victim = (members.leader() + place) % MEMBERS;
             let process = members.take(victim);
-            // A machine without power sends no response about its failed disk.
+            // Stops the process first, because a machine without power could not report its failed disk.
             process.signal(Signal::STOP);
             disks[victim].cut_power().unwrap();
             process.kill();
@@ -107,7 +107,7 @@ fn a_member_without_space_for_a_copy_deletes_its_outdated_store() {
     // Half of the small disk.
     write(0..1_000);
     members.take(1).stop();
-    // The leader shortens its log several times meanwhile.
+    // The leader purges its log several times meanwhile.
     write(0..2_500);
     members.start_one(1);
     let (status, log) = members.take(1).wait();

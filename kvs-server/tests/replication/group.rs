@@ -1,5 +1,5 @@
-//! `Members`: servers with the same data, usually three.
-#![allow(clippy::unwrap_used, reason = "a test ends at the unexpected")]
+//! `Members`: a group of replicating servers, usually three.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::RwLock;
@@ -12,7 +12,7 @@ use crate::network::Network;
 use crate::support::{Process, until};
 
 pub(crate) const MEMBERS: usize = 3;
-/// A member has caught up if it lacks at most this many entries, because clients always write.
+/// A member has caught up if it lacks at most this many entries. The lag is rarely zero, because clients keep writing.
 const LAG: u64 = 100;
 
 /// A loopback address that no other test uses, so that the ports of a stopped member stay free.
@@ -26,14 +26,14 @@ fn own_address() -> Ipv4Addr {
 pub(crate) struct Members {
     /// Each member has its data in the directory with its number.
     pub(crate) folder: TempDir,
-    /// For clients.
+    /// The client address of each member.
     pub(crate) addrs: Vec<SocketAddr>,
-    /// For the other members.
+    /// The replication address of each member.
     pub(crate) peers: Vec<SocketAddr>,
     pub(crate) processes: Vec<RwLock<Option<Process>>>,
-    /// The number of members in the list of servers that start. With 0, they do not replicate.
+    /// The length of the member list that a server gets when it starts. With 0, the server does not replicate.
     pub(crate) listed: AtomicUsize,
-    /// Without it, the members use loopback addresses.
+    /// With `None`, the members use loopback addresses.
     pub(crate) network: Option<Network>,
 }
 
@@ -49,7 +49,7 @@ impl Members {
         members
     }
 
-    /// Chooses addresses for this many servers, and starts none.
+    /// Chooses addresses for `count` servers without starting them.
     pub(crate) fn new(folder: TempDir, network: Option<Network>, count: usize) -> Self {
         let loopback = own_address();
         let address = |number: usize, first_port: u16| {
@@ -63,7 +63,7 @@ impl Members {
     }
 
     pub(crate) fn wait_until_ready(&self) {
-        until("all listed members take part in decisions", || {
+        until("all listed members are ready", || {
             (0..self.listed.load(Ordering::SeqCst)).all(|number| self.is_ready(number)).then_some(())
         });
     }
@@ -75,7 +75,7 @@ impl Members {
         let mut command = crate::support::command();
         command.current_dir(&self.folder).args(["--data-dir", &number.to_string(), "--addr", &addr.to_string()]);
         command.args(["--admin-addr", &format!("{}:0", addr.ip())]);
-        // So that a copy of the store is not much larger than its values.
+        // Compacts early, so that a copy of the store is not much larger than its values.
         command.args(["--compaction-dead-percent", "12"]);
         if !list.is_empty() {
             command.args(["--replication-members", &list.join(","), "--replication-secret-file", "secret"]);
@@ -108,9 +108,10 @@ impl Members {
         process.as_ref().unwrap().metric("kvs_engine_read_only") > 0.0
     }
 
-    /// The member that leads. A former leader that lost the others has a lower term.
+    /// Waits for a leader and returns its number. A partitioned former leader may still claim the role, so the highest
+    /// term wins.
     pub(crate) fn leader(&self) -> usize {
-        until("a member leads", || {
+        until("a leader is elected", || {
             let leaders = (0..MEMBERS).map(|number| (self.status(number), number));
             let leaders = leaders.filter(|(status, _)| status["role"] == "leader");
             leaders.max_by_key(|(status, _)| status["term"].as_u64()).map(|(_, number)| number)

@@ -1,4 +1,4 @@
-//! The tests with several servers, in a program of their own: they need both cores for a minute.
+//! The tests with several servers. They are a separate program, because they need two cores for a minute.
 
 mod changes;
 mod clients;

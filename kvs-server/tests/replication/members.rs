@@ -1,5 +1,5 @@
-//! Three servers with the same data, of which some are killed or stopped while clients write.
-#![allow(clippy::unwrap_used, reason = "a test ends at the unexpected")]
+//! Three replicating servers, some of which are killed or paused while clients write.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::path::Path;
 use std::process::Command;
@@ -18,11 +18,11 @@ const OPERATIONS: u64 = 100_000;
 const OPERATIONS_IN_FULL: u64 = 500_000;
 /// The time between two faults.
 const CALM: Duration = Duration::from_millis(2_500);
-/// How long a member is away: longer than an election.
+/// How long a member is down. This is longer than an election.
 const AWAY: Duration = Duration::from_millis(700);
 
 #[test]
-fn what_three_members_answer_is_linearizable_while_members_are_killed_and_stopped() {
+fn three_members_stay_linearizable_while_members_are_killed_and_paused() {
     let members = Members::start();
     let wanted = if is_full() { OPERATIONS_IN_FULL } else { OPERATIONS };
     let (mut kills, mut pauses) = (0, 0);
@@ -53,7 +53,7 @@ fn what_three_members_answer_is_linearizable_while_members_are_killed_and_stoppe
 }
 
 #[test]
-fn a_member_that_lost_the_others_says_whether_a_write_was_done() {
+fn a_member_without_a_leader_returns_outcome_unknown_or_no_leader() {
     let members = Members::start();
     let leader = members.leader();
     let (last, other) = ((leader + 1) % MEMBERS, (leader + 2) % MEMBERS);
@@ -63,20 +63,21 @@ fn a_member_that_lost_the_others_says_whether_a_write_was_done() {
     let process = members.take(leader);
     process.signal(Signal::STOP);
     client.send(format!("{set}\n"));
-    // The request is on its way to the leader then.
+    // Time for the member to forward the request to the leader.
     std::thread::sleep(Duration::from_millis(100));
     process.kill();
     assert_documented(&client.line().unwrap(), ErrorCode::OutcomeUnknown);
 
-    until("the others go on", || client.ask(&set).contains("ok").then_some(()));
+    until("the remaining members accept writes", || client.ask(&set).contains("ok").then_some(()));
     members.take(other).kill();
-    let refused =
-        until("the last one notices", || Some(client.ask(&set)).filter(|answer| answer.contains("no_leader")));
+    let refused = until("the last member reports that there is no leader", || {
+        Some(client.ask(&set)).filter(|answer| answer.contains("no_leader"))
+    });
     assert_documented(&refused, ErrorCode::NoLeader);
 }
 
 #[test]
-fn metrics_show_who_leads_and_which_entries_others_lack() {
+fn metrics_show_the_leader_and_the_lag_of_followers() {
     let members = Members::start();
     let leader = members.leader();
     let (lost, other) = ((leader + 1) % MEMBERS, (leader + 2) % MEMBERS);
@@ -85,7 +86,9 @@ fn metrics_show_who_leads_and_which_entries_others_lack() {
     };
     let of = |number| ["members", "leader"].map(|name| metric(number, name));
     let expected = [[3.0, 1.0], [3.0, 0.0], [3.0, 0.0]];
-    until("all know that three members vote", || ([leader, lost, other].map(of) == expected).then_some(()));
+    until("all members report three voters and one leader", || {
+        ([leader, lost, other].map(of) == expected).then_some(())
+    });
 
     members.take(lost).kill();
     let mut client = Wire::connect(members.addrs[leader]);
@@ -94,13 +97,13 @@ fn metrics_show_who_leads_and_which_entries_others_lack() {
     }
     let lacks = |number: usize| metric(leader, &format!("missing_entries{{member=\"{}\"}}", members.peers[number]));
     assert!(lacks(lost) >= 5.0);
-    until("the other one has all entries", || (lacks(other) == 0.0).then_some(()));
+    until("the running follower has all entries", || (lacks(other) == 0.0).then_some(()));
     let text = members.processes[other].read().unwrap().as_ref().unwrap().admin("/metrics").1;
-    assert!(!text.contains("kvs_replication_missing_entries"), "only the leader knows: {text}");
+    assert!(!text.contains("kvs_replication_missing_entries"), "only the leader reports the lag: {text}");
 }
 
 #[test]
-fn the_data_of_a_member_opens_only_as_a_member() {
+fn replicated_data_cannot_be_opened_without_replication() {
     let members = Members::start();
     members.take(1).stop();
     for arguments in [&["--data-dir", "1", "--addr", "127.0.0.1:0"][..], &["dump", "--data-dir", "1"]] {
@@ -110,9 +113,9 @@ fn the_data_of_a_member_opens_only_as_a_member() {
 }
 
 #[test]
-fn recover_lets_the_last_member_go_on_with_its_data() {
+fn recover_restarts_a_group_from_its_last_member() {
     let members = Members::start();
-    let ask = |request: Value| until("a request is done", || Client::new(&members, 0).ask(&request));
+    let ask = |request: Value| until("a request succeeds", || Client::new(&members, 0).ask(&request));
     ask(json!({"set": {"key": "k", "value": "v"}}));
     let last = members.leader();
     (0..MEMBERS).for_each(|number| members.take(number).kill());
@@ -128,9 +131,9 @@ fn recover_lets_the_last_member_go_on_with_its_data() {
     assert_eq!(ask(json!({"get": {"key": "k"}})), "v");
 }
 
-/// The page uses fixed ports, like its readers.
+/// Uses the fixed ports of docs/high-availability.md.
 #[test]
-fn the_first_commands_of_the_page_start_three_members() {
+fn the_documented_commands_start_three_members() {
     let page = include_str!("../../../docs/high-availability.md");
     let (_, rest) = page.split_once("```sh\n").unwrap();
     let (commands, _) = rest.split_once("```").unwrap();

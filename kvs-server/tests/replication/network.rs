@@ -1,8 +1,8 @@
-//! `Network`: a network for three members and a test, which can lose the packets from one member to another.
+//! `Network`: a network for three members, which can drop the packets from one member to another.
 //!
-//! Each member has a network namespace of its own. The test is the router between them and always reaches all of them.
-//! The namespaces have no names, so the kernel removes them with the last process that uses them.
-#![allow(clippy::unwrap_used, reason = "a test ends at the unexpected")]
+//! Each member has its own network namespace. The test is the router between the members, and can always reach all of
+//! them. The namespaces have no names, so the kernel removes them when their last process exits.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -14,7 +14,7 @@ use nix::sched::{CloneFlags, setns, unshare};
 
 use crate::group::MEMBERS;
 
-/// How long a connection may take.
+/// The timeout for establishing a connection.
 const PATIENCE: Duration = Duration::from_millis(500);
 
 pub(crate) struct Network {
@@ -22,7 +22,8 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    /// Moves this thread, and all threads and processes that it starts from now on, into a new network.
+    /// Moves this thread into a new network namespace. Threads and processes that it starts later inherit the
+    /// namespace.
     pub(crate) fn enter() -> Self {
         assert!(
             rustix::process::geteuid().is_root(),
@@ -68,7 +69,7 @@ impl Network {
         std::thread::scope(|scope| scope.spawn(enter_and_act).join().unwrap())
     }
 
-    /// Loses all packets from one member to another, or delivers them again.
+    /// Starts or stops dropping all packets from one member to another.
     pub(crate) fn lose(&self, (from, to): (usize, usize), is_lost: bool) {
         let change = if is_lost { "add" } else { "delete" };
         ip(&format!("rule {change} from {} to {} blackhole", Self::address(from), Self::address(to)));

@@ -1,4 +1,4 @@
-//! Three members that lose packets to each other while clients write.
+//! Clients write while the network drops packets between three members.
 
 use std::time::Instant;
 
@@ -7,7 +7,8 @@ use crate::group::{MEMBERS, Members};
 use crate::network::Network;
 use crate::support::{is_full, say};
 
-/// Which packets are lost: from one member to another. Member 0 leads at the beginning.
+/// The partitions, each with the directions (from, to) in which packets are dropped. Member 0 is the leader at the
+/// beginning.
 const LOSSES: [(&str, &[(usize, usize)]); 7] = [
     ("the leader is cut off", &[(0, 1), (1, 0), (0, 2), (2, 0)]),
     ("the leader receives nothing", &[(1, 0), (2, 0)]),
@@ -18,11 +19,11 @@ const LOSSES: [(&str, &[(usize, usize)]); 7] = [
     ("the leader receives nothing from one follower", &[(1, 0)]),
 ];
 const ROUNDS: usize = 2;
-/// How many writes are acknowledged during each loss, and after it.
+/// How many writes are acknowledged during each partition, and after it.
 const WRITES: usize = 2_000;
 
 #[test]
-fn what_three_members_answer_is_linearizable_while_their_network_loses_packets() {
+fn three_members_stay_linearizable_during_network_partitions() {
     if !is_full() {
         return say("lost packets: only with KVS_TORTURE=full");
     }
@@ -53,6 +54,6 @@ fn what_three_members_answer_is_linearizable_while_their_network_loses_packets()
             }
         });
     };
-    // The thread of the test may run other tests later, which need the network of the machine.
+    // Uses a new thread, because the test's thread may later run other tests, which need the host's network.
     std::thread::spawn(test).join().unwrap();
 }

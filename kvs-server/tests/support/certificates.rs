@@ -78,7 +78,7 @@ impl Files {
         files
     }
 
-    /// Replaces certificate and key, each by a rename, one after the other.
+    /// Replaces the certificate and then the key, each by an atomic rename.
     pub fn replace(&self, identity: &Identity) {
         for (path, text) in [(&self.cert, &identity.certificate), (&self.key, &identity.key)] {
             let new = path.with_extension("new");

@@ -51,10 +51,10 @@ pub fn assert_documented(answer: &str, code: ErrorCode) {
     assert!(fits(&expected.message, &found.message), "PROTOCOL.md says {:?}: {answer}", expected.message);
 }
 
-/// The responses that other tests produce.
+/// The documented responses that need a fault, and are therefore produced by other tests.
 pub fn shown_by_others() -> Vec<&'static str> {
     let lines = blocks("response").into_iter().flat_map(|(_, lines)| lines);
-    lines.map(|line| line.strip_prefix("< ").unwrap_or_else(|| panic!("no answer: {line}"))).collect()
+    lines.map(|line| line.strip_prefix("< ").unwrap_or_else(|| panic!("not a response: {line}"))).collect()
 }
 
 /// The error codes that occur only after a failure. A test produces and compares each of them.

@@ -3,7 +3,7 @@
     dead_code,
     clippy::unwrap_used,
     unreachable_pub,
-    reason = "each test file uses its part, and ends at the unexpected"
+    reason = "each test program uses only some helpers, and tests may panic"
 )]
 
 pub mod certificates;
@@ -237,7 +237,7 @@ pub fn http_get(addr: SocketAddr, path: &str) -> (u16, String) {
     (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
 }
 
-/// A server within the test's process, with an engine of the test.
+/// A server inside the test's process, with an engine that the test provides.
 pub struct Embedded {
     pub addr: SocketAddr,
     pub admin_addr: SocketAddr,
@@ -321,5 +321,5 @@ impl Wire {
 /// The error code in a response.
 pub fn code_of(line: &str) -> String {
     let value: serde_json::Value = serde_json::from_str(line).unwrap();
-    value["error"]["code"].as_str().unwrap_or_else(|| panic!("no error: {line}")).to_owned()
+    value["error"]["code"].as_str().unwrap_or_else(|| panic!("not an error: {line}")).to_owned()
 }

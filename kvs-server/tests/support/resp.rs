@@ -107,7 +107,7 @@ impl Client {
             ("_", "") => Reply::Null,
             ("*" | "~", length) => Reply::Array(items(length.parse().unwrap())),
             ("%", pairs) => Reply::Map(items(2 * pairs.parse::<usize>().unwrap())),
-            _ => panic!("no reply: {line:?}"),
+            _ => panic!("not a reply: {line:?}"),
         })
     }
 }
