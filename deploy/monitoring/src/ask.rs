@@ -8,7 +8,7 @@ use crate::dashboards;
 use crate::prometheus::{Api, Error};
 use crate::rules::{ALERTS, RECORDED, spelled};
 
-/// The results.
+/// The result of running all queries.
 #[derive(Debug, Default)]
 pub struct Asked {
     /// The number of queries.
@@ -61,7 +61,7 @@ pub fn everything(api: &Api, scale: u32, range: &str) -> Result<Asked, Error> {
     Ok(asked)
 }
 
-/// The selectors of series in an expression, except for those whose series must be absent.
+/// The series selectors in an expression, except those inside `absent` or `absent_over_time`.
 #[must_use]
 pub fn selectors(expression: &str) -> Vec<&str> {
     let is_part = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '_' | ':');

@@ -24,7 +24,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn panels_select_by_variables_and_say_what_they_show() {
+    fn panels_have_a_description_and_select_by_the_variables() {
         let mut names = BTreeSet::new();
         for dashboard in ALL {
             assert!(names.insert(dashboard.name), "{} comes twice", dashboard.name);
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn files_have_what_grafana_needs() {
+    fn dashboard_files_have_variables_ids_and_units() {
         for dashboard in ALL {
             let file: Value = serde_json::from_str(&dashboard.json()).unwrap();
             let variables: Vec<&str> =
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn links_keep_what_is_chosen_within_one_job_alone() {
+    fn links_pass_variables_only_to_dashboards_of_the_same_job() {
         let files = ALL.iter().map(|dashboard| serde_json::from_str(&dashboard.json()).unwrap());
         let files: Vec<(&str, Value)> = ALL.iter().map(|dashboard| dashboard.job).zip(files).collect();
         for (job, from) in &files {

@@ -8,7 +8,7 @@ use crate::dashboards;
 use crate::metrics::{PROCESS, uses};
 use crate::rules::{ALERTS, RECORDED, RUNBOOKS, Severity};
 
-/// The document.
+/// The text of docs/metrics.md.
 #[must_use]
 pub fn metrics() -> String {
     let mut text = String::from(
@@ -42,7 +42,7 @@ pub fn metrics() -> String {
     text
 }
 
-/// The page with the pictures.
+/// The text of docs/dashboards.md.
 #[must_use]
 pub fn dashboards() -> String {
     let mut text = String::from(

@@ -6,7 +6,7 @@ const HEADER: &str = "# Made by deploy/generate; change its source instead.\n";
 /// The chart that installs the rules and dashboards.
 const CHART: &str = "charts/kvs-operator/files";
 
-/// The files.
+/// The path and the content of each generated file.
 #[must_use]
 pub fn files() -> Vec<(String, String)> {
     let rules = format!("{HEADER}{}", rules::rule_file(1));

@@ -13,7 +13,7 @@ use crate::rules::{ALERTS, Alert, RECORDED};
 
 /// The page with a section for each alert.
 const RUNBOOKS: &str = include_str!("../../../docs/runbooks.md");
-/// The sections that each page has.
+/// The parts that the runbook of each alert must have.
 const SECTIONS: [&str; 4] = ["Meaning", "Impact", "Diagnosis", "Mitigation"];
 /// Metrics without a panel or an alert, for manual queries.
 const BY_HAND: [&str; 3] =
@@ -93,8 +93,8 @@ fn unused_metrics() -> Vec<String> {
     problems
 }
 
-/// Thresholds for quantiles that are not a bucket boundary of the histogram. Within a bucket, a quantile is only an
-/// estimate.
+/// Finds thresholds for quantiles that are not a bucket boundary of the histogram. Within a bucket, a quantile is only
+/// an estimate.
 fn between_bounds(expression: &str) -> Vec<&str> {
     let mut found = Vec::new();
     for part in expression.split("histogram_quantile(").skip(1) {
@@ -185,23 +185,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_wrong() {
+    fn the_sources_have_no_problems() {
         assert_eq!(problems(), Vec::<String>::new());
     }
 
     #[test]
-    fn a_threshold_within_a_bucket_is_noticed() {
+    fn a_threshold_between_bucket_bounds_is_reported() {
         let asks = |threshold| {
             let p99 = "histogram_quantile(0.99, sum by (pod, le) (rate(kvs_wal_fsync_duration_seconds_bucket[@5m])))";
             format!("{p99} > {threshold} and up == 1")
         };
-        // Syncs of 60 ms would all be "longer than 100 ms".
+        // With a threshold of 0.1, fsyncs of 60 ms would be estimated as longer than 100 ms.
         assert_eq!(between_bounds(&asks("0.1")), ["0.1"]);
         assert_eq!(between_bounds(&asks("0.1024")), Vec::<&str>::new());
     }
 
     #[test]
-    fn an_empty_section_and_a_page_of_nobody_are_noticed() {
+    fn an_empty_section_and_a_runbook_without_an_alert_are_reported() {
         let damaged = RUNBOOKS.replacen("**Impact.** Clients of this store can't read or write.", "**Impact.**\n\n", 1);
         assert!(pages(&damaged).iter().any(|problem| problem.contains("KvsDown: Impact")), "{:?}", pages(&damaged));
         let more = format!("{RUNBOOKS}\n## KvsNobody\n\ntext\n");

@@ -47,7 +47,7 @@ fn main() -> ExitCode {
     match run(CommandLine::parse().command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // If standard error is closed, the exit code says enough.
+            // If standard error is closed, the exit code still reports the failure.
             let _ = writeln!(io::stderr(), "kvs-monitoring: {error}");
             ExitCode::FAILURE
         }

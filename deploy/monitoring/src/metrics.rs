@@ -51,7 +51,7 @@ pub fn uses(expression: &str, metric: &Metric) -> bool {
 /// The upper bound of a bucket of a histogram, as it appears in the label `le`.
 ///
 /// # Panics
-/// If the histogram or bucket does not exist. Every test finds this bug.
+/// If the histogram or bucket does not exist. The tests catch such a bug.
 #[must_use]
 pub fn bucket(name: &str, number: u16) -> String {
     let metric = all().find(|metric| metric.name == name).expect("the histogram is in the catalogue");
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_found_and_unknown_ones_told() {
+    fn metric_names_are_extracted_and_unknown_ones_reported() {
         let expression =
             "sum by (pod) (rate(kvs_wal_fsync_duration_seconds_bucket{job=\"kvs-server\"}[5m])) / kvs:ratio > up";
         assert_eq!(
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn buckets_are_spelled_as_they_are_exported() {
+    fn bucket_bounds_are_formatted_as_exported() {
         assert_eq!(bucket("kvs_request_duration_seconds", 0), "0.00001");
         assert_eq!(bucket("kvs_request_duration_seconds", 13), "0.08192");
     }

@@ -169,7 +169,7 @@ fn draw_times(svg: &mut String, (from, to): (f64, f64)) {
     }
 }
 
-/// The series sorted by name. If there are more than can be named, the largest come first.
+/// The series in legend order. If the legend cannot list all of them, the largest come first.
 fn in_order(found: &[(String, Series)]) -> Vec<&(String, Series)> {
     let most = |(_, series): &(String, Series)| series.points.iter().map(|(_, value)| *value).fold(0.0, f64::max);
     let mut order: Vec<_> = found.iter().collect();

@@ -67,7 +67,7 @@ pub fn tool(program: &'static str) -> Result<PathBuf, Error> {
 pub struct Target {
     /// `kvs-server` or `kvs-operator`.
     pub job: &'static str,
-    /// The name of its pod. Without a number at its end, the pod is the first one of the store with this name.
+    /// The name of its pod. A name without a trailing number stands for pod 0 of the store with that name.
     pub pod: String,
     /// The address of its metrics.
     pub addr: SocketAddr,

@@ -24,7 +24,7 @@ pub const RUNBOOKS: &str = "docs/runbooks.md";
 /// How soon an administrator must react.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Severity {
-    /// Now: clients notice, or data is in danger.
+    /// Immediately: clients are affected, or data is in danger.
     Page,
     /// In working hours.
     Ticket,
@@ -89,7 +89,7 @@ impl By {
     /// Parses the name of a label set in an expression, such as `server` in `by (%server, le)`.
     ///
     /// # Panics
-    /// If the name is unknown. Every test finds this bug.
+    /// If the name is unknown. The tests catch such a bug.
     fn of_word(word: &str) -> Self {
         match word {
             "server" => Self::Server,
@@ -247,7 +247,7 @@ pub fn spelled(expression: &str, scale: u32) -> String {
 /// Divides a duration such as `5m` by `scale`, in Prometheus' format.
 ///
 /// # Panics
-/// If the text is not a duration. Every test finds this bug.
+/// If the text is not a duration. The tests catch such a bug.
 #[must_use]
 pub fn duration(text: &str, scale: u32) -> String {
     if scale == 1 {
@@ -259,7 +259,7 @@ pub fn duration(text: &str, scale: u32) -> String {
 /// A duration such as `5m` in milliseconds.
 ///
 /// # Panics
-/// If the text is not a duration. Every test finds this bug.
+/// If the text is not a duration. The tests catch such a bug.
 #[must_use]
 pub fn milliseconds(text: &str) -> u64 {
     let (number, unit) = text.split_at(text.len() - 1);
@@ -279,7 +279,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_divided_labels_are_spelled_and_nothing_else() {
+    fn expressions_get_scaled_times_and_expanded_labels() {
         let text = "rate(x{le=\"0.5\"}[@5m]) > 14.4 * 0.001 and time() - y < #3600";
         assert_eq!(spelled(text, 1), "rate(x{le=\"0.5\"}[5m]) > 14.4 * 0.001 and time() - y < 3600");
         assert_eq!(spelled(text, 60), "rate(x{le=\"0.5\"}[5000ms]) > 14.4 * 0.001 and time() - y < 60");
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn company_holds_both_ways() {
+    fn the_relation_between_alerts_is_symmetric() {
         assert!(company("KvsLatencyBudgetBurn").contains("KvsFsyncSlow"), "the other alert names it");
         for alert in ALERTS {
             let company_of_it = company(alert.name);

@@ -75,7 +75,7 @@ fn stores() -> reflector::Store<KvsStore> {
 }
 
 #[test]
-fn every_query_answers_and_the_metrics_are_well_formed_under_load() {
+fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
     let folder = tempdir().unwrap();
     let drawn = std::env::var_os("KVS_PICTURES");
     let arguments = [
@@ -176,14 +176,15 @@ fn every_query_answers_and_the_metrics_are_well_formed_under_load() {
     let mut text = String::new();
     for _ in 0..SCRAPES {
         let begin = Instant::now();
-        text = get(server.admin_addr, "/metrics").unwrap_or_else(|| panic!("no answer; its log: {}", server.log()));
+        text = get(server.admin_addr, "/metrics")
+            .unwrap_or_else(|| panic!("no response; the server's log: {}", server.log()));
         took.push(begin.elapsed());
     }
     took.sort();
     let series = text.lines().filter(|line| !line.starts_with('#')).count();
     assert!(series <= MAX_SERIES, "{series} series");
-    assert_eq!(judge(&text), "", "of the server's metrics");
-    assert_eq!(judge(&get(operator.addr, "/metrics").unwrap()), "", "of the operator's metrics");
+    assert_eq!(judge(&text), "", "promtool rejects the server's metrics");
+    assert_eq!(judge(&get(operator.addr, "/metrics").unwrap()), "", "promtool rejects the operator's metrics");
     say(&format!(
         "{questions} queries; {series} series of a server; a scrape under load takes {:.1} ms, p99 {:.1} ms",
         took[SCRAPES / 2].as_secs_f64() * 1e3,

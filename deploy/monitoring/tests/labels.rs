@@ -34,7 +34,7 @@ fn dropped(rules: &Value, source: &str) -> Vec<[String; 2]> {
     drops.map(|rule| [&rule[source][0], &rule["regex"]].map(|word| word.as_str().unwrap().to_owned())).collect()
 }
 
-/// The rules of the PodMonitor as the operator builds them. The operator's golden files guarantee that they are equal.
+/// The relabelling rules of the operator's PodMonitor, from a golden file of the operator's tests.
 fn rules_of_monitor() -> Value {
     let monitor = yaml("../../kvs-operator/tests/golden/secured/pod-monitor.yaml");
     monitor["spec"]["podMetricsEndpoints"][0]["relabelings"].clone()
@@ -66,7 +66,7 @@ fn assert_has(labels: &BTreeMap<String, String>, by: By) {
 }
 
 #[test]
-fn both_ways_to_scrape_give_a_server_the_same_labels() {
+fn pod_monitor_and_plain_prometheus_set_the_same_labels() {
     let mut of_monitor = labels(&rules_of_monitor(), ["sourceLabels", "targetLabel"]);
     of_monitor.extend(OF_PROMETHEUS_OPERATOR.map(|(label, source)| (label.to_owned(), source.to_owned())));
     assert_eq!(of_monitor, of_plain_prometheus("kvs-server"));
@@ -76,7 +76,7 @@ fn both_ways_to_scrape_give_a_server_the_same_labels() {
 }
 
 #[test]
-fn neither_way_scrapes_a_pod_before_its_server_can_run() {
+fn pod_monitor_and_plain_prometheus_skip_pending_pods() {
     let of_monitor = dropped(&rules_of_monitor(), "sourceLabels");
     assert_eq!(of_monitor, [["__meta_kubernetes_pod_phase", "Pending"]]);
     assert_eq!(of_monitor, dropped(&rules_of_plain_prometheus("kvs-server"), "source_labels"));

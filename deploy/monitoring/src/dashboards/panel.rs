@@ -13,7 +13,7 @@ pub struct Dashboard {
     pub description: &'static str,
     /// The default of the variable `job`.
     pub job: &'static str,
-    /// The labels with a variable, in order from namespace to pod.
+    /// The labels that have a dashboard variable, in order from namespace to pod.
     pub labels: &'static [&'static str],
     /// A metric that all targets have. Its labels provide the values of the variables.
     pub lists: &'static str,
@@ -73,7 +73,7 @@ pub struct Panel {
     pub description: &'static str,
     /// Its unit.
     pub scale: Scale,
-    /// How they are shown.
+    /// How its series are shown.
     pub look: Look,
     /// The queries, each with the legend of its series.
     pub queries: &'static [(&'static str, &'static str)],
@@ -110,7 +110,7 @@ pub(super) const fn heat_map(
     Panel { look: Look::HeatMap, ..lines(title, Scale::Seconds, queries, description) }
 }
 
-/// The jobs whose targets dashboards show.
+/// The Prometheus jobs that have dashboards.
 const JOBS: [&str; 2] = ["kvs-operator", "kvs-server"];
 
 /// The range for rates, which Grafana replaces by a duration.

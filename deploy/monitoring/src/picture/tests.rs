@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn each_picture_of_the_documents_shows_every_panel() {
+fn each_picture_in_docs_shows_every_panel() {
     for dashboard in crate::dashboards::ALL {
         let path = format!("{}/../../docs/pictures/{}.svg", env!("CARGO_MANIFEST_DIR"), dashboard.name);
         let picture = std::fs::read_to_string(path).unwrap();
@@ -16,7 +16,7 @@ fn each_picture_of_the_documents_shows_every_panel() {
 }
 
 #[test]
-fn a_name_is_given_to_what_is_seen() {
+fn a_full_legend_lists_the_largest_series() {
     let series = |number: usize| {
         let points = vec![(1.0, 0.0), (2.0, if number == 8 { 5.0 } else { 0.0 })];
         (
@@ -46,7 +46,7 @@ fn scales_have_round_steps() {
 }
 
 #[test]
-fn a_bucket_lies_below_its_bound() {
+fn a_heat_map_cell_is_drawn_below_its_bucket_bound() {
     let bucket = |bound: &str, count| {
         (bound.to_owned(), Series { labels: serde_json::Map::default(), points: vec![(1.0, count)] })
     };
@@ -60,7 +60,7 @@ fn a_bucket_lies_below_its_bound() {
 }
 
 #[test]
-fn numbers_are_short() {
+fn numbers_are_formatted_with_short_units() {
     for (value, scale, text) in [
         (0.0, Scale::Count, "0"),
         (12_345.0, Scale::Rate, "12.3 k/s"),

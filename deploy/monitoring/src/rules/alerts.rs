@@ -171,7 +171,7 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsQuorumAtRisk",
         severity: Ticket,
         by: Store,
-        // A member is missing for less time in a rolling update.
+        // During a rolling update, a member is missing for less than the waiting time.
         expression: "min by (%store) (kvs_replication_spare_members and kvs_replication_members > 1) == 0",
         wait: "10m",
         summary: "A replicated store stops if it loses another member.",
@@ -192,7 +192,7 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsErrorBudgetBurn",
         severity: Page,
         by: Store,
-        // One of few requests is a large share, so the alert needs ten.
+        // With little traffic, a single failure is a large share, so the alert needs at least ten failures.
         expression: "(kvs:requests_failed:ratio_rate1h > 14.4 * 0.001 and kvs:requests_failed:ratio_rate5m > 14.4 * \
                      0.001 and kvs:requests_failed:increase1h >= 10) or (kvs:requests_failed:ratio_rate6h > 6 * 0.001 \
                      and kvs:requests_failed:ratio_rate30m > 6 * 0.001 and kvs:requests_failed:increase6h >= 10)",
@@ -276,7 +276,7 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsFsyncVerySlow",
         severity: Page,
         by: Server,
-        // One of few fsyncs is a large share, so the alert needs ten.
+        // With few fsyncs, a single slow one is a large share, so the alert needs at least ten slow fsyncs.
         expression: "histogram_quantile(0.99, sum by (%server, le) (rate(kvs_wal_fsync_duration_seconds_bucket[@5m]))) \
                      > 0.4096 and sum by (%server) (increase(kvs_wal_fsync_duration_seconds_count[@1h])) - sum by \
                      (%server) (increase(kvs_wal_fsync_duration_seconds_bucket{le=\"0.4096\"}[@1h])) >= 10",
@@ -444,8 +444,8 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsCpuSaturated",
         severity: Ticket,
         by: Server,
-        // Request durations start when the server has read the request. With the pool inline, only this metric shows
-        // the wait before.
+        // Request durations start when the server has read the request. With the pool `inline`, only this metric shows
+        // how long requests wait before that.
         expression: "histogram_quantile(0.9, sum by (%server, le) (rate(kvs_timer_delay_seconds_bucket[@5m]))) > 0.05",
         wait: "10m",
         summary: "A server gets too little CPU time.",

@@ -1,5 +1,5 @@
 //! The recording rules for the burn-rate alerts: the share and the number of failed and slow requests of each store.
-//! The alerts also need the number because a share of few requests says little.
+//! The alerts also need the number, because a share is not meaningful when there are few requests.
 
 use super::Recorded;
 

@@ -1,6 +1,7 @@
-//! Generates the tests for `promtool test rules` from tests/stories.yaml. Each alert has at least two stories. In the
-//! first one it fires with its shipped times, together only with alerts that it names. In the second one, near the
-//! threshold, it does not fire.
+//! Generates the tests for `promtool test rules` from the test cases ("stories") in tests/stories.yaml.
+//!
+//! Each alert has at least two test cases. In the first, the alert fires with its shipped times, and only related
+//! alerts may fire with it. In the second, the series stay just short of the threshold, and the alert does not fire.
 
 use std::collections::BTreeMap;
 
@@ -10,18 +11,18 @@ use serde_yaml::Mapping;
 use super::{ALERTS, Alert, company, runbook};
 
 const STORIES: &str = include_str!("../../tests/stories.yaml");
-/// The labels of a server's pod in a story.
+/// The labels of a server's pod in a test case.
 const POD: &str = r#"job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0""#;
-/// The labels of a server in a story.
+/// The labels of a server in a test case.
 const SERVER: &str = r#"job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090""#;
-/// The labels of an operator in a story.
+/// The labels of an operator in a test case.
 const OPERATOR: &str = r#"job="kvs-operator",namespace="kvs-system",pod="kvs-operator-0",instance="10.0.0.2:9090""#;
 
-/// A story: series, and whether an alert fires with them.
+/// A test case: input series, and whether an alert fires for them.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Story {
-    /// The title of a further story.
+    /// The title of an additional test case.
     what: Option<String>,
     /// The time of the check.
     at: String,
@@ -71,7 +72,7 @@ struct Firing {
 /// The test file for a rule file with this name in the same directory.
 ///
 /// # Panics
-/// If an alert has no stories, or a story has no alert. Every test finds this bug.
+/// If an alert has no stories, or a story has no alert. The tests catch such a bug.
 #[must_use]
 pub fn unit_tests(rule_file: &'static str) -> String {
     let mut stories: BTreeMap<String, Vec<Story>> = serde_yaml::from_str(STORIES).expect("the stories are YAML");

@@ -18,7 +18,7 @@ pub const CLIENTS: &[Fault] = &[
         server: |scene| plain(scene, "few-descriptors", &[]),
         begin: |server| {
             let idle: Vec<TcpStream> = (0..100).map(|_| TcpStream::connect(server.addr).unwrap()).collect();
-            support::until("all are accepted", || {
+            support::until("all connections are accepted", || {
                 (server.metric("kvs_connections{listener=\"client\"}") >= 100.0).then_some(())
             });
             // Nearly all allowed descriptors are in use.
@@ -37,9 +37,8 @@ pub const CLIENTS: &[Fault] = &[
         begin: |server| {
             let half = format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{}", "v".repeat(900_000));
             let mut senders = Vec::new();
-            // Send the requests one after the other: a refused request releases the memory that its first half had
-            // taken.
-            support::until("half requests take the memory", || {
+            // Sends the incomplete requests one at a time, because a refused request releases its memory.
+            support::until("incomplete requests fill the memory", || {
                 let mut stream = TcpStream::connect(server.addr).ok()?;
                 stream.set_write_timeout(Some(Duration::from_secs(1))).ok()?;
                 let _ = stream.write_all(half.as_bytes());

@@ -19,7 +19,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::Server;
 
-/// Sets at this rate per second.
+/// A load of `rate` sets per second.
 pub fn paced_sets(rate: f64) -> Group {
     Group::sets(2, 1, 100).at(Pace::PerSecond(rate))
 }
@@ -131,7 +131,7 @@ pub fn flip_a_bit(folder: &Path, bytes: &[u8]) {
             return file.sync_all().unwrap();
         }
     }
-    panic!("no file of {} holds the bytes", folder.display());
+    panic!("no file in {} contains the bytes", folder.display());
 }
 
 /// Creates a certificate and its key. The certificate expires at midnight of a day in the notation of `date`.

@@ -330,7 +330,7 @@ const SERVERS: &[Fault] = &[
         alerts: &["KvsCertificateExpires"],
         end: stays,
         server: |scene| with_certificate(scene, "old-certificate", "tomorrow"),
-        // The certificate is old from the start, so there is nothing to do.
+        // The certificate is about to expire from the start, so there is nothing to do.
         begin: |_| Box::new(()),
     },
     Fault {

@@ -40,7 +40,7 @@ const CALM: Duration = Duration::from_secs(4);
 const AFTERWARDS: Duration = Duration::from_secs(20);
 /// Alerts with ranges of hours or days. They resolve only minutes after their fault, even with scaled times.
 const LOOK_FAR_BACK: [&str; 3] = ["KvsErrorBudgetSlowBurn", "KvsLatencyBudgetSlowBurn", "KvsRestartsOften"];
-/// Alerts that no server raises. Each has its own test below.
+/// Alerts that are not about a single server. Separate tests cover them.
 const OF_NO_SERVER: [&str; 13] = [
     "KvsMetricsAbsent",
     "KvsStoreUnwatched",
@@ -86,7 +86,7 @@ fn machine_is_overloaded() -> bool {
 fn machine_is_too_slow(prometheus: &Prometheus) -> bool {
     let slow = prometheus.api.query("max(max_over_time(scrape_duration_seconds[15s])) > 0.4").unwrap();
     if let Some(series) = slow.first() {
-        say(&format!("a scrape took {:.1} s: the machine is busy with something else", series.points[0].1));
+        say(&format!("a scrape took {:.1} s, so the machine is overloaded", series.points[0].1));
     }
     !slow.is_empty()
 }
@@ -105,13 +105,13 @@ struct Run<'a> {
     raised: BTreeMap<(&'static str, &'static str), Duration>,
     /// All alerts that fired, with their server.
     seen: BTreeSet<(String, String)>,
-    /// Those alerts of severity ticket that no alert of the server's fault names.
+    /// Alerts of severity ticket that fired although they are unrelated to the fault of their server.
     strangers: BTreeSet<(String, String)>,
 }
 
 impl Run<'_> {
-    /// Checks the firing alerts once. Fails if an alert belongs to no fault, or if a page is not named by an alert of
-    /// the fault.
+    /// Checks the firing alerts once. Fails if an alert belongs to no fault, or if an alert of severity page is
+    /// unrelated to the fault of its server.
     fn watch(&mut self) {
         for alert in self.prometheus.api.firing().unwrap() {
             let (store, name) = (alert.label("kvsstore").to_owned(), alert.label("alertname").to_owned());
@@ -133,11 +133,11 @@ impl Run<'_> {
                 let is_page = alert.label("severity") == Severity::Page.as_str();
                 assert!(
                     is_known || !is_page,
-                    "{name} pages for {store}, and {:?} don't name it: {alert:?}",
+                    "{name} pages for {store}, but is unrelated to {:?}: {alert:?}",
                     fault.alerts
                 );
-                // Many faults raise additional tickets on small servers with little load. They are only printed,
-                // because a ticket wakes nobody.
+                // On small servers with little load, many faults raise additional tickets. Tickets do not page an
+                // administrator, so they are only printed.
                 if !is_known {
                     self.strangers.insert((fault.name.to_owned(), name.clone()));
                 }
@@ -187,7 +187,7 @@ impl Run<'_> {
             ));
         }
         for (name, ticket) in &self.strangers {
-            say(&format!("{name:18} {ticket:26} is a ticket that no alert of the fault names"));
+            say(&format!("{name:18} {ticket:26} is a ticket that is unrelated to the fault"));
         }
     }
 }
@@ -210,14 +210,14 @@ fn prove(faults: &[&Fault]) {
     targets.push(operator.target());
     let prometheus = Prometheus::start(folder.path(), &targets, &rule_file(SCALE)).unwrap();
 
-    // A certificate is old from the start. Other alerts, such as those about missing targets before the first scrapes,
-    // must resolve first.
+    // Certificate alerts fire from the start. All other alerts must resolve first, such as those about missing targets
+    // before the first scrapes.
     let is_usual = |alert: &Series| {
         alert.label("kvsstore").ends_with("-certificate")
             || OF_THE_MACHINE.contains(&alert.label("alertname"))
             || UNREACHABLE.contains(&alert.label("alertname")) && machine_is_too_slow(&prometheus)
     };
-    until("all is well", || prometheus.api.firing().unwrap().iter().all(is_usual).then_some(()));
+    until("no alert fires", || prometheus.api.firing().unwrap().iter().all(is_usual).then_some(()));
     let calm_until = Instant::now() + CALM;
     while Instant::now() < calm_until {
         for alert in prometheus.api.firing().unwrap() {
@@ -246,7 +246,7 @@ fn prove(faults: &[&Fault]) {
     while !run.missing().is_empty() {
         run.watch();
         let missing = run.missing();
-        assert!(last.elapsed() < PATIENCE, "no alert for {missing:?}; there are {:?}", run.seen);
+        assert!(last.elapsed() < PATIENCE, "these alerts did not fire: {missing:?}; these did: {:?}", run.seen);
         std::thread::sleep(Duration::from_millis(100));
     }
     let until_then = Instant::now() + if is_full() { AFTERWARDS } else { Duration::from_secs(2) };
@@ -273,10 +273,14 @@ fn prove(faults: &[&Fault]) {
             firing.iter().any(|found| found.label("alertname") == *alert && is_of(found))
         };
         let left: Vec<_> = ended.iter().filter(|one| fires(one)).collect();
-        assert!(last.elapsed() + Duration::from_secs(1) < PATIENCE, "still there: {left:?}");
+        assert!(last.elapsed() + Duration::from_secs(1) < PATIENCE, "still firing: {left:?}");
         left.is_empty().then_some(())
     });
-    say(&format!("{} alerts ended within {:.1} s of their faults", ended.len(), last.elapsed().as_secs_f64()));
+    say(&format!(
+        "{} alerts resolved within {:.1} s after their faults ended",
+        ended.len(),
+        last.elapsed().as_secs_f64()
+    ));
 }
 
 #[test]
@@ -290,10 +294,10 @@ fn each_fault_raises_its_alerts_and_no_other() {
     prove(&faults::all().filter(wanted).collect::<Vec<_>>());
 }
 
-/// These faults run one at a time, because they leave no CPU time for others. That takes long, so only the long version
+/// These faults run apart from the others, because they use all CPU time. That takes long, so only the long version
 /// runs them.
 #[test]
-fn hungry_clients_raise_their_alerts_and_no_other() {
+fn overloading_clients_raise_their_alerts_and_no_other() {
     if is_full() {
         prove(&faults::all().filter(|fault| HUNGRY.contains(&fault.name)).collect::<Vec<_>>());
     }
@@ -334,7 +338,7 @@ fn operators_in_trouble_raise_their_alerts_and_no_other() {
     let prometheus = Prometheus::start(folder.path(), &targets, &rule_file(SCALE)).unwrap();
     let expect = |wanted: &[&str]| {
         let began = Instant::now();
-        let what = if wanted.is_empty() { "all is well".to_owned() } else { format!("{wanted:?} fire") };
+        let what = if wanted.is_empty() { "no alert fires".to_owned() } else { format!("{wanted:?} fire") };
         until(&what, || {
             let firing = prometheus.api.firing().unwrap();
             let names: BTreeSet<&str> = firing.iter().map(|alert| alert.label("alertname")).collect();
@@ -348,7 +352,7 @@ fn operators_in_trouble_raise_their_alerts_and_no_other() {
                         || is_known
                         || !is_page
                         || UNREACHABLE.contains(&name) && machine_is_too_slow(&prometheus),
-                    "{name} pages, and {wanted:?} don't name it: {alert:?}"
+                    "{name} pages, but is unrelated to {wanted:?}: {alert:?}"
                 );
             }
             let is_well = names.iter().all(|name| OF_THE_MACHINE.contains(name));
@@ -427,7 +431,7 @@ fn operators_in_trouble_raise_their_alerts_and_no_other() {
 }
 
 #[test]
-fn each_rule_passes_its_own_tests() {
+fn the_rules_pass_the_promtool_tests() {
     let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("rules");
     for arguments in [["check", "rules", "kvs.rules.yaml"], ["test", "rules", "kvs.test.yaml"]] {
         let output = Command::new(tool("promtool").unwrap()).current_dir(&rules).args(arguments).output().unwrap();

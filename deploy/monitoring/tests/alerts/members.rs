@@ -13,15 +13,16 @@ use crate::support::{Background, Server, until};
 use crate::{OF_GROUPS, SCALE};
 
 #[test]
-fn members_in_trouble_raise_their_alerts() {
+fn failed_members_raise_the_replication_alerts() {
     let folder = tempdir().unwrap();
     let mut group = Server::group(["member-0", "member-1", "member-2"]);
     let prometheus =
         Prometheus::start(folder.path(), &group.each_ref().map(Server::target), &rule_file(SCALE)).unwrap();
     let is_firing = |name: &str| prometheus.api.firing().unwrap().iter().any(|alert| alert.label("alertname") == name);
 
-    // The leader comes first.
-    let leader = until("a member leads", || group.iter().position(|one| one.metric("kvs_replication_leader ") == 1.0));
+    // Moves the leader to the front of the group.
+    let leader =
+        until("a leader is elected", || group.iter().position(|one| one.metric("kvs_replication_leader ") == 1.0));
     group.swap(0, leader);
     let [leader, paused, killed] = &mut group;
     assert!(!OF_GROUPS.into_iter().any(is_firing));
@@ -33,8 +34,8 @@ fn members_in_trouble_raise_their_alerts() {
     drop(writes);
 
     killed.kill();
-    // Without a leader, a response takes 2 s, which is the whole range of the scaled rule. Clients with different rests
-    // get errors at all times.
+    // Without a leader, a response takes 2 s, which is the whole range of the scaled rule. The clients pause for
+    // different times, so that errors occur continuously.
     let reads = (0..8).map(|number| {
         Insisting::start(leader.addr, "{\"get\":{\"key\":\"k\"}}\n", 1, Duration::from_millis(100 * number))
     });
@@ -43,6 +44,6 @@ fn members_in_trouble_raise_their_alerts() {
 
     paused.signal(Signal::CONT);
     killed.run();
-    until("all is well", || (!OF_GROUPS.into_iter().any(is_firing)).then_some(()));
+    until("the replication alerts resolve", || (!OF_GROUPS.into_iter().any(is_firing)).then_some(()));
     drop(reads);
 }

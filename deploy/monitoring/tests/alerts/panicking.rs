@@ -29,7 +29,7 @@ pub fn server(name: &'static str) -> Server {
     let asked = stop.clone();
     let engine = BeforeEach::new(|operation| {
         let is_meant = matches!(operation, Operation::Set { key, .. } if key == b"panic");
-        assert!(!is_meant, "a panic that a test wants");
+        assert!(!is_meant, "a deliberate panic");
     });
     std::thread::spawn(move || server.serve(engine, &asked));
     Server::of_thread(name, addr, admin_addr, Box::new(Ends(stop)))

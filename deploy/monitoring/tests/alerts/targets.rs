@@ -14,10 +14,10 @@ use crate::SCALE;
 use crate::support::{Operator, Server, until};
 
 #[test]
-fn a_prometheus_without_servers_says_so() {
+fn missing_server_targets_raise_metrics_absent() {
     let folder = tempdir().unwrap();
     let operator = Operator::start();
-    // One store should have a target.
+    // The operator reports one ready store, so Prometheus should have a server target.
     operator.metrics.count_stores_of(ready_stores(1));
     let prometheus = Prometheus::start(folder.path(), &[operator.target()], &rule_file(SCALE)).unwrap();
     until_it_fires(&prometheus, "KvsMetricsAbsent");
@@ -25,7 +25,7 @@ fn a_prometheus_without_servers_says_so() {
 
 /// Only in the long version, like the next test, because both take long.
 #[test]
-fn a_prometheus_without_operators_says_so() {
+fn missing_operator_targets_raise_metrics_absent() {
     if !is_full() {
         return;
     }
@@ -37,7 +37,7 @@ fn a_prometheus_without_operators_says_so() {
 }
 
 #[test]
-fn a_store_that_is_no_target_any_more_is_named() {
+fn a_store_that_loses_its_target_raises_store_unwatched() {
     if !is_full() {
         return;
     }
@@ -72,14 +72,14 @@ fn a_store_that_is_no_target_any_more_is_named() {
         operator.addr
     );
     let prometheus = Prometheus::start_with(folder.path(), &configuration).unwrap();
-    until("both are targets", || {
+    until("both servers are scraped", || {
         (prometheus.api.query("up{job=\"kvs-server\"} == 1").unwrap().len() == 2).then_some(())
     });
     watch(&servers[..1]);
     let alert = until_it_fires(&prometheus, "KvsStoreUnwatched");
     assert_eq!(alert.label("kvsstore"), "forgotten", "{alert:?}");
     watch(&servers);
-    until("it is watched again", || {
+    until("the alert resolves", || {
         let firing = prometheus.api.firing().unwrap();
         firing.iter().all(|alert| alert.label("alertname") != "KvsStoreUnwatched").then_some(())
     });

@@ -318,7 +318,7 @@ impl OperatorProcess {
         self.child = Some(command.spawn().unwrap());
         until(&format!("the operator {} is ready", self.name), || {
             let ended = self.child.as_mut().unwrap().try_wait().unwrap();
-            assert!(ended.is_none(), "it ended: {}", self.log());
+            assert!(ended.is_none(), "the operator exited: {}", self.log());
             get(self.addr, "/readyz").filter(|text| text == "ok\n")
         });
     }
@@ -326,7 +326,7 @@ impl OperatorProcess {
     /// Waits until the process has exited.
     pub fn wait(&mut self) {
         let mut child = self.child.take().unwrap();
-        until(&format!("the operator {} ends", self.name), || child.try_wait().unwrap());
+        until(&format!("the operator {} exits", self.name), || child.try_wait().unwrap());
     }
 
     pub fn kill(&mut self) {

@@ -41,7 +41,7 @@ pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
         if let Some(found) = look() {
             return found;
         }
-        assert!(Instant::now() < deadline, "waited {PATIENCE:?} in vain: {what}");
+        assert!(Instant::now() < deadline, "timed out after {PATIENCE:?}: {what}");
         std::thread::sleep(Duration::from_millis(50));
     }
 }
@@ -128,7 +128,7 @@ impl Server {
             Self::start(names[number], None, None, &arguments)
         };
         let mut group = [0, 1, 2].map(start);
-        // None is ready before the others run.
+        // Starts the members in parallel, because a member is not ready until the others run.
         std::thread::scope(|scope| group.iter_mut().for_each(|server| drop(scope.spawn(|| server.run()))));
         group
     }
@@ -291,7 +291,7 @@ impl Background {
         Self::run(addr, wire, None, groups)
     }
 
-    /// The same with values of this size.
+    /// Like `start`, with values of this size.
     pub fn with_values(addr: SocketAddr, wire: Wire, value_bytes: usize, groups: Vec<Group>) -> Self {
         Self::run(addr, wire, Some(value_bytes), groups)
     }
@@ -339,7 +339,7 @@ impl Operator {
         Self { metrics, addr, answers }
     }
 
-    /// From now on, closes every connection without a response.
+    /// Closes all later connections without a response.
     pub fn goes_away(&self) {
         self.answers.store(false, Ordering::SeqCst);
     }
