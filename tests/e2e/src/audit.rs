@@ -13,7 +13,7 @@ use crate::waiting::{NotYet, until};
 
 /// The time without a write after which the operator has finished its work.
 const CALM: Duration = Duration::from_secs(2);
-/// The time limit for waiting until then.
+/// The time limit for the operator to stop writing.
 const REST_LIMIT: Duration = Duration::from_secs(60);
 
 /// The API server's audit log.
@@ -144,7 +144,11 @@ impl AuditLog {
                 silence = (self.end()?, Instant::now());
                 last = news;
             }
-            if silence.1.elapsed() >= CALM { Ok(silence.0) } else { Err(NotYet(format!("it wrote {last:?}"))) }
+            if silence.1.elapsed() >= CALM {
+                Ok(silence.0)
+            } else {
+                Err(NotYet(format!("its last writes were {last:?}")))
+            }
         })
         .await
     }

@@ -77,7 +77,7 @@ impl Cluster {
         let client = Client::try_from(config).map_err(|error| unusable(&error))?;
         let version = client.apiserver_version().await.map_err(|error| {
             Failure::Setup(format!(
-                "the cluster of {} does not answer: {error}; `make test` starts one",
+                "the cluster of {} does not respond: {error}; `make test` starts one",
                 settings.kubeconfig.display()
             ))
         })?;
@@ -124,7 +124,7 @@ impl Cluster {
     /// Disconnects a node from the network (`cut`) or reconnects it (`heal`).
     #[must_use]
     pub fn link(&self, verb: &str, node: &str) -> Program {
-        // .cluster/NAME/kubeconfig
+        // The kubeconfig is at .cluster/NAME/kubeconfig.
         let state = self.settings.kubeconfig.parent().unwrap_or(Path::new("."));
         let name = state.file_name().unwrap_or_default();
         let program = self.program(&self.settings.tools.join("cluster")).args([verb, "--name"]).args([name]);
@@ -163,7 +163,7 @@ impl Cluster {
         self.install_operator_with(generation, &[]).await
     }
 
-    /// The same with flags for Helm, such as `--set=replicas=0` to install only the CRDs and roles.
+    /// Like `install_operator`, with flags for Helm, such as `--set=replicas=0` to install only the CRDs and roles.
     ///
     /// # Errors
     /// The output of Helm.
@@ -192,8 +192,7 @@ impl Cluster {
     /// If the cluster is not for tests, or the objects of an earlier run can't be deleted.
     pub async fn prepare(&mut self) -> Result<(), Failure> {
         let definitions = Api::<CustomResourceDefinition>::all(self.client.clone());
-        let definition =
-            definitions.get_opt(DEFINITION).await.map_err(Failure::kubernetes("reading the definition"))?;
+        let definition = definitions.get_opt(DEFINITION).await.map_err(Failure::kubernetes("reading the CRD"))?;
         let owner = definition.map(|definition| {
             definition.annotations().get("meta.helm.sh/release-namespace").cloned().unwrap_or_default()
         });
@@ -201,7 +200,7 @@ impl Cluster {
             None | Some(OPERATOR_NAMESPACE) => self.purge().await?,
             Some(_) => {
                 let advice = "set KVS_E2E_STATE to a cluster for tests, as `make test` does";
-                return Err(Failure::Setup(format!("this cluster serves KvsStores already; {advice}")));
+                return Err(Failure::Setup(format!("this cluster already has the CRD of KvsStore; {advice}")));
             }
         }
         self.began = self.audit.end()?;

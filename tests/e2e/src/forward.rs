@@ -36,7 +36,7 @@ pub async fn open(pods: &Api<Pod>, pod: &str, port: u16) -> Result<Stream, Failu
     };
     let mut forwarder = forwarder.map_err(Failure::kubernetes(doing()))?;
     let stream = forwarder.take_stream(port);
-    let stream = stream.ok_or_else(|| Failure::Unexpected(format!("{}: it has no stream", doing())))?;
+    let stream = stream.ok_or_else(|| Failure::Unexpected(format!("{}: the forwarder has no stream", doing())))?;
     Ok(Box::new(stream))
 }
 
@@ -60,7 +60,7 @@ impl PortForward {
         let line = kubectl.next_line().await?;
         let address = line.split_whitespace().find_map(|word| word.parse().ok());
         let address =
-            address.ok_or_else(|| Failure::Unexpected(format!("kubectl port-forward named no address: {line}")))?;
+            address.ok_or_else(|| Failure::Unexpected(format!("kubectl port-forward printed no address: {line}")))?;
         Ok(Self { address, _kubectl: kubectl })
     }
 }

@@ -78,7 +78,7 @@ impl OperatorProcess {
         let pid = child.id().and_then(|pid| i32::try_from(pid).ok()).and_then(Pid::from_raw);
         let pid = pid.ok_or_else(|| Failure::Unexpected("the operator has no process".into()))?;
         let handle = pidfd_open(pid, PidfdFlags::empty());
-        let handle = Arc::new(handle.map_err(|error| Failure::io("holding the operator's process")(error.into()))?);
+        let handle = Arc::new(handle.map_err(|error| Failure::io("opening a pidfd for the operator")(error.into()))?);
         let lines = Arc::new(Mutex::new(VecDeque::new()));
         let reader = child.stderr.take().map(|stderr| {
             let lines = Arc::clone(&lines);
@@ -129,7 +129,7 @@ impl OperatorProcess {
         };
         match timeout(limit, ending).await {
             Ok(status) => status.map_err(Failure::io("waiting for the operator")),
-            Err(_elapsed) => Err(Failure::Unexpected(format!("the operator does not end:\n{}", self.log()))),
+            Err(_elapsed) => Err(Failure::Unexpected(format!("the operator did not exit:\n{}", self.log()))),
         }
     }
 
@@ -138,7 +138,7 @@ impl OperatorProcess {
     /// # Errors
     /// The error of the operating system.
     pub fn ended(&mut self) -> Result<Option<ExitStatus>, Failure> {
-        self.child.try_wait().map_err(Failure::io("asking for the operator's end"))
+        self.child.try_wait().map_err(Failure::io("checking whether the operator has exited"))
     }
 
     /// Whether it exited because it could not renew its Lease for 10 s. This is the intended behaviour, and on an
@@ -153,7 +153,7 @@ impl OperatorProcess {
     /// # Errors
     /// If it does not do so in time. The error contains the log.
     pub async fn says(&self, words: &str, limit: Duration) -> Result<String, Failure> {
-        until(format!("the operator says '{words}'"), limit, async || {
+        until(format!("the operator logs '{words}'"), limit, async || {
             let log = self.log();
             let found = log.lines().find(|line| line.contains(words)).map(str::to_owned);
             found.ok_or(NotYet(log))

@@ -168,7 +168,7 @@ impl Output {
         let Self { line, status, stdout, stderr } = self;
         let output = [stdout, stderr].map(|text| text.trim().to_owned()).join("\n").trim().to_owned();
         let output = if output.is_empty() { output } else { format!(":\n{output}") };
-        Failure::Program { line, ending: format!("ended with {status}"), output }
+        Failure::Program { line, ending: format!("exited with {status}"), output }
     }
 }
 
@@ -193,9 +193,9 @@ impl Background {
             |ending: &str| Failure::Program { line: self.line.clone(), ending: ending.into(), output: String::new() };
         match timeout(self.limit, self.lines.next_line()).await {
             Ok(Ok(Some(line))) => Ok(line),
-            Ok(Ok(None)) => Err(failure("ended too early")),
+            Ok(Ok(None)) => Err(failure("exited too early")),
             Ok(Err(error)) => Err(Failure::io(format!("reading from {}", self.line))(error)),
-            Err(_elapsed) => Err(failure("says nothing")),
+            Err(_elapsed) => Err(failure("printed no line in time")),
         }
     }
 

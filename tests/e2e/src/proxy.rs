@@ -214,7 +214,8 @@ async fn serve(stream: TcpStream, inner: Arc<Inner>) {
 }
 
 async fn answer(request: Request<Incoming>, inner: Arc<Inner>) -> Answer {
-    // The write no longer counts as in progress once the client has the response, so before its next write.
+    // The write stops counting as in progress before the client gets the response, so it never overlaps with the same
+    // client's next write.
     let (asked, _under_way) = inner.note(&request);
     let judge = lock(&inner.judge).clone();
     let verdict = judge(&asked);

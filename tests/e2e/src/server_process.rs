@@ -65,7 +65,7 @@ fn find(container: &str) -> Result<ServerProcess, Failure> {
     match (found.pop(), found.len()) {
         (Some(one), 0) => Ok(one),
         (None, _) => Err(Failure::Unexpected(format!(
-            "no process on this machine is {PROGRAM} of container {container}; the stories must run as root beside the cluster"
+            "no process on this machine is {PROGRAM} of container {container}; the tests must run as root on the cluster's machine"
         ))),
         (Some(_), more) => Err(Failure::Unexpected(format!("{} processes are {PROGRAM} of {container}", more + 1))),
     }
@@ -81,7 +81,7 @@ fn open_if_in(pid: u32, container: &str) -> Option<ServerProcess> {
     };
     is_it()?;
     let handle = pidfd_open(raw, PidfdFlags::empty()).ok()?;
-    // Check again, because the process id can't be reused from now on.
+    // Checks again, because the process id may have been reused before the pidfd was opened.
     is_it()?;
     Some(ServerProcess { pid, handle })
 }

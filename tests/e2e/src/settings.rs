@@ -27,7 +27,7 @@ pub struct Settings {
 /// The top directory of this repository.
 #[must_use]
 pub fn repository() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate lies two folders below the top")
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate is two directories below the top")
 }
 
 impl Settings {
@@ -36,8 +36,8 @@ impl Settings {
     /// # Errors
     /// The missing prerequisite, and the command that provides it.
     pub fn from_environment() -> Result<Self, Failure> {
-        let state = folder("KVS_E2E_STATE", "the folder of a running test cluster, such as .cluster/test")?;
-        let tools = folder("KVS_E2E_TOOLS", "the folder with kubectl, helm, helm3 and promtool")?;
+        let state = folder("KVS_E2E_STATE", "the directory of a running test cluster, such as .cluster/test")?;
+        let tools = folder("KVS_E2E_TOOLS", "the directory with kubectl, helm, helm3 and promtool")?;
         let settings = Self {
             kubeconfig: present(state.join("kubeconfig"), "start the cluster first, with `make test`")?,
             audit_log: present(state.join("audit.log"), "start the cluster first, with `make test`")?,
@@ -58,7 +58,7 @@ impl Settings {
 fn folder(variable: &str, meaning: &str) -> Result<PathBuf, Failure> {
     let Some(value) = env::var_os(variable).filter(|value| !value.is_empty()) else {
         return Err(Failure::Setup(format!(
-            "{variable} is not set ({meaning}); `make test` makes a real Kubernetes and runs these stories on it"
+            "{variable} is not set ({meaning}); `make test` starts a Kubernetes cluster and runs these tests on it"
         )));
     };
     Ok(repository().join(value))
@@ -71,7 +71,7 @@ fn program(variable: &str, name: &str) -> Result<PathBuf, Failure> {
         return present(repository().join(value), &advice);
     }
     let own = env::current_exe().map_err(Failure::io("finding this program"))?;
-    // target/PROFILE/deps/stories-HASH
+    // The test program is at target/PROFILE/deps/stories-HASH.
     let profile = own.ancestors().nth(2).unwrap_or(Path::new("."));
     present(profile.join(name), &advice)
 }

@@ -66,7 +66,7 @@ impl Store {
     /// If the spec is not valid YAML.
     pub fn manifest(&self, spec: &str) -> Result<String, Failure> {
         let mut spec: Value = serde_yaml::from_str(spec)
-            .map_err(|error| Failure::Unexpected(format!("the spec {spec} is no YAML: {error}")))?;
+            .map_err(|error| Failure::Unexpected(format!("the spec {spec} is not valid YAML: {error}")))?;
         if spec.get("storage").is_none() {
             spec["storage"] = serde_json::json!({"size": "64Mi"});
         }
@@ -144,7 +144,7 @@ impl Store {
         let name = self.claim_name();
         let claims =
             Api::<PersistentVolumeClaim>::namespaced(self.namespace.cluster.client.clone(), &self.namespace.name);
-        claims.get(&name).await.map_err(Failure::kubernetes(format!("reading volume claim {name}")))
+        claims.get(&name).await.map_err(Failure::kubernetes(format!("reading PVC {name}")))
     }
 
     /// A command of kvs-client that connects to the store with `--store`.

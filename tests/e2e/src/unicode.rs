@@ -41,7 +41,7 @@ pub fn characters() -> Result<Vec<Character>, Failure> {
     Ok(characters)
 }
 
-/// `0041;LATIN CAPITAL LETTER A;Lu;0;...`
+/// Parses a line such as `0041;LATIN CAPITAL LETTER A;Lu;0;...`.
 fn parse(line: &str) -> Option<Character> {
     let mut fields = line.split(';');
     let (code_point, name) = (fields.next()?, fields.next()?);

@@ -30,7 +30,7 @@ pub async fn until<T>(
     mut look: impl AsyncFnMut() -> Result<T, NotYet>,
 ) -> Result<T, Failure> {
     let deadline = Instant::now() + limit;
-    let mut seen = "nothing: the first look got no answer".to_owned();
+    let mut seen = "nothing, because the first poll did not return".to_owned();
     loop {
         match timeout_at(deadline, look()).await {
             Ok(Ok(found)) => return Ok(found),

@@ -79,7 +79,7 @@ async fn interfere(ground: &Ground) -> Told {
     let twice =
         "{podTemplate: {spec: {containers: [{name: kvs-server, env: [{name: A, value: a}, {name: A, value: b}]}]}}}";
     ground.store.apply(twice).await?;
-    until("what can't be merged is told in the API server's words", LIMIT, async || {
+    until("the condition has the API server's error about duplicate entries", LIMIT, async || {
         let accepted = condition(&ground.store.read().await?, "SpecAccepted");
         let is_told = accepted["message"].as_str().is_some_and(|message| message.contains("duplicate entries"));
         if accepted["status"] == "False" && is_told { Ok(()) } else { Err(NotYet(accepted.to_string())) }
@@ -125,7 +125,7 @@ async fn restored(ground: &Ground, kind: &str, place: &str, value: Value) -> Tol
         serde_json::from_value(changed).map_err(|error| Failure::Unexpected(error.to_string()))?;
     let replaced = api.replace(&ground.store.name, &PostParams::default(), &changed).await;
     replaced.map_err(Failure::kubernetes(format!("changing {place} of the {kind}")))?;
-    until(format!("{place} of the {kind} is as before"), LIMIT, async || {
+    until(format!("{place} of the {kind} is restored"), LIMIT, async || {
         let now = read(&api).await?;
         if now["spec"] == before["spec"] { Ok(()) } else { Err(NotYet(now["spec"].to_string())) }
     })
@@ -134,7 +134,7 @@ async fn restored(ground: &Ground, kind: &str, place: &str, value: Value) -> Tol
 
 /// Waits until the operator has created the store's objects and the API server has accepted all of them.
 async fn accepted(ground: &Ground) -> Told {
-    until("the API server takes every child", LIMIT, async || {
+    until("the API server accepts every managed resource", LIMIT, async || {
         let store = ground.store.read().await?;
         let accepted = condition(&store, "SpecAccepted");
         let is_current = accepted["observedGeneration"].as_i64() == store.metadata.generation;
@@ -151,6 +151,6 @@ fn api(ground: &Ground, kind: &str) -> Api<DynamicObject> {
 }
 
 async fn read(api: &Api<DynamicObject>) -> Result<Value, Failure> {
-    let object = api.get("orders").await.map_err(Failure::kubernetes("reading a child"))?;
+    let object = api.get("orders").await.map_err(Failure::kubernetes("reading a managed resource"))?;
     serde_json::to_value(object).map_err(|error| Failure::Unexpected(error.to_string()))
 }

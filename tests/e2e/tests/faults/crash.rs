@@ -28,8 +28,8 @@ pub(super) async fn before_each_second(namespace: Namespace) -> Told {
     each(&namespace, "crash-b", undisturbed, 2, Verdict::KillBefore).await
 }
 
-/// The same for a run with rotated Secrets, a backup, and another store that is restored from it. The short version
-/// only kills operators after each write.
+/// Kills operators during a run with rotated Secrets, a backup, and another store that is restored from the backup. The
+/// short version only kills operators after each write.
 pub(super) async fn among_secrets_and_backups(namespace: Namespace) -> Told {
     let undisturbed = SAFETY.undisturbed(&namespace).await?;
     each(&namespace, "crash-d", undisturbed, 1, Verdict::KillAfter).await?;
@@ -48,7 +48,7 @@ async fn each(parent: &Namespace, name: &str, undisturbed: &Undisturbed, nth: u6
     ground.leave().await
 }
 
-/// Kills each operator at its write with this number. The result must be called at each start of an operator.
+/// Kills each operator at its `nth` write. Call the returned function at each start of an operator.
 pub(super) fn kill_at(ground: &Ground, nth: u64, verdict: Verdict) -> impl Fn() + use<'_> {
     // The number of writes before the current process started.
     let base = Arc::new(AtomicU64::new(0));
@@ -64,7 +64,7 @@ pub(super) fn kill_at(ground: &Ground, nth: u64, verdict: Verdict) -> impl Fn() 
 pub(super) fn was_killed(ground: &Ground, name: &str) {
     let ends = ground.ends.get();
     eprintln!("    {name}: the operator was killed {ends} times");
-    assert!(ends >= 10, "it was killed {ends} times only");
+    assert!(ends >= 10, "the operator was killed only {ends} times");
 }
 
 /// Runs the whole sequence once for each write, and kills the operator only before or after that write. The short
@@ -106,9 +106,9 @@ async fn at_calls(parent: &Namespace, prefix: &str, undisturbed: &Undisturbed, c
         Ok::<_, Failure>(deaths.load(Ordering::Relaxed))
     }));
     let deaths: u64 = told.buffer_unordered(LIVES).try_collect::<Vec<u64>>().await?.iter().sum();
-    eprintln!("    {prefix}: {lives} lives and {deaths} deaths");
+    eprintln!("    {prefix}: {lives} runs and {deaths} kills");
     // The number of status writes depends on the timing, so the last writes of one run may not occur in another.
-    assert!(deaths * 10 >= lives as u64 * 9, "too few of {lives} operators died: {deaths}");
+    assert!(deaths * 10 >= lives as u64 * 9, "only {deaths} of {lives} operators were killed");
     Ok(())
 }
 

@@ -37,10 +37,10 @@ const MANY: u64 = 6;
 const LIMIT: Duration = Duration::from_secs(180);
 /// The time without a write after which the operator has finished its work.
 const CALM: Duration = Duration::from_millis(1500);
-/// The time for which stores that need a user are observed, to detect endless writes.
+/// The time for which stores are observed, to detect endless writes.
 const WATCHED: Duration = Duration::from_secs(5);
-/// The maximum number of writes for a store in that time. A store that can't be reconciled is retried after 1, 2 and 4
-/// seconds, and each attempt writes the objects that are possible.
+/// The maximum number of writes for a store during `WATCHED`. A store that can't be reconciled is retried after 1, 2
+/// and 4 seconds, and each attempt writes the objects that are valid.
 const MOST_WRITES: usize = 12;
 /// The annotation with a hash of the applied manifest.
 const MARK: &str = "kvs.aryavarth.io/applied-hash";
@@ -67,7 +67,8 @@ pub(super) async fn judged_alike(namespace: Namespace) -> Told {
     let size = if is_torture() {
         Size { verdicts: 400, stores: 24, changes: 8, broken: 60 }
     } else {
-        // Other tests of this program break each field of an object; breaks beside deaths of the operator take long.
+        // The short version damages no objects, because that is slow while the operator is being killed. Other tests of
+        // this program damage each field.
         let broken = if std::env::var_os("KVS_E2E_LONG").is_some() { 12 } else { 0 };
         Size { verdicts: 100, stores: 8, changes: 3, broken }
     };
@@ -94,7 +95,11 @@ async fn of_seed(namespace: &Namespace, schema: &Value, seed: u64, size: &Size) 
             None => refused += 1,
         }
     }
-    assert!(accepted.len() >= size.stores && refused >= size.stores, "{} and {refused}", accepted.len());
+    assert!(
+        accepted.len() >= size.stores && refused >= size.stores,
+        "too few specs were accepted ({}) or refused ({refused})",
+        accepted.len()
+    );
 
     let throws = Throws::new(seed, &ground);
     let (is_deadly, kills) = (Arc::new(AtomicBool::new(true)), Arc::new(AtomicU64::new(0)));
@@ -123,14 +128,14 @@ async fn of_seed(namespace: &Namespace, schema: &Value, seed: u64, size: &Size) 
         is_deadly.store(true, Ordering::Relaxed);
         let broken = break_children(&ground, &before, size.broken, &mut Dice(seed)).await?;
         is_deadly.store(false, Ordering::Relaxed);
-        assert_eq!(done(&ground, &names).await?, before, "and it stays so");
+        assert_eq!(done(&ground, &names).await?, before, "the managed resources stay restored");
         Ok::<_, Failure>((changes, broken))
     };
     let (changes, broken) = ground.with_operator(|| {}, work).await?;
     let (ends, kills) = (u64::from(ground.ends.get()), kills.load(Ordering::Relaxed));
-    assert!(ends <= kills, "the operator ended {ends} times and was killed {kills} times");
+    assert!(ends <= kills, "the operator exited {ends} times but was killed only {kills} times");
     eprintln!(
-        "    seed {seed}: {} specs and {changes} changes judged alike, {refused} of the specs refused; {} stores, {broken} breaks of children, {ends} deaths, {} writes",
+        "    seed {seed}: same verdict for {} specs and {changes} changes, {refused} specs refused; {} stores, {broken} damaged resources, {ends} kills, {} writes",
         size.verdicts,
         size.stores,
         ground.proxy.writes().len(),
@@ -141,7 +146,7 @@ async fn of_seed(namespace: &Namespace, schema: &Value, seed: u64, size: &Size) 
 /// The schema of the spec from the CRD in the cluster.
 async fn schema(namespace: &Namespace) -> Result<Value, Failure> {
     let definitions = Api::<CustomResourceDefinition>::all(namespace.cluster.client.clone());
-    let definition = definitions.get(DEFINITION).await.map_err(Failure::kubernetes("reading the definition"))?;
+    let definition = definitions.get(DEFINITION).await.map_err(Failure::kubernetes("reading the CRD"))?;
     let definition = serde_json::to_value(definition).unwrap_or_default();
     let schema = definition.pointer("/spec/versions/0/schema/openAPIV3Schema/properties/spec").cloned();
     schema.ok_or_else(|| Failure::Unexpected("the CRD has no schema for the spec".into()))
@@ -182,8 +187,8 @@ async fn verdict(
         Ok(kept) => {
             let kept = kept.data["spec"].clone();
             let of_kept = typed(&kept).and_then(|store| store.validate_cel().map_err(|errors| format!("{errors:?}")));
-            assert_eq!(of_kept, Ok(()), "the API server keeps {kept}");
-            assert!(is_broken || ours.is_ok(), "the API server takes {spec}, and the types say {ours:?}");
+            assert_eq!(of_kept, Ok(()), "the Rust types reject {kept}, which the API server would store");
+            assert!(is_broken || ours.is_ok(), "the API server accepts {spec}, but the Rust types return {ours:?}");
             Ok(Some(kept))
         }
         Err(kube::Error::Api(status)) if matches!(status.code, 400 | 422) => {
@@ -194,15 +199,15 @@ async fn verdict(
     }
 }
 
-/// Checks that both reject a spec because of the same rules. Errors from the schema alone need not be detected by the
-/// types.
+/// Checks that the API server and the Rust types reject a spec because of the same rules. The types need not detect
+/// violations of the schema.
 fn agree(rules: &BTreeSet<String>, theirs: &str, ours: Result<(), String>, is_broken: bool, spec: &Value) {
     let of = |text: &str| rules.iter().filter(|rule| text.contains(rule.as_str())).cloned().collect::<BTreeSet<_>>();
     if is_broken {
         return;
     }
-    let said = ours.expect_err(&format!("the API server refuses {spec}: {theirs}"));
-    assert_eq!(of(&said), of(theirs), "the API server refuses {spec}: {theirs}; and the types: {said}");
+    let said = ours.expect_err(&format!("only the API server refuses {spec}: {theirs}"));
+    assert_eq!(of(&said), of(theirs), "the API server refuses {spec} with: {theirs}; the Rust types with: {said}");
 }
 
 /// Changes existing stores to the specs of others. The Rust types must give the same verdict as the API server.
@@ -225,7 +230,12 @@ async fn changed(
             let ours = typed(spec)
                 .and_then(|after| after.validate_cel_update(&before).map_err(|errors| format!("{errors:?}")));
             match stores(ground).replace(name, &dry_run, &after).await {
-                Ok(_) => assert_eq!(ours, Ok(()), "{} becomes {spec}", live.data["spec"]),
+                Ok(_) => assert_eq!(
+                    ours,
+                    Ok(()),
+                    "only the API server accepts the change from {} to {spec}",
+                    live.data["spec"]
+                ),
                 Err(kube::Error::Api(status)) if status.code == 422 => {
                     agree(rules, &status.message, ours, false, spec);
                 }
@@ -242,7 +252,7 @@ async fn changed(
 /// Waits until every store and its objects have reached their final state.
 async fn done(ground: &Ground, names: &[String]) -> Result<Snapshot, Failure> {
     let mut last = None;
-    until("the operator is done with every store, or says why not", LIMIT, async || {
+    until("every store is reconciled or has a condition that explains why not", LIMIT, async || {
         let list = stores(ground).list(&ListParams::default()).await.map_err(Failure::kubernetes("listing stores"))?;
         let undecided: Vec<String> = list.iter().filter_map(undecided).collect();
         if list.items.len() != names.len() || !undecided.is_empty() {
@@ -251,7 +261,7 @@ async fn done(ground: &Ground, names: &[String]) -> Result<Snapshot, Failure> {
         sleep(CALM).await;
         let now = children(ground.snapshot().await?);
         let before = last.replace(now.clone());
-        if before.as_ref() == Some(&now) { Ok(now) } else { Err(NotYet("children still change".into())) }
+        if before.as_ref() == Some(&now) { Ok(now) } else { Err(NotYet("managed resources are still changing".into())) }
     })
     .await
 }
@@ -275,7 +285,7 @@ fn undecided(store: &DynamicObject) -> Option<String> {
     (!says_why && !waits).then(|| format!("{name}: {ready} {progressing}"))
 }
 
-/// A store in its final state must cause no writes, and one that needs a user only few.
+/// A store in its final state must cause no writes. A store that the API server rejects may cause a few.
 async fn nothing_is_hot(ground: &Ground, names: &[String]) -> Told {
     let before = ground.proxy.asked().len();
     sleep(WATCHED).await;
@@ -295,11 +305,14 @@ async fn nothing_is_hot(ground: &Ground, names: &[String]) -> Told {
         let is_tried_again = condition(&store, "SpecAccepted")["reason"] == "RefusedByApiServer"
             || condition(&store, "Degraded")["reason"] == "ApplyRefused";
         let most = if is_tried_again { MOST_WRITES } else { 0 };
-        assert!(own.len() <= most, "{name} of {}: {own:?}", store.data);
+        assert!(own.len() <= most, "too many writes for {name} ({}): {own:?}", store.data);
         tried_again += usize::from(is_tried_again);
     }
     // The path of an event does not contain the store's name.
-    assert!(writes.len() <= tried_again * 2 * MOST_WRITES, "{tried_again} stores are tried again: {writes:?}");
+    assert!(
+        writes.len() <= tried_again * 2 * MOST_WRITES,
+        "too many writes for {tried_again} retried stores: {writes:?}"
+    );
     Ok(())
 }
 
@@ -325,7 +338,7 @@ async fn break_children(ground: &Ground, before: &Snapshot, count: usize, dice: 
         let list = api.list(&ours).await.map_err(Failure::kubernetes(format!("listing {}", kind.plural)))?;
         all.extend(list.items.into_iter().filter(is_of_them).map(|object| (api.clone(), object.name_any())));
     }
-    assert!(!all.is_empty(), "some store has children");
+    assert!(!all.is_empty(), "no store has managed resources");
     let mut broken = 0;
     for _ in 0..count {
         let (api, name) = dice.of(&all);
@@ -346,7 +359,7 @@ async fn break_children(ground: &Ground, before: &Snapshot, count: usize, dice: 
         if done {
             broken += 1;
             let mark = live.annotations().get(MARK);
-            until(format!("{what}, and is as before"), LIMIT, async || {
+            until(format!("{what}, and the resource is restored"), LIMIT, async || {
                 let now = children(ground.snapshot().await?);
                 let again = api.get_opt(name).await.map_err(Failure::kubernetes(format!("reading {name}")))?;
                 // A snapshot does not contain hashes.

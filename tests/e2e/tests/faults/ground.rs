@@ -66,7 +66,7 @@ pub(crate) async fn remove_class(cluster: &Cluster) -> Result<(), Failure> {
     }
     let classes = Api::<StorageClass>::all(cluster.client.clone());
     let deleted = classes.delete(CLASS, &DeleteParams::default()).await;
-    deleted.map(drop).map_err(Failure::kubernetes("deleting the class"))
+    deleted.map(drop).map_err(Failure::kubernetes("deleting the storage class"))
 }
 
 impl Ground {
@@ -102,7 +102,7 @@ impl Ground {
         self.operator_with(&[])
     }
 
-    /// The same with environment variables.
+    /// Starts an operator that uses the proxy, with these environment variables.
     pub(crate) fn operator_with(&self, settings: &[(&str, &str)]) -> Result<OperatorProcess, Failure> {
         self.operator_at(&self.kubeconfig, settings)
     }
@@ -136,7 +136,7 @@ impl Ground {
             done = work => done,
         };
         result.map_err(|failure| {
-            Failure::Unexpected(format!("{failure}\n-- the last operator that ended said:\n{}", log.borrow()))
+            Failure::Unexpected(format!("{failure}\n-- the log of the last operator that exited:\n{}", log.borrow()))
         })
     }
 
@@ -263,7 +263,7 @@ impl Snapshot {
         let mut lines = Vec::new();
         for name in self.0.keys().chain(expected.0.keys()) {
             match (self.0.get(name), expected.0.get(name)) {
-                (Some(_), None) => lines.push(format!("{name} is there")),
+                (Some(_), None) => lines.push(format!("{name} is unexpected")),
                 (None, Some(_)) => lines.push(format!("{name} is missing")),
                 (Some(now), Some(then)) if now != then => {
                     let changed = now.lines().filter(|line| !then.contains(line)).take(6);

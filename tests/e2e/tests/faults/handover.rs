@@ -24,7 +24,7 @@ use tokio::time::sleep;
 use crate::ground::Ground;
 use crate::is_torture;
 
-/// The time limit for a new leader. It takes over 15 s after the death of the old one; the rest is a margin for a busy
+/// The time limit for a new leader. It takes over 15 s after the old leader dies; the rest is a margin for a busy
 /// machine.
 const LIMIT: Duration = Duration::from_secs(60);
 /// The maximum time without a leader after SIGTERM, and after SIGKILL. Only the long version checks these, because the
@@ -110,7 +110,7 @@ pub(super) async fn cut_off(namespace: Namespace) -> Told {
     });
     let mut operator = ground.operator()?;
     ground.store.apply("{}").await?;
-    until("the operator works", LIMIT, async || {
+    until("the operator writes", LIMIT, async || {
         let writes = ground.proxy.writes().len();
         if writes > 5 { Ok(()) } else { Err(NotYet(format!("{writes} writes"))) }
     })
@@ -122,11 +122,14 @@ pub(super) async fn cut_off(namespace: Namespace) -> Told {
         ended = operator.end(LIMIT) => ended?,
         broken = break_again_and_again(&ground.store.namespace) => return broken,
     };
-    assert!(!ended.success(), "it is to be started again: {}", operator.log());
+    assert!(!ended.success(), "the operator must exit with an error, so that it is restarted: {}", operator.log());
     let last = ground.proxy.writes().last().map(|asked| asked.at.duration_since(renewed)).unwrap_or_default();
-    eprintln!("    cut off from its Lease, it wrote for {:.1} s", last.as_secs_f32());
-    assert!(last > Duration::from_secs(4), "a short fault changes nothing: {last:?}");
-    assert!(last < Duration::from_secs(14), "it wrote after another operator could have become the leader: {last:?}");
+    eprintln!("    the operator wrote for {:.1} s after its last renewal of the Lease", last.as_secs_f32());
+    assert!(last > Duration::from_secs(4), "the operator must keep writing during a short fault: {last:?}");
+    assert!(
+        last < Duration::from_secs(14),
+        "the operator wrote after another one could have become the leader: {last:?}"
+    );
     ground.leave().await
 }
 
@@ -143,9 +146,9 @@ async fn hand_over(namespace: &Namespace, one: &Place, two: &Place, begin: Posit
     leader.signal(Signal::TERM)?;
     writes_of(namespace, two, since, &[&leader, &standby]).await?;
     let waited = at.elapsed();
-    eprintln!("    after SIGTERM the other one wrote within {:.1} s", waited.as_secs_f32());
-    assert!(waited <= AFTER_SIGTERM || !is_torture(), "nobody worked for {waited:?}");
-    assert!(leader.end(LIMIT).await?.success(), "an orderly end is a success: {}", leader.log());
+    eprintln!("    after SIGTERM the standby wrote within {:.1} s", waited.as_secs_f32());
+    assert!(waited <= AFTER_SIGTERM || !is_torture(), "there was no leader for {waited:?}");
+    assert!(leader.end(LIMIT).await?.success(), "the exit code after SIGTERM is 0: {}", leader.log());
 
     // After SIGKILL, the Lease must expire first.
     let (mut leader, standby) = (standby, one.start(namespace, "one-b")?);
@@ -157,9 +160,9 @@ async fn hand_over(namespace: &Namespace, one: &Place, two: &Place, begin: Posit
     leader.end(LIMIT).await?;
     writes_of(namespace, one, since, &[&leader, &standby]).await?;
     let (waited, silent) = (at.elapsed(), before_renewal.elapsed());
-    eprintln!("    after SIGKILL the other one wrote within {:.1} s", waited.as_secs_f32());
+    eprintln!("    after SIGKILL the standby wrote within {:.1} s", waited.as_secs_f32());
     assert!(silent >= Duration::from_secs(12), "the new leader took over too soon: {silent:?}");
-    assert!(waited <= AFTER_SIGKILL || !is_torture(), "nobody worked for {waited:?}");
+    assert!(waited <= AFTER_SIGKILL || !is_torture(), "there was no leader for {waited:?}");
 
     // The leader is suspended, and resumes after another operator has taken over.
     let (mut leader, standby) = (standby, two.start(namespace, "two-b")?);
@@ -173,13 +176,16 @@ async fn hand_over(namespace: &Namespace, one: &Place, two: &Place, begin: Posit
     assert!(!ended.success(), "an operator that lost its Lease exits with an error, so that it is restarted: {ended}");
     sleep(BREAK * 10).await;
     let late: Vec<_> = namespace.cluster.audit.writes_of_accounts(&namespace.name, since)?;
-    assert!(late.iter().all(|write| write.user == two.account), "it wrote after it had lost its Lease: {late:?}");
+    assert!(
+        late.iter().all(|write| write.user == two.account),
+        "the operator wrote after it had lost its Lease: {late:?}"
+    );
 
     let writes = namespace.cluster.audit.writes_of_accounts(&namespace.name, begin)?;
     let mut reigns: Vec<&str> = writes.iter().map(|write| write.user.as_str()).collect();
     reigns.dedup();
-    assert_eq!(reigns, ["one", "two", "one", "two"], "only one of them wrote at a time: {} writes", writes.len());
-    eprintln!("    {} writes in 4 reigns, none of them in another's", writes.len());
+    assert_eq!(reigns, ["one", "two", "one", "two"], "only one operator writes at a time: {} writes", writes.len());
+    eprintln!("    {} writes by 4 successive leaders, without overlap", writes.len());
     Ok(())
 }
 
@@ -194,7 +200,7 @@ async fn renewed(namespace: &Namespace) -> Result<Instant, Failure> {
         let version = lease.resource_version();
         match last.replace((version.clone(), at)) {
             Some((before, moment)) if before != version => Ok(moment),
-            _ => Err(NotYet(format!("it has version {version:?}"))),
+            _ => Err(NotYet(format!("the Lease has version {version:?}"))),
         }
     })
     .await
@@ -211,7 +217,7 @@ async fn writes_of(namespace: &Namespace, place: &Place, since: Position, operat
     });
     written.await.map_err(|failure| {
         let logs: Vec<String> = operators.iter().map(|operator| operator.log()).collect();
-        Failure::Unexpected(format!("{failure}\n-- the operators said:\n{}", logs.join("--\n")))
+        Failure::Unexpected(format!("{failure}\n-- the logs of the operators:\n{}", logs.join("--\n")))
     })
 }
 

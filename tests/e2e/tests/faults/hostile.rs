@@ -46,13 +46,13 @@ pub(super) async fn converges(namespace: Namespace) -> Told {
             }
             told?;
             let faults = faults.load(Ordering::Relaxed);
-            assert!(faults >= 10, "seed {seed}: {faults} faults only");
+            assert!(faults >= 10, "seed {seed}: only {faults} faults");
             eprintln!("    seed {seed}: {faults} faults in {} requests", ground.proxy.asked().len());
             ground.leave().await
         }
     }));
     told.buffer_unordered(LIVES).try_collect::<Vec<()>>().await?;
-    eprintln!("    {count} hostile lives");
+    eprintln!("    {count} runs with a faulty API server");
     Ok(())
 }
 

@@ -39,7 +39,7 @@ pub(crate) struct Life {
     undisturbed: OnceCell<Undisturbed>,
 }
 
-/// Changes to a store whose pods don't matter.
+/// Changes to a store that runs without pods.
 pub(crate) static SHAPES: Life = Life {
     name: "shapes",
     steps: &[
@@ -89,7 +89,7 @@ pub(crate) static SAFETY: Life = Life {
         Step {
             name: "secure",
             ask: |ground| secure(ground).boxed_local(),
-            // On a busy machine, seconds pass between these.
+            // On a busy machine, these texts may appear seconds apart.
             done: &[
                 (STORE, "2030-01-01T00:00:00Z"),
                 (STORE, "AllMembersReady"),
@@ -151,8 +151,8 @@ impl Life {
             for step in self.steps {
                 (step.ask)(&ground).await?;
                 let snapshot = calm(&ground, step).await?;
-                assert!(snapshot.0.len() > 5, "{}: the operator made {:?}", step.name, snapshot.0.keys());
-                assert!(steps.last() != Some(&snapshot), "{} changes something", step.name);
+                assert!(snapshot.0.len() > 5, "{}: the operator created only {:?}", step.name, snapshot.0.keys());
+                assert!(steps.last() != Some(&snapshot), "the step {} changed nothing", step.name);
                 steps.push(snapshot);
             }
             delete(&ground).await?;
@@ -160,7 +160,7 @@ impl Life {
             Ok::<_, Failure>(Undisturbed { life: self, steps, end, writes: ground.proxy.writes().len() as u64 })
         };
         let undisturbed = ground.with_operator(|| {}, life).await?;
-        eprintln!("    {}: a life of {} steps takes {} writes", self.name, self.steps.len() + 1, undisturbed.writes);
+        eprintln!("    {}: a run of {} steps takes {} writes", self.name, self.steps.len() + 1, undisturbed.writes);
         ground.leave().await?;
         Ok(undisturbed)
     }
@@ -236,10 +236,10 @@ async fn rotate(ground: &Ground) -> Result<(), Failure> {
     touch(&ground.store, "rotated").await
 }
 
-/// Creates a token, and a certificate that expires at the start of this year.
+/// Creates a token, and a certificate that expires at the start of `year`.
 async fn certificate(ground: &Ground, secrets: &str, year: i32) -> Result<(), Failure> {
     let namespace = &ground.store.namespace;
-    let failed = |error: rcgen::Error| Failure::Unexpected(format!("making a certificate: {error}"));
+    let failed = |error: rcgen::Error| Failure::Unexpected(format!("creating a certificate: {error}"));
     let key = KeyPair::generate().map_err(failed)?;
     let mut params = CertificateParams::new(vec![format!("orders.{}.svc", namespace.name)]).map_err(failed)?;
     (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), date_time_ymd(year, 1, 1));
@@ -255,7 +255,7 @@ async fn certificate(ground: &Ground, secrets: &str, year: i32) -> Result<(), Fa
     Ok(())
 }
 
-/// Backs up the store to this PVC.
+/// Backs up the store to the PVC for backups.
 async fn back_up(ground: &Ground) -> Result<(), Failure> {
     let backup = json!({
         "apiVersion": "kvs.aryavarth.io/v1alpha1", "kind": "KvsBackup", "metadata": {"name": "monday"},
@@ -275,10 +275,11 @@ async fn delete(ground: &Ground) -> Result<(), Failure> {
     let namespace = &ground.store.namespace;
     for kind in [kvs_backups(), kvs_stores()] {
         let objects = objects(namespace, &kind);
-        let list = objects.list(&ListParams::default()).await.map_err(Failure::kubernetes("listing what was made"))?;
+        let list =
+            objects.list(&ListParams::default()).await.map_err(Failure::kubernetes("listing the test's objects"))?;
         for object in list {
             let deleted = objects.delete(&object.name_any(), &DeleteParams::default()).await;
-            deleted.map(drop).map_err(Failure::kubernetes("deleting what was made"))?;
+            deleted.map(drop).map_err(Failure::kubernetes("deleting the test's objects"))?;
         }
     }
     Ok(())
@@ -291,7 +292,7 @@ fn objects(namespace: &Namespace, kind: &ApiResource) -> Api<DynamicObject> {
 /// Waits until a step is complete and nothing changes any more.
 async fn calm(ground: &Ground, step: &Step) -> Result<Snapshot, Failure> {
     let mut last = (0, None);
-    until(format!("an undisturbed operator is done with '{}'", step.name), STEP_LIMIT, async || {
+    until(format!("an undisturbed operator completes the step '{}'", step.name), STEP_LIMIT, async || {
         let before = ground.proxy.writes().len();
         sleep(CALM).await;
         let now = (ground.proxy.writes().len(), Some(ground.snapshot().await?));
@@ -310,7 +311,7 @@ async fn calm(ground: &Ground, step: &Step) -> Result<Snapshot, Failure> {
                 let missing = missing.map(|(name, words)| format!("{words} in {name}: {:?}", snapshot.0.get(*name)));
                 Err(NotYet(format!("{} writes; {}", last.0, missing.collect::<Vec<_>>().join("; "))))
             }
-            None => Err(NotYet("nothing was seen".into())),
+            None => Err(NotYet("no snapshot was taken".into())),
         }
     })
     .await

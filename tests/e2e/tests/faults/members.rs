@@ -12,13 +12,13 @@ use crate::ground::Ground;
 
 const KEYS: u32 = 5;
 
-/// The store gets three members, new pods, a backup that is restored into another store with three members, and one member
-/// again. The data stays, and its group is founded only once.
+/// Scales a store to three members, replaces its pods, restores its backup into another store with three members, and
+/// scales it back to one member. The store keeps its data and its id.
 pub(super) async fn come_and_go(namespace: Namespace) -> Told {
     let ground = Ground::new(&namespace, "members").await?;
     ground.allow_pods().await?;
     let begins = kill_at(&ground, 1, Verdict::KillAfter);
-    // Not the store of the ground, whose volume can't be mounted.
+    // Does not use `ground.store`, because its volume can't be mounted.
     let orders = &ground.store.namespace.store("real");
     let life = async {
         orders.apply("{}").await?;
@@ -45,7 +45,7 @@ pub(super) async fn come_and_go(namespace: Namespace) -> Told {
     ground.leave().await
 }
 
-/// Waits until the store has this number of members, of which one leads, and checks its keys.
+/// Waits until the store has this number of members and one leader, and checks its keys.
 async fn is_whole(store: &Store, count: usize) -> Told {
     until(format!("{} has {count} members", store.name), READY_LIMIT, async || {
         let status = store.ready().await?.data["status"].clone();

@@ -41,8 +41,8 @@ pub(super) async fn every_field(namespace: Namespace) -> Told {
     ground.leave().await
 }
 
-/// The same for optional objects whose kinds only some clusters have. This test installs CRDs, which all operators in
-/// the cluster detect, so it must run alone. The CRDs are deleted at the end, with those of the operator.
+/// Like `every_field`, for optional objects whose kinds only some clusters have. This test installs CRDs, which all
+/// operators in the cluster detect, so it must run alone. The CRDs are deleted at the end, with those of the operator.
 pub(super) async fn every_field_of_others(namespace: Namespace) -> Told {
     let kinds = [
         kind("cert-manager.io", "Certificate", "certificates"),
@@ -107,7 +107,7 @@ async fn mend(ground: &Ground, kinds: &[ApiResource], least: usize) -> Told {
     };
     let p99 = times[(times.len() - 1) * 99 / 100].0;
     eprintln!(
-        "    {} repairs of {} children: p50 {} ms, p99 {} ms, slowest {} ms ({which}); {refused} changes that the API server refused or that changed nothing",
+        "    {} repairs of {} managed resources: p50 {} ms, p99 {} ms, slowest {} ms ({which}); {refused} changes that the API server refused or that changed nothing",
         times.len(),
         children.len(),
         times[times.len() / 2].0.as_millis(),
@@ -152,12 +152,12 @@ async fn settled_children(
     least: usize,
 ) -> Result<Vec<(ApiResource, String)>, Failure> {
     let mut last = 0;
-    until("the store has its children", LIMIT, async || {
+    until("the store has its managed resources", LIMIT, async || {
         sleep(Duration::from_secs(1)).await;
         let mut found = Vec::new();
         for kind in kinds {
             let ours = ListParams::default().labels("app.kubernetes.io/managed-by=kvs-operator");
-            let list = api(ground, kind).list(&ours).await.map_err(Failure::kubernetes("listing children"))?;
+            let list = api(ground, kind).list(&ours).await.map_err(Failure::kubernetes("listing managed resources"))?;
             found.extend(list.iter().map(|object| (kind.clone(), object.name_any())));
         }
         let before = std::mem::replace(&mut last, ground.proxy.writes().len());
@@ -204,7 +204,9 @@ async fn restored(
             return Ok(Some(at.elapsed()));
         }
         if at.elapsed() > LIMIT {
-            return Err(Failure::Unexpected(format!("{name} after {pointer} {change:?}: it is {now} and was {whole}")));
+            return Err(Failure::Unexpected(format!(
+                "{name} was not restored after {pointer} {change:?}: it is {now} and was {whole}"
+            )));
         }
         sleep(LOOK).await;
     }
@@ -235,7 +237,7 @@ async fn made_again(api: &Api<DynamicObject>, name: &str) -> Result<Duration, Fa
     let uid = api.get(name).await.map_err(Failure::kubernetes(format!("reading {name}")))?.uid();
     let at = Instant::now();
     api.delete(name, &DeleteParams::default()).await.map_err(Failure::kubernetes(format!("deleting {name}")))?;
-    until(format!("{name} is made again"), LIMIT, async || {
+    until(format!("{name} is recreated"), LIMIT, async || {
         let now = api.get_opt(name).await.map_err(Failure::kubernetes(format!("reading {name}")))?;
         match now {
             Some(now) if now.uid() != uid => Ok(()),

@@ -50,8 +50,8 @@ pub(crate) const MOST_KIB: u64 = 64 * 1024;
 /// caches for 9,000 objects, and the rest is memory that the allocator retains.
 const MOST_STEADY_KIB: u64 = 52 * 1024;
 
-/// Creates the stores, measures the response to changes, checks the memory, and checks that an idle operator writes
-/// nothing.
+/// Creates the stores, measures the reaction time to changes, checks the memory, and checks that an idle operator
+/// writes nothing.
 pub(super) async fn thousand_stores(namespace: Namespace) -> Told {
     let count: usize = std::env::var("KVS_STORES").ok().and_then(|text| text.parse().ok()).unwrap_or(1000);
     let ground = Ground::new(&namespace, "scale").await?;
@@ -91,7 +91,7 @@ pub(super) async fn thousand_stores(namespace: Namespace) -> Told {
             first.map(|first| first.at).ok_or_else(|| NotYet("none".into()))
         });
         let received: Timestamp =
-            first.await?.parse().map_err(|error| Failure::Unexpected(format!("a time: {error}")))?;
+            first.await?.parse().map_err(|error| Failure::Unexpected(format!("invalid timestamp: {error}")))?;
         ways.push(Duration::try_from(received.duration_since(at)).unwrap_or_default());
         sleep(PAUSE).await;
     }
@@ -122,10 +122,10 @@ pub(super) async fn thousand_stores(namespace: Namespace) -> Told {
         peak as f64 / 1024.0
     );
     assert_eq!(writes, 0, "healthy stores cause no writes");
-    assert!(versions(&ground.store.namespace).await? == before.0, "no resourceVersion moves");
-    assert_eq!(operator.ended()?, None, "it was the same operator all the time");
+    assert!(versions(&ground.store.namespace).await? == before.0, "no resourceVersion changes");
+    assert_eq!(operator.ended()?, None, "the operator never exited");
     assert!(peak <= MOST_KIB, "{peak} KiB for {count} stores");
-    assert!(steady <= MOST_STEADY_KIB, "{steady} KiB for {count} stores that are left alone");
+    assert!(steady <= MOST_STEADY_KIB, "{steady} KiB for {count} idle stores");
     ground.leave().await
 }
 
@@ -142,7 +142,7 @@ pub(crate) async fn create(ground: &Ground, count: usize) -> Told {
     kubectl.succeed().await?;
     let created = begin.elapsed();
     let (client, name) = (&namespace.cluster.client, &namespace.name);
-    until("every store has its children", LIMIT, async || {
+    until("every store has its managed resources", LIMIT, async || {
         let all = (
             number::<StatefulSet>(client, name).await?,
             number::<ConfigMap>(client, name).await?,
@@ -154,7 +154,7 @@ pub(crate) async fn create(ground: &Ground, count: usize) -> Told {
     .await?;
     let children = begin.elapsed();
     eprintln!(
-        "    {count} stores were created in {:.1} s, their {} children were there after {:.1} s; 60 s: {}",
+        "    {count} stores were created in {:.1} s, their {} managed resources existed after {:.1} s; 60 s: {}",
         created.as_secs_f32(),
         5 * count,
         children.as_secs_f32(),
@@ -176,7 +176,7 @@ fn written(ground: &Ground, since: Position) -> Result<Vec<Write>, Failure> {
 
 /// Waits until there are no further writes.
 async fn calm(ground: &Ground) -> Result<(), Failure> {
-    until("the operator is done", LIMIT, async || {
+    until("the operator stops writing", LIMIT, async || {
         let before = ground.store.namespace.cluster.audit.end()?;
         sleep(CALM).await;
         let news = written(ground, before)?.len();
@@ -195,7 +195,7 @@ where
 {
     let api = Api::<K>::namespaced(client.clone(), namespace);
     let ours = ListParams::default().labels("app.kubernetes.io/managed-by=kvs-operator");
-    let list = api.list_metadata(&ours).await.map_err(Failure::kubernetes("counting children"))?;
+    let list = api.list_metadata(&ours).await.map_err(Failure::kubernetes("counting managed resources"))?;
     Ok(list.items.len())
 }
 
@@ -217,6 +217,6 @@ fn processor_ticks(operator: &OperatorProcess) -> Result<u64, Failure> {
 }
 
 fn read(operator: &OperatorProcess, file: &str) -> Result<String, Failure> {
-    let id = operator.id().ok_or_else(|| Failure::Unexpected("the operator has ended".into()))?;
-    fs::read_to_string(format!("/proc/{id}/{file}")).map_err(Failure::io("reading the operator's numbers"))
+    let id = operator.id().ok_or_else(|| Failure::Unexpected("the operator has exited".into()))?;
+    fs::read_to_string(format!("/proc/{id}/{file}")).map_err(Failure::io("reading the operator's files in /proc"))
 }

@@ -28,7 +28,7 @@ const CONCURRENCY: usize = 2;
 const LOOKS: f64 = 100.0;
 /// The duration of the idle period in seconds, which includes several renewals of the Lease.
 const IDLE_S: u64 = 30;
-/// The same in `make test-long`.
+/// The duration of the idle period in `make test-long`, in seconds.
 const LONG_IDLE_S: u64 = 120;
 /// The time without a write after which the operator has finished its work.
 const CALM: Duration = Duration::from_secs(2);
@@ -66,7 +66,7 @@ async fn of_one_operator(ground: &Ground, address: SocketAddr) -> Told {
     for store in &stores {
         store.ready().await?;
     }
-    until("nothing is left to write", LIMIT, async || {
+    until("the operator stops writing", LIMIT, async || {
         let before = ground.proxy.writes().len();
         sleep(CALM).await;
         let now = versions(&ground.store.namespace).await?;
@@ -91,10 +91,10 @@ async fn of_one_operator(ground: &Ground, address: SocketAddr) -> Told {
     let (renewals, writes): (Vec<Asked>, Vec<Asked>) =
         asked.into_iter().filter(Asked::is_write).partition(Asked::is_lease);
     assert!(writes.is_empty(), "healthy stores were written to: {writes:?}");
-    assert!(renewals.len() >= 2, "the proxy sees writes: the Lease was renewed {} times", renewals.len());
-    assert_eq!(versions(&ground.store.namespace).await?, after, "no resourceVersion moves");
+    assert!(renewals.len() >= 2, "the proxy must record the renewals of the Lease, but has only {}", renewals.len());
+    assert_eq!(versions(&ground.store.namespace).await?, after, "no resourceVersion changes");
     eprintln!(
-        "    {STORES} stores, {looks} looks, {idle_s} s idle: 0 writes, {} renewals of the Lease",
+        "    {STORES} stores, {looks} reconciles, {idle_s} s idle: 0 writes, {} renewals of the Lease",
         renewals.len()
     );
     Ok(())
@@ -105,13 +105,13 @@ async fn of_one_operator(ground: &Ground, address: SocketAddr) -> Told {
 pub(crate) async fn looked_at(stores: &[Store], address: SocketAddr) -> Result<f64, Failure> {
     let before = reconciles(address).await?;
     let mut turn = 0;
-    until("the operator has looked at the stores", LIMIT, async || {
+    until("the operator has reconciled the stores often enough", LIMIT, async || {
         for store in stores {
             touch(store, &turn.to_string()).await?;
         }
         turn += 1;
         let looks = reconciles(address).await? - before;
-        if looks >= LOOKS { Ok(looks) } else { Err(NotYet(format!("{looks} looks of {LOOKS}"))) }
+        if looks >= LOOKS { Ok(looks) } else { Err(NotYet(format!("{looks} of {LOOKS} reconciles"))) }
     })
     .await
 }

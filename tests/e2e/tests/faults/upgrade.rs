@@ -21,7 +21,8 @@ use crate::ground::touch;
 
 /// The environment variable with the path of the previous operator, which tests/bin/previous builds.
 const PREVIOUS: &str = "KVS_OPERATOR_PREVIOUS";
-/// The default image of both operators. The current operator replaces an image that can't be pulled by another default.
+/// The default image of both operators. It must be the same, because the current operator replaces an image that can't
+/// be pulled by its own default.
 const SERVER_IMAGE: (&str, &str) = ("KVS_SERVER_IMAGE", "localhost/aryavarth/kvs-server:none");
 /// Stores with fields that the previous operator supports. A newer field would change the pods, because the installed
 /// CRD is the current one and keeps the field.
@@ -69,7 +70,13 @@ pub(crate) async fn there_and_back(namespace: Namespace) -> Told {
             assert_eq!(before.len(), STORES.len(), "{before:?}");
         }
         sleep(WATCHED).await;
-        assert_eq!(lives(&namespace).await?, before, "turn {turn}, of {}:\n{}", program.display(), operator.log());
+        assert_eq!(
+            lives(&namespace).await?,
+            before,
+            "the pods changed in turn {turn}, under {}:\n{}",
+            program.display(),
+            operator.log()
+        );
         operator.signal(Signal::TERM)?;
         operator.end(WORK_LIMIT).await?;
     }
@@ -89,9 +96,9 @@ fn start(namespace: &Namespace, program: &Path) -> Result<OperatorProcess, Failu
 /// Waits for the pod of a store.
 async fn pod(namespace: &Namespace, store: &str) -> Result<Pod, Failure> {
     let store = namespace.store(store);
-    until(format!("there is the pod {}", store.pod_name()), WORK_LIMIT, async || {
+    until(format!("the pod {} exists", store.pod_name()), WORK_LIMIT, async || {
         let pod = store.pods().get_opt(&store.pod_name()).await.map_err(Failure::kubernetes("reading a pod"))?;
-        pod.ok_or_else(|| NotYet("it is not there".into()))
+        pod.ok_or_else(|| NotYet("the pod does not exist".into()))
     })
     .await
 }

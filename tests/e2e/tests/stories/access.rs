@@ -31,7 +31,7 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> Told {
     assert!(message.contains("orders-token"), "{message}");
     assert_eq!(condition(&store.read().await?, "Ready")["reason"], "SecretMissing");
     let sets = namespace.kubectl(["get", "statefulsets", "--output", "name"]).succeed().await?;
-    assert_eq!(sets, "", "no pod is created that could not start");
+    assert_eq!(sets, "", "no StatefulSet is created while a Secret is missing");
 
     secret(&namespace, "orders-token", &[("token", "first-token-of-this-story")]).await?;
     certificate(&namespace, "orders").await?;
@@ -47,7 +47,7 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> Told {
     secret(&namespace, "orders-token", &[("token", "second-token-of-this-story")]).await?;
     certificate(&namespace, "orders").await?;
     store.apply(&SECURED.replacen('{', "{logging: {level: debug}, ", 1)).await?;
-    until("the server has taken the new Secrets and the new level over", TAKE_OVER_LIMIT, async || {
+    until("the server has reloaded the Secrets and the log level", TAKE_OVER_LIMIT, async || {
         // A change of the pod makes the kubelet update the files at once instead of within two minutes.
         namespace
             .kubectl(["annotate", "pod", "orders-0", "--overwrite", &format!("look={}", nonce())])
@@ -59,7 +59,7 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> Told {
         if said.stdout == "kept\n" && has_level {
             return Ok(());
         }
-        Err(NotYet(format!("level taken over: {has_level}; {}", said.stderr)))
+        Err(NotYet(format!("log level reloaded: {has_level}; {}", said.stderr)))
     })
     .await?;
     assert_eq!(store.pod().await?.uid().as_deref(), Some(pod.as_str()), "no pod was replaced");
@@ -75,7 +75,7 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> Told {
     store.apply(MUTUAL).await?;
     store.other_pod(&pod).await?;
     store.ready().await?;
-    assert_eq!(store.get("order/1").await?, "kept", "the client shows a certificate");
+    assert_eq!(store.get("order/1").await?, "kept", "the client presents a certificate");
     Ok(())
 }
 
@@ -89,8 +89,9 @@ async fn strangers_are_kept_out(store: &Store) -> Told {
     };
     refused(&["get", "order/1"]).await?;
     let authority = store.namespace.kubectl(["get", "secret", "orders-tls", "--output", "jsonpath={.data.ca\\.crt}"]);
-    let file = tempfile::NamedTempFile::new().map_err(Failure::io("making a file"))?;
-    std::fs::write(file.path(), decode(&authority.succeed().await?)?).map_err(Failure::io("writing the authority"))?;
+    let file = tempfile::NamedTempFile::new().map_err(Failure::io("creating a file"))?;
+    std::fs::write(file.path(), decode(&authority.succeed().await?)?)
+        .map_err(Failure::io("writing the CA certificate"))?;
     let path = file.path().display().to_string();
     let name = format!("orders.{}.svc", store.namespace.name);
     let refused = refused(&["--tls-ca", &path, "--tls-server-name", &name, "get", "order/1"]).await?;
@@ -101,7 +102,7 @@ async fn strangers_are_kept_out(store: &Store) -> Told {
 /// Waits until a condition has this reason. Each poll triggers a reconcile, because the operator does not watch
 /// Secrets.
 pub(super) async fn says(store: &Store, name: &str, reason: &str) -> Told {
-    until(format!("{name} says {reason}"), READY_LIMIT, async || {
+    until(format!("{name} has the reason {reason}"), READY_LIMIT, async || {
         let annotation = format!("look={}", nonce());
         store.namespace.kubectl(["annotate", "kvsstore", &store.name, "--overwrite", &annotation]).succeed().await?;
         let found = condition(&store.read().await?, name);
@@ -117,7 +118,7 @@ pub(super) async fn secret(namespace: &Namespace, name: &str, texts: &[(&str, &s
     namespace.apply(manifest.to_string()).await
 }
 
-/// Creates a new CA, and a certificate for the store that it signed, in the Secret `NAME-tls`.
+/// Creates a new CA, signs a certificate for the store with it, and puts both into the Secret `NAME-tls`.
 pub(super) async fn certificate(namespace: &Namespace, store: &str) -> Told {
     let (authority, chain, key) = issue(store, &namespace.name)?;
     let texts = [("tls.crt", chain.as_str()), ("tls.key", key.as_str()), ("ca.crt", authority.as_str())];
@@ -130,10 +131,10 @@ fn pair(store: &str, namespace: &str) -> Result<(String, String), Failure> {
 
 /// The CA, certificate and key as PEM.
 fn issue(store: &str, namespace: &str) -> Result<(String, String, String), Failure> {
-    let failed = |error: rcgen::Error| Failure::Unexpected(format!("making a certificate: {error}"));
+    let failed = |error: rcgen::Error| Failure::Unexpected(format!("creating a certificate: {error}"));
     let mut params = CertificateParams::new(Vec::new()).map_err(failed)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    // OpenSSL takes a certificate with the name of its issuer for a self-signed one.
+    // The CA needs its own name, because OpenSSL treats a certificate that has the name of its issuer as self-signed.
     params.distinguished_name.push(rcgen::DnType::CommonName, "CA of this story");
     let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().map_err(failed)?).map_err(failed)?;
     let key = KeyPair::generate().map_err(failed)?;
@@ -145,7 +146,7 @@ fn issue(store: &str, namespace: &str) -> Result<(String, String, String), Failu
 /// Decodes base64, which kubectl prints for the data of a Secret.
 pub(super) fn decode(text: &str) -> Result<Vec<u8>, Failure> {
     let bytes = serde_json::from_value::<k8s_openapi::ByteString>(json!(text.trim()));
-    bytes.map(|bytes| bytes.0).map_err(|error| Failure::Unexpected(format!("no base64: {error}")))
+    bytes.map(|bytes| bytes.0).map_err(|error| Failure::Unexpected(format!("invalid base64: {error}")))
 }
 
 /// A value that differs at each call.

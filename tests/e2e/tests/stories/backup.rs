@@ -61,7 +61,11 @@ pub(super) async fn backup_is_restored(namespace: Namespace) -> Told {
     for number in 1..=KEYS {
         assert_eq!(copy.get(&format!("order/{number}")).await?, format!("value <{number}>"));
     }
-    assert_ne!(copy.server_status().await?["storeId"], orders.server_status().await?["storeId"], "another store");
+    assert_ne!(
+        copy.server_status().await?["storeId"],
+        orders.server_status().await?["storeId"],
+        "the restored store has its own id"
+    );
     // The restored store no longer needs the backup, even if its pod is recreated.
     copy.set("order/1", "kept").await?;
     let pod = copy.pod().await?.uid().unwrap_or_default();
@@ -69,7 +73,7 @@ pub(super) async fn backup_is_restored(namespace: Namespace) -> Told {
     namespace.kubectl(["delete", "pod", &copy.pod_name()]).succeed().await?;
     copy.other_pod(&pod).await?;
     copy.ready().await?;
-    assert_eq!(copy.get("order/1").await?, "kept", "and what was written since is there");
+    assert_eq!(copy.get("order/1").await?, "kept", "writes after the restore are kept");
 
     // The KvsBackup is created again, for example from Git. It must find its old backup instead of backing up the
     // changed store.
@@ -84,7 +88,7 @@ pub(super) async fn backup_is_restored(namespace: Namespace) -> Told {
     damage(&orders, "early").await?;
     let broken = namespace.store("broken");
     broken.apply("{bootstrap: {backupRef: {name: early}}}").await?;
-    until("the damage of the backup is told", READY_LIMIT, async || {
+    until("the condition reports the damaged backup", READY_LIMIT, async || {
         let degraded = condition(&broken.read().await?, "Degraded");
         let names_file = degraded["message"].as_str().is_some_and(|message| message.contains("early"));
         if degraded["reason"] == "BackupDamaged" && names_file { Ok(()) } else { Err(NotYet(degraded.to_string())) }
@@ -128,7 +132,7 @@ pub(super) async fn secured_store_is_backed_up(namespace: Namespace) -> Told {
     Ok(())
 }
 
-/// A schedule creates a backup. The next one replaces it and deletes its data.
+/// A schedule creates a backup. The next backup replaces the first, whose data is deleted.
 pub(super) async fn schedule_makes_and_replaces(namespace: Namespace) -> Told {
     claim(&namespace).await?;
     let orders = namespace.store("orders");
@@ -161,7 +165,7 @@ pub(super) async fn schedule_makes_and_replaces(namespace: Namespace) -> Told {
     let suspend = ["patch", "kvsbackupschedule", "often", "--type=merge", "--patch", "{\"spec\": {\"suspend\": true}}"];
     namespace.kubectl(suspend).succeed().await?;
     let schedules = objects(&namespace, &kvs_backup_schedules());
-    until("the schedule rests", READY_LIMIT, async || {
+    until("the schedule is suspended and has no active backup", READY_LIMIT, async || {
         let schedule = schedules.get("often").await.map_err(Failure::kubernetes("reading the schedule"))?;
         let status = &schedule.data["status"];
         let rests = condition(&schedule, "Scheduled")["reason"] == "Suspended" && status["active"].is_null();
@@ -199,7 +203,7 @@ async fn order_of(namespace: &Namespace, store: &str, name: &str, more: &str) ->
 /// Waits until a backup's condition has this reason.
 async fn says(namespace: &Namespace, name: &str, reason: &str) -> Result<DynamicObject, Failure> {
     let backups = objects(namespace, &kvs_backups());
-    until(format!("KvsBackup {name} says {reason}"), BACKUP_LIMIT, async || {
+    until(format!("KvsBackup {name} has the reason {reason}"), BACKUP_LIMIT, async || {
         let backup = backups.get(name).await.map_err(Failure::kubernetes(format!("reading KvsBackup {name}")))?;
         let complete = condition(&backup, "Complete");
         if complete["reason"] == reason { Ok(backup) } else { Err(NotYet(complete.to_string())) }
@@ -226,7 +230,7 @@ async fn folders(store: &Store) -> Result<Vec<String>, Failure> {
 async fn damage(store: &Store, backup: &str) -> Told {
     let folder = look(store).await?;
     let name = folders(store).await?.into_iter().find(|name| name.starts_with(backup) && !name.ends_with(".sha256"));
-    let name = name.ok_or_else(|| Failure::Unexpected(format!("no folder of the backup {backup}")))?;
+    let name = name.ok_or_else(|| Failure::Unexpected(format!("found no directory of the backup {backup}")))?;
     let files = fs::read_dir(folder.join(name)).map_err(Failure::io("listing a backup"))?;
     let files = files.filter_map(|file| Some((file.as_ref().ok()?.metadata().ok()?.len(), file.ok()?.path())));
     let (_, file) = files.max().ok_or_else(|| Failure::Unexpected("the backup is empty".into()))?;

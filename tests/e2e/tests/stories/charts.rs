@@ -23,14 +23,14 @@ pub(super) async fn operator_installs(namespace: Namespace) -> Told {
     cluster.install_operator(Helm::Four).await?;
 
     let definitions = Api::<CustomResourceDefinition>::all(cluster.client.clone());
-    let definition = definitions.get(DEFINITION).await.map_err(Failure::kubernetes("reading the definition"))?;
+    let definition = definitions.get(DEFINITION).await.map_err(Failure::kubernetes("reading the CRD"))?;
     let conditions = definition.status.and_then(|status| status.conditions).unwrap_or_default();
     let established = conditions.iter().find(|condition| condition.type_ == "Established");
     assert!(established.is_some_and(|condition| condition.status == "True"), "{conditions:?}");
 
     let deployments = Api::<Deployment>::namespaced(cluster.client.clone(), OPERATOR_NAMESPACE);
     let deployment = deployments.get(OPERATOR_RELEASE).await.map_err(Failure::kubernetes("reading the operator"))?;
-    assert_eq!(deployment.status.and_then(|status| status.ready_replicas), Some(2), "Helm waited for both");
+    assert_eq!(deployment.status.and_then(|status| status.ready_replicas), Some(2), "Helm waited for both replicas");
 
     // The aggregated roles give these permissions to users with the roles `view` or `edit`.
     for role in ["view", "edit"] {
@@ -71,7 +71,11 @@ pub(super) async fn store_passes_its_test(namespace: Namespace) -> Told {
     let said = helm(&["test", "orders", "--timeout", "140s"]).limit(HELM_TEST_LIMIT).succeed().await?;
     assert!(said.contains("Phase:") && said.contains("Succeeded"), "{said}");
     let status = store.server_status().await?;
-    assert_eq!((&status["engine"], &status["pool"]), (&"sled".into(), &"rayon".into()), "the values are the spec");
+    assert_eq!(
+        (&status["engine"], &status["pool"]),
+        (&"sled".into(), &"rayon".into()),
+        "the chart's values reach the server"
+    );
 
     helm(&["uninstall", "orders", "--wait"]).succeed().await?;
     let claim = store.claim().await?;

@@ -66,7 +66,7 @@ async fn parent_of_both(namespace: &Namespace) -> Told {
     let advice = readme.split("\n\n").find(|part| part.starts_with("**A parent chart")).unwrap_or_default();
     let flags: Vec<&str> = advice.split('`').filter(|words| words.starts_with("--set ")).collect();
     let &[first, second] = flags.as_slice() else {
-        return Err(Failure::Unexpected(format!("no two steps: {advice}")));
+        return Err(Failure::Unexpected(format!("the README does not describe two steps: {advice}")));
     };
     let folder = tempfile::tempdir().map_err(Failure::io("creating a directory for the chart"))?;
     let line = PARENT.replace("FOLDER", &folder.path().display().to_string()).replace("NAMESPACE", OPERATOR_NAMESPACE);
@@ -79,7 +79,7 @@ async fn install_and_prepare(namespace: &Namespace) -> Told {
     assert!(install.contains(REGISTRY), "{install}");
     run_all(namespace, &blocks(&install.replace(REGISTRY, ""))).await?;
     let count = run_all(namespace, &blocks(&read("docs/production.md")?)).await?;
-    assert!(count >= 15, "docs/production.md holds {count} commands");
+    assert!(count >= 15, "docs/production.md has only {count} commands");
     Ok(())
 }
 
@@ -88,7 +88,7 @@ async fn install_charts(namespace: &Namespace) -> Told {
     count += run_all(namespace, &notes(namespace, "kvs-operator", "kvs-system").await?).await?;
     count += run_all(namespace, &blocks(&read("charts/kvs-store/README.md")?)).await?;
     count += run_all(namespace, &notes(namespace, "orders", "default").await?).await?;
-    assert!(count >= 14, "the charts hold {count} commands");
+    assert!(count >= 14, "the charts have only {count} commands");
     Ok(())
 }
 

@@ -17,9 +17,9 @@ use super::mishaps::is_told;
 pub(super) const DATA_FOLDER: &str = "var/lib/kvs/data";
 /// Limits for the search: the number of files, and the size of each. A store with few keys is smaller.
 const MOST_FILES: usize = 64;
-/// The number of keys before and after the damaged one, so that the log can tell that the record was durable.
+/// The number of keys. Records follow the damaged one, so that the log can detect that it was durable.
 const KEYS: u32 = 20;
-/// The time limit for a restart, which follows one of the node's first back-off pauses of 10 s and 20 s.
+/// The time limit for a restart, which follows one of the kubelet's first back-off pauses of 10 s and 20 s.
 const RESTART_LIMIT: Duration = Duration::from_secs(120);
 
 /// After a bit flip in an acknowledged record, the server serves no data. The conditions name the file, byte and
@@ -39,7 +39,7 @@ pub(super) async fn damage_is_told(namespace: Namespace) -> Told {
     assert!(message.contains(&file) && message.contains("byte") && message.contains("sequence"), "{message}");
     assert_eq!(condition(&store.read().await?, "Ready")["reason"], "LogCorrupted");
     let refused = store.client(["--timeout", "10", "get", "order/1"]).fail().await?;
-    assert!(refused.stderr.contains("LogCorrupted"), "the client reports it: {}", refused.stderr);
+    assert!(refused.stderr.contains("LogCorrupted"), "the client reports the reason: {}", refused.stderr);
 
     let audit = &namespace.cluster.audit;
     let told = audit.at_rest(&namespace.name).await?;
@@ -73,12 +73,12 @@ pub(super) fn flip_a_bit(folder: &Path, bytes: &[u8]) -> Result<String, Failure>
         damage().map_err(Failure::io(format!("damaging {}", path.display())))?;
         return Ok(path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default());
     }
-    Err(Failure::Unexpected(format!("no file in {} holds the value", folder.display())))
+    Err(Failure::Unexpected(format!("no file in {} contains the value", folder.display())))
 }
 
 fn files(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
     let entries = fs::read_dir(folder).map_err(Failure::io(format!("listing {}", folder.display())))?;
     let files: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).filter(|path| path.is_file()).collect();
-    assert!(files.len() <= MOST_FILES, "{} holds {} files", folder.display(), files.len());
+    assert!(files.len() <= MOST_FILES, "{} contains too many files: {}", folder.display(), files.len());
     Ok(files)
 }

@@ -96,18 +96,21 @@ async fn report_without_secrets(store: &Store) -> Told {
     let mut names = Vec::new();
     for entry in fs::read_dir(&to).map_err(Failure::io("reading the report"))?.flatten() {
         let text = fs::read_to_string(entry.path()).map_err(Failure::io("reading the report"))?;
-        assert!(!text.contains(TOKEN), "{} holds the token", entry.path().display());
+        assert!(!text.contains(TOKEN), "{} contains the token", entry.path().display());
         names.push(entry.file_name().to_string_lossy().into_owned());
     }
     let expected = ["store.yaml", "pods.yaml", "log-orders-0-before.txt", "definition.yaml", "versions.txt"];
     assert!(expected.iter().all(|name| names.iter().any(|found| found == name)), "{names:?}");
-    assert!(names.iter().any(|name| name.starts_with("operator-")), "the operator's log is there: {names:?}");
+    assert!(
+        names.iter().any(|name| name.starts_with("operator-")),
+        "the report contains the operator's log: {names:?}"
+    );
     Ok(())
 }
 
 /// Fills a store's volume: first the free space, then the preallocated segments.
 pub(super) async fn fill(store: &Store, filler: &std::path::Path) -> Told {
-    let mut file = fs::File::create(filler).map_err(Failure::io("making the filler"))?;
+    let mut file = fs::File::create(filler).map_err(Failure::io("creating the filler file"))?;
     let block = vec![0x5a; 1024 * 1024];
     while file.write_all(&block).is_ok() {}
     // A few blocks may still be free, so fill them in small steps.
@@ -120,23 +123,23 @@ pub(super) async fn fill(store: &Store, filler: &std::path::Path) -> Told {
             return Ok(());
         }
     }
-    Err(Failure::Unexpected(format!("a full volume took {MOST_VALUES} values")))
+    Err(Failure::Unexpected(format!("a full volume accepted {MOST_VALUES} values")))
 }
 
 /// Waits until the doctor reports this cause first, within the documented time and with a command to type.
 pub(super) async fn named_first(store: &Store, cause: &str) -> Told {
-    until(format!("the doctor of {} names {cause}", store.name), READY_LIMIT, async || {
+    until(format!("the doctor reports for {} the cause {cause}", store.name), READY_LIMIT, async || {
         let begin = Instant::now();
         let said = doctor(store).await?;
         let took = begin.elapsed();
         let first = &said["findings"][0];
-        // An administrator has all permissions, so nothing may be missing. A server that is starting or stopping can't
-        // be queried.
+        // An administrator has all permissions, so the doctor must skip no check. It skips some while a server is
+        // starting or stopping.
         if first["cause"] != cause || said["notLookedAt"] != json!([]) {
             return Err(NotYet(said.to_string()));
         }
         if took > PROMISED_LIMIT {
-            return Err(NotYet(format!("it took {took:?}")));
+            return Err(NotYet(format!("the doctor took {took:?}")));
         }
         assert!(first["next"].as_str().is_some_and(|next| next.contains("kubectl ")), "{first}");
         assert!(first["evidence"].as_str().is_some_and(|evidence| !evidence.is_empty()), "{first}");
@@ -149,7 +152,9 @@ pub(super) async fn named_first(store: &Store, cause: &str) -> Told {
 async fn doctor(store: &Store) -> Result<Value, Failure> {
     let output = plugin(store, "doctor", &[&store.name, "--output", "json"]).run().await?;
     let said = serde_json::from_str::<Value>(&output.stdout);
-    let said = said.map_err(|_| Failure::Unexpected(format!("the doctor said {}{}", output.stdout, output.stderr)))?;
+    let said = said.map_err(|_| {
+        Failure::Unexpected(format!("the doctor's output is not JSON: {}{}", output.stdout, output.stderr))
+    })?;
     let expected = if said["ok"] == true { 0 } else { 8 };
     assert_eq!(output.status.code(), Some(expected), "{said}");
     Ok(said)
@@ -166,7 +171,7 @@ pub(super) fn plugin(store: &Store, verb: &str, arguments: &[&str]) -> Program {
 
 /// An expired certificate and its key, as PEM.
 fn expired_certificate(namespace: &str) -> Result<(String, String), Failure> {
-    let failed = |error: rcgen::Error| Failure::Unexpected(format!("making a certificate: {error}"));
+    let failed = |error: rcgen::Error| Failure::Unexpected(format!("creating a certificate: {error}"));
     let key = KeyPair::generate().map_err(failed)?;
     let mut params = CertificateParams::new(vec![format!("ended.{namespace}.svc")]).map_err(failed)?;
     (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), date_time_ymd(2021, 1, 1));

@@ -71,11 +71,11 @@ pub(super) async fn acknowledged_keys_survive(namespace: Namespace) -> Told {
 /// The faults during the writes.
 async fn misfortune(store: &Store, stage: &Stage) -> Told {
     reached("the import is in its first third", || stage.lines_written.get() >= KILL_AFTER_LINES).await?;
-    reached("the writers write", || stage.acknowledged.get() > 0).await?;
+    reached("a write is acknowledged", || stage.acknowledged.get() > 0).await?;
     let before = store.pod().await?;
     ServerProcess::of(&before)?.kill()?;
     stage.killed.set(true);
-    let restarted = until("the server is started again by its node", READY_LIMIT, async || {
+    let restarted = until("the kubelet restarts the server", READY_LIMIT, async || {
         let pod = store.pod().await?;
         match server(&pod) {
             Some(server) if server.restart_count > 0 && is_ready(&pod) => Ok(pod),
@@ -84,7 +84,7 @@ async fn misfortune(store: &Store, stage: &Stage) -> Told {
     })
     .await?;
     let end = server(&restarted).and_then(|server| server.last_state.as_ref()?.terminated.as_ref());
-    assert_eq!(end.map(|end| end.exit_code), Some(137), "it ended by SIGKILL and not in order");
+    assert_eq!(end.map(|end| end.exit_code), Some(137), "the server was killed by SIGKILL");
     assert_eq!(restarted.uid(), before.uid());
 
     reached("the import is in its last third", || stage.lines_written.get() >= DELETE_AFTER_LINES).await?;
@@ -101,11 +101,16 @@ async fn misfortune(store: &Store, stage: &Stage) -> Told {
 /// Waits until the writers have received further acknowledgements.
 async fn goes_on(stage: &Stage) -> Told {
     let before = stage.acknowledged.get();
-    reached("the writers go on", || stage.acknowledged.get() > before + 20).await
+    reached("more writes are acknowledged", || stage.acknowledged.get() > before + 20).await
 }
 
 async fn reached(what: &str, condition: impl Fn() -> bool) -> Told {
-    until(what, READY_LIMIT, async || if condition() { Ok(()) } else { Err(NotYet("not so".into())) }).await
+    until(
+        what,
+        READY_LIMIT,
+        async || if condition() { Ok(()) } else { Err(NotYet("the condition does not hold".into())) },
+    )
+    .await
 }
 
 fn server(pod: &Pod) -> Option<&ContainerStatus> {
@@ -178,7 +183,7 @@ fn cause_of(answer: Result<Result<(), ClientError>, tokio::time::error::Elapsed>
     match answer {
         Ok(Ok(())) => None,
         Ok(Err(error)) => Some(error.to_string()),
-        Err(_elapsed) => Some("no answer".to_owned()),
+        Err(_elapsed) => Some("no response".to_owned()),
     }
 }
 
@@ -193,10 +198,10 @@ async fn read_back(store: &Store, expected: &Acknowledged) -> Told {
         let answers = answers.map_err(|error| Failure::Unexpected(format!("reading back: {error}")))?;
         for ((key, value), answer) in pairs.iter().zip(answers) {
             let key = String::from_utf8_lossy(key);
-            assert_eq!(answer.body, Ok(Answer::Bytes((*value).clone())), "{key} is not what was acknowledged");
+            assert_eq!(answer.body, Ok(Answer::Bytes((*value).clone())), "{key} does not have its acknowledged value");
         }
     }
     let keys = store.server_status().await?["keys"].as_u64();
-    assert_eq!(keys, u64::try_from(expected.len()).ok(), "the store holds these keys and no other");
+    assert_eq!(keys, u64::try_from(expected.len()).ok(), "the store has exactly the acknowledged keys");
     Ok(())
 }

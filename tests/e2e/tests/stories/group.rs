@@ -14,8 +14,9 @@ use super::access::{SECURED, certificate, decode, secret};
 use super::doctor::plugin;
 use super::mishaps::is_told;
 
-/// A store with a token and TLS gets two more members, loses its leader, the pod of each member and a volume, and has one
-/// member again. No write fails meanwhile, and every acknowledged key is there at the end.
+/// A store with a token and TLS is scaled to three members. Then its leader is killed, all its pods are replaced, a
+/// volume is deleted, and it is scaled back to one member. No write fails meanwhile, and every acknowledged key exists
+/// at the end.
 pub(super) async fn members_come_and_go(namespace: Namespace) -> Told {
     let store = namespace.store("orders");
     secret(&namespace, "orders-token", &[("token", "token-of-this-story")]).await?;
@@ -72,7 +73,7 @@ pub(super) async fn hibernates_between_scales(namespace: Namespace) -> Told {
     Ok(())
 }
 
-/// The members get another secret and larger volumes, by the steps of the documents. No write fails meanwhile.
+/// Rotates the members' secret and expands their volumes, as the documents describe it. No write fails meanwhile.
 pub(super) async fn rotates_and_grows(namespace: Namespace) -> Told {
     let store = with_three_members(&namespace).await?;
     let name = namespace.kubectl(["get", "secret", "--output=name"]).succeed().await?.trim().to_owned();
@@ -154,12 +155,12 @@ pub(super) async fn first(store: &Store, role: &str) -> Result<String, Failure> 
     .await
 }
 
-/// Kills the leader's server with SIGKILL, and waits until another member leads.
+/// Kills the leader's server with SIGKILL, and waits until another member is the leader.
 async fn lose_leader(store: &Store) -> Told {
     let leader = first(store, "Leader").await?;
     let pod = store.pods().get(&leader).await.map_err(Failure::kubernetes("reading the leader's pod"))?;
     ServerProcess::of(&pod)?.kill()?;
-    until("another member leads", READY_LIMIT, async || {
+    until("another member is the leader", READY_LIMIT, async || {
         let next = first(store, "Leader").await?;
         if next == leader { Err(NotYet(next)) } else { Ok(()) }
     })

@@ -30,7 +30,7 @@ pub(super) async fn volume_grows(namespace: Namespace) -> Told {
     let set = stateful_set(&store).await?.uid();
 
     store.apply("{storage: {size: 96Mi}}").await?;
-    let next = until("the volume has its new size or the resource says what to do", READY_LIMIT, async || {
+    let next = until("the volume has its new size, or the condition says what to do", READY_LIMIT, async || {
         let object = store.read().await?;
         if is_grown(&object) {
             return Ok(Next::Nothing);
@@ -41,24 +41,26 @@ pub(super) async fn volume_grows(namespace: Namespace) -> Told {
     })
     .await?;
     match next {
-        Next::Nothing => assert_eq!(store.pod().await?.uid().as_ref(), Some(&before), "growing restarts nothing"),
+        Next::Nothing => {
+            assert_eq!(store.pod().await?.uid().as_ref(), Some(&before), "the expansion does not replace the pod")
+        }
         Next::DeleteThePod => {
-            assert_eq!(condition(&store.read().await?, "Available")["status"], "True", "it serves meanwhile");
+            assert_eq!(condition(&store.read().await?, "Available")["status"], "True", "the store stays available");
             namespace.kubectl(["delete", "pod", &store.pod_name()]).succeed().await?;
             store.other_pod(&before).await?;
         }
     }
     let capacity = grown_capacity(&store).await?;
-    assert_eq!(capacity.as_deref(), Some("96Mi"), "the claim agrees");
+    assert_eq!(capacity.as_deref(), Some("96Mi"), "the PVC has the new capacity");
     assert_eq!(store.get("order/1").await?, "kept");
-    assert_eq!(stateful_set(&store).await?.uid(), set, "only the claim changes");
+    assert_eq!(stateful_set(&store).await?.uid(), set, "the StatefulSet is not recreated");
     Ok(())
 }
 
 /// If the storage class does not allow expansion, the store keeps serving, and the KvsStore says what to change.
 pub(super) async fn class_that_cannot_grow(namespace: Namespace) -> Told {
     let classes = Api::<StorageClass>::all(namespace.cluster.client.clone());
-    let usual = classes.get("local").await.map_err(Failure::kubernetes("reading the cluster's class"))?;
+    let usual = classes.get("local").await.map_err(Failure::kubernetes("reading the cluster's storage class"))?;
     let name = format!("fixed-{}", namespace.name);
     let manifest = serde_json::json!({
         "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": name},
@@ -69,7 +71,7 @@ pub(super) async fn class_that_cannot_grow(namespace: Namespace) -> Told {
     classes
         .delete(&name, &kube::api::DeleteParams::default())
         .await
-        .map_err(Failure::kubernetes("deleting the class"))?;
+        .map_err(Failure::kubernetes("deleting the storage class"))?;
     told
 }
 
@@ -78,7 +80,7 @@ async fn cannot_grow(store: &Store, class: &str) -> Told {
     store.ready().await?;
     let (pod, set) = (store.pod().await?.uid(), stateful_set(store).await?.uid());
     store.apply(&format!("{{storage: {{size: 96Mi, storageClassName: {class}}}}}")).await?;
-    until("the resource says what to do", READY_LIMIT, async || {
+    until("the condition says what to do", READY_LIMIT, async || {
         let resized = condition(&store.read().await?, "StorageResized");
         let advises = resized["message"].as_str().is_some_and(|message| message.contains("allowVolumeExpansion: true"));
         let is_refused = resized["status"] == "False" && resized["reason"] == "GrowthRefused";
@@ -86,7 +88,11 @@ async fn cannot_grow(store: &Store, class: &str) -> Told {
     })
     .await?;
     store.ready().await?;
-    assert_eq!((store.pod().await?.uid(), stateful_set(store).await?.uid()), (pod, set), "nothing is touched");
+    assert_eq!(
+        (store.pod().await?.uid(), stateful_set(store).await?.uid()),
+        (pod, set),
+        "the pod and the StatefulSet are not recreated"
+    );
     Ok(())
 }
 
@@ -96,7 +102,7 @@ async fn stateful_set(store: &Store) -> Result<StatefulSet, Failure> {
 }
 
 async fn grown_capacity(store: &Store) -> Result<Option<String>, Failure> {
-    until("the resource has its new size", READY_LIMIT, async || {
+    until("the KvsStore reports the new size", READY_LIMIT, async || {
         let object = store.read().await?;
         if is_grown(&object) { Ok(()) } else { Err(NotYet(condition(&object, "StorageResized").to_string())) }
     })

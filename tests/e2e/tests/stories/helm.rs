@@ -48,10 +48,10 @@ async fn upgraded_rolled_back_and_taken_over(namespace: &Namespace, generation: 
     let none = ["--set=image.repository=none", "--set=image.pullPolicy=Never"];
     let previous = repository().join(PREVIOUS);
     helm(&["install", OPERATOR_RELEASE]).args([&previous]).args(none).succeed().await?;
-    assert_eq!(new_fields(namespace).await?, [false; 3], "the definition of the previous chart");
+    assert_eq!(new_fields(namespace).await?, [false; 3], "the previous chart's CRD lacks the new fields");
 
     upgrade(helm(&["upgrade", OPERATOR_RELEASE])).await?;
-    assert_eq!(new_fields(namespace).await?, [true; 3], "an upgrade changes the definition");
+    assert_eq!(new_fields(namespace).await?, [true; 3], "an upgrade updates the CRD");
     let store = namespace.store("orders");
     store.apply("{threadPool: {strategy: inline}, update: {rollout: Active}}").await?;
     store.ready().await?;
@@ -59,16 +59,17 @@ async fn upgraded_rolled_back_and_taken_over(namespace: &Namespace, generation: 
     let pod = store.pod().await?.uid();
 
     helm(&["rollback", OPERATOR_RELEASE, "1"]).succeed().await?;
-    assert_eq!(new_fields(namespace).await?, [false; 3], "a rollback takes the definition back");
+    assert_eq!(new_fields(namespace).await?, [false; 3], "a rollback restores the previous CRD");
     is_untouched(&store, pod.as_deref()).await?;
     // Don't use another rollback: the previous chart does not contain all CRDs, so no release keeps the new ones, and
     // Helm 3 can't adopt them in a rollback.
     upgrade(helm(&["upgrade", OPERATOR_RELEASE])).await?;
-    assert_eq!(new_fields(namespace).await?, [true; 3], "and forward again");
+    assert_eq!(new_fields(namespace).await?, [true; 3], "a second upgrade updates the CRD again");
     store.ready().await?;
     is_untouched(&store, pod.as_deref()).await?;
 
-    // Another default image restarts no pod. The next restart brings it; if no node can pull it, so does a correction.
+    // A new default image restarts no pod, and is used from the next restart on. If that image can't be pulled, a
+    // corrected default replaces it at once.
     upgrade(helm(&["upgrade", OPERATOR_RELEASE, "--set=serverImage.tag=none"])).await?;
     is_untouched(&store, pod.as_deref()).await?;
     namespace.kubectl(["rollout", "restart", "statefulset/orders"]).succeed().await?;
@@ -134,7 +135,7 @@ pub(super) async fn start_afresh(namespace: &Namespace, generation: Helm) -> Tol
 /// Which of the new fields the installed CRD has.
 async fn new_fields(namespace: &Namespace) -> Result<[bool; 3], Failure> {
     let definitions = Api::<CustomResourceDefinition>::all(namespace.cluster.client.clone());
-    let definition = definitions.get(DEFINITION).await.map_err(Failure::kubernetes("reading the definition"))?;
+    let definition = definitions.get(DEFINITION).await.map_err(Failure::kubernetes("reading the CRD"))?;
     let schema = definition.spec.versions.first().and_then(|version| version.schema.clone());
     let properties = schema.and_then(|schema| schema.open_api_v3_schema).and_then(|schema| schema.properties);
     let spec = properties.and_then(|mut properties| properties.remove("spec")).and_then(|spec| spec.properties);
@@ -145,7 +146,7 @@ async fn new_fields(namespace: &Namespace) -> Result<[bool; 3], Failure> {
 /// Checks that the store's pod was neither replaced nor restarted, and that its data and PVC still exist.
 async fn is_untouched(store: &Store, uid: Option<&str>) -> Told {
     let pod = store.pod().await?;
-    assert_eq!(pod.uid().as_deref(), uid, "another pod");
+    assert_eq!(pod.uid().as_deref(), uid, "the pod was replaced");
     let containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
     let restarts: i32 = containers.map(|container| container.restart_count).sum();
     assert_eq!(restarts, 0, "the pod restarted");

@@ -21,7 +21,7 @@ pub(super) async fn volume_that_goes_with_its_store_grows(namespace: Namespace) 
     let (pod, claim) = (store.pod().await?.uid(), store.claim().await?.uid());
 
     store.apply(&spec("96Mi")).await?;
-    until("the claim asks for the new size and belongs to the StatefulSet", READY_LIMIT, async || {
+    until("the PVC requests the new size and is owned by the StatefulSet", READY_LIMIT, async || {
         let now = store.claim().await?;
         let requests = now.spec.as_ref().and_then(|spec| spec.resources.as_ref()?.requests.clone()).unwrap_or_default();
         let size = requests.get("storage").map(|size| size.0.clone());
@@ -29,15 +29,19 @@ pub(super) async fn volume_that_goes_with_its_store_grows(namespace: Namespace) 
         if size.as_deref() == Some("96Mi") && is_owned { Ok(()) } else { Err(NotYet(format!("{size:?}, {is_owned}"))) }
     })
     .await?;
-    assert_eq!((store.pod().await?.uid(), store.claim().await?.uid()), (pod, claim), "pod and volume went on");
+    assert_eq!(
+        (store.pod().await?.uid(), store.claim().await?.uid()),
+        (pod, claim),
+        "the pod and the PVC are not recreated"
+    );
     assert_eq!(store.get("order/1").await?, "kept");
 
     let stores = namespace.cluster.stores(&namespace.name);
     stores.delete("orders", &DeleteParams::default()).await.map_err(Failure::kubernetes("deleting the store"))?;
     let claims = Api::<PersistentVolumeClaim>::namespaced(namespace.cluster.client.clone(), &namespace.name);
-    until("the claim went with its store", READY_LIMIT, async || {
-        let left = claims.get_opt(&store.claim_name()).await.map_err(Failure::kubernetes("reading the claim"))?;
-        if left.is_none() { Ok(()) } else { Err(NotYet("it is still there".into())) }
+    until("the PVC is deleted with its store", READY_LIMIT, async || {
+        let left = claims.get_opt(&store.claim_name()).await.map_err(Failure::kubernetes("reading the PVC"))?;
+        if left.is_none() { Ok(()) } else { Err(NotYet("the PVC still exists".into())) }
     })
     .await
 }
@@ -56,12 +60,12 @@ pub(super) async fn paused_rollout_sleeps(namespace: Namespace) -> Told {
     namespace.kubectl(["delete", "pod", &store.pod_name()]).succeed().await?;
     store.other_pod(&pod).await?;
     says(&store, "Available", "Serving").await?;
-    assert_eq!(store.server_status().await?["pool"], pool, "the rollout waits");
+    assert_eq!(store.server_status().await?["pool"], pool, "the recreated pod has the old template");
     store.apply(&format!("{{{changed}, desiredState: Hibernated}}")).await?;
     says(&store, "Ready", "Hibernated").await?;
     store.apply(&format!("{{{changed}}}")).await?;
     store.ready().await?;
-    assert_eq!(store.server_status().await?["pool"], "rayon", "configuration and template agree");
+    assert_eq!(store.server_status().await?["pool"], "rayon", "the resumed store has the new configuration");
     assert_eq!(store.get("order/1").await?, "kept");
     Ok(())
 }

@@ -62,7 +62,7 @@ pub(super) async fn node_is_lost(namespace: Namespace) -> Told {
     namespace.cluster.link("cut", &node).succeed().await?;
     let begin = Instant::now();
     let written = store.client(["--timeout", "10", "set", "order/2", "new"]).succeed().await;
-    eprintln!("    a set took {:.1?} after the node of orders-0 was lost; {leader} led", begin.elapsed());
+    eprintln!("    a set took {:.1?} after the node of orders-0 was lost; the leader was {leader}", begin.elapsed());
     namespace.cluster.link("heal", &node).succeed().await?;
     written?;
     assert_eq!(store.client(["count"]).succeed().await?.trim(), "2");
@@ -93,12 +93,12 @@ async fn steady_redis_client(store: &Store, node: &str) -> Result<Background, Fa
     program.variable("KVS_CA", String::from_utf8_lossy(&authority).as_ref()).start()
 }
 
-/// Evicts the member of a node, and waits until it is back. Its volume can't move to another node.
+/// Evicts the member from a node, and waits until the member is ready again. Its volume can't move to another node.
 async fn drain(store: &Store, node: &str) -> Told {
     let selector = "--pod-selector=app.kubernetes.io/instance=orders";
     let drained =
         store.namespace.kubectl(["drain", node, selector, "--timeout=100s"]).limit(READY_LIMIT).succeed().await;
-    let is_noticed = until("the status lacks the member", READY_LIMIT, async || {
+    let is_noticed = until("the status shows a member that is not ready", READY_LIMIT, async || {
         let members = members(store).await?;
         if members.iter().any(|member| member["ready"] == false) { Ok(()) } else { Err(NotYet(format!("{members:?}"))) }
     })

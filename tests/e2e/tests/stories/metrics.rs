@@ -12,7 +12,7 @@ use kvs_protocol::config::ADMIN_PORT;
 /// The maximum number of series for a pod.
 const MAX_SERIES: usize = 600;
 
-/// Both are well-formed, promtool reports no problems, and the counters are correct.
+/// The metrics of server and operator are well-formed, promtool reports no problems, and the counters are correct.
 pub(super) async fn promtool_agrees(namespace: Namespace) -> Told {
     let store = namespace.store("orders");
     store.apply("{threadPool: {strategy: sharedQueue, size: 2}}").await?;
@@ -59,12 +59,12 @@ async fn operator_metrics(cluster: &Cluster) -> Result<String, Failure> {
         if value(&text, "kvs_operator_leader") == 1.0 {
             leaders.push(text);
         } else {
-            assert!(!text.contains("kvs_operator_api_writes_total{"), "one that stands by writes nothing: {text}");
+            assert!(!text.contains("kvs_operator_api_writes_total{"), "a standby operator writes nothing: {text}");
         }
     }
-    assert_eq!(list.items.len(), 2, "two by default");
-    assert_eq!(leaders.len(), 1, "of which one leads");
-    leaders.pop().ok_or_else(|| Failure::Unexpected("nobody leads".into()))
+    assert_eq!(list.items.len(), 2, "the chart runs two operators by default");
+    assert_eq!(leaders.len(), 1, "exactly one operator is the leader");
+    leaders.pop().ok_or_else(|| Failure::Unexpected("no operator is the leader".into()))
 }
 
 /// The value of a series. A missing series counts as 0.

@@ -42,7 +42,7 @@ pub(super) async fn claim_deleted(namespace: Namespace) -> Told {
     let part = document.split_once(RESCUE).map_or("", |(_, rest)| rest.split("\n## ").next().unwrap_or_default());
     let commands =
         part.split_once("```sh\n").and_then(|(_, rest)| rest.split_once("```")).map_or("", |(block, _)| block);
-    assert!(commands.contains("claimRef"), "the document has commands for it: {part}");
+    assert!(commands.contains("claimRef"), "the document has the rescue commands: {part}");
     let first = commands.lines().next().unwrap_or_default().replace("VOLUME", &volume);
     assert!(message.contains(&first), "message and document agree: {first}");
     // Run the commands like a user who has kubectl-kvs installed and this namespace selected.
@@ -54,7 +54,7 @@ pub(super) async fn claim_deleted(namespace: Namespace) -> Told {
     namespace.cluster.shell(&line).limit(READY_LIMIT * 2).succeed().await?;
     store.ready().await?;
     let now = store.claim().await?;
-    assert!(now.uid() != claim.uid() && now.metadata.deletion_timestamp.is_none(), "it is another claim");
+    assert!(now.uid() != claim.uid() && now.metadata.deletion_timestamp.is_none(), "the PVC was recreated");
     assert_eq!(store.get("order/1").await?, "kept");
     is_well(&store).await?;
     // Restore the policy, so that the volume is deleted with this namespace.
@@ -90,7 +90,11 @@ pub(super) async fn foreign_volume(namespace: Namespace) -> Told {
     ServerProcess::of(&store.pod().await?)?.kill()?;
     let message = is_told(&store, "ForeignVolume").await?;
     assert!(message.contains(&store.full_name()) && message.contains("/other"), "{message}");
-    assert_eq!(fs::read_to_string(&identity).unwrap_or_default(), foreign, "it is left as it is");
+    assert_eq!(
+        fs::read_to_string(&identity).unwrap_or_default(),
+        foreign,
+        "the server does not change the identity file"
+    );
 
     write(&own)?;
     namespace.kubectl(["delete", "pod", &store.pod_name()]).succeed().await?;
@@ -104,7 +108,7 @@ pub(super) async fn foreign_volume(namespace: Namespace) -> Told {
 pub(super) async fn disk_fails(namespace: Namespace) -> Told {
     let store = with_an_order(&namespace).await?;
     let content = content(&store).await?;
-    // DATA/NODE/volumes/VOLUME/content, of the file DATA/images/VOLUME.img
+    // The content is at DATA/NODE/volumes/VOLUME/content, and the file system's image at DATA/images/VOLUME.img.
     let mount = content.parent().map(PathBuf::from).unwrap_or_default();
     let name = mount.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let data = mount.ancestors().nth(3).map(PathBuf::from).unwrap_or_default();
@@ -113,9 +117,10 @@ pub(super) async fn disk_fails(namespace: Namespace) -> Told {
     shell(format!("/usr/sbin/xfs_io -x -c shutdown {}", mount.display())).await?;
     let refused = store.client(["--timeout", "5", "set", "order/2", "not stored"]).fail().await?;
     assert!(!refused.stderr.is_empty());
-    // The next server can't even open its data directory, so the condition soon reports only that. The event remains.
+    // The next server can't open its data directory, and the condition soon reports that error instead. The event keeps
+    // the first cause.
     event(&store, "StorePoisoned: ").await?;
-    until("the store says that its server fails", READY_LIMIT, async || {
+    until("the condition reports the failed server", READY_LIMIT, async || {
         let degraded = condition(&store.read().await?, "Degraded");
         let is_named = matches!(degraded["reason"].as_str(), Some("StorePoisoned" | "ServerFailed"));
         if degraded["status"] == "True" && is_named { Ok(()) } else { Err(NotYet(degraded.to_string())) }
@@ -152,7 +157,9 @@ pub(super) async fn configuration_spoiled(namespace: Namespace) -> Told {
         .map(|(file, text)| (file, json!(format!("{text}\nnoSuchSetting: 1\n"))))
         .collect();
     let patch = Patch::Merge(json!({"data": spoiled}));
-    maps.patch(&name, &PatchParams::default(), &patch).await.map_err(Failure::kubernetes("spoiling it"))?;
+    maps.patch(&name, &PatchParams::default(), &patch)
+        .await
+        .map_err(Failure::kubernetes("damaging the configuration"))?;
     namespace.kubectl(["delete", "pod", &store.pod_name()]).succeed().await?;
     let message = is_told(&store, "ConfigurationRefused").await?;
     assert!(message.contains("noSuchSetting"), "{message}");
@@ -185,15 +192,15 @@ pub(super) async fn volume_full(namespace: Namespace) -> Told {
     let message = is_told(&store, "VolumeFull").await?;
     assert!(message.contains(&store.claim_name()) && message.contains("spec.storage.size"), "{message}");
     let object = store.read().await?;
-    assert_eq!(condition(&object, "Available")["status"], "True", "reads go on");
+    assert_eq!(condition(&object, "Available")["status"], "True", "the store still serves reads");
     assert_eq!(condition(&object, "Ready")["reason"], "VolumeFull");
     assert_eq!(store.get("order/1").await?, "kept");
-    assert_eq!(store.pod().await?.uid(), pod.uid(), "the pod goes on");
+    assert_eq!(store.pod().await?.uid(), pod.uid(), "the pod is not replaced");
 
     store.apply(&spec("96Mi", "Managed")).await?;
     let mut is_deleted = false;
     // The operator needs a minute of consistent responses before it considers the volume no longer full.
-    until("the store has grown, and takes writes again", 2 * READY_LIMIT, async || {
+    until("the volume is expanded, and the store is not degraded", 2 * READY_LIMIT, async || {
         let object = store.read().await?;
         let (degraded, resized) = (condition(&object, "Degraded"), condition(&object, "StorageResized"));
         // If this machine's kernel can't expand a mounted file system, the KvsStore says what to do.
@@ -222,7 +229,7 @@ pub(super) async fn with_an_order(namespace: &Namespace) -> Result<Store, Failur
 
 /// Waits until `Degraded` has this reason and an event reports it. Returns the message.
 pub(super) async fn is_told(store: &Store, reason: &str) -> Result<String, Failure> {
-    let message = until(format!("the store says {reason}"), READY_LIMIT, async || {
+    let message = until(format!("Degraded has the reason {reason}"), READY_LIMIT, async || {
         let degraded = condition(&store.read().await?, "Degraded");
         match degraded["message"].as_str() {
             Some(message) if degraded["reason"] == reason => Ok(message.to_owned()),
@@ -234,9 +241,9 @@ pub(super) async fn is_told(store: &Store, reason: &str) -> Result<String, Failu
     Ok(message)
 }
 
-/// Waits until the store needs no user any more.
+/// Waits until the store is not degraded.
 pub(super) async fn is_well(store: &Store) -> Told {
-    until("nothing needs a user any more", READY_LIMIT, async || {
+    until("the store is not degraded", READY_LIMIT, async || {
         let degraded = condition(&store.read().await?, "Degraded");
         if degraded["status"] == "False" { Ok(()) } else { Err(NotYet(degraded.to_string())) }
     })
@@ -246,7 +253,7 @@ pub(super) async fn is_well(store: &Store) -> Told {
 /// Waits for an event of the store that contains this text, in the format `Reason: note`.
 async fn event(store: &Store, words: &str) -> Told {
     let events = Api::<Event>::namespaced(store.namespace.cluster.client.clone(), &store.namespace.name);
-    until(format!("an event says {words}"), READY_LIMIT, async || {
+    until(format!("an event contains '{words}'"), READY_LIMIT, async || {
         let list = events.list(&ListParams::default()).await.map_err(Failure::kubernetes("listing events"))?;
         let of_store = list.into_iter().filter(|event| {
             event.regarding.as_ref().is_some_and(|about| {

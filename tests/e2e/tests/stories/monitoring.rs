@@ -49,7 +49,7 @@ const SETS: usize = 64;
 const OF_OTHER_STORIES: [&str; 4] =
     ["KvsStoreNotReady", "KvsBackupFailed", "KvsOperatorReconcileErrors", "KvsOperatorStoresFailing"];
 
-/// The members of the store. Some queries are about several.
+/// The number of members. Some queries have a result only for a replicated store.
 const SERVERS: usize = 3;
 
 /// Under load, every query of the dashboards and every series of the alerts has a result, and the targets have the
@@ -93,7 +93,7 @@ pub(super) async fn every_query_answers(namespace: Namespace) -> Told {
         if are_all { Ok(()) } else { Err(NotYet(format!("{targets:?}"))) }
     })
     .await?;
-    until("one operator leads", ANSWER_LIMIT, async || {
+    until("exactly one operator is the leader", ANSWER_LIMIT, async || {
         let leaders = blocking(move || api.query("sum(kvs_operator_leader)")).await?;
         let is_one = leaders.iter().flat_map(|series| &series.points).any(|(_, value)| *value == 1.0);
         if is_one { Ok(()) } else { Err(NotYet(format!("{leaders:?}"))) }
@@ -111,13 +111,13 @@ pub(super) async fn every_query_answers(namespace: Namespace) -> Told {
 const SCRIPT_LIMIT: Duration = Duration::from_secs(90);
 /// The maximum number of ports to try.
 const MOST_STARTS: u32 = 3;
-/// Tells the scripts that they are not run by a user.
+/// Marks a script as called by another program, not by a user.
 const NESTED: (&str, &str) = ("KVS_NESTED", "1");
 
 /// The Prometheus that tests/bin/monitor started. It is stopped at the end of the test.
 struct Monitor {
     tools: PathBuf,
-    /// Replaces the cluster's state directory.
+    /// A temporary directory that stands in for the cluster's state directory.
     state: PathBuf,
     port: String,
 }
@@ -129,7 +129,7 @@ impl Monitor {
         let mut starts = 0;
         loop {
             let free = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
-            let addr = free.map_err(Failure::io("looking for a port"))?;
+            let addr = free.map_err(Failure::io("finding a free port"))?;
             monitor.port = addr.port().to_string();
             starts += 1;
             match monitor.call("start").await {
@@ -172,7 +172,7 @@ pub(super) async fn make_up_answers(namespace: Namespace) -> Told {
     let folder = tempfile::tempdir().map_err(Failure::io("creating a directory for Prometheus"))?;
     let settings = &namespace.cluster.settings;
     fs::copy(&settings.kubeconfig, folder.path().join("kubeconfig")).map_err(Failure::io("copying the kubeconfig"))?;
-    let tools = fs::canonicalize(&settings.tools).map_err(Failure::io("looking for the tools"))?;
+    let tools = fs::canonicalize(&settings.tools).map_err(Failure::io("finding the tools"))?;
     let (monitor, addr) = Monitor::start(tools, folder.path().to_owned()).await?;
 
     let text = monitor.call("questions").await?;
@@ -214,14 +214,14 @@ pub(super) async fn make_up_answers(namespace: Namespace) -> Told {
 
     let pods = folder.path().join("prometheus").join(PODS);
     fs::remove_file(&pods).map_err(Failure::io("removing the list of pods"))?;
-    until("the list of pods is written anew", TURN_LIMIT, async || {
+    until("the list of pods is recreated", TURN_LIMIT, async || {
         if pods.exists() { Ok(()) } else { Err(NotYet(format!("there is no {}", pods.display()))) }
     })
     .await?;
 
     monitor.call("stop").await?;
-    assert!(blocking(move || api.query("up")).await.is_err(), "it answers still");
-    assert!(!folder.path().join("prometheus").exists(), "its directory still exists");
+    assert!(blocking(move || api.query("up")).await.is_err(), "Prometheus still responds");
+    assert!(!folder.path().join("prometheus").exists(), "the directory of Prometheus still exists");
     Ok(())
 }
 
@@ -305,7 +305,7 @@ async fn work(store: &Store, turn: usize) -> Told {
     let mut client = store.connect().await?;
     let answers = tokio::time::timeout(TURN_LIMIT, client.pipeline(&requests)).await;
     let answers = answers.map_err(|_elapsed| Failure::Unexpected("no response to the requests".into()))?;
-    let answers = answers.map_err(|error| Failure::Unexpected(format!("a turn's requests: {error}")))?;
+    let answers = answers.map_err(|error| Failure::Unexpected(format!("sending requests: {error}")))?;
     let failed = answers.iter().find(|answer| answer.body.is_err());
     assert!(failed.is_none(), "{failed:?}");
     let patch = json!({ "metadata": { "annotations": { "kvs.aryavarth.io/turn-of-a-story": turn.to_string() } } });

@@ -74,23 +74,29 @@ pub(super) async fn serves_with_a_role(namespace: Namespace) -> Told {
 
     let requests = cluster.audit.operator_requests(began)?;
     let refused: Vec<_> = requests.iter().filter(|request| !request.is_allowed).collect();
-    assert!(refused.is_empty(), "its Role lacks rights: {refused:?}");
+    assert!(refused.is_empty(), "the operator's Role lacks permissions: {refused:?}");
     let abroad: Vec<_> = requests
         .iter()
         .filter(|request| ![&namespace.name, OPERATOR_NAMESPACE, ""].contains(&request.namespace.as_str()))
         .collect();
-    assert!(abroad.is_empty(), "it asked about other namespaces: {abroad:?}");
+    assert!(abroad.is_empty(), "the operator sent requests about other namespaces: {abroad:?}");
     let granted = granted(&namespace).await?;
     let used: BTreeSet<String> = requests.into_iter().flat_map(|request| request.rights).collect();
     let beyond: Vec<&String> = used.difference(&granted).collect();
-    assert!(used.len() > 15 && beyond.is_empty(), "used and granted by someone else: {beyond:?} of {used:?}");
+    assert!(
+        used.len() > 15 && beyond.is_empty(),
+        "the operator used permissions that its Roles do not grant: {beyond:?} of {used:?}"
+    );
     elsewhere.delete().await
 }
 
-/// The permissions of its two Roles.
+/// The permissions of the operator's two Roles.
 async fn granted(namespace: &Namespace) -> Result<BTreeSet<String>, Failure> {
     let roles = |of: &str| Api::<Role>::namespaced(namespace.cluster.client.clone(), of);
-    let role = roles(&namespace.name).get(OPERATOR_RELEASE).await.map_err(Failure::kubernetes("reading its Role"))?;
+    let role = roles(&namespace.name)
+        .get(OPERATOR_RELEASE)
+        .await
+        .map_err(Failure::kubernetes("reading the operator's Role"))?;
     let lease = roles(OPERATOR_NAMESPACE).get(&format!("{OPERATOR_RELEASE}-lease")).await;
     let lease = lease.map_err(Failure::kubernetes("reading the Lease's Role"))?;
     assert_eq!(role.namespace().as_deref(), Some(namespace.name.as_str()));

@@ -37,8 +37,8 @@ pub(super) async fn drained(namespace: Namespace) -> Told {
     is_well(&store).await
 }
 
-/// A disconnected node is named in the status, both while Kubernetes waits for it and after Kubernetes has given it up.
-/// The member recovers with the node.
+/// The status names a disconnected node, both while Kubernetes waits for the node and after it has evicted the pod. The
+/// member recovers with the node.
 pub(super) async fn cut_off(namespace: Namespace) -> Told {
     let store = namespace.store("orders");
     let toleration = |key: &str| {
@@ -56,7 +56,10 @@ pub(super) async fn cut_off(namespace: Namespace) -> Told {
         named(&store, "NodeSilent", &node).await?;
         named(&store, "NodeLost", &node).await?;
         let available = condition(&store.read().await?, "Available");
-        assert_eq!(available["status"], "False", "nobody else may have the volume: {available}");
+        assert_eq!(
+            available["status"], "False",
+            "the store is unavailable, because its volume can't move: {available}"
+        );
         Ok(())
     }
     .await;
@@ -70,12 +73,12 @@ pub(super) async fn cut_off(namespace: Namespace) -> Told {
 
 async fn node(store: &Store) -> Result<String, Failure> {
     let node = store.pod().await?.spec.and_then(|spec| spec.node_name);
-    node.ok_or_else(|| Failure::Unexpected("the pod is on no node".into()))
+    node.ok_or_else(|| Failure::Unexpected("the pod is not scheduled".into()))
 }
 
 /// Waits until `Degraded` has this reason and names the node. Kubernetes may take long to detect the failure.
 async fn named(store: &Store, reason: &str, node: &str) -> Told {
-    until(format!("the store says {reason}"), SILENCE_LIMIT, async || {
+    until(format!("Degraded has the reason {reason}"), SILENCE_LIMIT, async || {
         let degraded = condition(&store.read().await?, "Degraded");
         let names = degraded["message"].as_str().is_some_and(|message| message.contains(node));
         if degraded["reason"] == reason && names { Ok(()) } else { Err(NotYet(degraded.to_string())) }

@@ -33,7 +33,8 @@ fn probe() -> String {
     "probe".into()
 }
 
-/// The API server's verdict on new and changed objects is that of the cases, and kubectl shows the reason to the user.
+/// The API server accepts and rejects new and changed objects as the cases specify, and kubectl shows the reason to the
+/// user.
 pub(super) async fn refused_in_words(namespace: Namespace) -> Told {
     // Some cases need an existing store, but none needs its pod.
     namespace.kubectl(["create", "quota", "no-pods", "--hard=pods=0"]).succeed().await?;
@@ -56,7 +57,8 @@ pub(super) async fn refused_in_words(namespace: Namespace) -> Told {
     a_person_reads_why(&namespace).await
 }
 
-/// `replicas: 2` with `kubectl apply` and `kubectl scale`, and an unknown field that kubectl itself would accept.
+/// Checks kubectl's error messages for an invalid number of replicas, with `apply` and with `scale`, and for an unknown
+/// field.
 async fn a_person_reads_why(namespace: &Namespace) -> Told {
     const REPLICAS: &str = "replicas must be 1, 3 or 5";
     let store = namespace.store("orders");
@@ -82,7 +84,7 @@ fn cases(file: &str) -> Result<Vec<Case>, Failure> {
     let text = fs::read_to_string(&path).map_err(Failure::io(format!("reading {}", path.display())))?;
     let cases: Vec<Case> =
         serde_yaml::from_str(&text).map_err(|error| Failure::Unexpected(format!("{file}: {error}")))?;
-    assert!(cases.len() >= 5, "{file} lost its cases");
+    assert!(cases.len() >= 5, "{file} has too few cases");
     Ok(cases)
 }
 
@@ -112,10 +114,10 @@ async fn change(
     let objects = objects(namespace, kind);
     let before = case.before.clone().unwrap_or_else(|| json!({}));
     let created = objects.create(&PostParams::default(), &object(kind, name, &before)).await;
-    created.map_err(Failure::kubernetes(format!("{}: creating what is there before", case.title)))?;
+    created.map_err(Failure::kubernetes(format!("{}: creating the initial object", case.title)))?;
     let dry_run = PostParams { dry_run: true, ..PostParams::default() };
     loop {
-        let live = objects.get(name).await.map_err(Failure::kubernetes("reading what is there before"))?;
+        let live = objects.get(name).await.map_err(Failure::kubernetes("reading the initial object"))?;
         let mut changed = object(kind, name, &case.spec);
         changed.metadata.resource_version = live.metadata.resource_version;
         match objects.replace(name, &dry_run, &changed).await {

@@ -43,9 +43,9 @@ async fn deleted_service_is_made_again(store: &Store) -> Told {
     let services = Api::<Service>::namespaced(store.namespace.cluster.client.clone(), &store.namespace.name);
     let before = services.get("orders").await.map_err(Failure::kubernetes("reading the Service"))?.uid();
     store.namespace.kubectl(["delete", "service", "orders"]).succeed().await?;
-    until("the deleted Service is there again", REPAIR_LIMIT, async || {
+    until("the deleted Service is recreated", REPAIR_LIMIT, async || {
         let service = services.get("orders").await.map_err(Failure::kubernetes("reading the Service"))?;
-        if service.uid() != before { Ok(()) } else { Err(NotYet("the deleted one is still there".into())) }
+        if service.uid() != before { Ok(()) } else { Err(NotYet("the old Service still exists".into())) }
     })
     .await?;
     // A user adds a label and changes the port at the same time. The label is kept, and the port is restored.
@@ -81,7 +81,7 @@ async fn edited_configuration_is_restored(store: &Store) -> Told {
 
 async fn scaled_set_is_restored(store: &Store) -> Told {
     store.namespace.kubectl(["scale", "statefulset", "orders", "--replicas=0"]).succeed().await?;
-    until("the StatefulSet has its member again", REPAIR_LIMIT, async || {
+    until("the StatefulSet has one replica again", REPAIR_LIMIT, async || {
         let replicas = stateful_set(store).await?.spec.and_then(|spec| spec.replicas);
         if replicas == Some(1) { Ok(()) } else { Err(NotYet(format!("replicas {replicas:?}"))) }
     })
@@ -92,7 +92,7 @@ async fn scaled_set_is_restored(store: &Store) -> Told {
 async fn renumbered_set_is_restored(store: &Store) -> Told {
     let patch = r#"{"spec": {"ordinals": {"start": 1}}}"#;
     store.namespace.kubectl(["patch", "statefulset", "orders", "--type=merge", "--patch", patch]).succeed().await?;
-    until("the StatefulSet's members begin with 0 again", REPAIR_LIMIT, async || {
+    until("the StatefulSet's ordinals start at 0 again", REPAIR_LIMIT, async || {
         let ordinals = stateful_set(store).await?.spec.and_then(|spec| spec.ordinals);
         let start = ordinals.and_then(|ordinals| ordinals.start);
         if start == Some(0) { Ok(()) } else { Err(NotYet(format!("start {start:?}"))) }
@@ -119,7 +119,7 @@ async fn replaced_image_is_restored(store: &Store) -> Told {
 
 /// The StatefulSet's controller may still be creating a pod from the damaged spec, which is then replaced.
 async fn pod_is_the_restored_sets(store: &Store) -> Told {
-    until("the pod is made from the restored StatefulSet", READY_LIMIT, async || {
+    until("the pod has the revision of the restored StatefulSet", READY_LIMIT, async || {
         let set = stateful_set(store).await?;
         let pod = store.pod().await?;
         let status = set.status.unwrap_or_default();
@@ -130,7 +130,7 @@ async fn pod_is_the_restored_sets(store: &Store) -> Told {
     .await
 }
 
-/// Checks that the operator writes nothing for a while. The earlier writes in the log prove that it would be logged.
+/// Checks that the operator writes nothing for a while. Its earlier writes prove that the audit log records them.
 async fn nothing_is_written(store: &Store, told_since: Position) -> Told {
     let audit = &store.namespace.cluster.audit;
     let writes = |since| audit.operator_writes(&store.namespace.name, since);

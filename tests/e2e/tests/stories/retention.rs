@@ -35,10 +35,10 @@ pub(super) async fn claim_is_adopted(namespace: Namespace) -> Told {
     store.apply("{threadPool: {strategy: rayon, size: 2}}").await?;
     store.ready().await?;
     assert_eq!(store.get("order/1").await?, "kept");
-    assert_eq!(store.claim().await?.uid(), claim.uid(), "the same volume, not one like it");
+    assert_eq!(store.claim().await?.uid(), claim.uid(), "the new store uses the existing PVC");
     assert_eq!(store.server_status().await?["storeId"], identity, "the store has the same id");
     let events = Api::<Event>::namespaced(namespace.cluster.client.clone(), &namespace.name);
-    until("an event tells of the adopted volume", GONE_LIMIT, async || {
+    until("an event reports the adopted volume", GONE_LIMIT, async || {
         let events = events.list(&ListParams::default()).await.map_err(Failure::kubernetes("listing events"))?;
         let reasons: Vec<String> = events.into_iter().filter_map(|event| event.reason).collect();
         if reasons.iter().any(|reason| reason == "VolumeAdopted") { Ok(()) } else { Err(NotYet(reasons.join(", "))) }
@@ -60,9 +60,9 @@ pub(super) async fn sleeping_store_keeps_its_volume(namespace: Namespace) -> Tol
     says(&store, "Ready", "Hibernated").await?;
     for (kept, owners) in [("Retain", 0), ("Delete", 1), ("Retain", 0)] {
         store.apply(&spec("Hibernated", kept)).await?;
-        until(format!("the claim has {owners} owners"), GONE_LIMIT, async || {
+        until(format!("the PVC has {owners} owners"), GONE_LIMIT, async || {
             let found = store.claim().await?.owner_references().len();
-            if found == owners { Ok(()) } else { Err(NotYet(format!("it has {found}"))) }
+            if found == owners { Ok(()) } else { Err(NotYet(format!("the PVC has {found} owners"))) }
         })
         .await?;
     }
@@ -88,15 +88,15 @@ pub(super) async fn stores_outlive_the_operator(namespace: Namespace) -> Told {
     helm.args(["uninstall", OPERATOR_RELEASE, "--wait", "--timeout", "120s"]).limit(GONE_LIMIT * 2).succeed().await?;
     let deployments = Api::<Deployment>::namespaced(cluster.client.clone(), OPERATOR_NAMESPACE);
     let operator = deployments.get_opt(OPERATOR_RELEASE).await.map_err(Failure::kubernetes("reading the operator"))?;
-    assert!(operator.is_none(), "the operator is gone");
+    assert!(operator.is_none(), "the operator is deleted");
     store.read().await?;
-    assert_eq!(store.pod().await?.uid(), pod.uid(), "the store's pod is not");
+    assert_eq!(store.pod().await?.uid(), pod.uid(), "the store's pod is kept");
     assert_eq!(store.get("order/1").await?, "kept");
     store.set("order/2", "set without an operator").await?;
 
     let audit = &cluster.audit;
     let reinstalled = audit.end()?;
-    // The other version of Helm, which adopts the existing CRDs.
+    // Uses Helm 3 this time. The installation adopts the existing CRDs.
     cluster.install_operator(Helm::Three).await?;
     // A new store shows that the operator is working and has already processed all older stores.
     let witness = namespace.store("witness");
@@ -104,7 +104,10 @@ pub(super) async fn stores_outlive_the_operator(namespace: Namespace) -> Told {
     witness.ready().await?;
     store.ready().await?;
     let writes: Vec<String> = audit.operator_writes(&namespace.name, reinstalled)?;
-    assert!(writes.iter().any(|write| write.ends_with(" witness")), "the log tells of the operator: {writes:?}");
+    assert!(
+        writes.iter().any(|write| write.ends_with(" witness")),
+        "the audit log has the operator's writes: {writes:?}"
+    );
     let touched: Vec<&String> = writes.iter().filter(|write| write.contains(" orders")).collect();
     assert!(touched.is_empty(), "a new operator writes nothing to a healthy store: {touched:?}");
     assert_eq!(store.pod().await?.uid(), pod.uid(), "nothing was restarted");
@@ -112,7 +115,7 @@ pub(super) async fn stores_outlive_the_operator(namespace: Namespace) -> Told {
     store.apply("{threadPool: {strategy: naive}}").await?;
     store.other_pod(&pod.uid().unwrap_or_default()).await?;
     store.ready().await?;
-    assert_eq!(store.server_status().await?["pool"], "naive", "the new operator serves the old store");
+    assert_eq!(store.server_status().await?["pool"], "naive", "the new operator manages the old store");
     assert_eq!(store.get("order/1").await?, "kept");
     assert_eq!(store.get("order/2").await?, "set without an operator");
     Ok(())
@@ -137,13 +140,13 @@ pub(super) async fn manifests_serve_without_helm(namespace: Namespace) -> Told {
 
     kubectl().args(["delete", "--filename", &operator]).succeed().await?;
     store.read().await?;
-    assert_eq!(store.get("order/1").await?, "kept", "deleting the operator's manifest leaves its stores");
+    assert_eq!(store.get("order/1").await?, "kept", "deleting the operator keeps its stores");
     Ok(())
 }
 
 async fn wait_until_gone(store: &Store) -> Told {
     let sets = Api::<StatefulSet>::namespaced(store.namespace.cluster.client.clone(), &store.namespace.name);
-    until("the children of the deleted store are gone", GONE_LIMIT, async || {
+    until("the managed resources of the deleted store are gone", GONE_LIMIT, async || {
         let set = sets.get_opt(&store.name).await.map_err(Failure::kubernetes("reading the StatefulSet"))?;
         let pod = store.pods().get_opt(&store.pod_name()).await.map_err(Failure::kubernetes("reading the pod"))?;
         match (set, pod) {

@@ -14,12 +14,15 @@ use kvs_e2e::runner::Told;
 pub(super) async fn suffice(namespace: Namespace) -> Told {
     let cluster = &namespace.cluster;
     let requests = cluster.audit.operator_requests(cluster.began)?;
-    assert!(requests.iter().any(|request| request.is_write), "the log tells of the operator");
+    assert!(requests.iter().any(|request| request.is_write), "the audit log has the operator's writes");
     let refused: Vec<_> = requests.iter().filter(|request| !request.is_allowed).collect();
-    assert!(refused.is_empty(), "its role lacks rights: {refused:?}");
+    assert!(refused.is_empty(), "the operator's role lacks permissions: {refused:?}");
     let mut secrets = requests.iter().filter(|request| request.deed.contains(" secrets"));
     let is_by_name = |deed: &str| deed.starts_with("get secrets ") || deed.starts_with("create secrets");
-    assert!(secrets.all(|request| is_by_name(&request.deed)), "it reads a Secret by its name only, and changes none");
+    assert!(
+        secrets.all(|request| is_by_name(&request.deed)),
+        "the operator only gets Secrets by name and creates them"
+    );
     Ok(())
 }
 
@@ -39,13 +42,13 @@ pub(super) async fn are_all_used(namespace: Namespace) -> Told {
     let used: BTreeSet<String> =
         cluster.audit.operator_requests(cluster.began)?.into_iter().flat_map(|request| request.rights).collect();
     let idle: Vec<&String> = granted.difference(&used).collect();
-    assert!(idle.is_empty(), "granted and never used (were all stories told?): {idle:?}");
+    assert!(idle.is_empty(), "these permissions were never used (did all tests run?): {idle:?}");
     let beyond: Vec<&String> = used.difference(&granted).collect();
-    assert!(beyond.is_empty(), "used and granted by someone else: {beyond:?}");
+    assert!(beyond.is_empty(), "the operator used permissions that its roles do not grant: {beyond:?}");
     Ok(())
 }
 
-/// The single permissions of a rule.
+/// The individual permissions of a rule.
 pub(super) fn rights(rule: &PolicyRule) -> Vec<String> {
     let groups = rule.api_groups.iter().flatten();
     groups

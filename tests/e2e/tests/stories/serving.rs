@@ -28,7 +28,10 @@ pub(super) async fn every_engine_and_strategy(namespace: Namespace) -> Told {
     let table = namespace.kubectl(["get", "kvsstores"]).succeed().await?;
     let rows: Vec<&str> = table.lines().skip(1).collect();
     assert_eq!(rows.len(), names.len(), "{table}");
-    assert!(rows.iter().all(|row| row.contains("AllMembersReady")), "the short list says how each store is:\n{table}");
+    assert!(
+        rows.iter().all(|row| row.contains("AllMembersReady")),
+        "`kubectl get` shows the state of each store:\n{table}"
+    );
 
     let silence = namespace.cluster.audit.at_rest(&namespace.name).await?;
     namespace.kubectl(["annotate", "kvsstores", "--all", "example.com/touched=once"]).succeed().await?;
@@ -46,9 +49,9 @@ async fn serves(namespace: &Namespace, name: &str) -> Told {
 
     let spec = &object.data["spec"];
     let status = store.server_status().await?;
-    assert_eq!(status["engine"], spec["engine"], "{name}: the server runs on what the resource chose");
+    assert_eq!(status["engine"], spec["engine"], "{name}: the server uses the engine of the spec");
     assert_eq!(status["pool"], spec["threadPool"]["strategy"], "{name}");
-    assert_eq!(status["store"], store.full_name(), "{name}: the volume remembers whose it is");
+    assert_eq!(status["store"], store.full_name(), "{name}: the volume records its store");
 
     through_its_own_port_forward(&store).await?;
     through_kubectl_port_forward(&store).await

@@ -41,7 +41,7 @@ pub(super) async fn taken_kept_and_refused(namespace: Namespace) -> Told {
     store.apply(&format!("{{{SHAPE}, threadPool: {{strategy: rayon}}, update: {{rollout: Paused}}}}")).await?;
     says(&store, "Ready", "RolloutPaused").await?;
     silent(&store).await?;
-    assert_eq!(store.pod().await?.uid().as_deref(), Some(uid.as_str()), "the rollout waits");
+    assert_eq!(store.pod().await?.uid().as_deref(), Some(uid.as_str()), "a paused rollout keeps the pod");
     store.apply(&format!("{{{SHAPE}, threadPool: {{strategy: rayon}}}}")).await?;
     store.other_pod(&uid).await?;
     store.ready().await?;
@@ -53,18 +53,18 @@ pub(super) async fn taken_kept_and_refused(namespace: Namespace) -> Told {
     says(&store, "Ready", "WaitingForDeletion").await?;
     let message = condition(&store.read().await?, "Progressing")["message"].to_string();
     assert!(message.contains("delete the other pods"), "{message}");
-    assert_eq!(store.pod().await?.uid().as_deref(), Some(uid.as_str()), "the user decides when");
+    assert_eq!(store.pod().await?.uid().as_deref(), Some(uid.as_str()), "with OnDelete, the operator keeps the pod");
     namespace.kubectl(["delete", "pod", &store.pod_name()]).succeed().await?;
     store.ready().await?;
     assert_eq!(store.server_status().await?["pool"], "naive");
 
     let policies = Api::<NetworkPolicy>::namespaced(namespace.cluster.client.clone(), &namespace.name);
     let read = async || policies.get_opt("orders").await.map_err(Failure::kubernetes("reading the NetworkPolicy"));
-    assert!(read().await?.is_some(), "there is one by default");
+    assert!(read().await?.is_some(), "the NetworkPolicy exists by default");
     store.apply("{networkPolicy: {mode: Disabled}, update: {rollout: Paused}}").await?;
     until("the NetworkPolicy is gone", READY_LIMIT, async || match read().await? {
         None => Ok(()),
-        Some(_) => Err(NotYet("it is still there".into())),
+        Some(_) => Err(NotYet("the NetworkPolicy still exists".into())),
     })
     .await?;
 
@@ -72,13 +72,13 @@ pub(super) async fn taken_kept_and_refused(namespace: Namespace) -> Told {
     says(&store, "SpecAccepted", "SpecRefused").await?;
     let message = condition(&store.read().await?, "SpecAccepted")["message"].to_string();
     assert!(message.contains("spec.podTemplate.spec.containers[kvs-server].command"), "{message}");
-    assert_eq!(store.get("order/1").await?, "kept", "and the store serves as before");
+    assert_eq!(store.get("order/1").await?, "kept", "the store still serves requests");
     Ok(())
 }
 
-/// The kinds of other projects are installed while the operator is running. The PodMonitor is then created and deleted
-/// as the spec requires. A store that names an issuer requests its certificate, and starts when cert-manager has
-/// created it.
+/// Installs the CRDs of Prometheus Operator and cert-manager while the operator is running. The PodMonitor is then
+/// created and deleted as the spec requires. A store that names an issuer requests its certificate, and starts when the
+/// certificate exists.
 pub(super) async fn kinds_are_discovered(namespace: Namespace) -> Told {
     let folder = namespace.cluster.settings.tools.join("definitions");
     let definitions =
@@ -123,14 +123,14 @@ pub(super) async fn kinds_are_discovered(namespace: Namespace) -> Told {
     definitions(&["delete", "--wait=false"]).succeed().await.map(drop)
 }
 
-/// The CRDs accept every object of the operator's chart for these kinds, including each field. This is a dry run.
+/// Checks with a dry run that the installed CRDs accept the monitoring objects of the operator's chart.
 async fn charts_monitors_are_taken(namespace: &Namespace) -> Told {
     for monitor in ["podMonitor", "serviceMonitor"] {
         let helm = namespace.cluster.helm(Helm::Four, &namespace.name).args(["template", "kvs-operator"]);
         let helm = helm.args([chart("kvs-operator")]).args(["--show-only=templates/monitoring.yaml"]);
         let helm = helm.args([format!("--set=monitoring.{monitor}.enabled=true,monitoring.rules.enabled=true")]);
         let objects = helm.succeed().await?;
-        let taken = until("the definitions take what the chart has", READY_LIMIT, async || {
+        let taken = until("the CRDs accept the chart's objects", READY_LIMIT, async || {
             let apply = namespace.kubectl(["apply", "--dry-run=server", "--filename", "-"]).input(objects.clone());
             apply.succeed().await.map_err(NotYet::from)
         })

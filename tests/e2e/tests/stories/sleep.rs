@@ -24,9 +24,9 @@ pub(super) async fn store_sleeps_and_wakes(namespace: Namespace) -> Told {
     reads(&store, "Ready", "False", "Hibernated").await?;
     let pod = store.pods().get_opt("orders-0").await.map_err(Failure::kubernetes("reading the pod"))?;
     assert!(pod.is_none(), "no pod is left");
-    assert_eq!(store.claim().await?.uid(), claim, "the volume stays");
+    assert_eq!(store.claim().await?.uid(), claim, "the PVC is kept");
     let services = Api::<Service>::namespaced(namespace.cluster.client.clone(), &namespace.name);
-    services.get("orders").await.map_err(Failure::kubernetes("reading the Service of a store that sleeps"))?;
+    services.get("orders").await.map_err(Failure::kubernetes("reading the Service of a hibernated store"))?;
     let object = store.read().await?;
     for (name, status) in [("Available", "False"), ("Progressing", "False"), ("Degraded", "False")] {
         assert_eq!(condition(&object, name)["status"], status, "{name}");
@@ -56,7 +56,7 @@ pub(super) async fn paused_store_is_looked_at(namespace: Namespace) -> Told {
         .succeed()
         .await?;
     store.apply("{reconcilePolicy: Paused, threadPool: {strategy: rayon, size: 2}}").await?;
-    until("the status tells what is not written", READY_LIMIT, async || {
+    until("the condition lists the pending changes", READY_LIMIT, async || {
         let paused = condition(&store.read().await?, "Paused");
         let message = paused["message"].as_str().unwrap_or_default();
         let expected = ["ConfigMap orders-config", "Service orders", "StatefulSet orders"];
@@ -69,7 +69,7 @@ pub(super) async fn paused_store_is_looked_at(namespace: Namespace) -> Told {
     assert!(others.is_empty(), "a paused operator wrote {others:?}");
     let object = store.read().await?;
     assert_eq!(condition(&object, "Ready")["reason"], "Paused");
-    assert_eq!(condition(&object, "Available")["status"], "True", "the pod continues");
+    assert_eq!(condition(&object, "Available")["status"], "True", "the store stays available");
 
     let before = store.pod().await?.uid().unwrap_or_default();
     plugin(&store, "unpause", &["orders"]).limit(READY_LIMIT).succeed().await?;

@@ -124,7 +124,8 @@ fn object(schema: &Value, dice: &mut Dice, depth: usize) -> Value {
     let mut fields = Map::new();
     let required = schema["required"].as_array().cloned().unwrap_or_default();
     for (name, field) in schema["properties"].as_object().into_iter().flatten() {
-        // A spec has many fields, so each one is rarely set; a nested object has few.
+        // The top level of a spec has many fields, so each is set with a lower probability than the fields of a nested
+        // object.
         let is_given = required.contains(&json!(name)) || dice.one_in(if depth == 0 { 4 } else { 2 });
         if is_given {
             // More than one replica makes any spec invalid, so this field is set rarely.
@@ -174,7 +175,7 @@ fn integer(schema: &Value, dice: &mut Dice) -> Value {
     }
 }
 
-/// The schema has floating-point bounds.
+/// Converts a bound of the schema, which is a floating-point number, to an integer.
 #[expect(clippy::cast_possible_truncation, reason = "bounds in our types are small whole numbers")]
 fn bound(number: &Value) -> Option<i64> {
     number.as_f64().map(|bound| bound as i64)
