@@ -1,4 +1,4 @@
-// go-redis against kvs-server: check HOST:PORT [PASSWORD]. Ends with an error at the first thing that is not as it should be.
+// go-redis against kvs-server: check HOST:PORT [PASSWORD]. Exits with an error if a check fails.
 package main
 
 import (
@@ -16,7 +16,7 @@ import (
 
 var background = context.Background()
 
-// Ends the program when something is not as it should be.
+// Exits with an error if a check fails.
 func must(good bool, what string, found any) {
 	if !good {
 		fmt.Fprintf(os.Stderr, "%s: %v\n", what, found)
@@ -24,7 +24,7 @@ func must(good bool, what string, found any) {
 	}
 }
 
-// The value of a command that must go well.
+// The result of a command that must succeed.
 func value[T any](found T, err error) T {
 	must(err == nil, "an error", err)
 	return found
@@ -105,7 +105,7 @@ func scans(client *redis.Client) {
 	must(keys.Err() == nil && len(seen) == 1000, "SCAN", len(seen))
 }
 
-// Many goroutines on one pool of connections: one of them wins a key that is missing.
+// Many goroutines share a connection pool and race to set a missing key. Exactly one must succeed.
 func winners(client *redis.Client) {
 	var wins atomic.Int32
 	var workers sync.WaitGroup
@@ -130,7 +130,7 @@ func main() {
 	if len(os.Args) > 2 {
 		password = os.Args[2]
 	}
-	// It greets in protocol 3 unless told otherwise; the server speaks both.
+	// go-redis uses RESP3 by default. The server supports both versions.
 	for _, protocol := range []int{3, 2} {
 		client := redis.NewClient(&redis.Options{Addr: os.Args[1], Password: password, Protocol: protocol})
 		for _, part := range []func(*redis.Client){commands, pipelines, scans, winners} {

@@ -17,7 +17,7 @@ public class CheckJedis {
         }
     }
 
-    /** Counts a request in a fixed window of a second, and tells whether it is one of the first three. */
+    /** Counts a request in a fixed window of a second, and returns whether it is one of the first three. */
     static boolean allowed(JedisPooled store, String user) {
         try (var transaction = store.multi()) {
             var count = transaction.incr("hits:" + user);
@@ -27,7 +27,7 @@ public class CheckJedis {
         }
     }
 
-    /** Sells seats. WATCH lets EXEC fail if the other worker sold one in between. */
+    /** Sells seats. WATCH makes EXEC fail if the other worker sold one in between. */
     static void sell(JedisPooled store, int seats) {
         for (int sold = 0; sold < seats; ) {
             try (var transaction = store.transaction(false)) {

@@ -19,7 +19,7 @@ public class CheckLettuce {
         }
     }
 
-    /** A lock that two workers want: the second one gets it when the first one's timeout is over. */
+    /** Two workers compete for a lock. The second worker acquires it when the first worker's lock expires. */
     static void lock(RedisCommands<String, String> first, RedisCommands<String, String> second) throws Exception {
         long began = System.nanoTime();
         check(first.set("job", "first", SetArgs.Builder.nx().px(1000)), "OK", "the first worker's lock");

@@ -1,4 +1,4 @@
-// ioredis against kvs-server: check.js HOST PORT [PASSWORD]. Ends with an error at the first thing that is not as it should be.
+// ioredis against kvs-server: check.js HOST PORT [PASSWORD]. Exits with an error if a check fails.
 "use strict";
 
 const assert = require("node:assert/strict");
@@ -50,7 +50,7 @@ async function pipelines(redis) {
     assert.equal(error, null);
     assert.equal(answer, place % 2 === 0 ? "OK" : String((place - 1) / 2));
   });
-  // Without waiting: commands that are sent together stay in their order.
+  // Commands that are sent without waiting for replies keep their order.
   const found = await Promise.all([redis.set("p", "1"), redis.get("p"), redis.del("p"), redis.get("p")]);
   assert.deepEqual(found, ["OK", "1", 1, null]);
   const results = [

@@ -1,4 +1,4 @@
-// The arguments of the programs for frameworks, HOST PORT [PASSWORD], and what several of them need.
+// Shared code of the framework checks: their arguments (HOST PORT [PASSWORD]) and helper functions.
 "use strict";
 
 const assert = require("node:assert/strict");
@@ -8,7 +8,7 @@ const { dependencies } = require("./package.json");
 const [host, port, password = ""] = process.argv.slice(2);
 const url = `redis://${password ? `:${password}@` : ""}${host}:${port}`;
 
-// Waits until `remains` returns false. That must happen `ms` after `began`, a time before the first request.
+// Waits until `remains` returns false. That must happen `ms` after `began`, which precedes the first request.
 async function expires(remains, began, ms) {
   while (await remains()) {
     assert.ok(performance.now() - began < ms + 10_000, `still there 10 s after its timeout of ${ms} ms`);
@@ -18,7 +18,7 @@ async function expires(remains, began, ms) {
   assert.ok(took > ms - 10, `gone after ${took} ms instead of ${ms} ms`);
 }
 
-// Starts an application of express on a free port and returns its address.
+// Starts an Express application on a free port and returns its address.
 async function listen(app) {
   const server = app.listen(0, "127.0.0.1");
   await require("node:events").once(server, "listening");

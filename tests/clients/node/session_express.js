@@ -44,7 +44,7 @@ async function main() {
   await fetch(`${address}/logout`, { method: "POST", headers: { cookie: bob } });
   assert.equal(await name(bob), "nobody", "the session outlives its logout");
 
-  // Each request renews the lifetime, so only the server can tell when the session ends.
+  // Each request renews the lifetime, so the test asks the server whether the session has expired.
   const began = performance.now();
   assert.equal(await name(alice), "alice");
   await expires(async () => (await store.length()) === 1, began, lifetime);

@@ -73,7 +73,7 @@ foreach ([1, 2] as $_) {
     $errors[] = $pipes[2];
 }
 
-// Requests at the same time wait for each other's lock, so that no visit is lost.
+// Concurrent requests wait for the session lock, so that no visit is lost.
 [$alice, $bob] = [bin2hex(random_bytes(16)), bin2hex(random_bytes(16))];
 $visits = array_map(body(...), array_map(fn($number) => visit($addresses[$number % 2], $alice), range(1, 8)));
 sort($visits);

@@ -1,4 +1,7 @@
-"""redis-py against kvs-server: check.py HOST PORT [PASSWORD [AUTHORITY]]. With an authority's file it speaks TLS. Ends with an error at the first thing that is not as it should be."""
+"""redis-py against kvs-server: check.py HOST PORT [PASSWORD [AUTHORITY]]. Exits with an error if a check fails.
+
+AUTHORITY is the file of a CA certificate. With it, the client uses TLS.
+"""
 
 import asyncio
 import sys
@@ -9,13 +12,13 @@ import redis.asyncio
 
 HOST, PORT = sys.argv[1], int(sys.argv[2])
 PASSWORD, AUTHORITY = (sys.argv[3:] + ["", ""])[:2]
-# How every connection is made.
+# The security options of every connection.
 SECURITY = {"password": PASSWORD or None} | ({"ssl": True, "ssl_ca_certs": AUTHORITY} if AUTHORITY else {})
 ALL = bytes(range(256))
 
 
 def refused(call, words):
-    """What must be an error that says so."""
+    """Checks that `call` raises an error that contains `words`."""
     try:
         answer = call()
     except redis.RedisError as error:
@@ -25,7 +28,7 @@ def refused(call, words):
 
 
 def text(answer):
-    """What the library leaves as bytes with one version of the protocol, and not with the other."""
+    """Decodes the bytes in a reply. redis-py returns bytes or strings, depending on the protocol version."""
     if isinstance(answer, dict):
         return {text(name): text(value) for name, value in answer.items()}
     return answer.decode() if isinstance(answer, bytes) else answer
@@ -81,7 +84,7 @@ def pipelines(r):
             pipe.get("n")
         answers = pipe.execute()
     assert answers[1::2] == [b"%d" % number for number in range(1_000)]
-    # An error in a pipeline belongs to its own command.
+    # An error in a pipeline affects only its own command.
     with r.pipeline(transaction=False) as pipe:
         pipe.set("n", 1).lpush("n", 2).get("n")
         answers = pipe.execute(raise_on_error=False)
@@ -109,7 +112,7 @@ def connection(r):
 
 
 def threads(r):
-    """Many threads on one pool of connections: one of them wins a key that is missing."""
+    """Many threads share a connection pool and race to set a missing key. Exactly one must succeed."""
     r.delete("lock")
     wins, errors = [], []
 
@@ -141,7 +144,7 @@ async def asynchronous():
 
 
 def main():
-    # As it comes, and with each version of the protocol.
+    # With the library's default, and with each protocol version.
     for version in ({}, {"protocol": 2}, {"protocol": 3}):
         r = redis.Redis(HOST, PORT, **version, **SECURITY)
         for part in (commands, scans, pipelines, connection, threads):

@@ -1,4 +1,4 @@
-"""The arguments of the programs for frameworks, HOST PORT [PASSWORD], and waiting until something expires."""
+"""Shared code of the framework checks: their arguments (HOST PORT [PASSWORD]) and waiting for an expiry."""
 
 import sys
 import time
@@ -15,7 +15,7 @@ def connect():
 
 
 def expires(remains, began, seconds):
-    """Waits until `remains()` is false. That must happen `seconds` after `began`, a time before the first request."""
+    """Waits until `remains()` is false. That must happen `seconds` after `began`, which precedes the first request."""
     while remains():
         assert time.monotonic() - began < seconds + 10, f"still there 10 s after its timeout of {seconds} s"
         time.sleep(0.02)

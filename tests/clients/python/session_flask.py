@@ -41,7 +41,7 @@ def main():
     assert bob.post("/logout").text == "bye"
     assert bob.get("/basket").text == "None 1", "the session outlives its logout"
 
-    # Each request renews the lifetime, so only the server can tell when the session ends.
+    # Each request renews the lifetime, so the test asks the server whether the session has expired.
     began = time.monotonic()
     assert alice.get("/basket").text == "alice 4"
     key = "session:" + alice.get_cookie("session").value

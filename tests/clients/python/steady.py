@@ -1,4 +1,4 @@
-"""Sends 1,000 writes a second, and reads, with redis-py's default retries. Ends when its standard input is closed.
+"""Writes 1,000 times a second and reads back, with redis-py's default retries, until standard input is closed.
 
     steady.py HOST PORT    with the token in REDISCLI_AUTH, and the CA certificate in KVS_CA
 

@@ -44,7 +44,7 @@ began = now
 store.set("page", "v", ex: 1)
 after(1, began, "the page expires") { store.get("page").nil? }
 
-# A worker dies with the lock. The next one gets it at its timeout.
+# A worker dies while it holds the lock. The next worker acquires the lock when it expires.
 began = now
 holder = fork { connect.set("job", "first", nx: true, px: 1000) && exit!(true) }
 check(Process.wait2(holder)[1].success?, true, "the first worker's lock")
