@@ -163,6 +163,7 @@ fn reported(disk: &MemoryStorage, model: &Model, context: &str) -> Option<Damage
 }
 
 #[test]
+#[ignore = "slow; make test-long runs it"]
 fn every_flipped_bit_is_detected_after_clean_shutdown() {
     let (disk, store, model) = example(if is_full() { BYTES_IN_FULL } else { BYTES });
     store.close().unwrap();

@@ -149,7 +149,7 @@ nested() {
 # Runs another script of this directory in the background with low priority. `join` waits for it and prints its output.
 beside() {
   set -m
-  KVS_NESTED=1 nice -n 15 "$@" >"$logs/beside.out" 2>&1 </dev/null 8>&- 9>&- &
+  KVS_NESTED=1 nice -n 19 "$@" >"$logs/beside.out" 2>&1 </dev/null 8>&- 9>&- &
   companion=$!
   set +m
 }

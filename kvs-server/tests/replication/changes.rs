@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::clients::{Client, work_during};
 use crate::group::{MEMBERS, Members};
-use crate::support::{Over, Wire, is_full, say, until};
+use crate::support::{Over, Wire, say, until};
 
 /// How many writes are acknowledged with each number of members.
 const WRITES: usize = 500;
@@ -57,12 +57,8 @@ fn count_up(members: &Members, number: usize, is_over: &AtomicBool) -> (u64, Dur
 }
 
 #[test]
+#[ignore = "a busy machine causes elections; make test-long runs it alone"]
 fn no_request_fails_while_the_secret_is_rotated_by_restarts() {
-    if !is_full() {
-        return say(
-            "restarts without a failed request: only with KVS_TORTURE=full, because a busy machine causes elections",
-        );
-    }
     let members = Members::start();
     let file = members.folder.path().join("secret");
     let (old, new) = (std::fs::read_to_string(&file).unwrap(), "another secret of the members of a test");

@@ -29,10 +29,8 @@ fn disk_for(path: &Path) -> LoopMount {
 }
 
 #[test]
+#[ignore = "slow; make test-long runs it"]
 fn three_members_stay_linearizable_while_a_disk_is_full() {
-    if !is_full() {
-        return say("full disks: only with KVS_TORTURE=full");
-    }
     let folder = tempfile::tempdir().unwrap();
     let disks: Vec<LoopMount> = (0..MEMBERS).map(|number| disk_for(&folder.path().join(number.to_string()))).collect();
     let members = Members::start_in(folder, None);
@@ -66,10 +64,8 @@ fn three_members_stay_linearizable_while_a_disk_is_full() {
 }
 
 #[test]
+#[ignore = "slow; make test-long runs it"]
 fn three_members_stay_linearizable_while_one_loses_power() {
-    if !is_full() {
-        return say("power losses: only with KVS_TORTURE=full");
-    }
     let folder = tempfile::tempdir().unwrap();
     let mut disks: Vec<_> = (0..MEMBERS).map(|number| disk_for(&folder.path().join(number.to_string()))).collect();
     let members = Members::start_in(folder, None);
@@ -93,10 +89,8 @@ fn three_members_stay_linearizable_while_one_loses_power() {
 }
 
 #[test]
+#[ignore = "slow; make test-long runs it"]
 fn a_member_without_space_for_a_copy_deletes_its_outdated_store() {
-    if !is_full() {
-        return say("a copy on a small disk: only with KVS_TORTURE=full");
-    }
     let folder = tempfile::tempdir().unwrap();
     let _disk = disk_for(&folder.path().join("1"));
     let members = Members::start_in(folder, None);

@@ -5,7 +5,7 @@ use std::time::Instant;
 use crate::clients::work_during;
 use crate::group::{MEMBERS, Members};
 use crate::network::Network;
-use crate::support::{is_full, say};
+use crate::support::say;
 
 /// The partitions, each with the directions (from, to) in which packets are dropped. Member 0 is the leader at the
 /// beginning.
@@ -23,10 +23,8 @@ const ROUNDS: usize = 2;
 const WRITES: usize = 2_000;
 
 #[test]
+#[ignore = "slow; make test-long runs it"]
 fn three_members_stay_linearizable_during_network_partitions() {
-    if !is_full() {
-        return say("lost packets: only with KVS_TORTURE=full");
-    }
     let test = || {
         let members = Members::start_in(tempfile::tempdir().unwrap(), Some(Network::enter()));
         let network = members.network.as_ref().unwrap();

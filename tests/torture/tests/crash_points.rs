@@ -192,6 +192,7 @@ fn crash_everywhere(scenario: Scenario, first: u64, step: u64, double_every: u64
 /// Large segments are preallocated with `fallocate` instead of zeros, so only the header is written before the first
 /// record.
 #[test]
+#[ignore = "slow; make test-long runs it"]
 fn crash_with_fallocated_segments_loses_nothing() {
     let began = Instant::now();
     let (seeds, step) = if is_full() { (4, 1) } else { (1, 4) };

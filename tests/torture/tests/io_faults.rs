@@ -183,6 +183,7 @@ fn fail_everywhere(
 }
 
 #[test]
+#[ignore = "slow; make test-long runs it"]
 fn failed_system_calls_are_reported_and_lose_nothing() {
     let began = Instant::now();
     // The short version tests two of the faults for each call, in turn; the long one tests all of them.
@@ -204,6 +205,7 @@ fn failed_system_calls_are_reported_and_lose_nothing() {
 }
 
 #[test]
+#[ignore = "slow; make test-long runs it"]
 fn failed_system_calls_with_fallocated_segments_lose_nothing() {
     let began = Instant::now();
     let (seeds, step, faults_each) = if is_full() { (2, 1, FAULTS.len() as u64) } else { (1, 4, 1) };

@@ -297,10 +297,9 @@ fn each_fault_raises_its_alerts_and_no_other() {
 /// These faults run apart from the others, because they use all CPU time. That takes long, so only the long version
 /// runs them.
 #[test]
+#[ignore = "slow; make torture-alerts runs it"]
 fn overloading_clients_raise_their_alerts_and_no_other() {
-    if is_full() {
-        prove(&faults::all().filter(|fault| HUNGRY.contains(&fault.name)).collect::<Vec<_>>());
-    }
+    prove(&faults::all().filter(|fault| HUNGRY.contains(&fault.name)).collect::<Vec<_>>());
 }
 
 #[test]

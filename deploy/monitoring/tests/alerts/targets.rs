@@ -6,7 +6,6 @@ use kube::runtime::{reflector, watcher};
 use kvs_monitoring::prometheus::{Prometheus, Series};
 use kvs_monitoring::rules::rule_file;
 use kvs_operator::resource::KvsStore;
-use kvs_torture::is_full;
 use serde_json::{Value, json};
 use tempfile::tempdir;
 
@@ -25,10 +24,8 @@ fn missing_server_targets_raise_metrics_absent() {
 
 /// Only in the long version, like the next test, because both take long.
 #[test]
+#[ignore = "slow; make torture-alerts runs it"]
 fn missing_operator_targets_raise_metrics_absent() {
-    if !is_full() {
-        return;
-    }
     let folder = tempdir().unwrap();
     let mut server = Server::start("alone", None, None, &[]);
     server.run();
@@ -37,10 +34,8 @@ fn missing_operator_targets_raise_metrics_absent() {
 }
 
 #[test]
+#[ignore = "slow; make torture-alerts runs it"]
 fn a_store_that_loses_its_target_raises_store_unwatched() {
-    if !is_full() {
-        return;
-    }
     let folder = tempdir().unwrap();
     let operator = Operator::start();
     operator.metrics.count_stores_of(ready_stores(2));
