@@ -38,12 +38,7 @@ pub fn validity(der: &[u8]) -> Option<Validity> {
     let (validity, _) = expect(fields, SEQUENCE)?;
     let (before_tag, before, after) = element(validity)?;
     let (after_tag, after, _) = element(after)?;
-    Some(Validity { not_before_s: time(before_tag, before)?, not_after_s: time(after_tag, after)? })
-}
-
-/// Converts a time to seconds since 1970.
-fn time(tag: u8, text: &[u8]) -> Option<i64> {
-    seconds(tag, std::str::from_utf8(text).ok()?)
+    Some(Validity { not_before_s: seconds(before_tag, before)?, not_after_s: seconds(after_tag, after)? })
 }
 
 /// Returns the tag, the content, and the bytes after the element.
@@ -69,8 +64,8 @@ fn expect(bytes: &[u8], wanted: u8) -> Option<(&[u8], &[u8])> {
 }
 
 /// Converts `YYMMDDHHMMSSZ` or `YYYYMMDDHHMMSSZ` to seconds since 1970.
-fn seconds(tag: u8, text: &str) -> Option<i64> {
-    let digits = text.strip_suffix('Z')?;
+fn seconds(tag: u8, text: &[u8]) -> Option<i64> {
+    let digits = std::str::from_utf8(text).ok()?.strip_suffix('Z')?;
     if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
@@ -82,7 +77,7 @@ fn seconds(tag: u8, text: &str) -> Option<i64> {
         GENERALIZED_TIME if digits.len() == 14 => (digits[..4].parse().ok()?, &digits[4..]),
         _ => return None,
     };
-    let number = |place: usize| rest[2 * place..2 * place + 2].parse::<i64>().ok();
+    let number = |index: usize| rest[2 * index..2 * index + 2].parse::<i64>().ok();
     let (month, day, hour, minute, second) = (number(0)?, number(1)?, number(2)?, number(3)?, number(4)?);
     if !(1..=12).contains(&month) || !(1..=31).contains(&day) {
         return None;
@@ -94,9 +89,8 @@ fn seconds(tag: u8, text: &str) -> Option<i64> {
 fn days(year: i64, month: i64, day: i64) -> i64 {
     let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
     let days_before_month = (153 * month + 2) / 5;
-    year * 365 + year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400) + days_before_month + day
-        - 1
-        - 719_468
+    let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
+    year * 365 + leap_days + days_before_month + day - 1 - 719_468
 }
 
 #[cfg(test)]
@@ -105,12 +99,12 @@ mod tests {
 
     #[test]
     fn times_are_counted_from_1970() {
-        assert_eq!(seconds(UTC_TIME, "700101000000Z"), Some(0));
-        assert_eq!(seconds(UTC_TIME, "491231235959Z"), Some(2_524_607_999));
-        assert_eq!(seconds(GENERALIZED_TIME, "20240229120000Z"), Some(1_709_208_000));
-        assert_eq!(seconds(GENERALIZED_TIME, "20500101000000Z"), Some(2_524_608_000));
+        assert_eq!(seconds(UTC_TIME, b"700101000000Z"), Some(0));
+        assert_eq!(seconds(UTC_TIME, b"491231235959Z"), Some(2_524_607_999));
+        assert_eq!(seconds(GENERALIZED_TIME, b"20240229120000Z"), Some(1_709_208_000));
+        assert_eq!(seconds(GENERALIZED_TIME, b"20500101000000Z"), Some(2_524_608_000));
         for wrong in ["", "Z", "7001010000Z", "70010100000xZ", "701301000000Z", "700101000000"] {
-            assert_eq!(seconds(UTC_TIME, wrong), None, "{wrong}");
+            assert_eq!(seconds(UTC_TIME, wrong.as_bytes()), None, "{wrong}");
         }
     }
 
@@ -120,12 +114,12 @@ mod tests {
         for end in 0..bytes.len() {
             assert_eq!(validity(&bytes[..end]), None);
         }
-        for place in 0..bytes.len() {
+        for index in 0..bytes.len() {
             for value in 0..=u8::MAX {
-                let kept = std::mem::replace(&mut bytes[place], value);
+                let kept = std::mem::replace(&mut bytes[index], value);
                 // The result does not matter, as long as there is no panic.
                 let _ = validity(&bytes);
-                bytes[place] = kept;
+                bytes[index] = kept;
             }
         }
     }

@@ -7,10 +7,10 @@ mod batch_input;
 mod body;
 mod decode;
 mod encode;
+mod fast_path;
 mod id;
 mod name;
 mod options;
-mod shape;
 mod token;
 mod update;
 mod visitors;
@@ -18,13 +18,12 @@ mod visitors;
 use crate::resp::Pattern;
 
 pub use batch_input::BatchInput;
-pub(crate) use body::{Body, cause_of};
+pub(crate) use body::decode_set;
 pub use id::RequestId;
 pub(crate) use id::write_id;
 pub use name::VerbName;
 pub use token::Token;
 pub use update::{Action, Expected, Expiry, ExpiryCondition, Update};
-pub(crate) use visitors::Asked;
 
 /// A request of a client, with the id that the response repeats.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -10,6 +10,7 @@ mod page;
 
 use std::fmt;
 
+use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
@@ -23,7 +24,7 @@ use crate::text::{self, Base64};
 
 /// The response to a request.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "Spelled")]
+#[serde(try_from = "Fields")]
 pub struct Response {
     /// The result, or the error.
     pub body: Result<Answer, WireError>,
@@ -154,7 +155,7 @@ fn write_number(out: &mut Vec<u8>, number: impl fmt::Display) {
 
 /// The JSON fields of a response. Unknown fields are ignored.
 #[derive(Deserialize)]
-struct Spelled {
+struct Fields {
     #[serde(default, deserialize_with = "present")]
     ok: Option<Answer>,
     ok64: Option<Base64>,
@@ -167,17 +168,44 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Answer>,
     Answer::deserialize(deserializer).map(Some)
 }
 
-impl TryFrom<Spelled> for Response {
+impl TryFrom<Fields> for Response {
     type Error = &'static str;
 
-    fn try_from(spelled: Spelled) -> Result<Self, &'static str> {
-        let body = match spelled {
-            Spelled { ok: Some(answer), ok64: None, error: None, .. } => Ok(answer),
-            Spelled { ok: None, ok64: Some(Base64(bytes)), error: None, .. } => Ok(Answer::Bytes(bytes)),
-            Spelled { ok: None, ok64: None, error: Some(error), .. } => Err(error),
+    fn try_from(fields: Fields) -> Result<Self, &'static str> {
+        let body = match fields {
+            Fields { ok: Some(answer), ok64: None, error: None, .. } => Ok(answer),
+            Fields { ok: None, ok64: Some(Base64(bytes)), error: None, .. } => Ok(Answer::Bytes(bytes)),
+            Fields { ok: None, ok64: None, error: Some(error), .. } => Err(error),
             _ => return Err("a response has exactly one of `ok`, `ok64` and `error`"),
         };
-        Ok(Self { body, id: spelled.id })
+        Ok(Self { body, id: fields.id })
+    }
+}
+
+/// The JSON fields of a result that is an object: a page, a part of a backup, or the sections of `info`.
+#[derive(Deserialize)]
+struct ObjectFields {
+    entries: Option<Vec<Entry>>,
+    cursor: Option<String>,
+    file: Option<String>,
+    data64: Option<Base64>,
+    end: Option<BackupEnd>,
+    /// The sections of `info`, which therefore can't have the names above. A page ignores these fields.
+    #[serde(flatten)]
+    others: serde_json::Map<String, serde_json::Value>,
+}
+
+impl ObjectFields {
+    fn into_answer(self) -> serde_json::Result<Answer> {
+        let no_others = self.others.is_empty();
+        Ok(match (self.entries, self.cursor, self.file, self.data64, self.end) {
+            (Some(entries), cursor, None, None, None) => Answer::Page(Page { entries, cursor }),
+            (None, None, Some(name), None, None) if no_others => Answer::Part(BackupPart::File(name)),
+            (None, None, None, Some(Base64(bytes)), None) if no_others => Answer::Part(BackupPart::Data(bytes)),
+            (None, None, None, None, Some(end)) if no_others => Answer::Part(BackupPart::End(end)),
+            (None, None, None, None, None) => Answer::Info(serde_json::from_value(self.others.into())?),
+            _ => return Err(Error::custom("the object is not a page, a part of a backup or the result of `info`")),
+        })
     }
 }
 
@@ -207,14 +235,8 @@ impl<'de> Deserialize<'de> for Answer {
                 i64::try_from(number).map(Answer::Number).map_err(|_| E::custom("the number is out of range"))
             }
 
-            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Answer, A::Error> {
-                // The first name identifies the type of the object.
-                let Some(name) = map.next_key::<String>()? else { return Ok(Answer::Info(Info::default())) };
-                match name.as_str() {
-                    word if page::NAMES.contains(&word) => page::read(&name, map).map(Answer::Page),
-                    word if backup::NAMES.contains(&word) => backup::read(&name, map).map(Answer::Part),
-                    _ => info::read(name, map).map(Answer::Info),
-                }
+            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Answer, A::Error> {
+                ObjectFields::deserialize(MapAccessDeserializer::new(map))?.into_answer().map_err(A::Error::custom)
             }
 
             fn visit_str<E: Error>(self, text: &str) -> Result<Answer, E> {

@@ -78,11 +78,7 @@ impl fmt::Display for TerminationMessage {
     /// truncated.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let line = format!("{}: {}", self.cause, self.text.replace(['\n', '\r'], " "));
-        let mut end = line.len().min(TERMINATION_MESSAGE_LIMIT_BYTES);
-        while !line.is_char_boundary(end) {
-            end -= 1;
-        }
-        formatter.write_str(&line[..end])
+        formatter.write_str(&line[..line.floor_char_boundary(TERMINATION_MESSAGE_LIMIT_BYTES)])
     }
 }
 

@@ -14,19 +14,24 @@ pub(crate) struct Base64(pub(crate) Vec<u8>);
 
 impl<'de> Deserialize<'de> for Base64 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Text;
-        impl Visitor<'_> for Text {
-            type Value = Base64;
+        let decode = |text: &str| STANDARD.decode(text).map(Self).map_err(|cause| format!("not base64: {cause}"));
+        deserializer.deserialize_str(StrVisitor("a base64 string", decode))
+    }
+}
 
-            fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-                formatter.write_str("a base64 string")
-            }
+/// A visitor that accepts only a string, without copying it. The fields are a description of the expected input, and
+/// the function that converts the string or returns an error message.
+pub(crate) struct StrVisitor<F>(pub(crate) &'static str, pub(crate) F);
 
-            fn visit_str<E: Error>(self, text: &str) -> Result<Base64, E> {
-                STANDARD.decode(text).map(Base64).map_err(|cause| E::custom(format_args!("not base64: {cause}")))
-            }
-        }
-        deserializer.deserialize_str(Text)
+impl<T, F: FnOnce(&str) -> Result<T, String>> Visitor<'_> for StrVisitor<F> {
+    type Value = T;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.0)
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<T, E> {
+        self.1(text).map_err(E::custom)
     }
 }
 
@@ -44,12 +49,18 @@ pub fn write_field(out: &mut Vec<u8>, name: &str, bytes: &[u8]) {
         out.extend_from_slice(b"\":");
         write_string(out, text);
     } else {
-        out.extend_from_slice(b"64\":\"");
-        let start = out.len();
-        out.resize(start + bytes.len().div_ceil(3) * 4, 0);
-        STANDARD.encode_slice(bytes, &mut out[start..]).expect("four characters for each three bytes are reserved");
-        out.push(b'"');
+        out.extend_from_slice(b"64\":");
+        write_base64(out, bytes);
     }
+}
+
+/// Appends bytes as a JSON string in base64.
+pub(crate) fn write_base64(out: &mut Vec<u8>, bytes: &[u8]) {
+    out.push(b'"');
+    let start = out.len();
+    out.resize(start + bytes.len().div_ceil(3) * 4, 0);
+    STANDARD.encode_slice(bytes, &mut out[start..]).expect("four characters for each three bytes are reserved");
+    out.push(b'"');
 }
 
 /// Whether bytes are UTF-8 that needs no escapes in a JSON string.

@@ -13,11 +13,11 @@
 use std::fmt;
 
 use serde::Deserialize;
-use serde::de::{Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::de::{Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use super::body::{Body, cause_of};
-use super::shape;
-use super::visitors::{Asked, STRING, put, quoted};
+use super::fast_path;
+use super::visitors::{STRING, Seed, next_name, put, quoted, visit_line};
 use super::{Action, Change, Condition, Expiry, Request, RequestId, Update, Verb, VerbName};
 use crate::error_code::ErrorCode;
 use crate::limits::MAX_BATCH_CHANGES;
@@ -34,7 +34,7 @@ impl Request {
     /// [`ErrorCode::InvalidRequest`], [`ErrorCode::TooLarge`] or [`ErrorCode::UnknownVerb`], with the request's id if
     /// it could be read.
     pub fn decode(line: &[u8]) -> Result<Self, Response> {
-        match shape::read(line) {
+        match fast_path::decode(line) {
             Some(verb) => Ok(Self { verb, id: None }),
             None => Self::parse(line),
         }
@@ -42,26 +42,22 @@ impl Request {
 
     /// Decodes a line with the JSON parser.
     pub(super) fn parse(line: &[u8]) -> Result<Self, Response> {
-        let envelope: Envelope = serde_json::from_slice(line).map_err(|error| refusal_of(&error, line))?;
+        let envelope =
+            visit_line(line, EnvelopeVisitor { is_change: false }).map_err(|error| error_response(&error, line))?;
         let Envelope { verb, id, unknown, changes } = envelope;
-        let error = match (verb, unknown) {
-            (Some(_), None) if changes > MAX_BATCH_CHANGES => {
-                let message = format!("batch of {changes} changes is larger than the limit of {MAX_BATCH_CHANGES}");
-                WireError::new(ErrorCode::TooLarge, message)
-            }
+        let (code, message) = match (verb, unknown) {
+            (Some(_), None) if changes > MAX_BATCH_CHANGES => (
+                ErrorCode::TooLarge,
+                format!("batch of {changes} changes is larger than the limit of {MAX_BATCH_CHANGES}"),
+            ),
             (Some(verb), None) => return Ok(Self { verb, id }),
-            (Some(_), Some(word)) => {
-                WireError::new(ErrorCode::InvalidRequest, format!("unknown field {}", quoted(&word)))
-            }
+            (Some(_), Some(word)) => (ErrorCode::InvalidRequest, format!("unknown field {}", quoted(&word))),
             (None, Some(word)) => {
-                let message = format!("unknown verb {}; use one of {}", quoted(&word), verbs());
-                WireError::new(ErrorCode::UnknownVerb, message)
+                (ErrorCode::UnknownVerb, format!("unknown verb {}; use one of {}", quoted(&word), verbs()))
             }
-            (None, None) => {
-                WireError::new(ErrorCode::InvalidRequest, format!("a request has no verb; use one of {}", verbs()))
-            }
+            (None, None) => (ErrorCode::InvalidRequest, format!("a request has no verb; use one of {}", verbs())),
         };
-        Err(Response { body: Err(error), id })
+        Err(Response { body: Err(WireError { code, message }), id })
     }
 }
 
@@ -85,13 +81,8 @@ impl Change {
         Some(match verb {
             Verb::Set { key, value } => Self::Set { key, value },
             Verb::Remove { key } => Self::Remove { key },
-            // A set with `old` always has this condition or returns the old value.
-            Verb::SetIf {
-                key,
-                value,
-                condition: condition @ (Condition::Missing | Condition::Present),
-                old: false,
-            } => {
+            // A set with the field `old` has the condition `Always`, or returns the old value. Batches refuse both.
+            Verb::SetIf { key, value, condition, old: false } if condition != Condition::Always => {
                 let action = Action::Set { value, expiry: Expiry::Never };
                 Self::Update(Box::new(Update { key, condition: condition.into(), action }))
             }
@@ -109,8 +100,8 @@ fn verbs() -> String {
 }
 
 /// The response to a line that could not be decoded.
-fn refusal_of(error: &serde_json::Error, line: &[u8]) -> Response {
-    if let Some(cause) = why_no_json(line) {
+fn error_response(error: &serde_json::Error, line: &[u8]) -> Response {
+    if let Some(cause) = json_syntax_error(line) {
         let message = format!("the line is no JSON object: {cause}");
         return Response { body: Err(WireError { code: ErrorCode::Malformed, message }), id: None };
     }
@@ -128,7 +119,7 @@ fn refusal_of(error: &serde_json::Error, line: &[u8]) -> Response {
 /// Why a line is not valid JSON; `None` if it is valid. Parses the whole line again, because the first pass ended at
 /// the first mistake in the request. The rest of the line may be invalid JSON, and the mistake itself may be valid
 /// JSON, such as `1e999` and `"\ud800"`.
-fn why_no_json(line: &[u8]) -> Option<String> {
+fn json_syntax_error(line: &[u8]) -> Option<String> {
     if let Err(error) = std::str::from_utf8(line) {
         return Some(format!("it is not UTF-8, at byte {}", error.valid_up_to() + 1));
     }
@@ -142,19 +133,11 @@ enum OuterName {
     Unknown(String),
 }
 
-/// Reads such a name.
-struct OuterNames;
-
-impl Visitor<'_> for OuterNames {
-    type Value = OuterName;
-
-    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("a verb or `id`")
-    }
-
-    fn visit_str<E: Error>(self, word: &str) -> Result<OuterName, E> {
-        let verb = || VerbName::ALL.iter().copied().find(|name| name.as_str() == word).map(OuterName::Verb);
-        Ok(if word == "id" { OuterName::Id } else { verb().unwrap_or_else(|| OuterName::Unknown(word.to_owned())) })
+fn outer_name(word: &str) -> OuterName {
+    match VerbName::ALL.iter().find(|name| name.as_str() == word) {
+        Some(name) => OuterName::Verb(*name),
+        None if word == "id" => OuterName::Id,
+        None => OuterName::Unknown(word.to_owned()),
     }
 }
 
@@ -166,12 +149,6 @@ struct Envelope {
     unknown: Option<String>,
     /// The number of changes in the batch, if there is one. `verb` contains at most the maximum number.
     changes: usize,
-}
-
-impl<'de> Deserialize<'de> for Envelope {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(EnvelopeVisitor { is_change: false })
-    }
 }
 
 /// Reads a request, or a change of a batch, which has the same format.
@@ -196,7 +173,7 @@ impl<'de> Visitor<'de> for EnvelopeVisitor {
         let mut envelope = Envelope { verb: None, id: None, unknown: None, changes: 0 };
         // Many programs write null for a missing value.
         let mut id: Option<Option<RequestId>> = None;
-        while let Some(name) = map.next_key_seed(Asked(OuterNames))? {
+        while let Some(name) = next_name(&mut map, |word| Ok(outer_name(word)))? {
             let verb = match name {
                 OuterName::Id => {
                     put(&mut id, map.next_value()?, "id")?;
@@ -209,11 +186,11 @@ impl<'de> Visitor<'de> for EnvelopeVisitor {
                 }
                 OuterName::Verb(VerbName::Batch) if self.is_change => return Err(Error::custom(NO_CHANGE)),
                 OuterName::Verb(VerbName::Batch) => {
-                    let Changes { list, count } = map.next_value()?;
+                    let (list, count) = map.next_value_seed(Seed(Changes))?;
                     envelope.changes = count;
                     Verb::Batch(list)
                 }
-                OuterName::Verb(name) => map.next_value_seed(Asked(Body(name)))?,
+                OuterName::Verb(name) => map.next_value_seed(Seed(Body(name)))?,
             };
             if envelope.verb.replace(verb).is_some() {
                 return Err(Error::custom("a request must have only one verb"));
@@ -224,46 +201,33 @@ impl<'de> Visitor<'de> for EnvelopeVisitor {
     }
 }
 
-/// The array after `batch`. Changes beyond the limit are counted but not stored.
-struct Changes {
-    list: Vec<Change>,
-    count: usize,
-}
+/// Reads the array after `batch`, and returns the changes and their number. Changes beyond the limit are counted but not
+/// stored.
+struct Changes;
 
-impl<'de> Deserialize<'de> for Changes {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct List;
-        impl<'de> Visitor<'de> for List {
-            type Value = Changes;
+impl<'de> Visitor<'de> for Changes {
+    type Value = (Vec<Change>, usize);
 
-            fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-                formatter.write_str("an array of `{\"set\":{..}}` and `{\"rm\":{..}}`")
-            }
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("an array of `{\"set\":{..}}` and `{\"rm\":{..}}`")
+    }
 
-            fn visit_str<E: Error>(self, _: &str) -> Result<Changes, E> {
-                Err(E::invalid_type(STRING, &self))
-            }
+    fn visit_str<E: Error>(self, _: &str) -> Result<Self::Value, E> {
+        Err(E::invalid_type(STRING, &self))
+    }
 
-            fn visit_seq<A: SeqAccess<'de>>(self, mut sequence: A) -> Result<Changes, A::Error> {
-                let mut list = Vec::new();
-                while list.len() < MAX_BATCH_CHANGES {
-                    let change = Asked(EnvelopeVisitor { is_change: true });
-                    let Some(envelope) = sequence.next_element_seed(change)? else {
-                        return Ok(Changes { count: list.len(), list });
-                    };
-                    let change = match envelope {
-                        Envelope { verb: Some(verb), id: None, unknown: None, .. } => Change::of(verb),
-                        _ => None,
-                    };
-                    list.push(change.ok_or_else(|| Error::custom(NO_CHANGE))?);
-                }
-                let mut count = list.len();
-                while sequence.next_element::<IgnoredAny>()?.is_some() {
-                    count += 1;
-                }
-                Ok(Changes { list, count })
-            }
+    fn visit_seq<A: SeqAccess<'de>>(self, mut sequence: A) -> Result<Self::Value, A::Error> {
+        let mut list = Vec::new();
+        while list.len() < MAX_BATCH_CHANGES
+            && let Some(envelope) = sequence.next_element_seed(Seed(EnvelopeVisitor { is_change: true }))?
+        {
+            let verb = envelope.verb.filter(|_| envelope.id.is_none() && envelope.unknown.is_none());
+            list.push(verb.and_then(Change::of).ok_or_else(|| Error::custom(NO_CHANGE))?);
         }
-        deserializer.deserialize_any(List)
+        let mut count = list.len();
+        while count >= MAX_BATCH_CHANGES && sequence.next_element::<IgnoredAny>()?.is_some() {
+            count += 1;
+        }
+        Ok((list, count))
     }
 }

@@ -33,10 +33,7 @@ impl Change {
     fn encode(&self, out: &mut Vec<u8>) {
         match self {
             Self::Set { key, value } => write_set(out, key, value),
-            Self::Remove { key } => {
-                write_verb(out, VerbName::Remove.as_str());
-                text::write_field(out, "key", key);
-            }
+            Self::Remove { key } => write_first_field(out, VerbName::Remove, "key", key),
             Self::Update(update) => update.encode(out),
         }
     }
@@ -46,33 +43,26 @@ impl Verb {
     /// Appends `{"verb":{"field":..` and leaves both objects open. Not for a batch, which has an array instead of that
     /// object.
     fn encode(&self, out: &mut Vec<u8>) {
+        let name = self.name();
         match self {
-            Self::Set { key, value } | Self::SetIf { key, value, .. } => write_set(out, key, value),
-            Self::Update(update) => return update.encode(out),
-            Self::Transaction { .. }
-            | Self::Watch { .. }
-            | Self::Unwatch
-            | Self::Keys { .. }
-            | Self::ClearMatching { .. } => {
-                return write_verb(out, NOT_IN_JSON);
+            Self::Ping | Self::Count | Self::Backup | Self::Batch(_) | Self::Info { section: None } => {
+                write_verb(out, name.as_str());
             }
-            _ => write_verb(out, self.name().as_str()),
-        }
-        match self {
-            Self::Ping | Self::Count | Self::Backup | Self::Set { .. } | Self::Batch(_) => {}
-            Self::Update(_) | Self::Transaction { .. } | Self::Watch { .. } | Self::Unwatch => {}
-            Self::Keys { .. } | Self::ClearMatching { .. } => {}
-            Self::Info { section: None } => {}
-            Self::Info { section: Some(section) } => text::write_field(out, "section", section.as_bytes()),
-            Self::Auth { token } => text::write_field(out, "token", token.as_bytes()),
-            Self::Clear { prefix } if prefix.is_empty() => {}
-            Self::Clear { prefix } => text::write_field(out, "prefix", prefix),
+            Self::Transaction { .. } | Self::Watch { .. } | Self::Unwatch => write_verb(out, NOT_IN_JSON),
+            Self::Keys { .. } | Self::ClearMatching { .. } => write_verb(out, NOT_IN_JSON),
+            Self::Info { section: Some(section) } => write_first_field(out, name, "section", section.as_bytes()),
+            Self::Auth { token } => write_first_field(out, name, "token", token.as_bytes()),
+            Self::Clear { prefix } if prefix.is_empty() => write_verb(out, name.as_str()),
+            Self::Clear { prefix } => write_first_field(out, name, "prefix", prefix),
             Self::Get { key }
             | Self::Exists { key }
             | Self::Length { key }
             | Self::Take { key }
-            | Self::Remove { key } => text::write_field(out, "key", key),
-            Self::SetIf { condition, old, .. } => {
+            | Self::Remove { key } => write_first_field(out, name, "key", key),
+            Self::Update(update) => update.encode(out),
+            Self::Set { key, value } => write_set(out, key, value),
+            Self::SetIf { key, value, condition, old } => {
+                write_set(out, key, value);
                 write_condition(out, &(*condition).into());
                 // A set without both fields is the plain one, whose response is null.
                 if *old || *condition == Condition::Always {
@@ -80,7 +70,7 @@ impl Verb {
                 }
             }
             Self::Scan { prefix, cursor, limit, values, numbered: _ } => {
-                text::write_field(out, "prefix", prefix);
+                write_first_field(out, name, "prefix", prefix);
                 if let Some(cursor) = cursor {
                     out.extend_from_slice(b",\"cursor\":");
                     text::write_string(out, cursor);
@@ -100,25 +90,16 @@ impl Update {
     /// Appends the update, and leaves both objects open.
     fn encode(&self, out: &mut Vec<u8>) {
         let Self { key, condition, action } = self;
-        let name = match action {
-            Action::Set { value, expiry } => {
-                write_set(out, key, value);
-                write_condition(out, condition);
-                return write_expiry(out, *expiry);
-            }
-            Action::Remove => VerbName::Remove,
-            Action::Add { .. } => VerbName::Add,
-            Action::Expire { .. } => VerbName::Expire,
-            Action::ReadExpiry => VerbName::Ttl,
+        match action {
+            Action::Set { value, .. } => write_set(out, key, value),
             Action::AddDecimal { .. } | Action::Append { .. } => return write_verb(out, NOT_IN_JSON),
-        };
-        write_verb(out, name.as_str());
-        text::write_field(out, "key", key);
+            _ => write_first_field(out, self.name(), "key", key),
+        }
         write_condition(out, condition);
         match action {
             Action::Add { by } => out.extend_from_slice(format!(",\"by\":{by}").as_bytes()),
             Action::Expire { expiry: Expiry::Never, .. } => out.extend_from_slice(b",\"ttlMs\":null"),
-            Action::Expire { expiry, .. } => write_expiry(out, *expiry),
+            Action::Set { expiry, .. } | Action::Expire { expiry, .. } => write_expiry(out, *expiry),
             _ => {}
         }
     }
@@ -131,10 +112,15 @@ fn write_verb(out: &mut Vec<u8>, verb: &str) {
     out.extend_from_slice(b"\":{");
 }
 
+/// Appends `{"verb":{"field":..`.
+fn write_first_field(out: &mut Vec<u8>, verb: VerbName, field: &str, bytes: &[u8]) {
+    write_verb(out, verb.as_str());
+    text::write_field(out, field, bytes);
+}
+
 /// Appends `{"set":{"key":..,"value":..`.
 fn write_set(out: &mut Vec<u8>, key: &[u8], value: &[u8]) {
-    write_verb(out, VerbName::Set.as_str());
-    text::write_field(out, "key", key);
+    write_first_field(out, VerbName::Set, "key", key);
     out.push(b',');
     text::write_field(out, "value", value);
 }

@@ -73,7 +73,7 @@ impl Verb {
 }
 
 impl Update {
-    const fn name(&self) -> VerbName {
+    pub(super) const fn name(&self) -> VerbName {
         match self.action {
             Action::Set { .. } => VerbName::Set,
             Action::Remove => VerbName::Remove,

@@ -1,11 +1,12 @@
-//! The values of options in a request: conditions, times and numbers to add.
+//! The values of options in a request: conditions, times, numbers and flags.
 
 use std::fmt;
 
 use serde::de::{Error, MapAccess, Visitor};
 
-use super::Expected;
-use super::visitors::{Asked, STRING, put, quoted};
+use super::visitors::{STRING, next_name, put, quoted};
+use super::{Expected, Expiry};
+use crate::limits::MAX_PAGE_ENTRIES;
 use crate::text::Base64;
 
 /// The latest time and the longest duration, in milliseconds. The sum of two of them is a valid time, too.
@@ -34,58 +35,41 @@ impl<'de> Visitor<'de> for If {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Expected, A::Error> {
         let mut value = None;
-        while let Some(field) = map.next_key_seed(Asked(FieldOfIf))? {
-            let bytes = match field {
-                true => map.next_value::<Base64>()?.0,
-                false => map.next_value::<String>()?.into_bytes(),
-            };
+        let is_base64 = |name: &str| match name {
+            "is" | "is64" => Ok(name == "is64"),
+            _ => Err(format!("unknown field {}, expected `is` or `is64`", quoted(name))),
+        };
+        while let Some(is_base64) = next_name(&mut map, is_base64)? {
+            let bytes = if is_base64 { map.next_value::<Base64>()?.0 } else { map.next_value::<String>()?.into() };
             put(&mut value, bytes, "is")?;
         }
         value.map(Expected::Value).ok_or_else(|| A::Error::missing_field("is"))
     }
 }
 
-/// Reads the name of the field in a condition; returns whether its value is base64.
-struct FieldOfIf;
-
-impl Visitor<'_> for FieldOfIf {
-    type Value = bool;
-
-    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("`is` or `is64`")
-    }
-
-    fn visit_str<E: Error>(self, word: &str) -> Result<bool, E> {
-        match word {
-            "is" => Ok(false),
-            "is64" => Ok(true),
-            _ => Err(E::custom(format_args!("unknown field {}, expected `is` or `is64`", quoted(word)))),
-        }
-    }
-}
-
-/// Reads a time or duration in milliseconds, or null.
-pub(super) struct Time(pub(super) &'static str);
+/// Reads a time or duration in milliseconds. The fields are the name of the JSON field and the variant for its value.
+/// Null means that the key never expires.
+pub(super) struct Time(pub(super) &'static str, pub(super) fn(u64) -> Expiry);
 
 impl Visitor<'_> for Time {
-    type Value = Option<u64>;
+    type Value = Expiry;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "a whole number of milliseconds from 1, or null, for `{}`", self.0)
     }
 
-    fn visit_u64<E: Error>(self, number: u64) -> Result<Option<u64>, E> {
+    fn visit_u64<E: Error>(self, number: u64) -> Result<Expiry, E> {
         if !(1..=MAX_TIME_MS).contains(&number) {
             return Err(E::custom(format_args!("`{}` is out of range: it is 1 to {MAX_TIME_MS} milliseconds", self.0)));
         }
-        Ok(Some(number))
+        Ok(self.1(number))
     }
 
-    fn visit_unit<E: Error>(self) -> Result<Option<u64>, E> {
-        Ok(None)
+    fn visit_unit<E: Error>(self) -> Result<Expiry, E> {
+        Ok(Expiry::Never)
     }
 
-    fn visit_str<E: Error>(self, _: &str) -> Result<Option<u64>, E> {
+    fn visit_str<E: Error>(self, _: &str) -> Result<Expiry, E> {
         Err(E::invalid_type(STRING, &self))
     }
 }
@@ -109,6 +93,45 @@ impl Visitor<'_> for By {
     }
 
     fn visit_str<E: Error>(self, _: &str) -> Result<i64, E> {
+        Err(E::invalid_type(STRING, &self))
+    }
+}
+
+/// Reads the maximum number of entries.
+pub(super) struct Limit;
+
+impl Visitor<'_> for Limit {
+    type Value = u32;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "a whole number from 1 to {MAX_PAGE_ENTRIES}")
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<u32, E> {
+        let limit = u32::try_from(number).ok().filter(|limit| (1..=MAX_PAGE_ENTRIES).contains(limit));
+        limit.ok_or_else(|| E::custom(format_args!("`limit` is out of range: it is 1 to {MAX_PAGE_ENTRIES} entries")))
+    }
+
+    fn visit_str<E: Error>(self, _: &str) -> Result<u32, E> {
+        Err(E::invalid_type(STRING, &self))
+    }
+}
+
+/// Reads a field that is true or false.
+pub(super) struct Flag(pub(super) &'static str);
+
+impl Visitor<'_> for Flag {
+    type Value = bool;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "true or false for `{}`", self.0)
+    }
+
+    fn visit_bool<E: Error>(self, flag: bool) -> Result<bool, E> {
+        Ok(flag)
+    }
+
+    fn visit_str<E: Error>(self, _: &str) -> Result<bool, E> {
         Err(E::invalid_type(STRING, &self))
     }
 }

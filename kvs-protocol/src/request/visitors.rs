@@ -1,6 +1,8 @@
 //! Functions for the visitors that decode requests.
 
-use serde::de::{DeserializeSeed, Deserializer, Error, Unexpected, Visitor};
+use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, Unexpected, Visitor};
+
+use crate::text::StrVisitor;
 
 /// Maximum number of characters of an unknown name that an error quotes.
 const QUOTED_CHARACTERS: usize = 32;
@@ -15,9 +17,9 @@ pub(super) fn quoted(word: &str) -> String {
 }
 
 /// Lets a visitor be used where serde expects a seed.
-pub(crate) struct Asked<V>(pub(crate) V);
+pub(super) struct Seed<V>(pub(super) V);
 
-impl<'de, V: Visitor<'de>> DeserializeSeed<'de> for Asked<V> {
+impl<'de, V: Visitor<'de>> DeserializeSeed<'de> for Seed<V> {
     type Value = V::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<V::Value, D::Error> {
@@ -25,7 +27,22 @@ impl<'de, V: Visitor<'de>> DeserializeSeed<'de> for Asked<V> {
     }
 }
 
+/// Decodes a whole line with a visitor.
+pub(super) fn visit_line<'de, V: Visitor<'de>>(line: &'de [u8], visitor: V) -> serde_json::Result<V::Value> {
+    let mut deserializer = serde_json::Deserializer::from_slice(line);
+    let value = deserializer.deserialize_any(visitor)?;
+    deserializer.end().map(|()| value)
+}
+
+/// Reads the next field name of an object. `convert` checks the name, and returns a value or an error message.
+pub(super) fn next_name<'de, A: MapAccess<'de>, T>(
+    map: &mut A,
+    convert: impl FnOnce(&str) -> Result<T, String>,
+) -> Result<Option<T>, A::Error> {
+    map.next_key_seed(Seed(StrVisitor("a field name", convert)))
+}
+
 /// Stores a field, and refuses it if it was already set.
-pub(super) fn put<T, E: Error>(place: &mut Option<T>, value: T, field: &'static str) -> Result<(), E> {
-    if place.replace(value).is_some() { Err(E::duplicate_field(field)) } else { Ok(()) }
+pub(super) fn put<T, E: Error>(slot: &mut Option<T>, value: T, field: &'static str) -> Result<(), E> {
+    if slot.replace(value).is_some() { Err(E::duplicate_field(field)) } else { Ok(()) }
 }

@@ -200,9 +200,9 @@ impl CommandInfo {
     }
 
     /// Whether the command accepts this number of words, including its name.
-    pub(super) fn takes(&self, words: usize) -> bool {
+    pub(super) fn accepts(&self, words: usize) -> bool {
         let words = i64::try_from(words).unwrap_or(i64::MAX);
-        let most = if self.keys.1 < 0 { i64::MAX } else { MAX_OPTIONS };
-        if self.arity < 0 { (-self.arity..=most).contains(&words) } else { words == self.arity }
+        let max = if self.keys.1 < 0 { i64::MAX } else { MAX_OPTIONS };
+        if self.arity < 0 { (-self.arity..=max).contains(&words) } else { words == self.arity }
     }
 }

@@ -1,52 +1,27 @@
 //! `Decoder`: decodes requests from the bytes of one connection.
 //!
-//! Invariants: a command with many keys becomes one request for each key, and the caller takes them one at a time, so
-//! its limits hold; the bytes of the command stay in place until its last key is taken.
+//! Invariants: a command with many keys becomes one request for each key. The caller takes one request at a time, so
+//! its limits for pending requests apply. The bytes of the command stay in the buffer until its last key is taken.
 
 use std::sync::Arc;
 
 use super::clients::Client;
-use super::frame::{ProtocolError, Seen, Words};
-use super::outcome::{Each, Read, invalid};
+use super::decoded::{Decoded, PerKey, What, invalid};
+use super::frame::{ProtocolError, Scanner, Words};
 use super::read;
 use super::reply::Reply;
-use super::transaction::{Queue, refuse_all_keys};
-use super::unsupported::Missing;
-use crate::limits::MAX_TRANSACTION_BYTES;
+use super::transaction::Queue;
 use crate::request::Verb;
-use crate::response::WireError;
 
 /// Decodes the requests of one connection.
 #[derive(Debug)]
 pub struct Decoder {
-    seen: Seen,
-    mode: Mode,
+    scanner: Scanner,
+    /// The command whose keys are being taken, and its length in bytes.
+    per_key: Option<(PerKey, usize)>,
+    /// The commands after MULTI; `None` outside a transaction.
+    transaction: Option<Queue>,
     client: Arc<Client>,
-}
-
-/// What the next bytes are.
-#[derive(Debug)]
-enum Mode {
-    /// A command.
-    Command,
-    /// The command with many keys that is being processed.
-    Keys(Open),
-    /// A command between MULTI and EXEC.
-    Transaction(Queue),
-}
-
-/// A command with many keys.
-#[derive(Debug, Clone, Copy)]
-struct Open {
-    each: Each,
-    /// The position of its next key.
-    at: usize,
-    /// The number of keys that are not taken yet.
-    left: usize,
-    /// The total number of keys.
-    total: usize,
-    /// The position after the command.
-    end: usize,
 }
 
 /// The next step for the caller.
@@ -56,21 +31,6 @@ pub struct Step {
     pub taken_bytes: usize,
     /// What to do.
     pub what: What,
-}
-
-/// The action for the caller.
-#[derive(Debug, PartialEq, Eq)]
-pub enum What {
-    /// A command without words, which needs no response.
-    Nothing,
-    /// Run this request, and encode the response in this format.
-    Ask(Verb, Reply),
-    /// Like [`Ask`](Self::Ask), but read no further input.
-    Last(Verb, Reply),
-    /// Send this error in order. The connection stays open.
-    Refuse(WireError),
-    /// Like [`Refuse`](Self::Refuse), for something of Redis that this server does not have.
-    Unsupported(Missing, WireError),
 }
 
 impl Decoder {
@@ -83,93 +43,54 @@ impl Decoder {
     /// A decoder for this client.
     #[must_use]
     pub fn of_client(client: Arc<Client>) -> Self {
-        Self { seen: Seen::default(), mode: Mode::Command, client }
+        Self { scanner: Scanner::default(), per_key: None, transaction: None, client }
     }
 
     /// The next request; `None` if more bytes must arrive. `bytes` are the received bytes that are not removed yet. A
-    /// command has at most `limit_bytes`, and a transaction three times as many, up to [`MAX_TRANSACTION_BYTES`].
+    /// command has at most `limit_bytes`, and a transaction three times as many, up to
+    /// [`MAX_TRANSACTION_BYTES`](crate::limits::MAX_TRANSACTION_BYTES).
     ///
     /// # Errors
     /// The input is not valid RESP. No further input can be decoded.
     pub fn next(&mut self, bytes: &[u8], limit_bytes: usize) -> Result<Option<Step>, ProtocolError> {
-        match self.mode {
-            Mode::Keys(open) => return Ok(Some(self.take_key(open, bytes))),
-            Mode::Command | Mode::Transaction(_) => {}
+        if let Some((keys, end)) = self.per_key.take() {
+            return Ok(Some(self.take_key(keys, &bytes[..end])));
         }
-        let Some(end) = self.seen.end(bytes, limit_bytes)? else { return Ok(None) };
-        self.seen = Seen::default();
-        let read = read::command(Words::of(&bytes[..end]), self.client.number);
-        if matches!(self.mode, Mode::Transaction(_)) {
-            let transaction_bytes = limit_bytes.max(MAX_TRANSACTION_BYTES.min(limit_bytes.saturating_mul(3)));
-            return Ok(Some(self.take_in_transaction(read, end, transaction_bytes)));
-        }
-        let what = match read {
-            Read::Nothing => What::Nothing,
-            Read::Ask(verb, reply) => What::Ask(verb, reply),
-            Read::Last(verb, reply) => What::Last(verb, reply),
-            Read::Refuse(error) | Read::Wrong(error) => What::Refuse(error),
-            Read::Unsupported(missing, error) => What::Unsupported(missing, error),
-            Read::Library(name) => self.set_library(name),
-            Read::Multi => {
-                self.mode = Mode::Transaction(Queue::default());
+        let Some(end) = self.scanner.end(bytes, limit_bytes)? else { return Ok(None) };
+        self.scanner = Scanner::default();
+        let command = &bytes[..end];
+        let what = match (read::command(Words::of(command), self.client.number), &mut self.transaction) {
+            (Decoded::Plain(what), None) => what,
+            (Decoded::Plain(reset @ What::Ask(_, Reply::Reset)), Some(_)) => {
+                self.transaction = None;
+                reset
+            }
+            (Decoded::Plain(what), Some(queue)) => queue.add(what, end, limit_bytes),
+            (Decoded::InvalidArgument(error), None) => What::Refuse(error),
+            (Decoded::InvalidArgument(error), Some(queue)) => {
+                queue.add(What::Ask(Verb::Ping, Reply::Refused(error)), end, limit_bytes)
+            }
+            (Decoded::PerKey(keys), None) => return Ok(Some(self.take_key(keys, command))),
+            (Decoded::PerKey(keys), Some(queue)) => queue.add_per_key(keys, command, limit_bytes),
+            (Decoded::Library(name), _) => {
+                self.client.names().library = name;
                 What::Ask(Verb::Ping, Reply::Word("OK"))
             }
-            Read::Exec => What::Refuse(invalid("EXEC without MULTI")),
-            Read::Discard => What::Refuse(invalid("DISCARD without MULTI")),
-            Read::Each(each, keys) => {
-                let left = keys.left();
-                let open = Open { each, at: keys.place(), left, total: left, end };
-                return Ok(Some(self.take_key(open, bytes)));
+            (Decoded::Multi, None) => {
+                self.transaction = Some(Queue::default());
+                What::Ask(Verb::Ping, Reply::Word("OK"))
             }
-        };
-        Ok(Some(Step { taken_bytes: end, what }))
-    }
-
-    /// Queues a command of `taken_bytes`, or ends the transaction.
-    fn take_in_transaction(&mut self, read: Read<'_>, taken_bytes: usize, limit_bytes: usize) -> Step {
-        let mut queue = match std::mem::replace(&mut self.mode, Mode::Command) {
-            Mode::Transaction(queue) => queue,
-            _ => Queue::default(),
-        };
-        let finish = |(verb, reply)| Step { taken_bytes, what: What::Ask(verb, reply) };
-        let what = match read {
-            Read::Exec => return finish(queue.exec()),
-            Read::Discard => return finish((Verb::Unwatch, Reply::Word("OK"))),
-            Read::Ask(verb, Reply::Reset) => return finish((verb, Reply::Reset)),
-            Read::Nothing => What::Nothing,
-            Read::Last(verb, reply) => What::Last(verb, reply),
-            // A token is never queued.
-            Read::Ask(verb @ Verb::Auth { .. }, reply) => What::Ask(verb, reply),
-            Read::Multi => What::Refuse(invalid("MULTI calls can not be nested")),
-            Read::Ask(Verb::Watch { .. }, _) => What::Refuse(invalid("WATCH inside MULTI is not allowed")),
-            Read::Library(name) => self.set_library(name),
-            Read::Refuse(error) => {
-                queue.is_broken = true;
-                What::Refuse(error)
-            }
-            Read::Unsupported(missing, error) => {
-                queue.is_broken = true;
-                What::Unsupported(missing, error)
-            }
-            Read::Ask(verb, _) if let Some((missing, error)) = refuse_all_keys(&verb) => {
-                queue.is_broken = true;
-                What::Unsupported(missing, error)
-            }
-            read => match queue.add(read, taken_bytes, limit_bytes) {
-                Ok(()) => What::Ask(Verb::Ping, Reply::Word("QUEUED")),
-                Err(error) => {
-                    queue.is_broken = true;
-                    What::Refuse(error)
-                }
+            (Decoded::Multi, Some(_)) => What::Refuse(invalid("MULTI calls can not be nested")),
+            (Decoded::Exec, queue) => match queue.take() {
+                Some(queue) => queue.exec(),
+                None => What::Refuse(invalid("EXEC without MULTI")),
+            },
+            (Decoded::Discard, queue) => match queue.take() {
+                Some(_) => What::Ask(Verb::Unwatch, Reply::Word("OK")),
+                None => What::Refuse(invalid("DISCARD without MULTI")),
             },
         };
-        self.mode = Mode::Transaction(queue);
-        Step { taken_bytes, what }
-    }
-
-    fn set_library(&mut self, name: Vec<u8>) -> What {
-        self.client.names().library = name;
-        What::Ask(Verb::Ping, Reply::Word("OK"))
+        Ok(Some(Step { taken_bytes: end, what }))
     }
 
     /// The name of the client library, if it sent one.
@@ -180,7 +101,7 @@ impl Decoder {
 
     /// Drops the queued commands of an open transaction, to free their memory. `EXEC` will run nothing.
     pub fn abandon_transaction(&mut self) {
-        if let Mode::Transaction(queue) = &mut self.mode {
+        if let Some(queue) = &mut self.transaction {
             queue.abandon();
         }
     }
@@ -188,21 +109,13 @@ impl Decoder {
     /// The memory of queued commands, in bytes.
     #[must_use]
     pub fn queued_bytes(&self) -> usize {
-        match &self.mode {
-            Mode::Transaction(queue) => queue.bytes(),
-            _ => 0,
-        }
+        self.transaction.as_ref().map_or(0, Queue::bytes)
     }
 
-    /// Takes the next key of a command.
-    fn take_key(&mut self, mut open: Open, bytes: &[u8]) -> Step {
-        let mut keys = Words::from(&bytes[..open.end], open.at, open.left);
-        let key = keys.next().expect("an open command has at least one key left").to_vec();
-        let (verb, reply) = open.each.request(key, open.total - open.left, open.total);
-        (open.at, open.left) = (keys.place(), keys.left());
-        let is_last = open.left == 0;
-        let taken_bytes = if is_last { open.end } else { 0 };
-        self.mode = if is_last { Mode::Command } else { Mode::Keys(open) };
+    fn take_key(&mut self, mut keys: PerKey, command: &[u8]) -> Step {
+        let (verb, reply) = keys.next_request(command);
+        let taken_bytes = if keys.left == 0 { command.len() } else { 0 };
+        self.per_key = (keys.left > 0).then_some((keys, command.len()));
         Step { taken_bytes, what: What::Ask(verb, reply) }
     }
 }
@@ -212,6 +125,7 @@ mod tests {
     use super::*;
     use crate::error_code::ErrorCode;
     use crate::limits::MAX_TRANSACTION_KEYS;
+    use crate::response::WireError;
 
     const LIMIT: usize = 8 * 1024 * 1024;
 

@@ -8,6 +8,22 @@ use crate::response::WireError;
 /// message names the verb, such as `take`, although the client sent GETDEL.
 pub(super) const NO_RIGHT: &str = "the role `read` does not permit this command; use a token with the role `write`";
 
+/// The error of Redis 7 for a password if none is configured. Clients compare the exact text: redis-py treats it like a
+/// wrong password, and ioredis continues.
+pub(super) const NO_PASSWORD: &str = "AUTH <password> called without any password configured for the default user. Are \
+                                      you sure your configuration is correct?";
+
+/// Writes the error for a command that contains a token. Redis has separate errors for a wrong and a missing password.
+pub(super) fn write_auth_error(out: &mut Vec<u8>, error: &WireError) {
+    match error.code {
+        ErrorCode::Unauthenticated => {
+            write_error_line(out, "WRONGPASS", "invalid username-password pair or user is disabled.")
+        }
+        ErrorCode::InvalidRequest => write_error_line(out, "ERR", NO_PASSWORD),
+        _ => write_error(out, error),
+    }
+}
+
 /// Writes an error, beginning with the RESP word for its code.
 pub(super) fn write_error(out: &mut Vec<u8>, WireError { code, message }: &WireError) {
     let word = match code {
@@ -22,19 +38,7 @@ pub(super) fn write_error(out: &mut Vec<u8>, WireError { code, message }: &WireE
         ErrorCode::NotSupported => "NOPROTO",
         // Clients then send the whole script.
         ErrorCode::UnknownVerb if message == NO_SCRIPT => "NOSCRIPT",
-        ErrorCode::KeyNotFound
-        | ErrorCode::WrongValue
-        | ErrorCode::InvalidRequest
-        | ErrorCode::UnknownVerb
-        | ErrorCode::TooLarge
-        | ErrorCode::OutcomeUnknown
-        | ErrorCode::ShuttingDown
-        | ErrorCode::Corruption
-        | ErrorCode::Internal
-        | ErrorCode::Malformed
-        | ErrorCode::WrongProtocol
-        | ErrorCode::Timeout
-        | ErrorCode::Other => "ERR",
+        _ => "ERR",
     };
     write_error_line(out, word, message);
 }

@@ -3,22 +3,18 @@
 //! Invariants: invalid arguments get the errors of Redis, in the same order of checks.
 
 use super::clock::Clock;
+use super::decoded::{DecodeResult, ask, integer, invalid, quoted, steps, update};
 use super::frame::Words;
-use super::outcome::{NOT_AN_INTEGER, Result, ask, integer, invalid, next, quoted, steps};
 use super::reply::Reply;
-use crate::request::{Action, Condition, Expected, Expiry, ExpiryCondition, Update, Verb};
+use crate::request::{Action, Condition, Expected, Expiry, ExpiryCondition, Verb};
 use crate::response::WireError;
 
 /// 1 if the expiry was changed, else 0.
 pub(super) const CHANGED: Reply = Reply::Tally { is_last: true };
 
-fn update(key: Vec<u8>, condition: Expected, action: Action) -> Verb {
-    Update { key, condition, action }.into()
-}
-
 /// `SET key value [NX | XX] [GET] [EX seconds | PX ms | EXAT time | PXAT time | KEEPTTL]`.
-pub(super) fn set<'a>(mut words: Words<'a>) -> Result<'a> {
-    let (key, value) = (next(&mut words), next(&mut words));
+pub(super) fn set(mut words: Words<'_>) -> DecodeResult {
+    let (key, value) = (words.owned(), words.owned());
     let (mut condition, mut old, mut time, mut keeps) = (None, false, None, false);
     while let Some(option) = words.next() {
         if option.eq_ignore_ascii_case(b"GET") {
@@ -36,14 +32,11 @@ pub(super) fn set<'a>(mut words: Words<'a>) -> Result<'a> {
     let expiry = match time {
         Some((clock, time)) => time_of(clock, time, "set")?,
         None if keeps => Expiry::Keep,
-        None => match (condition, old) {
-            (None, false) => return ask(Verb::Set { key, value }, Reply::Word("OK")),
-            (Some(condition), false) => return ask(Verb::SetIf { key, value, condition, old }, Reply::Stored),
-            (condition, true) => {
-                let condition = condition.unwrap_or(Condition::Always);
-                return ask(Verb::SetIf { key, value, condition, old }, Reply::Value);
-            }
-        },
+        None if condition.is_none() && !old => return ask(Verb::Set { key, value }, Reply::Word("OK")),
+        None => {
+            let verb = Verb::SetIf { key, value, condition: condition.unwrap_or(Condition::Always), old };
+            return ask(verb, if old { Reply::Value } else { Reply::Stored });
+        }
     };
     let get = old.then(|| (Verb::Get { key: key.clone() }, Reply::Value));
     let reply = if condition.is_some() { Reply::Stored } else { Reply::Word("OK") };
@@ -61,15 +54,14 @@ fn time_option<'a>(
     words: &mut Words<'a>,
     before: Option<(Clock, &'a [u8])>,
     keeps: bool,
-) -> std::result::Result<(Clock, &'a [u8]), WireError> {
+) -> Result<(Clock, &'a [u8]), WireError> {
     let clock = Clock::of(option).filter(|clock| !keeps && before.is_none_or(|(before, _)| before == *clock));
     clock.zip(words.next()).ok_or_else(|| invalid("syntax error"))
 }
 
 /// The expiry of a value that is stored or read, which must be positive.
-fn time_of(clock: Clock, time: &[u8], command: &str) -> std::result::Result<Expiry, WireError> {
-    let time = integer(time).ok_or_else(|| invalid(NOT_AN_INTEGER))?;
-    let time = clock.milliseconds(time).filter(|time| *time > 0).ok_or_else(|| out_of_range(command))?;
+fn time_of(clock: Clock, time: &[u8], command: &str) -> Result<Expiry, WireError> {
+    let time = clock.milliseconds(integer(time)?).filter(|time| *time > 0).ok_or_else(|| out_of_range(command))?;
     Ok(clock.expiry(time))
 }
 
@@ -78,15 +70,15 @@ fn out_of_range(command: &str) -> WireError {
 }
 
 /// `SETEX key seconds value`.
-pub(super) fn set_with_time<'a>(clock: Clock, command: &str, mut words: Words<'a>) -> Result<'a> {
-    let (key, time, value) = (next(&mut words), words.next().unwrap_or_default(), next(&mut words));
+pub(super) fn set_with_time(clock: Clock, command: &str, mut words: Words<'_>) -> DecodeResult {
+    let (key, time, value) = (words.owned(), words.word(), words.owned());
     let expiry = time_of(clock, time, command)?;
     ask(update(key, Expected::Anything, Action::Set { value, expiry }), Reply::Word("OK"))
 }
 
 /// `GETEX key [EX seconds | PX ms | EXAT time | PXAT time | PERSIST]`.
-pub(super) fn get_with_time<'a>(mut words: Words<'a>) -> Result<'a> {
-    let key = next(&mut words);
+pub(super) fn get_with_time(mut words: Words<'_>) -> DecodeResult {
+    let key = words.owned();
     let (mut time, mut persists) = (None, false);
     while let Some(option) = words.next() {
         if option.eq_ignore_ascii_case(b"PERSIST") && time.is_none() {
@@ -106,16 +98,15 @@ pub(super) fn get_with_time<'a>(mut words: Words<'a>) -> Result<'a> {
 }
 
 /// `EXPIRE key seconds [NX | XX | GT | LT]`.
-pub(super) fn expire<'a>(clock: Clock, command: &str, mut words: Words<'a>) -> Result<'a> {
-    let (key, time) = (next(&mut words), words.next().unwrap_or_default());
+pub(super) fn expire(clock: Clock, command: &str, mut words: Words<'_>) -> DecodeResult {
+    let (key, time) = (words.owned(), words.word());
     let condition = expiry_condition(words)?;
-    let time = integer(time).ok_or_else(|| invalid(NOT_AN_INTEGER))?;
-    let time = clock.milliseconds(time).ok_or_else(|| out_of_range(command))?;
+    let time = clock.milliseconds(integer(time)?).ok_or_else(|| out_of_range(command))?;
     let action = Action::Expire { expiry: clock.expiry(time), condition };
     ask(update(key, Expected::Anything, action), CHANGED)
 }
 
-fn expiry_condition(options: Words<'_>) -> std::result::Result<ExpiryCondition, WireError> {
+fn expiry_condition(options: Words<'_>) -> Result<ExpiryCondition, WireError> {
     const NAMES: [&str; 4] = ["NX", "XX", "GT", "LT"];
     let mut given = [false; NAMES.len()];
     for option in options {
@@ -140,12 +131,12 @@ fn expiry_condition(options: Words<'_>) -> std::result::Result<ExpiryCondition, 
 }
 
 /// `PERSIST key`.
-pub(super) fn persist<'a>(mut words: Words<'a>) -> Result<'a> {
+pub(super) fn persist(mut words: Words<'_>) -> DecodeResult {
     let action = Action::Expire { expiry: Expiry::Never, condition: ExpiryCondition::Present };
-    ask(update(next(&mut words), Expected::Anything, action), CHANGED)
+    ask(update(words.owned(), Expected::Anything, action), CHANGED)
 }
 
 /// `TTL key`.
-pub(super) fn time_to_live<'a>(clock: Clock, mut words: Words<'a>) -> Result<'a> {
-    ask(update(next(&mut words), Expected::Anything, Action::ReadExpiry), Reply::Expiry(clock))
+pub(super) fn time_to_live(clock: Clock, mut words: Words<'_>) -> DecodeResult {
+    ask(update(words.owned(), Expected::Anything, Action::ReadExpiry), Reply::Expiry(clock))
 }

@@ -58,7 +58,7 @@ pub enum ProtocolError {
 
 /// The progress in reading the first command.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Seen {
+pub(super) struct Scanner {
     /// Whether the number of words was read.
     begun: bool,
     /// The position of the next word.
@@ -67,7 +67,7 @@ pub(super) struct Seen {
     left: usize,
 }
 
-impl Seen {
+impl Scanner {
     /// The position after the command; `None` if more bytes must arrive. `bytes` must begin with the command.
     pub(super) fn end(&mut self, bytes: &[u8], limit_bytes: usize) -> Result<Option<usize>, ProtocolError> {
         if !self.begun && bytes.first().is_some_and(|first| *first != b'*') {
@@ -113,22 +113,24 @@ fn number(bytes: &[u8], at: usize, mark: char, wrong: ProtocolError) -> Result<O
     }
     let is_negative = bytes.get(at + 1) == Some(&b'-');
     let first = at + 1 + usize::from(is_negative);
-    let (mut place, mut number) = (first, 0_i64);
+    let (mut position, mut number) = (first, 0_i64);
     loop {
-        match bytes.get(place) {
+        match bytes.get(position) {
             None => return Ok(None),
             // Leading zeros are not allowed, as in Redis.
-            Some(digit @ b'0'..=b'9') if place - first < MAX_DIGITS && (place == first || bytes[first] != b'0') => {
+            Some(digit @ b'0'..=b'9')
+                if position - first < MAX_DIGITS && (position == first || bytes[first] != b'0') =>
+            {
                 number = number * 10 + i64::from(digit - b'0');
             }
-            Some(b'\r') if place > first && !(is_negative && number == 0) => break,
+            Some(b'\r') if position > first && !(is_negative && number == 0) => break,
             Some(_) => return Err(wrong),
         }
-        place += 1;
+        position += 1;
     }
-    match bytes.get(place + 1) {
+    match bytes.get(position + 1) {
         None => Ok(None),
-        Some(b'\n') => Ok(Some((if is_negative { -number } else { number }, place + 2))),
+        Some(b'\n') => Ok(Some((if is_negative { -number } else { number }, position + 2))),
         Some(_) => Err(wrong),
     }
 }
@@ -145,15 +147,26 @@ pub(super) struct Words<'a> {
 impl<'a> Words<'a> {
     /// The words of a complete command.
     pub(super) fn of(command: &'a [u8]) -> Self {
-        let meant = TEXT_LINES.iter().find_map(|(line, meant)| command.eq_ignore_ascii_case(line).then_some(*meant));
-        let command = meant.unwrap_or(command);
-        let (count, at) = seen(number(command, 0, '*', ProtocolError::Count));
+        let equivalent =
+            TEXT_LINES.iter().find_map(|(line, equivalent)| command.eq_ignore_ascii_case(line).then_some(*equivalent));
+        let command = equivalent.unwrap_or(command);
+        let (count, at) = checked(number(command, 0, '*', ProtocolError::Count));
         Self { bytes: command, at, left: usize::try_from(count).unwrap_or(0) }
     }
 
-    /// The words of a complete command, beginning at a position.
-    pub(super) fn from(command: &'a [u8], at: usize, left: usize) -> Self {
+    /// The last `left` words of a complete command, which begin at the position `at`.
+    pub(super) fn resume(command: &'a [u8], at: usize, left: usize) -> Self {
         Self { bytes: command, at, left }
+    }
+
+    /// The next word; empty if no word is left.
+    pub(super) fn word(&mut self) -> &'a [u8] {
+        self.next().unwrap_or_default()
+    }
+
+    /// A copy of the next word; empty if no word is left.
+    pub(super) fn owned(&mut self) -> Vec<u8> {
+        self.word().to_vec()
     }
 
     /// The number of words that are left.
@@ -162,7 +175,7 @@ impl<'a> Words<'a> {
     }
 
     /// The position of the next word.
-    pub(super) fn place(&self) -> usize {
+    pub(super) fn position(&self) -> usize {
         self.at
     }
 }
@@ -172,14 +185,14 @@ impl<'a> Iterator for Words<'a> {
 
     fn next(&mut self) -> Option<&'a [u8]> {
         self.left = self.left.checked_sub(1)?;
-        let (length, start) = seen(number(self.bytes, self.at, '$', ProtocolError::Length));
+        let (length, start) = checked(number(self.bytes, self.at, '$', ProtocolError::Length));
         let end = start + usize::try_from(length).expect("the length was checked to be positive or zero");
         self.at = end + 2;
         Some(&self.bytes[start..end])
     }
 }
 
-fn seen(number: Result<Option<(i64, usize)>, ProtocolError>) -> (i64, usize) {
+fn checked(number: Result<Option<(i64, usize)>, ProtocolError>) -> (i64, usize) {
     number.ok().flatten().expect("the command is complete, so its numbers are valid")
 }
 
@@ -192,15 +205,15 @@ mod tests {
     #[test]
     fn a_command_is_found_however_it_arrives() {
         let command = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$4\r\n\r\n$1\r\n";
-        let mut seen = Seen::default();
+        let mut scanner = Scanner::default();
         for end in 0..command.len() {
-            assert_eq!(seen.end(&command[..end], LIMIT), Ok(None), "{end} bytes");
+            assert_eq!(scanner.end(&command[..end], LIMIT), Ok(None), "{end} bytes");
         }
-        assert_eq!(seen.end(&[&command[..], b"*1\r\n"].concat(), LIMIT), Ok(Some(command.len())));
+        assert_eq!(scanner.end(&[&command[..], b"*1\r\n"].concat(), LIMIT), Ok(Some(command.len())));
         let words: Vec<&[u8]> = Words::of(command).collect();
         assert_eq!(words, [&b"SET"[..], b"k", b"\r\n$1"]);
         for nothing in [&b"*0\r\n"[..], b"*-1\r\n", b"\r\n", b"\n"] {
-            assert_eq!(Seen::default().end(&[nothing, b"*1\r\n"].concat(), LIMIT), Ok(Some(nothing.len())));
+            assert_eq!(Scanner::default().end(&[nothing, b"*1\r\n"].concat(), LIMIT), Ok(Some(nothing.len())));
             assert_eq!(Words::of(nothing).left(), 0);
         }
     }
@@ -208,24 +221,24 @@ mod tests {
     #[test]
     fn a_ping_may_be_a_line_of_plain_text() {
         for line in [&b"PING\r\n"[..], b"PING\n", b"ping\r\n"] {
-            let mut seen = Seen::default();
+            let mut scanner = Scanner::default();
             for end in 0..line.len() {
-                assert_eq!(seen.end(&line[..end], LIMIT), Ok(None), "{end} bytes");
+                assert_eq!(scanner.end(&line[..end], LIMIT), Ok(None), "{end} bytes");
             }
-            assert_eq!(seen.end(&[line, b"*1\r\n"].concat(), LIMIT), Ok(Some(line.len())));
+            assert_eq!(scanner.end(&[line, b"*1\r\n"].concat(), LIMIT), Ok(Some(line.len())));
             assert_eq!(Words::of(line).collect::<Vec<_>>(), [&b"PING"[..]]);
         }
     }
 
     #[test]
     fn every_line_of_plain_text_stands_for_a_whole_command_with_either_line_end() {
-        for (line, meant) in TEXT_LINES {
-            assert_eq!(Seen::default().end(meant, LIMIT), Ok(Some(meant.len())));
-            let text = Words::of(meant).collect::<Vec<_>>().join(&b' ');
+        for (line, equivalent) in TEXT_LINES {
+            assert_eq!(Scanner::default().end(equivalent, LIMIT), Ok(Some(equivalent.len())));
+            let text = Words::of(equivalent).collect::<Vec<_>>().join(&b' ');
             assert_eq!(text, line.trim_ascii_end());
             for end in [&b"\r\n"[..], b"\n"] {
                 let line = [&text[..], end].concat().to_ascii_lowercase();
-                assert_eq!(Seen::default().end(&line, LIMIT), Ok(Some(line.len())), "{}", line.escape_ascii());
+                assert_eq!(Scanner::default().end(&line, LIMIT), Ok(Some(line.len())), "{}", line.escape_ascii());
                 assert_eq!(Words::of(&line).collect::<Vec<_>>().join(&b' '), text);
             }
         }
@@ -254,7 +267,7 @@ mod tests {
             (b"*1\r\n$1001\r\n", ProtocolError::TooLarge { limit_bytes: LIMIT }),
             (b"*1\r\n$9999999999\r\n", ProtocolError::TooLarge { limit_bytes: LIMIT }),
         ] {
-            assert_eq!(Seen::default().end(bytes, LIMIT), Err(error), "{:?}", String::from_utf8_lossy(bytes));
+            assert_eq!(Scanner::default().end(bytes, LIMIT), Err(error), "{:?}", String::from_utf8_lossy(bytes));
         }
     }
 }

@@ -2,14 +2,14 @@
 //! do not access the store.
 
 use super::command::{COMMANDS, CommandInfo};
+use super::decoded::{DecodeResult, Decoded, ask, invalid, local, lower, number, quoted, signed, unsupported};
 use super::frame::Words;
-use super::outcome::{Read, Result, ask, invalid, local, lower, number, quoted, signed};
 use super::pattern::Pattern;
 use super::reply::Reply;
 use super::subcommands::{CLIENT, COMMAND, CONFIG};
 use super::unsupported::Missing;
 use super::version::Version;
-use super::write::{write_array, write_bulk, write_integer, write_map, write_set, write_word};
+use super::write::{write_array, write_bulk, write_integer, write_list, write_map, write_set, write_word};
 use crate::error_code::ErrorCode;
 use crate::request::{Token, Verb};
 use crate::response::WireError;
@@ -21,17 +21,8 @@ const CONFIGURED: &[(&str, &str)] =
     &[("appendonly", "yes"), ("databases", "1"), ("maxmemory", "0"), ("maxmemory-policy", "noeviction"), ("save", "")];
 
 /// `HELLO [2|3 [AUTH user password] [SETNAME name]]`.
-pub(super) fn hello<'a>(connection: u64, mut words: Words<'a>) -> Result<'a> {
-    let mut version = None;
-    if let Some(wanted) = words.next() {
-        let wanted = number(wanted);
-        let wanted = wanted.ok_or_else(|| invalid("Protocol version is not an integer or out of range"))?;
-        let known = Version::of(wanted).ok_or_else(|| {
-            let message = "unsupported protocol version; this server speaks 2 and 3";
-            WireError::new(ErrorCode::NotSupported, message)
-        })?;
-        version = Some(known);
-    }
+pub(super) fn hello(connection: u64, mut words: Words<'_>) -> DecodeResult {
+    let version = words.next().map(checked_version).transpose()?;
     let (mut token, mut name) = (None, None);
     while let Some(option) = words.next() {
         if option.eq_ignore_ascii_case(b"AUTH") && words.left() >= 2 {
@@ -43,133 +34,120 @@ pub(super) fn hello<'a>(connection: u64, mut words: Words<'a>) -> Result<'a> {
         }
     }
     let reply = Reply::Greeting { version, connection, name, has_token: token.is_some() };
-    Ok(Read::Ask(token.map_or(Verb::Ping, |token| Verb::Auth { token }), reply))
+    ask(token.map_or(Verb::Ping, |token| Verb::Auth { token }), reply)
 }
 
 /// `AUTH [user] password`. Only the token identifies the client.
-pub(super) fn auth<'a>(words: Words<'a>) -> Result<'a> {
+pub(super) fn auth(words: Words<'_>) -> DecodeResult {
     match words.left() {
-        1 | 2 => {
-            let token = Token::new(words.last().unwrap_or_default());
-            Ok(Read::Ask(Verb::Auth { token }, Reply::Authenticated))
-        }
+        1 | 2 => ask(Verb::Auth { token: Token::new(words.last().unwrap_or_default()) }, Reply::Authenticated),
         _ => Err(invalid("syntax error")),
     }
 }
 
 /// `CLIENT ID | INFO | LIST | GETNAME | SETNAME name | SETINFO attribute value | NO-EVICT ON|OFF | NO-TOUCH ON|OFF`.
-pub(super) fn client<'a>(connection: u64, mut words: Words<'a>) -> Result<'a> {
-    let subcommand = words.next().unwrap_or_default();
-    let mut raw = Vec::new();
+pub(super) fn client(connection: u64, mut words: Words<'_>) -> DecodeResult {
+    let subcommand = words.word();
     match (lower(subcommand).as_str(), words.left()) {
-        ("help", 0) => return CLIENT.help(),
-        ("id", 0) => write_integer(&mut raw, connection),
-        ("info", 0) => return local(Reply::Client),
-        // This needs the right to read information about the server.
-        ("list", 0) => return ask(Verb::Info { section: Some("clients".into()) }, Reply::Clients),
-        ("getname", 0) => return local(Reply::Name),
-        ("setname", 1) => return local(Reply::Named(checked_name(words.next().unwrap_or_default())?)),
-        ("setinfo", 2) => {
-            let (attribute, value) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
-            check_attribute(attribute, value)?;
-            if attribute.eq_ignore_ascii_case(b"lib-name") {
-                return Ok(Read::Library(value[..value.len().min(MAX_NAME_BYTES)].to_vec()));
-            }
-            write_word(&mut raw, "OK");
-        }
+        ("id", 0) => local(Reply::Raw(format!(":{connection}\r\n").into())),
+        ("info", 0) => local(Reply::Client),
+        // Runs as `info`, because the list needs the same permission.
+        ("list", 0) => ask(Verb::Info { section: Some("clients".into()) }, Reply::Clients),
+        ("getname", 0) => local(Reply::Name),
+        ("setname", 1) => local(Reply::Named(checked_name(words.word())?)),
+        ("setinfo", 2) => set_info(words.word(), words.word()),
         // Accepted without an effect: clients are never evicted to free memory, and keys have no access time.
-        ("no-evict" | "no-touch", 1) => match lower(words.next().unwrap_or_default()).as_str() {
-            "on" | "off" => write_word(&mut raw, "OK"),
-            _ => return Err(invalid("syntax error")),
+        ("no-evict" | "no-touch", 1) => match lower(words.word()).as_str() {
+            "on" | "off" => local(Reply::Word("OK")),
+            _ => Err(invalid("syntax error")),
         },
-        _ => return CLIENT.refuse(subcommand),
+        _ => CLIENT.help_or_refuse(subcommand, &words),
     }
-    local(Reply::Raw(raw))
 }
 
-pub(super) fn select<'a>(mut words: Words<'a>) -> Result<'a> {
-    match signed(words.next().unwrap_or_default()) {
-        Some(0) => local(Reply::Word("OK")),
-        Some(_) => {
-            let message = "DB index is out of range; there is one database: select 0, as in redis://HOST/0, and begin the \
-                           keys with a prefix, or use another store";
-            Ok(Read::Unsupported(Missing::command("select"), invalid(message)))
+/// `CLIENT SETINFO attribute value`, with the checks of Redis. Only the name of the library is stored.
+fn set_info(attribute: &[u8], value: &[u8]) -> DecodeResult {
+    match lower(attribute).as_str() {
+        "lib-name" | "lib-ver" if !value.iter().all(u8::is_ascii_graphic) => {
+            Err(invalid(format!("{} cannot contain spaces, newlines or special characters.", quoted(attribute))))
         }
-        None => Err(invalid("value is not an integer or out of range")),
+        "lib-name" => Ok(Decoded::Library(value[..value.len().min(MAX_NAME_BYTES)].to_vec())),
+        "lib-ver" => local(Reply::Word("OK")),
+        _ => Err(invalid(format!("Unrecognized option '{}'", quoted(attribute)))),
     }
 }
 
-pub(super) fn reset<'a>() -> Result<'a> {
-    ask(Verb::Unwatch, Reply::Reset)
+/// `SELECT index`.
+pub(super) fn select(mut words: Words<'_>) -> DecodeResult {
+    if signed(words.word())? == 0 {
+        return local(Reply::Word("OK"));
+    }
+    let message = "DB index is out of range; there is one database: select 0, as in redis://HOST/0, and begin the \
+                   keys with a prefix, or use another store";
+    unsupported(Missing::command("select"), invalid(message))
 }
 
 /// `CONFIG GET pattern [pattern ...]`.
-pub(super) fn config<'a>(mut words: Words<'a>) -> Result<'a> {
-    let subcommand = words.next().unwrap_or_default();
-    match (lower(subcommand).as_str(), words.left()) {
-        ("help", 0) => return CONFIG.help(),
-        ("get", 1..) => {}
-        _ => return CONFIG.refuse(subcommand),
+pub(super) fn config(mut words: Words<'_>) -> DecodeResult {
+    let subcommand = words.word();
+    if lower(subcommand) != "get" || words.left() == 0 {
+        return CONFIG.help_or_refuse(subcommand, &words);
     }
-    // Each word is processed once. Words that are too long for a pattern match nothing.
-    let mut wanted = [false; CONFIGURED.len()];
-    for pattern in words.filter_map(|word| Pattern::new(&word.to_ascii_lowercase())) {
-        for (wanted, (name, _)) in wanted.iter_mut().zip(CONFIGURED) {
-            *wanted |= pattern.matches(name.as_bytes());
-        }
-    }
+    // A word that is too long for a pattern matches nothing.
+    let patterns: Vec<_> = words.filter_map(|word| Pattern::new(&word.to_ascii_lowercase())).collect();
+    let is_wanted = |name: &str| patterns.iter().any(|pattern| pattern.matches(name.as_bytes()));
+    let found: Vec<_> = CONFIGURED.iter().filter(|(name, _)| is_wanted(name)).collect();
     let mut raw = Vec::new();
-    write_map(&mut raw, wanted.iter().filter(|wanted| **wanted).count());
-    for ((name, value), _) in CONFIGURED.iter().zip(wanted).filter(|(_, wanted)| *wanted) {
-        write_bulk(&mut raw, name.as_bytes());
-        write_bulk(&mut raw, value.as_bytes());
-    }
+    write_map(&mut raw, found.len());
+    found.iter().for_each(|(name, value)| write_pair(&mut raw, name, value));
     local(Reply::Raw(raw))
 }
 
 /// `COMMAND [COUNT | LIST | INFO [name ...] | DOCS [name ...]]`.
-pub(super) fn command<'a>(mut words: Words<'a>) -> Result<'a> {
+pub(super) fn command(mut words: Words<'_>) -> DecodeResult {
     let subcommand = words.next();
     let mut raw = Vec::new();
     match (subcommand.map(lower).as_deref(), words.left()) {
-        (None, _) => write_all(&mut raw, COMMANDS.iter(), write_info),
-        (Some("help"), 0) => return COMMAND.help(),
-        (Some("count"), 0) => write_integer(&mut raw, COMMANDS.len() as u64),
-        (Some("list"), 0) => {
-            write_all(&mut raw, COMMANDS.iter(), |raw, command| write_bulk(raw, command.name.as_bytes()));
-        }
-        (Some("info"), 0) => write_all(&mut raw, COMMANDS.iter(), write_info),
+        (None, _) | (Some("info"), 0) => write_list(&mut raw, COMMANDS, write_info),
+        (Some("count"), 0) => write_integer(&mut raw, COMMANDS.len()),
+        (Some("list"), 0) => write_list(&mut raw, COMMANDS, |raw, command| write_bulk(raw, command.name.as_bytes())),
         // More names than commands can only be repetitions.
         (Some("info"), count) if count <= COMMANDS.len() => {
-            let found = words.map(CommandInfo::find).collect::<Vec<_>>();
-            write_all(&mut raw, found.into_iter(), |raw, command| match command {
-                Some(command) => write_info(raw, command),
-                None => Version::Three.write_null(raw),
+            write_array(&mut raw, count);
+            words.for_each(|name| match CommandInfo::find(name) {
+                Some(command) => write_info(&mut raw, command),
+                None => Version::Three.write_null(&mut raw),
             });
         }
         (Some("docs"), count) if count <= COMMANDS.len() => {
-            let names: Vec<&[u8]> = words.collect();
-            let is_wanted = |command: &&CommandInfo| {
-                names.is_empty() || names.iter().any(|name| name.eq_ignore_ascii_case(command.name.as_bytes()))
-            };
-            let found: Vec<_> = COMMANDS.iter().filter(is_wanted).collect();
+            let is_named = |name: &str| words.clone().any(|word| word.eq_ignore_ascii_case(name.as_bytes()));
+            let found: Vec<_> = COMMANDS.iter().filter(|command| count == 0 || is_named(command.name)).collect();
             write_map(&mut raw, found.len());
             for command in found {
                 write_bulk(&mut raw, command.name.as_bytes());
                 write_map(&mut raw, 2);
-                for (field, value) in [("summary", command.summary), ("group", command.group())] {
-                    write_bulk(&mut raw, field.as_bytes());
-                    write_bulk(&mut raw, value.as_bytes());
-                }
+                write_pair(&mut raw, "summary", command.summary);
+                write_pair(&mut raw, "group", command.group());
             }
         }
-        _ => return COMMAND.refuse(subcommand.unwrap_or_default()),
+        _ => return COMMAND.help_or_refuse(subcommand.unwrap_or_default(), &words),
     }
     local(Reply::Raw(raw))
 }
 
+fn checked_version(word: &[u8]) -> Result<Version, WireError> {
+    match number::<u64>(word) {
+        Some(2) => Ok(Version::Two),
+        Some(3) => Ok(Version::Three),
+        Some(_) => {
+            Err(WireError::new(ErrorCode::NotSupported, "unsupported protocol version; this server speaks 2 and 3"))
+        }
+        None => Err(invalid("Protocol version is not an integer or out of range")),
+    }
+}
+
 /// Checks the name of a connection.
-fn checked_name(name: &[u8]) -> std::result::Result<Vec<u8>, WireError> {
+fn checked_name(name: &[u8]) -> Result<Vec<u8>, WireError> {
     if name.len() > MAX_NAME_BYTES {
         let message = format!("name of {} bytes is larger than the limit of {MAX_NAME_BYTES} bytes", name.len());
         return Err(WireError::new(ErrorCode::TooLarge, message));
@@ -180,43 +158,27 @@ fn checked_name(name: &[u8]) -> std::result::Result<Vec<u8>, WireError> {
     Ok(name.to_vec())
 }
 
-/// Checks the attributes of a client library like Redis does.
-fn check_attribute(attribute: &[u8], value: &[u8]) -> std::result::Result<(), WireError> {
-    let is_known = [&b"lib-name"[..], b"lib-ver"].iter().any(|known| attribute.eq_ignore_ascii_case(known));
-    let attribute = quoted(attribute);
-    if !is_known {
-        return Err(invalid(format!("Unrecognized option '{attribute}'")));
-    }
-    if !value.iter().all(u8::is_ascii_graphic) {
-        return Err(invalid(format!("{attribute} cannot contain spaces, newlines or special characters.")));
-    }
-    Ok(())
-}
-
 /// Writes the response to `HELLO` in this version.
 pub(super) fn write_greeting(out: &mut Vec<u8>, version: Version, connection: u64) {
     let mut raw = Vec::new();
     write_map(&mut raw, 7);
-    for (field, value) in [("server", "aryavarth-kvs"), ("version", env!("CARGO_PKG_VERSION"))] {
-        write_bulk(&mut raw, field.as_bytes());
-        write_bulk(&mut raw, value.as_bytes());
-    }
+    write_pair(&mut raw, "server", "aryavarth-kvs");
+    write_pair(&mut raw, "version", env!("CARGO_PKG_VERSION"));
     for (field, value) in [("proto", version.number()), ("id", connection)] {
         write_bulk(&mut raw, field.as_bytes());
         write_integer(&mut raw, value);
     }
-    for (field, value) in [("mode", "standalone"), ("role", "master")] {
-        write_bulk(&mut raw, field.as_bytes());
-        write_bulk(&mut raw, value.as_bytes());
-    }
+    write_pair(&mut raw, "mode", "standalone");
+    write_pair(&mut raw, "role", "master");
     write_bulk(&mut raw, b"modules");
     write_array(&mut raw, 0);
-    version.write_spelled(out, &raw);
+    version.write_resp3(out, &raw);
 }
 
-fn write_all<T>(raw: &mut Vec<u8>, items: impl ExactSizeIterator<Item = T>, write: impl Fn(&mut Vec<u8>, T)) {
-    write_array(raw, items.len());
-    items.for_each(|item| write(raw, item));
+/// Writes one entry of a map.
+fn write_pair(raw: &mut Vec<u8>, name: &str, value: &str) {
+    write_bulk(raw, name.as_bytes());
+    write_bulk(raw, value.as_bytes());
 }
 
 /// Writes one command with the six fields that every version of Redis has.

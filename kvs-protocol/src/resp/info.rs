@@ -4,43 +4,43 @@
 
 use crate::response::Info;
 
-/// Writes the sections in the format of Redis, with the fields that Redis clients need.
-pub(super) fn write_info(out: &mut Vec<u8>, info: &Info, sections: &[String]) {
+/// The sections of Redis that have the same text on every server.
+const FIXED_SECTIONS: [(&str, &str); 3] = [
+    ("persistence", "# Persistence\r\nloading:0\r\naof_enabled:1\r\n\r\n"),
+    // Clients and load balancers check the role before they write.
+    ("replication", "# Replication\r\nrole:master\r\nconnected_slaves:0\r\n\r\n"),
+    ("cluster", "# Cluster\r\ncluster_enabled:0\r\n\r\n"),
+];
+
+/// The sections in the format of Redis, with the fields that Redis clients need.
+pub(super) fn info_text(info: &Info, sections: &[String]) -> String {
     let wants = |name: &str| {
         let is_wanted = |section: &String| section == name || matches!(&section[..], "all" | "default" | "everything");
         sections.is_empty() || sections.iter().any(is_wanted)
     };
-    let mut write = |text: String| out.extend_from_slice(text.as_bytes());
+    let mut text = String::new();
     for (name, fields) in info.sections.iter().filter(|(name, _)| wants(name)) {
-        write(format!("# {}\r\n", title(name)));
+        text += &format!("# {}\r\n", title(name));
         if name == "server" {
             // The Redis version with the most similar commands. Clients select their commands by it.
-            write("redis_version:7.0.0\r\nredis_mode:standalone\r\n".to_owned());
+            text += "redis_version:7.0.0\r\nredis_mode:standalone\r\n";
             let seconds = fields.get("uptimeSeconds").and_then(serde_json::Value::as_u64).unwrap_or(0);
             let days = seconds / (24 * 60 * 60);
-            write(format!("arch_bits:{}\r\nuptime_in_seconds:{seconds}\r\nuptime_in_days:{days}\r\n", usize::BITS));
+            text += &format!("arch_bits:{}\r\nuptime_in_seconds:{seconds}\r\nuptime_in_days:{days}\r\n", usize::BITS);
         }
         for (field, value) in fields {
             let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-            write(format!("{}:{value}\r\n", snake(field)));
+            text += &format!("{}:{value}\r\n", snake(field));
         }
-        write("\r\n".to_owned());
+        text += "\r\n";
     }
-    if wants("persistence") {
-        write("# Persistence\r\nloading:0\r\naof_enabled:1\r\n\r\n".to_owned());
-    }
-    if wants("replication") {
-        // Clients and load balancers check this before they write.
-        write("# Replication\r\nrole:master\r\nconnected_slaves:0\r\n\r\n".to_owned());
-    }
-    if wants("cluster") {
-        write("# Cluster\r\ncluster_enabled:0\r\n\r\n".to_owned());
-    }
+    text.extend(FIXED_SECTIONS.iter().filter(|(name, _)| wants(name)).map(|(_, section)| *section));
     // If the engine does not count its keys, the section is omitted: without a database, it would mean that there are
     // no keys.
     if let Some(keys) = info.get("store", "keys").and_then(serde_json::Value::as_i64).filter(|_| wants("keyspace")) {
-        write(keyspace(keys));
+        text += &keyspace(keys);
     }
+    text
 }
 
 /// The section `keyspace`. A database without keys has no line.
@@ -79,8 +79,6 @@ mod tests {
 
     #[test]
     fn a_store_whose_keys_are_not_counted_is_not_called_empty() {
-        let mut out = Vec::new();
-        write_info(&mut out, &Info::default(), &["keyspace".to_owned()]);
-        assert_eq!(out, b"");
+        assert_eq!(info_text(&Info::default(), &["keyspace".to_owned()]), "");
     }
 }

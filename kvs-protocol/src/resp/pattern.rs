@@ -28,7 +28,7 @@ enum Element {
 }
 
 impl Element {
-    fn takes(&self, byte: u8) -> bool {
+    fn accepts(&self, byte: u8) -> bool {
         match self {
             Self::Any | Self::One => true,
             Self::Byte(wanted) => *wanted == byte,
@@ -48,24 +48,19 @@ impl Pattern {
         }
         let mut elements = Vec::new();
         let mut rest = text;
-        while let Some((&byte, after)) = rest.split_first() {
-            rest = after;
-            let element = match byte {
-                b'*' if elements.last() == Some(&Element::Any) => continue,
-                b'*' => Element::Any,
-                b'?' => Element::One,
-                b'[' => class(&mut rest),
-                b'\\' => match rest.split_first() {
-                    Some((&escaped, after)) => {
-                        rest = after;
-                        Element::Byte(escaped)
-                    }
-                    None => Element::Byte(b'\\'),
-                },
-                byte => Element::Byte(byte),
+        loop {
+            let (element, after) = match rest {
+                [] => break,
+                [b'*', after @ ..] => (Element::Any, after),
+                [b'?', after @ ..] => (Element::One, after),
+                [b'[', b'^', after @ ..] => class(true, after),
+                [b'[', after @ ..] => class(false, after),
+                [b'\\', byte, after @ ..] | [byte, after @ ..] => (Element::Byte(*byte), after),
             };
             elements.push(element);
+            rest = after;
         }
+        elements.dedup_by(|one, other| *one == Element::Any && *other == Element::Any);
         Some(Self { elements })
     }
 
@@ -101,7 +96,7 @@ impl Pattern {
                 staying |= 1 << places;
                 continue;
             }
-            for byte in (0..=u8::MAX).filter(|byte| element.takes(*byte)) {
+            for byte in (0..=u8::MAX).filter(|byte| element.accepts(*byte)) {
                 taking[usize::from(byte)] |= 1 << places;
             }
             places += 1;
@@ -121,7 +116,7 @@ impl Pattern {
                     star = Some((element, place));
                     element += 1;
                 }
-                Some(wanted) if wanted.takes(text[place]) => {
+                Some(wanted) if wanted.accepts(text[place]) => {
                     element += 1;
                     place += 1;
                 }
@@ -167,34 +162,21 @@ impl Matcher<'_> {
     }
 }
 
-/// Parses the text after a `[`. A class without a `]` extends to the end of the pattern, as in Redis.
-fn class(rest: &mut &[u8]) -> Element {
-    let negated = rest.first() == Some(&b'^');
-    let mut text = &rest[usize::from(negated)..];
+/// Parses the text after a `[` or `[^`, and returns the class and the rest of the text. A class without a `]` extends to
+/// the end of the pattern, as in Redis.
+fn class(negated: bool, mut text: &[u8]) -> (Element, &[u8]) {
     let mut ranges = Vec::new();
     loop {
-        text = match text {
-            [] => break,
-            [b']', after @ ..] => {
-                text = after;
-                break;
-            }
-            [b'\\', byte, after @ ..] => {
-                ranges.push((*byte, *byte));
-                after
-            }
-            [first, b'-', last, after @ ..] => {
-                ranges.push((*first.min(last), *first.max(last)));
-                after
-            }
-            [byte, after @ ..] => {
-                ranges.push((*byte, *byte));
-                after
-            }
+        let (range, after) = match text {
+            [] => return (Element::Class { negated, ranges }, text),
+            [b']', after @ ..] => return (Element::Class { negated, ranges }, after),
+            [b'\\', byte, after @ ..] => ((*byte, *byte), after),
+            [first, b'-', last, after @ ..] => ((*first.min(last), *first.max(last)), after),
+            [byte, after @ ..] => ((*byte, *byte), after),
         };
+        ranges.push(range);
+        text = after;
     }
-    *rest = text;
-    Element::Class { negated, ranges }
 }
 
 #[cfg(test)]

@@ -1,13 +1,11 @@
 //! Converts the words of a command to a request.
 
-use std::fmt::Write as _;
-
 use super::command::{CommandInfo, Kind};
-use super::frame::Words;
-use super::outcome::{
-    Each, NOT_AN_INTEGER, QUOTED_BYTES, Read, Result, ask, integer, invalid, local, lower, next, number, pattern,
+use super::decoded::{
+    DecodeResult, Decoded, Each, QUOTED_BYTES, What, ask, integer, invalid, local, lower, number, pattern, per_key,
     quoted, signed,
 };
+use super::frame::Words;
 use super::pattern::Pattern;
 use super::reply::Reply;
 use super::subcommands::{MEMORY, OBJECT};
@@ -16,24 +14,24 @@ use super::write::write_bulk;
 use super::{expiry, hello, scripts, unsupported, update};
 use crate::error_code::ErrorCode;
 use crate::limits::{MAX_BATCH_CHANGES, MAX_PAGE_ENTRIES};
-use crate::request::{Change, Condition, Verb};
+use crate::request::{Action, Change, Condition, Verb};
 use crate::response::WireError;
 
 /// Default number of entries in a page of SCAN, as in Redis.
 const DEFAULT_SCAN_COUNT: u32 = 10;
 
 /// Decodes a command.
-pub(super) fn command<'a>(mut words: Words<'a>, connection: u64) -> Read<'a> {
+pub(super) fn command(mut words: Words<'_>, connection: u64) -> Decoded {
     let count = words.left();
-    let Some(name) = words.next() else { return Read::Nothing };
-    let Some(command) = CommandInfo::find(name) else { return unknown(name, words) };
-    if !command.takes(count) {
-        return Read::Refuse(wrong_count(command));
+    let Some(name) = words.next() else { return Decoded::Plain(What::Nothing) };
+    let Some(command) = CommandInfo::find(name) else { return Decoded::Plain(unknown(name, words)) };
+    if !command.accepts(count) {
+        return Decoded::Plain(What::Refuse(wrong_count(command)));
     }
     let read = match command.kind {
-        Kind::Get => ask(Verb::Get { key: next(&mut words) }, Reply::Value),
-        Kind::GetDel => ask(Verb::Take { key: next(&mut words) }, Reply::Value),
-        Kind::StrLen => ask(Verb::Length { key: next(&mut words) }, Reply::Number),
+        Kind::Get => ask(Verb::Get { key: words.owned() }, Reply::Value),
+        Kind::GetDel => ask(Verb::Take { key: words.owned() }, Reply::Value),
+        Kind::StrLen => ask(Verb::Length { key: words.owned() }, Reply::Number),
         Kind::Set => expiry::set(words),
         Kind::MSet | Kind::MSetNx if count.is_multiple_of(2) => Err(wrong_count(command)),
         Kind::MSet => pairs(words).and_then(|changes| ask(Verb::Batch(changes), Reply::Word("OK"))),
@@ -45,48 +43,46 @@ pub(super) fn command<'a>(mut words: Words<'a>, connection: u64) -> Read<'a> {
         Kind::Ttl(clock) => expiry::time_to_live(clock, words),
         Kind::SetNx => update::set_if(Condition::Missing, words),
         Kind::GetSet => update::set_if(Condition::Always, words),
-        Kind::Append => update::append(words),
-        Kind::Step(by) => update::step(by, words),
+        Kind::Append => update::change(words.owned(), Action::Append { value: words.owned() }),
+        Kind::Step(by) => update::change(words.owned(), Action::Add { by }),
         Kind::Add { subtracts } => update::add(subtracts, words),
         Kind::AddDecimal => update::add_decimal(words),
         Kind::GetRange => range(words),
-        Kind::Type => ask(Verb::Exists { key: next(&mut words) }, Reply::Either("+string\r\n", "+none\r\n")),
-        Kind::Keys => {
-            pattern(words.next().unwrap_or_default()).and_then(|pattern| ask(Verb::Keys { pattern }, Reply::Keys))
-        }
+        Kind::Type => ask(Verb::Exists { key: words.owned() }, Reply::Either("+string\r\n", "+none\r\n")),
+        Kind::Keys => pattern(words.word()).and_then(|pattern| ask(Verb::Keys { pattern }, Reply::Keys)),
         Kind::RandomKey => any_key(),
         Kind::Object => object(words),
         Kind::Memory => memory(words),
-        Kind::Multi => Ok(Read::Multi),
-        Kind::Exec => Ok(Read::Exec),
-        Kind::Discard => Ok(Read::Discard),
+        Kind::Multi => Ok(Decoded::Multi),
+        Kind::Exec => Ok(Decoded::Exec),
+        Kind::Discard => Ok(Decoded::Discard),
         Kind::Watch => ask(Verb::Watch { keys: words.map(<[u8]>::to_vec).collect() }, Reply::Word("OK")),
         Kind::Unwatch => ask(Verb::Unwatch, Reply::Word("OK")),
         Kind::Eval => scripts::eval(words),
         Kind::EvalSha => scripts::eval_sha(words),
         Kind::Script => scripts::script(words),
-        Kind::MGet => Ok(Read::Each(Each::Get, words)),
-        Kind::Exists => Ok(Read::Each(Each::Exists, words)),
-        Kind::Del => Ok(Read::Each(Each::Remove, words)),
+        Kind::MGet => per_key(Each::Get, &words),
+        Kind::Exists => per_key(Each::Exists, &words),
+        Kind::Del => per_key(Each::Remove, &words),
         Kind::DbSize => ask(Verb::Count, Reply::Number),
         Kind::FlushDb => flush(words),
         Kind::Scan => scan(words),
         Kind::Info => info(words),
         Kind::Ping if count > 2 => Err(wrong_count(command)),
         Kind::Ping => local(words.next().map_or(Reply::Word("PONG"), bulk)),
-        Kind::Echo => local(bulk(&next(&mut words))),
-        Kind::Quit => Ok(Read::Last(Verb::Ping, Reply::Word("OK"))),
+        Kind::Echo => local(bulk(words.word())),
+        Kind::Quit => Ok(Decoded::Plain(What::Last(Verb::Ping, Reply::Word("OK")))),
         Kind::Hello => hello::hello(connection, words),
         Kind::Auth => hello::auth(words),
         Kind::Client => hello::client(connection, words),
         Kind::Select => hello::select(words),
-        Kind::Reset => hello::reset(),
+        Kind::Reset => ask(Verb::Unwatch, Reply::Reset),
         Kind::Config => hello::config(words),
         Kind::Command => hello::command(words),
     };
     read.unwrap_or_else(|error| match error.code {
-        ErrorCode::InvalidRequest => Read::Wrong(error),
-        _ => Read::Refuse(error),
+        ErrorCode::InvalidRequest => Decoded::InvalidArgument(error),
+        _ => Decoded::Plain(What::Refuse(error)),
     })
 }
 
@@ -97,64 +93,52 @@ fn bulk(bytes: &[u8]) -> Reply {
 }
 
 /// The pairs of `MSET` and `MSETNX`.
-fn pairs(mut words: Words<'_>) -> std::result::Result<Vec<Change>, WireError> {
+fn pairs(mut words: Words<'_>) -> Result<Vec<Change>, WireError> {
     let pairs = words.left() / 2;
     if pairs > MAX_BATCH_CHANGES {
         let message = format!("MSET of {pairs} pairs is larger than the limit of {MAX_BATCH_CHANGES}");
         return Err(WireError::new(ErrorCode::TooLarge, message));
     }
-    let mut changes = Vec::with_capacity(pairs);
-    while words.left() > 0 {
-        changes.push(Change::Set { key: next(&mut words), value: next(&mut words) });
-    }
-    Ok(changes)
+    Ok((0..pairs).map(|_| Change::Set { key: words.owned(), value: words.owned() }).collect())
 }
 
 /// `GETRANGE key first last`.
-fn range<'a>(mut words: Words<'a>) -> Result<'a> {
-    let key = next(&mut words);
-    let mut place = || integer(words.next().unwrap_or_default()).ok_or_else(|| invalid(NOT_AN_INTEGER));
-    let reply = Reply::Range(place()?, place()?);
-    ask(Verb::Get { key }, reply)
+fn range(mut words: Words<'_>) -> DecodeResult {
+    ask(Verb::Get { key: words.owned() }, Reply::Range(integer(words.word())?, integer(words.word())?))
 }
 
 /// `RANDOMKEY`, from the first page of a scan.
-fn any_key<'a>() -> Result<'a> {
+fn any_key() -> DecodeResult {
     let (prefix, limit) = (Vec::new(), Some(DEFAULT_SCAN_COUNT));
     ask(Verb::Scan { prefix, cursor: None, limit, values: false, numbered: true }, Reply::AnyKey)
 }
 
 /// `OBJECT ENCODING key`.
-fn object<'a>(mut words: Words<'a>) -> Result<'a> {
-    let subcommand = words.next().unwrap_or_default();
+fn object(mut words: Words<'_>) -> DecodeResult {
+    let subcommand = words.word();
     match (lower(subcommand).as_str(), words.left()) {
-        ("help", 0) => OBJECT.help(),
-        ("encoding", 1) => ask(Verb::Exists { key: next(&mut words) }, Reply::Either("$3\r\nraw\r\n", "_\r\n")),
-        _ => OBJECT.refuse(subcommand),
+        ("encoding", 1) => ask(Verb::Exists { key: words.owned() }, Reply::Either("$3\r\nraw\r\n", "_\r\n")),
+        _ => OBJECT.help_or_refuse(subcommand, &words),
     }
 }
 
 /// `MEMORY USAGE key [SAMPLES count]`: the length of the value.
-fn memory<'a>(mut words: Words<'a>) -> Result<'a> {
-    let subcommand = words.next().unwrap_or_default();
+fn memory(mut words: Words<'_>) -> DecodeResult {
+    let subcommand = words.word();
     match (lower(subcommand).as_str(), words.left()) {
-        ("help", 0) => MEMORY.help(),
-        ("usage", 1 | 3) => ask(Verb::Length { key: next(&mut words) }, Reply::Size),
-        _ => MEMORY.refuse(subcommand),
+        ("usage", 1 | 3) => ask(Verb::Length { key: words.owned() }, Reply::Size),
+        _ => MEMORY.help_or_refuse(subcommand, &words),
     }
 }
 
-fn flush<'a>(mut words: Words<'a>) -> Result<'a> {
-    let how = words.next();
-    let known = how.is_none_or(|how| how.eq_ignore_ascii_case(b"SYNC") || how.eq_ignore_ascii_case(b"ASYNC"));
-    if known && words.left() == 0 {
-        ask(Verb::Clear { prefix: Vec::new() }, Reply::Word("OK"))
-    } else {
-        Err(invalid("syntax error"))
+fn flush(mut words: Words<'_>) -> DecodeResult {
+    match (words.next().map(lower).as_deref(), words.left()) {
+        (None | Some("sync" | "async"), 0) => ask(Verb::Clear { prefix: Vec::new() }, Reply::Word("OK")),
+        _ => Err(invalid("syntax error")),
     }
 }
 
-fn info<'a>(words: Words<'a>) -> Result<'a> {
+fn info(words: Words<'_>) -> DecodeResult {
     let sections: Vec<String> = words.map(lower).collect();
     if sections == ["keyspace"] {
         // A request for only this section gets the number of keys, even if the engine must count them.
@@ -163,30 +147,26 @@ fn info<'a>(words: Words<'a>) -> Result<'a> {
     ask(Verb::Info { section: None }, Reply::Info { sections })
 }
 
-fn scan<'a>(mut words: Words<'a>) -> Result<'a> {
-    let cursor: u64 = number(words.next().unwrap_or_default()).ok_or_else(|| invalid("invalid cursor"))?;
-    let (mut pattern, mut limit, mut shows) = (None, DEFAULT_SCAN_COUNT, true);
+fn scan(mut words: Words<'_>) -> DecodeResult {
+    let cursor: u64 = number(words.word()).ok_or_else(|| invalid("invalid cursor"))?;
+    let (mut filter, mut limit, mut shows) = (None, DEFAULT_SCAN_COUNT, true);
     while let Some(option) = words.next() {
         let value = words.next().ok_or_else(|| invalid("syntax error"))?;
-        if option.eq_ignore_ascii_case(b"MATCH") {
-            pattern = Some(super::outcome::pattern(value)?);
-        } else if option.eq_ignore_ascii_case(b"COUNT") {
-            let count = signed(value).ok_or_else(|| invalid("value is not an integer or out of range"))?;
-            if count < 1 {
-                return Err(invalid("syntax error; COUNT is at least 1"));
-            }
-            limit = u32::try_from(count).unwrap_or(MAX_PAGE_ENTRIES).min(MAX_PAGE_ENTRIES);
-        } else if option.eq_ignore_ascii_case(b"TYPE") {
+        match lower(option).as_str() {
+            "match" => filter = Some(pattern(value)?),
+            "count" => match signed(value)? {
+                ..1 => return Err(invalid("syntax error; COUNT is at least 1")),
+                count => limit = u32::try_from(count).unwrap_or(MAX_PAGE_ENTRIES).min(MAX_PAGE_ENTRIES),
+            },
             // All values have the Redis type string.
-            shows = value.eq_ignore_ascii_case(b"string");
-        } else {
-            return Err(invalid("syntax error"));
+            "type" => shows = value.eq_ignore_ascii_case(b"string"),
+            _ => return Err(invalid("syntax error")),
         }
     }
-    let prefix = pattern.as_ref().map(Pattern::prefix).unwrap_or_default();
+    let prefix = filter.as_ref().map(Pattern::prefix).unwrap_or_default();
     let cursor = (cursor != 0).then(|| cursor.to_string());
     let verb = Verb::Scan { prefix, cursor, limit: Some(limit), values: false, numbered: true };
-    ask(verb, Reply::Page { pattern, shows })
+    ask(verb, Reply::Page { pattern: filter, shows })
 }
 
 fn wrong_count(command: &CommandInfo) -> WireError {
@@ -194,21 +174,17 @@ fn wrong_count(command: &CommandInfo) -> WireError {
 }
 
 /// The error for an unknown command, in the wording of Redis, with the beginning of the command and an alternative.
-fn unknown<'a>(name: &[u8], words: Words<'_>) -> Read<'a> {
+fn unknown(name: &[u8], words: Words<'_>) -> What {
     let mut message = format!("unknown command '{}', with args beginning with:", quoted(name));
     for word in words {
         if message.len() > 2 * QUOTED_BYTES {
             break;
         }
-        write!(message, " '{}'", quoted(word)).expect("writing into a string can't fail");
+        message += &format!(" '{}'", quoted(word));
     }
-    let known = unsupported::find(name);
-    if let Some((_, alternative)) = known {
-        write!(message, "; {alternative}").expect("writing into a string can't fail");
-    }
-    let error = WireError::new(ErrorCode::UnknownVerb, message);
-    match known {
-        Some((name, _)) => Read::Unsupported(Missing::command(name), error),
-        None => Read::Refuse(error),
+    let error = |message| WireError::new(ErrorCode::UnknownVerb, message);
+    match unsupported::find(name) {
+        Some((name, advice)) => What::Unsupported(Missing::command(name), error(format!("{message}; {advice}"))),
+        None => What::Refuse(error(message)),
     }
 }

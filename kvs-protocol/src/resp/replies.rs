@@ -6,20 +6,16 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 
 use super::clients::{Client, Names};
-use super::errors::{write_error, write_error_line};
+use super::errors::{write_auth_error, write_error, write_error_line};
 use super::hello::write_greeting;
-use super::info::{keyspace, write_info};
+use super::info::{info_text, keyspace};
 use super::pattern::Pattern;
 use super::reply::{Reply, Steps};
 use super::version::Version;
-use super::write::{write_array, write_bulk, write_integer, write_word};
+use super::write::{write_array, write_bulk, write_integer, write_list, write_word};
 use crate::error_code::ErrorCode;
 use crate::response::{Answer, Page, WireError};
 
-/// The error of Redis 7 for a password if none is configured. Clients compare the exact text: redis-py treats it like a
-/// wrong password, and ioredis continues.
-const NO_PASSWORD: &str = "AUTH <password> called without any password configured for the default user. Are you sure your \
-                           configuration is correct?";
 /// Encodes the responses of one connection.
 #[derive(Debug)]
 pub struct Replies {
@@ -54,20 +50,14 @@ impl Replies {
             (Reply::Steps(steps), Ok(answer)) => self.steps(*steps, answer, out),
             (Reply::Expiry(_), Err(WireError { code: ErrorCode::KeyNotFound, .. })) => write_integer(out, -2),
             (Reply::Element { of }, body) => self.element(of, body, out),
-            // An invalid token has another error than a missing token.
-            (
-                Reply::Authenticated | Reply::Greeting { has_token: true, .. },
-                Err(WireError { code: ErrorCode::Unauthenticated, .. }),
-            ) => write_error_line(out, "WRONGPASS", "invalid username-password pair or user is disabled."),
-            (
-                Reply::Authenticated | Reply::Greeting { has_token: true, .. },
-                Err(WireError { code: ErrorCode::InvalidRequest, .. }),
-            ) => write_error_line(out, "ERR", NO_PASSWORD),
+            (Reply::Authenticated | Reply::Greeting { has_token: true, .. }, Err(error)) => {
+                write_auth_error(out, &error)
+            }
             (_, Err(error)) => write_error(out, &error),
             (Reply::Value, Ok(answer)) => self.write_value(out, &answer),
             (Reply::Word(word), Ok(_)) => write_word(out, word),
             (Reply::Authenticated, Ok(_)) => write_word(out, "OK"),
-            (Reply::Raw(raw), Ok(_)) => self.version.write_spelled(out, &raw),
+            (Reply::Raw(raw), Ok(_)) => self.version.write_resp3(out, &raw),
             (Reply::Greeting { version, connection, name, has_token: _ }, Ok(_)) => {
                 self.version = version.unwrap_or(self.version);
                 let mut names = self.client.names();
@@ -101,7 +91,7 @@ impl Replies {
             (Reply::Found, Ok(Answer::Bool(false))) => self.version.write_null(out),
             (Reply::Either(yes, no), Ok(answer)) => {
                 let text = if answer == Answer::Bool(true) { yes } else { no };
-                self.version.write_spelled(out, text.as_bytes());
+                self.version.write_resp3(out, text.as_bytes());
             }
             (Reply::Range(first, last), Ok(answer)) => write_bulk(out, part(&answer, first, last)),
             (Reply::Expiry(clock), Ok(Answer::Expiry(Some(time)))) => write_integer(out, clock.number(time)),
@@ -109,8 +99,7 @@ impl Replies {
             (Reply::Expiry(_), Ok(Answer::Bool(false))) => write_integer(out, -2),
             (Reply::Expiry(_), Ok(_)) => write_integer(out, -1),
             (Reply::Keys, Ok(Answer::Page(page))) => {
-                write_array(out, page.entries.len());
-                page.entries.iter().for_each(|entry| write_bulk(out, &entry.key));
+                write_list(out, &page.entries, |out, entry| write_bulk(out, &entry.key))
             }
             (Reply::AnyKey, Ok(Answer::Page(page))) => {
                 let key = page.entries.iter().min_by_key(|entry| RandomState::new().hash_one(&entry.key));
@@ -126,21 +115,10 @@ impl Replies {
                 write_page(out, &page, |key| shows && matcher.as_ref().is_none_or(|matcher| matcher.matches(key)));
             }
             (Reply::Info { sections }, Ok(Answer::Info(info))) => {
-                let mut text = Vec::new();
-                write_info(&mut text, &info, &sections);
-                write_bulk(out, &text);
+                write_bulk(out, info_text(&info, &sections).as_bytes())
             }
             (Reply::Keyspace, Ok(Answer::Number(keys))) => write_bulk(out, keyspace(keys).as_bytes()),
-            (
-                Reply::Page { .. }
-                | Reply::Info { .. }
-                | Reply::Keyspace
-                | Reply::Found
-                | Reply::Size
-                | Reply::Keys
-                | Reply::AnyKey,
-                Ok(answer),
-            ) => self.write_value(out, &answer),
+            (_, Ok(answer)) => self.write_value(out, &answer),
         }
     }
 
@@ -158,7 +136,7 @@ impl Replies {
             return match (steps.length, self.version) {
                 (Some(_), Version::Two) => out.extend_from_slice(b"*-1\r\n"),
                 (Some(_), Version::Three) => self.version.write_null(out),
-                (None, _) => self.version.write_spelled(out, steps.otherwise.as_bytes()),
+                (None, _) => self.version.write_resp3(out, steps.otherwise.as_bytes()),
             };
         };
         let wanted = steps.parts.iter().filter(|part| !matches!(part, Reply::Local(_))).count();
@@ -173,8 +151,7 @@ impl Replies {
         }
         let mut answers = answers.into_iter();
         for part in steps.parts {
-            let needs_none = matches!(part, Reply::Local(_));
-            let answer = if needs_none { None } else { answers.next() };
+            let answer = if matches!(part, Reply::Local(_)) { None } else { answers.next() };
             self.encode(part, answer.unwrap_or(Ok(Answer::Null)), out);
         }
     }
@@ -203,9 +180,7 @@ impl Replies {
             Answer::Bytes(bytes) => self.encode_value(Some(bytes), out),
             Answer::Number(number) => write_integer(out, *number),
             Answer::Bool(truth) => write_integer(out, u64::from(*truth)),
-            Answer::Null | Answer::Page(_) | Answer::Info(_) | Answer::Part(_) | Answer::Expiry(_) | Answer::All(_) => {
-                self.version.write_null(out);
-            }
+            _ => self.version.write_null(out),
         }
     }
 
@@ -244,15 +219,12 @@ fn write_page(out: &mut Vec<u8>, page: &Page, shows: impl Fn(&[u8]) -> bool) {
     write_array(out, 2);
     write_bulk(out, page.cursor.as_deref().unwrap_or("0").as_bytes());
     let shown: Vec<&[u8]> = page.entries.iter().map(|entry| &entry.key[..]).filter(|key| shows(key)).collect();
-    write_array(out, shown.len());
-    for key in shown {
-        write_bulk(out, key);
-    }
+    write_list(out, &shown, |out, key| write_bulk(out, key));
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::errors::NO_RIGHT;
+    use super::super::errors::{NO_PASSWORD, NO_RIGHT};
     use super::*;
     use crate::response::Entry;
 

@@ -118,29 +118,7 @@ impl Reply {
             }
             Self::Refused(error) => error.message.len(),
             Self::Local(reply) => size_of::<Self>() + reply.held_bytes(),
-            Self::Value
-            | Self::Found
-            | Self::Either(..)
-            | Self::Size
-            | Self::Range(..)
-            | Self::Expiry(_)
-            | Self::Keys
-            | Self::AnyKey
-            | Self::Nothing
-            | Self::Aborted
-            | Self::Word(_)
-            | Self::Authenticated
-            | Self::Stored
-            | Self::Nil
-            | Self::Number
-            | Self::Keyspace
-            | Self::Greeting { name: None, .. }
-            | Self::Client
-            | Self::Clients
-            | Self::Name
-            | Self::Reset
-            | Self::Tally { .. }
-            | Self::Element { .. } => 0,
+            _ => 0,
         }
     }
 }

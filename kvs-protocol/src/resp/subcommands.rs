@@ -3,10 +3,11 @@
 //! Invariants: every accepted subcommand is listed here. Otherwise an error about wrong arguments would
 //! call its name unknown.
 
-use super::outcome::{Read, Result, invalid, local, quoted};
+use super::decoded::{DecodeResult, Decoded, What, invalid, local, quoted};
+use super::frame::Words;
 use super::reply::Reply;
 use super::unsupported::{self, Missing};
-use super::write::{write_array, write_word};
+use super::write::{write_list, write_word};
 
 /// The subcommands of one command.
 pub(super) struct Subcommands {
@@ -41,34 +42,29 @@ pub(super) const SCRIPT: Subcommands =
     Subcommands { command: "script", forms: &["EXISTS sha1 [sha1 ...]", "FLUSH [ASYNC|SYNC]", "HELP", "LOAD script"] };
 
 impl Subcommands {
-    /// Returns all subcommands, one per line.
-    pub(super) fn help<'a>(&self) -> Result<'a> {
-        let mut raw = Vec::new();
-        write_array(&mut raw, self.forms.len());
-        self.forms.iter().for_each(|form| write_word(&mut raw, form));
-        local(Reply::Raw(raw))
+    /// Handles a subcommand that the caller did not accept. `HELP` returns all subcommands. Any other subcommand is
+    /// refused in the wording of Redis: the number of arguments is wrong, or the name is unknown.
+    pub(super) fn help_or_refuse(&self, subcommand: &[u8], arguments: &Words<'_>) -> DecodeResult {
+        if subcommand.eq_ignore_ascii_case(b"help") && arguments.left() == 0 {
+            let mut raw = Vec::new();
+            write_list(&mut raw, self.forms, |raw, form| write_word(raw, form));
+            return local(Reply::Raw(raw));
+        }
+        // `Plain` instead of `Err`, because these errors abort an open transaction.
+        Ok(Decoded::Plain(self.refuse(subcommand)))
     }
 
-    /// Refuses an invalid subcommand, in the wording of Redis: the number of arguments is wrong, or the name is unknown.
-    pub(super) fn refuse<'a>(&self, subcommand: &[u8]) -> Result<'a> {
+    fn refuse(&self, subcommand: &[u8]) -> What {
         let command = self.command;
         let mut names = self.forms.iter().filter_map(|form| form.split(' ').next());
-        // After one of these errors, EXEC runs nothing.
-        Ok(match names.find(|name| subcommand.eq_ignore_ascii_case(name.as_bytes())) {
-            Some(name) => {
-                let name = name.to_ascii_lowercase();
-                Read::Refuse(invalid(format!("wrong number of arguments for '{command}|{name}' command")))
-            }
-            None => {
-                let (found, upper) = (quoted(subcommand), command.to_ascii_uppercase());
-                let error = format!("unknown subcommand '{found}'. Try {upper} HELP.");
-                match unsupported::find_subcommand(command, subcommand) {
-                    Some((name, alternative)) => {
-                        Read::Unsupported(Missing::command(name), invalid(format!("{error} {alternative}")))
-                    }
-                    None => Read::Refuse(invalid(error)),
-                }
-            }
-        })
+        if let Some(name) = names.find(|name| subcommand.eq_ignore_ascii_case(name.as_bytes())) {
+            let name = name.to_ascii_lowercase();
+            return What::Refuse(invalid(format!("wrong number of arguments for '{command}|{name}' command")));
+        }
+        let error = format!("unknown subcommand '{}'. Try {} HELP.", quoted(subcommand), command.to_ascii_uppercase());
+        match unsupported::find_subcommand(command, subcommand) {
+            Some((name, advice)) => What::Unsupported(Missing::command(name), invalid(format!("{error} {advice}"))),
+            None => What::Refuse(invalid(error)),
+        }
     }
 }

@@ -1,15 +1,20 @@
 //! `Queue`: the commands between MULTI and EXEC.
 //!
 //! Invariants: the queue has at most [`MAX_TRANSACTION_KEYS`] requests, and a limited number of bytes; after a refused
-//! command, EXEC runs nothing. As in Redis, a wrong argument refuses no command, and EXEC returns its error.
+//! command, EXEC runs nothing. As in Redis, a command with an invalid argument is queued, and EXEC returns its error.
 
-use super::outcome::{Read, invalid};
+use std::iter;
+
+use super::decoded::{PerKey, What, invalid};
 use super::reply::{Reply, Steps};
 use super::unsupported::Missing;
 use crate::error_code::ErrorCode;
-use crate::limits::MAX_TRANSACTION_KEYS;
+use crate::limits::{MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS};
 use crate::request::Verb;
 use crate::response::WireError;
+
+/// A verb with the format of its response.
+type Request = (Verb, Reply);
 
 /// The memory of a queued request without its keys and values, in bytes.
 const OVERHEAD_BYTES: usize = size_of::<Verb>() + size_of::<Reply>();
@@ -24,8 +29,8 @@ pub(super) struct Queue {
     keys: usize,
     /// The size of the commands and of prepared replies, in bytes.
     content_bytes: usize,
-    /// A command was refused.
-    pub(super) is_broken: bool,
+    /// Whether a command was refused.
+    is_broken: bool,
 }
 
 impl Queue {
@@ -39,85 +44,77 @@ impl Queue {
         *self = Self { is_broken: true, ..Self::default() };
     }
 
-    /// Adds a command that has this many bytes.
-    pub(super) fn add(&mut self, read: Read<'_>, bytes: usize, limit_bytes: usize) -> Result<(), WireError> {
+    /// Queues a command of this many bytes, if a transaction may contain it. Returns the action for the command.
+    pub(super) fn add(&mut self, what: What, bytes: usize, frame_bytes: usize) -> What {
+        let what = match what {
+            // This error does not abort the transaction.
+            What::Ask(Verb::Watch { .. }, _) => return What::Refuse(invalid("WATCH inside MULTI is not allowed")),
+            // A token is never queued.
+            What::Ask(Verb::Auth { .. }, _) => what,
+            What::Ask(verb, _) if let Some(refusal) = refuse_all_keys(&verb) => refusal,
+            What::Ask(verb, reply) => {
+                let keys = match &verb {
+                    Verb::Transaction { conditions, verbs, .. } => conditions.len() + verbs.len(),
+                    Verb::Batch(changes) => changes.len(),
+                    _ => 1,
+                };
+                self.push(keys, bytes + reply.held_bytes(), frame_bytes, iter::once((verb, reply)))
+            }
+            What::Nothing | What::Last(..) | What::Refuse(_) | What::Unsupported(..) => what,
+        };
+        self.is_broken |= matches!(what, What::Refuse(_) | What::Unsupported(..));
+        what
+    }
+
+    /// Like [`add`](Self::add), for a command with one request for each key.
+    pub(super) fn add_per_key(&mut self, mut keys: PerKey, command: &[u8], frame_bytes: usize) -> What {
+        let count = keys.left;
+        self.push(count, command.len(), frame_bytes, iter::repeat_with(|| keys.next_request(command)).take(count))
+    }
+
+    /// Checks the limits, and then stores the requests of one command. `frame_bytes` is the maximum size of a command.
+    fn push(&mut self, keys: usize, bytes: usize, frame_bytes: usize, requests: impl Iterator<Item = Request>) -> What {
+        let queued = What::Ask(Verb::Ping, Reply::Word("QUEUED"));
         if self.is_broken {
-            return Ok(());
+            return queued;
         }
-        let added = match &read {
-            Read::Each(_, keys) => keys.left(),
-            Read::Ask(Verb::Transaction { conditions, verbs, .. }, _) => conditions.len() + verbs.len(),
-            Read::Ask(Verb::Batch(changes), _) => changes.len(),
-            _ => 1,
-        };
-        let read = match read {
-            Read::Wrong(error) => Read::Ask(Verb::Ping, Reply::Refused(error)),
-            read => read,
-        };
-        let reply_bytes = if let Read::Ask(_, reply) = &read { reply.held_bytes() } else { 0 };
-        self.content_bytes += bytes + reply_bytes;
-        self.keys += added;
+        self.content_bytes += bytes;
+        self.keys += keys;
+        let limit_bytes = frame_bytes.max(MAX_TRANSACTION_BYTES.min(frame_bytes.saturating_mul(3)));
         if self.content_bytes > limit_bytes || self.keys > MAX_TRANSACTION_KEYS {
             self.abandon();
             let message = format!(
                 "a transaction has at most {MAX_TRANSACTION_KEYS} keys and {limit_bytes} bytes; send the commands without \
                  MULTI, in redis-py with pipeline(transaction=False)"
             );
-            return Err(WireError::new(ErrorCode::TooLarge, message));
+            return What::Refuse(WireError::new(ErrorCode::TooLarge, message));
         }
-        match read {
-            Read::Each(each, keys) => {
-                let total = keys.left();
-                for (place, key) in keys.enumerate() {
-                    let (verb, reply) = each.request(key.to_vec(), place, total);
-                    self.verbs.push(verb);
-                    self.parts.push(reply);
-                }
-            }
-            Read::Ask(verb, reply) => self.add_request(verb, reply)?,
-            _ => return Err(invalid("this command is not allowed inside a transaction")),
-        }
-        self.commands += 1;
-        Ok(())
-    }
-
-    fn add_request(&mut self, verb: Verb, reply: Reply) -> Result<(), WireError> {
-        match (verb, reply) {
-            // These need no result of the engine.
-            (Verb::Ping | Verb::Unwatch, reply) => self.parts.push(Reply::Local(Box::new(reply))),
-            (
-                verb @ (Verb::Get { .. }
-                | Verb::Exists { .. }
-                | Verb::Length { .. }
-                | Verb::Set { .. }
-                | Verb::SetIf { .. }
-                | Verb::Take { .. }
-                | Verb::Remove { .. }
-                | Verb::Batch(_)
-                | Verb::Update(_)
-                | Verb::Transaction { .. }),
-                reply,
-            ) => {
+        for (verb, reply) in requests {
+            if matches!(verb, Verb::Ping | Verb::Unwatch) {
+                // These verbs need no result from the engine.
+                self.parts.push(Reply::Local(Box::new(reply)));
+            } else {
                 self.verbs.push(verb);
                 self.parts.push(reply);
             }
-            _ => return Err(invalid("this command is not allowed inside a transaction")),
         }
-        Ok(())
+        self.commands += 1;
+        queued
     }
 
     /// The request for EXEC.
-    pub(super) fn exec(self) -> (Verb, Reply) {
+    pub(super) fn exec(self) -> What {
         if self.is_broken {
-            return (Verb::Unwatch, Reply::Aborted);
+            return What::Ask(Verb::Unwatch, Reply::Aborted);
         }
         let verb = Verb::Transaction { conditions: Vec::new(), verbs: self.verbs, watched: true };
-        (verb, Reply::Steps(Box::new(Steps { length: Some(self.commands), parts: self.parts, otherwise: "" })))
+        let steps = Steps { length: Some(self.commands), parts: self.parts, otherwise: "" };
+        What::Ask(verb, Reply::Steps(Box::new(steps)))
     }
 }
 
-/// The name of a request about all keys, for the log, and its error inside a transaction.
-pub(super) fn refuse_all_keys(verb: &Verb) -> Option<(Missing, WireError)> {
+/// Refuses a verb that accesses all keys, which a transaction must not contain.
+fn refuse_all_keys(verb: &Verb) -> Option<What> {
     let command = match verb {
         Verb::Scan { .. } => "scan in multi",
         Verb::Keys { .. } => "keys in multi",
@@ -128,5 +125,5 @@ pub(super) fn refuse_all_keys(verb: &Verb) -> Option<(Missing, WireError)> {
     };
     let message = "a command about all keys is not allowed inside a transaction; send it without MULTI, in redis-py with \
                    pipeline(transaction=False)";
-    Some((Missing::command(command), invalid(message)))
+    Some(What::Unsupported(Missing::command(command), invalid(message)))
 }

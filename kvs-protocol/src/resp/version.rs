@@ -24,15 +24,6 @@ impl Version {
         }
     }
 
-    /// The version with this number, if it is supported.
-    pub(super) const fn of(number: u64) -> Option<Self> {
-        match number {
-            2 => Some(Self::Two),
-            3 => Some(Self::Three),
-            _ => None,
-        }
-    }
-
     /// Writes a null.
     pub(super) fn write_null(self, out: &mut Vec<u8>) {
         out.extend_from_slice(match self {
@@ -42,20 +33,20 @@ impl Version {
     }
 
     /// Writes data that is encoded in version 3.
-    pub(super) fn write_spelled(self, out: &mut Vec<u8>, spelled: &[u8]) {
+    pub(super) fn write_resp3(self, out: &mut Vec<u8>, resp3: &[u8]) {
         match self {
-            Self::Two => lower(out, spelled),
-            Self::Three => out.extend_from_slice(spelled),
+            Self::Two => to_resp2(out, resp3),
+            Self::Three => out.extend_from_slice(resp3),
         }
     }
 }
 
 /// Converts data to version 2: maps and sets become arrays, and nulls get the format of version 2.
-fn lower(out: &mut Vec<u8>, mut spelled: &[u8]) {
-    while let Some(&kind) = spelled.first() {
-        let end = memchr::memchr(b'\n', spelled).expect("every encoded line has a line end") + 1;
-        let (line, rest) = spelled.split_at(end);
-        spelled = rest;
+fn to_resp2(out: &mut Vec<u8>, mut resp3: &[u8]) {
+    while let Some(&kind) = resp3.first() {
+        let end = memchr::memchr(b'\n', resp3).expect("every encoded line has a line end") + 1;
+        let (line, rest) = resp3.split_at(end);
+        resp3 = rest;
         match kind {
             b'%' => write_array(out, 2 * length(line)),
             b'~' => write_array(out, length(line)),
@@ -64,7 +55,7 @@ fn lower(out: &mut Vec<u8>, mut spelled: &[u8]) {
                 let (body, rest) = rest.split_at(length(line) + b"\r\n".len());
                 out.extend_from_slice(line);
                 out.extend_from_slice(body);
-                spelled = rest;
+                resp3 = rest;
             }
             _ => out.extend_from_slice(line),
         }
@@ -91,7 +82,7 @@ mod tests {
         ] {
             for (version, expected) in [(Version::Two, two), (Version::Three, three)] {
                 let mut out = Vec::new();
-                version.write_spelled(&mut out, three.as_bytes());
+                version.write_resp3(&mut out, three.as_bytes());
                 assert_eq!(String::from_utf8(out).unwrap(), expected);
             }
         }

@@ -14,31 +14,34 @@ pub(super) fn write_integer(out: &mut Vec<u8>, number: impl Display) {
 }
 
 pub(super) fn write_array(out: &mut Vec<u8>, length: usize) {
-    out.push(b'*');
-    write_length(out, length);
+    write_header(out, b'*', length);
 }
 
-/// Writes the beginning of a map with this number of pairs. Only version 3 has maps.
+/// Writes a whole array, with `write` for each item.
+pub(super) fn write_list<T>(out: &mut Vec<u8>, items: &[T], write: impl Fn(&mut Vec<u8>, &T)) {
+    write_array(out, items.len());
+    items.iter().for_each(|item| write(out, item));
+}
+
+/// Writes the beginning of a map with this number of pairs. Only RESP3 has maps.
 pub(super) fn write_map(out: &mut Vec<u8>, pairs: usize) {
-    out.push(b'%');
-    write_length(out, pairs);
+    write_header(out, b'%', pairs);
 }
 
-/// Writes the beginning of a set. Only version 3 has sets.
+/// Writes the beginning of a set. Only RESP3 has sets.
 pub(super) fn write_set(out: &mut Vec<u8>, length: usize) {
-    out.push(b'~');
-    write_length(out, length);
+    write_header(out, b'~', length);
 }
 
 pub(super) fn write_bulk(out: &mut Vec<u8>, bytes: &[u8]) {
-    out.push(b'$');
-    write_length(out, bytes.len());
+    write_header(out, b'$', bytes.len());
     out.extend_from_slice(bytes);
     out.extend_from_slice(b"\r\n");
 }
 
-/// Writes a length and a line end. Nearly every response contains one, so this avoids the slower formatter.
-fn write_length(out: &mut Vec<u8>, mut length: usize) {
+/// Writes a type, a length and a line end. Nearly every response has a header, so this avoids the slower `write!`.
+fn write_header(out: &mut Vec<u8>, kind: u8, mut length: usize) {
+    out.push(kind);
     let mut digits = [0; 20];
     let mut first = digits.len();
     loop {

@@ -3,15 +3,9 @@
 //!
 //! Invariants: a backup without its last part is incomplete and must not be used.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use serde::de::{Error, MapAccess};
 use serde::{Deserialize, Serialize};
 
-use crate::text::{self, Base64};
-
-/// The names of its fields, which distinguish a part from other results.
-pub(super) const NAMES: [&str; 3] = ["file", "data64", "end"];
+use crate::text;
 
 /// One response of a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,11 +41,8 @@ impl BackupPart {
                 text::write_string(out, name);
             }
             Self::Data(bytes) => {
-                out.extend_from_slice(b"{\"data64\":\"");
-                let start = out.len();
-                out.resize(start + bytes.len().div_ceil(3) * 4, 0);
-                STANDARD.encode_slice(bytes, &mut out[start..]).expect("four characters for three bytes are reserved");
-                out.push(b'"');
+                out.extend_from_slice(b"{\"data64\":");
+                text::write_base64(out, bytes);
             }
             Self::End(end) => {
                 out.extend_from_slice(b"{\"end\":");
@@ -60,17 +51,4 @@ impl BackupPart {
         }
         out.push(b'}');
     }
-}
-
-/// Reads the rest of a part after its first field name.
-pub(super) fn read<'de, A: MapAccess<'de>>(name: &str, mut map: A) -> Result<BackupPart, A::Error> {
-    let part = match name {
-        "file" => BackupPart::File(map.next_value()?),
-        "data64" => BackupPart::Data(map.next_value::<Base64>()?.0),
-        _ => BackupPart::End(map.next_value()?),
-    };
-    if map.next_key::<String>()?.is_some() {
-        return Err(A::Error::custom("a part of a backup must have only one field"));
-    }
-    Ok(part)
 }

@@ -2,16 +2,9 @@
 //! `expiresAtMs`, too.
 
 use serde::Deserialize;
-use serde::de::{DeserializeSeed as _, Error, IgnoredAny, MapAccess};
 
-use crate::request::{Action, Asked, Body, Expected, Expiry, Update, Verb, VerbName, cause_of};
+use crate::request::{Action, Expected, Expiry, Verb, decode_set};
 use crate::text::{self, Base64};
-
-/// The names of its fields, which distinguish a page from other results.
-pub(super) const NAMES: [&str; 2] = ["entries", "cursor"];
-
-/// The error for the options of a `set` in an entry.
-const ONLY_ENTRY: &str = "an entry has no `if`, no `old` and no `ttlMs`";
 
 /// One page of a scan. An empty page is not necessarily the last one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -24,7 +17,7 @@ pub struct Page {
 
 /// One key that a scan found.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "Spelled")]
+#[serde(try_from = "Fields")]
 pub struct Entry {
     /// The key.
     pub key: Vec<u8>,
@@ -44,8 +37,8 @@ impl Page {
     /// Appends the object.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(b"{\"entries\":[");
-        for (place, entry) in self.entries.iter().enumerate() {
-            if place > 0 {
+        for (index, entry) in self.entries.iter().enumerate() {
+            if index > 0 {
                 out.push(b',');
             }
             entry.encode(out);
@@ -66,20 +59,16 @@ impl Entry {
     /// # Errors
     /// The mistake in the line.
     pub fn decode(line: &[u8]) -> Result<Self, String> {
-        let mut deserializer = serde_json::Deserializer::from_slice(line);
-        let verb = Asked(Body(VerbName::Set)).deserialize(&mut deserializer);
-        match verb.and_then(|verb| deserializer.end().map(|()| verb)) {
-            Ok(Verb::Set { key, value }) => Ok(Self { key, value: Some(value), expires_at_ms: None }),
-            Ok(Verb::Update(update)) => match *update {
-                Update {
-                    key,
-                    condition: Expected::Anything,
-                    action: Action::Set { value, expiry: Expiry::At(time) },
-                } => Ok(Self { key, value: Some(value), expires_at_ms: Some(time) }),
-                _ => Err(ONLY_ENTRY.to_owned()),
+        let has_options = || "an entry has no `if`, no `old` and no `ttlMs`".to_owned();
+        match decode_set(line)? {
+            Verb::Set { key, value } => Ok(Self { key, value: Some(value), expires_at_ms: None }),
+            Verb::Update(update) => match (update.condition, update.action) {
+                (Expected::Anything, Action::Set { value, expiry: Expiry::At(time) }) => {
+                    Ok(Self { key: update.key, value: Some(value), expires_at_ms: Some(time) })
+                }
+                _ => Err(has_options()),
             },
-            Ok(_) => Err(ONLY_ENTRY.to_owned()),
-            Err(error) => Err(cause_of(&error)),
+            _ => Err(has_options()),
         }
     }
 
@@ -98,24 +87,9 @@ impl Entry {
     }
 }
 
-/// Reads the rest of a page after its first field name.
-pub(super) fn read<'de, A: MapAccess<'de>>(first: &str, mut map: A) -> Result<Page, A::Error> {
-    let (mut entries, mut cursor) = (None, None);
-    let mut name = Some(first.to_owned());
-    while let Some(known) = name {
-        match known.as_str() {
-            "entries" => entries = Some(map.next_value::<Vec<Entry>>()?),
-            "cursor" => cursor = map.next_value::<Option<String>>()?,
-            _ => drop(map.next_value::<IgnoredAny>()?),
-        }
-        name = map.next_key::<String>()?;
-    }
-    Ok(Page { entries: entries.ok_or_else(|| A::Error::missing_field("entries"))?, cursor })
-}
-
 /// The JSON fields of an entry.
 #[derive(Deserialize)]
-struct Spelled {
+struct Fields {
     key: Option<String>,
     key64: Option<Base64>,
     value: Option<String>,
@@ -124,14 +98,14 @@ struct Spelled {
     expires_at_ms: Option<u64>,
 }
 
-impl TryFrom<Spelled> for Entry {
+impl TryFrom<Fields> for Entry {
     type Error = &'static str;
 
-    fn try_from(spelled: Spelled) -> Result<Self, &'static str> {
+    fn try_from(fields: Fields) -> Result<Self, &'static str> {
         let bytes = |text: Option<String>, base64: Option<Base64>| {
             text.map(String::into_bytes).or_else(|| base64.map(|Base64(bytes)| bytes))
         };
-        let key = bytes(spelled.key, spelled.key64).ok_or("an entry has `key` or `key64`")?;
-        Ok(Self { key, value: bytes(spelled.value, spelled.value64), expires_at_ms: spelled.expires_at_ms })
+        let key = bytes(fields.key, fields.key64).ok_or("an entry has `key` or `key64`")?;
+        Ok(Self { key, value: bytes(fields.value, fields.value64), expires_at_ms: fields.expires_at_ms })
     }
 }

@@ -8,7 +8,7 @@ use std::sync::{LazyLock, PoisonError, RwLock};
 
 use sha1_smol::Sha1;
 
-use super::super::outcome::lower;
+use super::super::decoded::lower;
 use super::known::{KNOWN, Script};
 
 /// The longest text that can be a known script, in bytes.

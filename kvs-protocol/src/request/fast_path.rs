@@ -10,7 +10,7 @@ use super::Verb;
 use crate::text::is_plain;
 
 /// Decodes a line of this format; `None` for any other line.
-pub(super) fn read(line: &[u8]) -> Option<Verb> {
+pub(super) fn decode(line: &[u8]) -> Option<Verb> {
     let verb = line.strip_prefix(b"{\"")?.strip_suffix(b"\"}}")?;
     if let Some(key) = verb.strip_prefix(b"get\":{\"key\":\"") {
         return is_plain(key).then(|| Verb::Get { key: key.to_vec() });
@@ -28,9 +28,9 @@ mod tests {
 
     #[test]
     fn plain_gets_and_sets_have_this_shape() {
-        assert_eq!(read(br#"{"get":{"key":"a b"}}"#), Some(Verb::Get { key: b"a b".to_vec() }));
+        assert_eq!(decode(br#"{"get":{"key":"a b"}}"#), Some(Verb::Get { key: b"a b".to_vec() }));
         let set = Verb::Set { key: "k".into(), value: "é".into() };
-        assert_eq!(read(r#"{"set":{"key":"k","value":"é"}}"#.as_bytes()), Some(set));
+        assert_eq!(decode(r#"{"set":{"key":"k","value":"é"}}"#.as_bytes()), Some(set));
         for other in [
             r#"{"get":{"key":"a\u0041"}}"#,
             r#"{"get":{"key":"a"}}}"#,
@@ -41,9 +41,9 @@ mod tests {
             "{\"get\":{\"key\":\"a\tb\"}}",
             r#"{"set":{"key":"k"}}"#,
         ] {
-            assert_eq!(read(other.as_bytes()), None, "{other}");
+            assert_eq!(decode(other.as_bytes()), None, "{other}");
         }
-        assert_eq!(read(b"{\"get\":{\"key\":\"\xff\"}}"), None);
+        assert_eq!(decode(b"{\"get\":{\"key\":\"\xff\"}}"), None);
     }
 
     #[test]
@@ -63,7 +63,7 @@ mod tests {
             "}",
             ",",
         ];
-        let mut read_here = 0;
+        let mut decoded = 0;
         // Every combination of up to four words, alone and within a get and a set.
         let mut texts = vec![String::new()];
         for _ in 0..4 {
@@ -76,12 +76,12 @@ mod tests {
             let get = format!("{{\"get\":{{\"key\":\"{text}\"}}}}");
             let set = format!("{{\"set\":{{\"key\":\"{text}\"}}}}");
             for line in [text, get, set] {
-                if let Some(verb) = read(line.as_bytes()) {
-                    read_here += 1;
+                if let Some(verb) = decode(line.as_bytes()) {
+                    decoded += 1;
                     assert_eq!(Request::parse(line.as_bytes()), Ok(Request { verb, id: None }), "{line}");
                 }
             }
         }
-        assert!(read_here > 1_000, "{read_here}");
+        assert!(decoded > 1_000, "{decoded}");
     }
 }
