@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// Suffix of the checksum file. It is next to the directory of the backup and begins with the same name.
+/// Suffix of the checksum file. The backup in the directory `monday` has its checksums in `monday.sha256`.
 pub const CHECKSUMS_SUFFIX: &str = ".sha256";
 /// Hexadecimal digits of a SHA-256.
 pub const SHA256_DIGITS: usize = 64;
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_and_nothing_else() {
+    fn checksums_round_trip_and_invalid_lines_are_refused() {
         let (one, two) = ("0".repeat(64), "9f".repeat(32));
         let sums = Checksums([("MANIFEST".to_owned(), one.clone()), ("1.log".to_owned(), two.clone())].into());
         let text = sums.to_text("monday");

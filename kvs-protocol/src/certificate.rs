@@ -1,8 +1,8 @@
-//! The validity of a certificate. No library that we link returns it. The server exports it as a metric, and the
-//! operator as a condition.
+//! Reads the validity period of an X.509 certificate, because no linked library exposes it. The server exports the
+//! period as a metric, and the operator reports it in a condition.
 //!
-//! Invariants: no input causes a panic; the result is `None` for a certificate that can't be parsed, and only the
-//! metric is missing then.
+//! Invariants: no input causes a panic. A certificate that can't be parsed yields `None`, and the only effect is a
+//! missing metric.
 //!
 //! ```text
 //! Certificate: SEQUENCE { TBSCertificate: SEQUENCE { [0] version?, INTEGER serial, SEQUENCE algorithm, Name issuer,
@@ -47,7 +47,7 @@ fn element(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let (&first, rest) = rest.split_first()?;
     let (length, rest) = match first {
         0..=0x7f => (usize::from(first), rest),
-        // The length takes this number of bytes. With three bytes, certificates of up to 16 MiB are accepted.
+        // The low bits are the size of the length field. Three bytes allow certificates of up to 16 MiB.
         0x81..=0x83 => {
             let (length, rest) = rest.split_at_checked(usize::from(first - 0x80))?;
             (length.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte)), rest)
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn any_bytes_are_survived() {
+    fn malformed_certificates_cause_no_panic() {
         let mut bytes = vec![SEQUENCE, 0x82, 0x01, 0x00, SEQUENCE, 0x81, 0xff, VERSION, 0x03, 2, 1, 2, 2, 1, 1];
         for end in 0..bytes.len() {
             assert_eq!(validity(&bytes[..end]), None);

@@ -1,8 +1,8 @@
 //! `Client`: sends requests and receives responses over any stream, such as a TCP connection or a forwarded port.
 //!
-//! Invariants: the n-th response belongs to the n-th request; after a failure in the middle of an exchange, the client
-//! refuses further calls, because it can't assign responses to requests any more. The client has no timeout: its caller
-//! knows how long to wait (`tokio::time::timeout` around a call, then drop the client).
+//! Invariants: the n-th response belongs to the n-th request. After a failure in the middle of an exchange, the client
+//! refuses further calls, because it can't match responses to requests. The client has no timeout: wrap a call in
+//! `tokio::time::timeout`, and drop the client if the call times out.
 
 use std::io::{self, Cursor};
 
@@ -25,14 +25,14 @@ pub enum ClientError {
     /// it.
     #[error(transparent)]
     Refused(#[from] WireError),
-    /// Reading or writing failed. It is unknown whether the request was done.
+    /// Reading or writing failed. The server may or may not have applied the request.
     #[error("the connection failed: {0}")]
     Io(#[from] io::Error),
-    /// The server closed the connection before it responded. It is unknown whether the request was done.
+    /// The server closed the connection before it responded. It may or may not have applied the request.
     #[error("the server closed the connection before it answered")]
     ConnectionClosed,
     /// The response is invalid: the server is not Aryavarth KVS, or has an incompatible version.
-    #[error("what answered is no Aryavarth KVS server: {0}")]
+    #[error("the peer is not an Aryavarth KVS server: {0}")]
     NotAResponse(String),
     /// An earlier exchange on this connection failed before it was complete. Connect again.
     #[error("an earlier request on this connection was interrupted; connect again")]
@@ -106,7 +106,7 @@ impl<W: AsyncWrite + Unpin> RequestSender<W> {
             failed => failed,
         };
         match (receiver.receive().await, sent) {
-            // The response says only that the connection is closed, so the error of the write has more information.
+            // The write error has more information than "connection closed".
             (Err(ClientError::ConnectionClosed), Err(error)) => Err(error.into()),
             (received, _) => received,
         }
@@ -155,15 +155,15 @@ impl<R: AsyncRead + Unpin> ResponseReceiver<R> {
 pub struct Client<S> {
     sender: RequestSender<WriteHalf<S>>,
     receiver: ResponseReceiver<ReadHalf<S>>,
-    /// Whether every request that was sent has its response.
-    in_step: bool,
+    /// Whether every sent request has received its response.
+    is_idle: bool,
 }
 
 impl<S: AsyncRead + AsyncWrite> Client<S> {
     /// A client over a connection on which nothing has been sent.
     pub fn new(stream: S) -> Self {
         let (reader, writer) = tokio::io::split(stream);
-        Self { sender: RequestSender::new(writer), receiver: ResponseReceiver::new(reader), in_step: true }
+        Self { sender: RequestSender::new(writer), receiver: ResponseReceiver::new(reader), is_idle: true }
     }
 
     /// Sends one request and waits for its response.
@@ -173,15 +173,15 @@ impl<S: AsyncRead + AsyncWrite> Client<S> {
     pub async fn call(&mut self, request: &Request) -> Result<Answer, ClientError> {
         self.begin()?;
         let response = self.sender.exchange(request, &mut self.receiver).await?;
-        // The server responded although a part of the request was not sent. No further response will arrive.
-        self.in_step = self.sender.buffer.get_ref().is_empty();
+        // If a part of the request was not sent, the server has responded early and sends no further response.
+        self.is_idle = self.sender.buffer.get_ref().is_empty();
         Ok(response.body?)
     }
 
     /// Sends all requests without waiting for each response, and returns the responses in order.
     ///
     /// # Errors
-    /// Every [`ClientError`] except `Refused`, which is in the response that it belongs to.
+    /// Every [`ClientError`] except `Refused`. A refusal is returned in the response to its request.
     pub async fn pipeline(&mut self, requests: &[Request]) -> Result<Vec<Response>, ClientError> {
         self.begin()?;
         let Self { sender, receiver, .. } = self;
@@ -191,7 +191,7 @@ impl<S: AsyncRead + AsyncWrite> Client<S> {
             }
             sender.flush().await.map_err(ClientError::Io)
         };
-        // Receives at the same time, because a server stops reading from a client that does not read.
+        // Receives while sending, because a server stops reading from a client that does not read its responses.
         let receiving = async {
             let mut responses = Vec::with_capacity(requests.len());
             for _ in requests {
@@ -200,7 +200,7 @@ impl<S: AsyncRead + AsyncWrite> Client<S> {
             Ok::<_, ClientError>(responses)
         };
         let ((), responses) = tokio::try_join!(sending, receiving)?;
-        self.in_step = true;
+        self.is_idle = true;
         Ok(responses)
     }
 
@@ -254,7 +254,7 @@ impl<S: AsyncRead + AsyncWrite> Client<S> {
     /// Authenticates this connection.
     ///
     /// # Errors
-    /// Every [`ClientError`]; a token that the server does not know is `Refused` with [`ErrorCode::Unauthenticated`].
+    /// Every [`ClientError`]; an unknown token is `Refused` with [`ErrorCode::Unauthenticated`].
     pub async fn authenticate(&mut self, token: Token) -> Result<(), ClientError> {
         self.call(&Verb::Auth { token }.into()).await.map(|_| ())
     }
@@ -267,9 +267,9 @@ impl<S: AsyncRead + AsyncWrite> Client<S> {
         self.call(&Verb::Ping.into()).await.map(|_| ())
     }
 
-    /// Marks the connection as broken until the exchange that begins now is complete.
+    /// Marks the connection as broken until the new exchange is complete.
     fn begin(&mut self) -> Result<(), ClientError> {
-        if !std::mem::replace(&mut self.in_step, false) {
+        if !std::mem::replace(&mut self.is_idle, false) {
             return Err(ClientError::Broken);
         }
         Ok(())

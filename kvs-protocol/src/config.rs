@@ -12,7 +12,7 @@ use crate::names::{ClientCertificates, EngineName, LogFormat, PoolStrategy, Sync
 
 /// The port that clients use.
 pub const CLIENT_PORT: u16 = 4000;
-/// The port that members of one store use between each other.
+/// The port for connections between the members of a store.
 pub const PEER_PORT: u16 = 4001;
 /// The port of health checks and metrics in a pod.
 pub const ADMIN_PORT: u16 = 9090;
@@ -48,8 +48,8 @@ pub struct ServerConfig {
     /// Minimum reclaimable space in the log that starts a compaction, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compaction_threshold_bytes: Option<u64>,
-    /// Minimum reclaimable share of the log that a compaction needs as well, in percent, 1 to 60; default 50. A lower
-    /// value saves disk space but causes more writes.
+    /// Minimum reclaimable share of the log that starts a compaction, in percent, 1 to 60; default 50.
+    /// `compactionThresholdBytes` must be reached too. A lower value saves disk space but causes more writes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compaction_dead_percent: Option<u32>,
     /// Page cache of the engine sled, in bytes; other engines ignore it.
@@ -76,7 +76,7 @@ pub struct ServerConfig {
     /// TLS for clients; by default disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsConfig>,
-    /// The members of a replicated store; by default, the server is alone.
+    /// The members of a replicated store; by default the store is not replicated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replication: Option<ReplicationConfig>,
     /// Limits for clients.
@@ -109,21 +109,21 @@ pub struct TlsConfig {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReplicationConfig {
-    /// The addresses at which the members reach each other: a list, or a text with commas.
+    /// The addresses at which the members reach each other: a list, or a comma-separated string.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members: Option<MemberList>,
-    /// The address of this server in that list.
+    /// The address of this server in `members`.
     #[serde(rename = "self", skip_serializing_if = "Option::is_none")]
     pub own: Option<String>,
-    /// File with the secrets with which the members authenticate: one in each line, of at least 32 characters.
+    /// File with the secrets that authenticate the members: one per line, each of at least 32 characters.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_file: Option<PathBuf>,
-    /// Whether the store exists already, so that members without data must not begin an empty one.
+    /// Whether the store already exists. If true, members without data refuse to create an empty store.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub founded: Option<bool>,
 }
 
-/// Addresses, written as a text with commas.
+/// A list of addresses. It is serialized as a comma-separated string.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MemberList(pub Vec<String>);
 
@@ -161,7 +161,7 @@ pub struct LimitsConfig {
     /// Maximum size of the keys and values in a connection's pending requests, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pipeline_bytes: Option<u64>,
-    /// Size of a connection's unread responses, in bytes, above which its further requests wait.
+    /// Maximum size of a connection's unread responses, in bytes. Above this size, its further requests wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub output_bytes: Option<u64>,
     /// Memory for large requests and responses of all connections, in bytes. The default has room for two frames with a
@@ -218,7 +218,7 @@ impl ServerConfig {
         serde_yaml::from_str(text)
     }
 
-    /// The text of the file, fields in the order of this struct, absent ones left out.
+    /// The configuration as YAML. Fields are in the order of this struct, and unset fields are omitted.
     #[must_use]
     pub fn to_yaml(&self) -> String {
         serde_yaml::to_string(self).expect("a struct of strings and numbers always has a YAML form")
@@ -230,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_what_is_read() {
+    fn config_round_trips_through_yaml() {
         let config = ServerConfig {
             addr: Some(([0, 0, 0, 0], CLIENT_PORT).into()),
             engine: Some(EngineName::Kvs),
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_field_is_refused_with_its_place() {
+    fn an_unknown_field_is_refused_with_its_line_number() {
         let error = ServerConfig::from_yaml("engine: kvs\npoool: rayon\n").unwrap_err().to_string();
         assert!(error.contains("poool") && error.contains("line 2"), "{error}");
     }

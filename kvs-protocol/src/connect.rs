@@ -1,7 +1,7 @@
 //! `ConnectOptions`: the transport of a client, plain TCP or TLS, and its authentication.
 //!
-//! Invariants: a server is accepted only if a CA that the caller specified has signed its certificate, and the
-//! certificate has the expected name; a token is sent only after that check, and never printed.
+//! Invariants: a server is accepted only if its certificate has the expected name and is signed by one of the caller's
+//! CAs. A token is sent only after that check, and is never printed.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -49,7 +49,7 @@ pub enum TlsError {
         source: io::Error,
     },
     /// A file does not contain the expected certificate or key as PEM.
-    #[error("{what}: the file contains none in PEM format")]
+    #[error("{what} is missing from the file, or is not in PEM format")]
     NoPem {
         /// The expected content.
         what: &'static str,
@@ -63,16 +63,16 @@ pub enum TlsError {
 }
 
 impl ClientTls {
-    /// TLS with the contents of files: the CA certificates, and the client's own certificate and key if it has them.
+    /// Reads the CA certificates, and optionally the client's certificate and key, from PEM files.
     ///
     /// # Errors
     /// Every [`TlsError`].
-    pub fn from_files(authorities: &Path, identity: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
+    pub fn from_files(ca_certificates: &Path, identity: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
         let read = |path: &Path| std::fs::read(path).map_err(|source| TlsError::File { path: path.to_owned(), source });
-        let authorities = read(authorities)?;
+        let ca_certificates = read(ca_certificates)?;
         match identity {
-            None => Self::from_pem(&authorities, None),
-            Some((certificate, key)) => Self::from_pem(&authorities, Some((&read(certificate)?, &read(key)?))),
+            None => Self::from_pem(&ca_certificates, None),
+            Some((certificate, key)) => Self::from_pem(&ca_certificates, Some((&read(certificate)?, &read(key)?))),
         }
     }
 
@@ -80,10 +80,10 @@ impl ClientTls {
     ///
     /// # Errors
     /// Every [`TlsError`] except `File`.
-    pub fn from_pem(authorities: &[u8], identity: Option<(&[u8], &[u8])>) -> Result<Self, TlsError> {
+    pub fn from_pem(ca_certificates: &[u8], identity: Option<(&[u8], &[u8])>) -> Result<Self, TlsError> {
         let mut roots = RootCertStore::empty();
-        for authority in certificates("the authority's certificate", authorities)? {
-            roots.add(authority)?;
+        for certificate in certificates("the CA certificate", ca_certificates)? {
+            roots.add(certificate)?;
         }
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
@@ -124,7 +124,8 @@ impl ConnectOptions {
     /// Every [`ClientError`]; a refused token is `Refused`.
     pub async fn connect(&self, host: &str, port: u16) -> Result<Client<Stream<TcpStream>>, ClientError> {
         let stream = TcpStream::connect((host, port)).await?;
-        // Requests are small, and the caller waits for each one. If the call fails, the socket is about to fail anyway.
+        // Requests are small, and the caller waits for each response. If this option can't be set, the next use of the
+        // socket fails too.
         let _ = stream.set_nodelay(true);
         self.over(stream, host).await
     }
@@ -206,11 +207,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_not_printed_and_what_is_wrong_is_named() {
+    fn debug_hides_the_token_and_tls_errors_name_the_bad_file() {
         let options = ConnectOptions { tls: None, token: Some(Token::new("canary")) };
         assert!(!format!("{options:?}").contains("canary"));
         let error = ClientTls::from_pem(b"no certificate", None).err().unwrap().to_string();
-        assert!(error.contains("the authority's certificate"), "{error}");
+        assert!(error.contains("the CA certificate"), "{error}");
         let error = ClientTls::from_files(Path::new("/missing/ca.pem"), None).err().unwrap().to_string();
         assert!(error.contains("/missing/ca.pem"), "{error}");
     }

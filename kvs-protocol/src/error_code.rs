@@ -6,7 +6,7 @@
 use crate::words::words;
 
 words! {
-    /// Why a request was not done. PROTOCOL.md has one example of each.
+    /// Why a request failed. PROTOCOL.md has one example of each code.
     ErrorCode {
         /// The key to remove does not exist.
         KeyNotFound => "key_not_found",
@@ -28,9 +28,9 @@ words! {
         Busy => "busy",
         /// The volume is full. Reads and removals continue, and writes resume when space is available.
         NoSpace => "no_space",
-        /// The store's members have no leader at present. The request was not done; the same request can succeed later.
+        /// The replicated store has no leader. The request was not applied, and can succeed later.
         NoLeader => "no_leader",
-        /// The connection to the store's leader broke. The request may have been done or not.
+        /// The connection to the leader broke. The request may or may not have been applied.
         OutcomeUnknown => "outcome_unknown",
         /// The server is shutting down. Connect again later.
         ShuttingDown => "shutting_down",
@@ -47,7 +47,7 @@ words! {
         /// The request was not complete in time. The server closes the connection.
         Timeout => "timeout",
     } else
-    /// A code that this version does not know, from a newer server.
+    /// An unknown code, from a newer server.
     Other => "other"
 }
 
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_code_is_spelled_the_same_way_everywhere() {
+    fn codes_are_the_same_in_json_and_display() {
         for code in ErrorCode::ALL {
             let word = serde_json::to_string(code).unwrap();
             assert_eq!(word, format!("\"{code}\""));

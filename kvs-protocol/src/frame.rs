@@ -1,8 +1,8 @@
 //! `FrameBuffer`: splits a stream of bytes into lines of limited length.
 //!
-//! Invariants: no line longer than the limit is ever stored; each byte is searched for a line end only once; the buffer
-//! starts small, doubles while a line needs it, and shrinks again after a long line was taken, regardless of the bytes
-//! after it.
+//! Invariants: no line longer than the limit is ever stored; each byte is searched for a line end only once. The buffer
+//! starts small and doubles while a line needs more space. It shrinks after a long line is taken, even if more bytes
+//! follow that line.
 
 use std::io;
 
@@ -87,8 +87,8 @@ impl FrameBuffer {
         self.searched = 0;
     }
 
-    /// Overwrites bytes that were taken but are still in memory, because they may contain a secret. This includes old
-    /// copies after the end, which remain when the bytes are moved to the front.
+    /// Overwrites the bytes that were taken, because they may contain a secret. Also overwrites the stale copies that
+    /// remain behind the received bytes after a move to the front.
     pub fn wipe_taken(&mut self) {
         self.bytes[..self.start].fill(0);
         self.bytes[self.end..].fill(0);
@@ -118,11 +118,11 @@ impl FrameBuffer {
         (kept * 2).min(self.limit_bytes.saturating_add(2).max(INITIAL_BUFFER_BYTES)).max(pending + 1)
     }
 
-    /// The size of the buffer after the memory of taken lines is freed, if the buffer is larger than `most_bytes`. An
-    /// incomplete line fills at least a quarter of the buffer, because the buffer only doubles for it.
-    fn kept_bytes(&self, most_bytes: usize) -> usize {
+    /// The size to which the buffer shrinks. It shrinks only if it is larger than `max_bytes` and less than a quarter
+    /// full. A buffer that has doubled for an incomplete line is at least a quarter full, so it keeps its size.
+    fn kept_bytes(&self, max_bytes: usize) -> usize {
         let pending = self.end - self.start;
-        if self.bytes.len() > most_bytes && pending < self.bytes.len() / 4 {
+        if self.bytes.len() > max_bytes && pending < self.bytes.len() / 4 {
             (pending * 2).max(INITIAL_BUFFER_BYTES)
         } else {
             self.bytes.len()
@@ -131,17 +131,17 @@ impl FrameBuffer {
 
     /// Frees the memory that a long line needed, after it was taken.
     pub fn give_back(&mut self) {
-        self.give_back_beyond(KEPT_BUFFER_BYTES);
+        self.shrink_above(KEPT_BUFFER_BYTES);
     }
 
-    /// Frees all memory that is not needed now, although the next line may need it. For idle connections, or if others
-    /// need the memory.
+    /// Frees all unused memory, even if the next line must allocate it again. Use this for idle connections and under
+    /// memory pressure.
     pub fn give_all_back(&mut self) {
-        self.give_back_beyond(INITIAL_BUFFER_BYTES);
+        self.shrink_above(INITIAL_BUFFER_BYTES);
     }
 
-    fn give_back_beyond(&mut self, most_bytes: usize) {
-        let kept = self.kept_bytes(most_bytes);
+    fn shrink_above(&mut self, max_bytes: usize) {
+        let kept = self.kept_bytes(max_bytes);
         if kept < self.bytes.len() {
             self.move_to_front();
             self.bytes.truncate(kept);
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_come_out_whole_however_they_arrive() {
+    fn lines_are_reassembled_from_chunks_of_any_size() {
         let text = b"one\n\ntwo and more\nthree";
         for piece in 1..text.len() {
             let mut buffer = FrameBuffer::new(100);
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_of_the_limit_passes_and_one_byte_more_does_not() {
+    fn the_line_limit_is_exact() {
         for limit in [10, INITIAL_BUFFER_BYTES - 1, INITIAL_BUFFER_BYTES, 100_000] {
             let mut buffer = FrameBuffer::new(limit);
             feed(&mut buffer, &vec![b'x'; limit]);
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_taken_can_be_wiped_and_what_was_not_stays() {
+    fn wiping_clears_taken_bytes_and_keeps_pending_bytes() {
         let mut buffer = FrameBuffer::new(100);
         feed(&mut buffer, b"secret one\nsecret two, and more");
         assert!(buffer.next_line().unwrap().is_some());
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_moved_before_it_was_taken_is_wiped_where_it_was_too() {
+    fn wiping_clears_stale_copies_of_moved_bytes() {
         let mut buffer = FrameBuffer::new(INITIAL_BUFFER_BYTES);
         let secret = b"secret one";
         feed(&mut buffer, &[&[b'x'; INITIAL_BUFFER_BYTES - 11][..], b"\n", secret].concat());
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_follows_the_line_and_is_given_back() {
+    fn the_buffer_grows_for_a_long_line_and_shrinks_afterwards() {
         let limit = 1024 * 1024;
         let mut buffer = FrameBuffer::new(limit);
         feed(&mut buffer, &vec![b'x'; limit]);
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_buffer_without_a_limit_grows_by_doubling_too() {
+    fn an_unlimited_buffer_grows_by_doubling() {
         let mut buffer = FrameBuffer::new(usize::MAX);
         feed(&mut buffer, &[b'x'; 3 * INITIAL_BUFFER_BYTES]);
         assert_eq!(buffer.next_line(), Ok(None));
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_a_long_line_does_not_keep_its_memory() {
+    fn the_buffer_shrinks_even_if_bytes_follow_a_long_line() {
         let mut buffer = FrameBuffer::new(1024 * 1024);
         feed(&mut buffer, &[&vec![b'x'; 1_000_000][..], b"\nthe next"].concat());
         assert!(buffer.next_line().unwrap().is_some());

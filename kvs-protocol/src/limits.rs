@@ -1,8 +1,7 @@
 //! The size limits of the protocol. The maximum length of a line follows from the longest key and value.
 //!
 //! Invariants: a request with a key and a value within their limits always fits into a line, even if every character is
-//! escaped. A test of the server checks that these numbers equal those of the engine, on which this crate does not
-//! depend.
+//! escaped. This crate does not depend on the engine, so a server test checks that both have the same limits.
 
 /// The longest key, in bytes.
 pub const MAX_KEY_BYTES: usize = 64 * 1024;
@@ -10,12 +9,13 @@ pub const MAX_KEY_BYTES: usize = 64 * 1024;
 pub const DEFAULT_MAX_VALUE_BYTES: usize = 1024 * 1024;
 /// The longest value that a server can be configured to accept, in bytes.
 pub const HIGHEST_MAX_VALUE_BYTES: usize = 64 * 1024 * 1024;
-/// Maximum number of changes in a batch. They are applied in one step, and a request for one of their keys waits for
-/// all of them.
+/// Maximum number of changes in a batch. A batch is applied in one step, so a request for one of its keys waits for the
+/// whole batch.
 pub const MAX_BATCH_CHANGES: usize = 10_000;
 /// Maximum number of keys in the commands between MULTI and EXEC: client libraries send bulk loads as transactions.
 pub const MAX_TRANSACTION_KEYS: usize = 100_000;
-/// Maximum size of those commands, in bytes. If one command may be longer, its limit applies.
+/// Maximum size of the commands between MULTI and EXEC, in bytes. If the limit for a single command is higher, that
+/// limit applies instead.
 pub const MAX_TRANSACTION_BYTES: usize = 16 * 1024 * 1024;
 /// Maximum number of entries in one page of a scan.
 pub const MAX_PAGE_ENTRIES: u32 = 10_000;

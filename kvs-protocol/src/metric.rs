@@ -7,9 +7,9 @@
 /// The kind of a metric.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Kind {
-    /// Only grows.
+    /// A value that only increases.
     Counter,
-    /// Goes up and down.
+    /// A value that can increase and decrease.
     Gauge,
     /// Counts observations in buckets whose upper bounds begin at `first` and grow by `factor`.
     Histogram {
@@ -25,7 +25,7 @@ pub enum Kind {
 /// The unit of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unit {
-    /// A number of things, which the name of the metric specifies.
+    /// A count. The name of the metric specifies what is counted.
     Count,
     /// Seconds.
     Seconds,
@@ -68,17 +68,17 @@ impl Unit {
 /// One metric.
 #[derive(Debug, Clone, Copy)]
 pub struct Metric {
-    /// Its name.
+    /// The name of the metric.
     pub name: &'static str,
-    /// Its kind.
+    /// Counter, gauge or histogram.
     pub kind: Kind,
-    /// Its unit.
+    /// The unit of the values.
     pub unit: Unit,
-    /// Its labels, each with a fixed set of values.
+    /// The names of the labels. Each label has a fixed set of values.
     pub labels: &'static [&'static str],
-    /// Its help text, in full sentences.
+    /// The help text, in full sentences.
     pub help: &'static str,
-    /// The question of an administrator that it answers.
+    /// The administrator's question that the metric answers.
     pub question: &'static str,
 }
 
@@ -133,7 +133,7 @@ mod tests {
     };
 
     #[test]
-    fn what_breaks_a_rule_is_named() {
+    fn check_names_the_broken_rule() {
         assert_eq!(GOOD.check(), Ok(()));
         for (wrong, rule) in [
             (Metric { name: "things_total", ..GOOD }, "begins with kvs_"),

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use crate::words::words;
 
-/// A name that this version does not know.
+/// The error for an unknown name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{what} '{word}' is unknown; use one of: {known}")]
 pub struct UnknownName {
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_name_is_spelled_the_same_way_everywhere() {
+    fn names_are_the_same_in_json_display_and_from_str() {
         for strategy in PoolStrategy::ALL {
             let word = serde_json::to_string(strategy).unwrap();
             assert_eq!(word, format!("\"{strategy}\""));

@@ -1,7 +1,6 @@
 //! `Request`: one line from client to server, such as `{"set":{"key":"k","value":"v"},"id":7}`.
 //!
-//! Invariants: each request has one verb; each request is encoded in only one way. `decode` describes how requests are
-//! decoded.
+//! Invariants: each request has one verb, and only one encoding. The module `decode` has the rules for decoding.
 
 mod batch_input;
 mod body;
@@ -74,8 +73,8 @@ pub enum Verb {
         value: Vec<u8>,
         /// The condition.
         condition: Condition,
-        /// Whether the response is the old value, or null if there was none. Otherwise it is whether the value was
-        /// stored.
+        /// If true, the response is the old value, or null for a missing key. If false, the response is whether the
+        /// value was stored.
         old: bool,
     },
     /// Reads and removes a key atomically. Returns its value, or null if the key does not exist.
@@ -88,8 +87,8 @@ pub enum Verb {
         /// The key.
         key: Vec<u8>,
     },
-    /// Applies all changes in order and atomically: after a crash, all of them or none. With a condition, the response is
-    /// whether they were applied.
+    /// Applies all changes in order and atomically: after a crash, all of them or none. With a condition, the response
+    /// is whether they were applied.
     Batch(Vec<Change>),
     /// Returns one page of the entries whose keys begin with a prefix, in no particular order.
     Scan {
@@ -112,18 +111,17 @@ pub enum Verb {
         /// The prefix; empty for all keys.
         prefix: Vec<u8>,
     },
-    /// Changes a key depending on what it holds, atomically. In JSON, this is `add`, `expire`, `ttl`, or a `set` or `rm`
-    /// with options.
+    /// Reads and changes a key atomically. In JSON, this is `add`, `expire`, `ttl`, or a `set` or `rm` with options.
     Update(Box<Update>),
-    /// Runs data verbs in order and atomically. A verb that fails changes nothing. Not in JSON, where a conditional
-    /// [`Batch`](Self::Batch) is used.
+    /// Runs data verbs in order and atomically. A verb that fails changes nothing. JSON clients use a conditional
+    /// [`Batch`](Self::Batch) instead.
     Transaction {
-        /// What some keys must hold. Otherwise, nothing is changed, and the response is `false`.
+        /// Keys with their expected state. If a condition fails, nothing is changed, and the response is `false`.
         conditions: Vec<(Vec<u8>, Expected)>,
-        /// The verbs; after MULTI, also scripts.
+        /// The verbs to run. In an `EXEC`, a script is a nested transaction.
         verbs: Vec<Verb>,
-        /// Whether this is an `EXEC`: the keys that the connection watches must be unchanged, too, and the verbs after one
-        /// that fails still run. Otherwise, this is a script, which ends at the first error.
+        /// True for an `EXEC`: the watched keys of the connection must be unchanged, and a failed verb does not stop
+        /// the later verbs. False for a script, which ends at the first error.
         watched: bool,
     },
     /// Watches keys for the next transaction of the connection. Not in JSON.
@@ -131,7 +129,7 @@ pub enum Verb {
         /// The keys.
         keys: Vec<Vec<u8>>,
     },
-    /// Watches no keys any more. Not in JSON.
+    /// Stops watching all keys. Not in JSON.
     Unwatch,
     /// Removes all keys that match a pattern, and returns their number. Not in JSON.
     ClearMatching {

@@ -1,5 +1,5 @@
-//! RESP, the protocol of Redis, for the verbs of this server. It is another encoding of the same requests and
-//! responses. Requests are the same in both versions; responses use RESP2 unless the client sends `HELLO 3`.
+//! RESP, the protocol of Redis, as a second encoding of this server's requests and responses. Commands are the same in
+//! RESP2 and RESP3. Responses use RESP2 unless the client sends `HELLO 3`.
 //!
 //! [`Decoder`] splits the received bytes into commands and words. It converts a command to one request, or to several
 //! if the command has many keys. Each request comes with a [`Reply`], which specifies the format of its response, and
@@ -8,7 +8,7 @@
 //! Invariants:
 //! * a command is decoded only when it is complete, and each byte is read a limited number of times, however the bytes
 //!   arrive;
-//! * memory is used only for the bytes themselves, and every length is compared with a limit before it is used;
+//! * a command needs no memory beyond its bytes, and every length is checked against a limit before it is used;
 //! * after the first byte that is not valid RESP, nothing more is read.
 //!
 //! `docs/redis-compatibility.md` lists the differences from Redis.

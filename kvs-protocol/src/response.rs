@@ -41,11 +41,12 @@ pub enum Answer {
     Bytes(Vec<u8>),
     /// For `exists`: whether the key exists. For a `set` with a condition: whether the value was stored.
     Bool(bool),
-    /// For `count`, `length` and `add`, and for `ttl` on the client's side.
+    /// For `count`, `length` and `add`. A client also decodes the result of `ttl` as a number.
     Number(i64),
     /// For `ttl`: the remaining time; `None` if the key never expires. A client receives it as a number or null.
     Expiry(Option<TimeLeft>),
-    /// For a transaction: the results of its verbs. In JSON, `true`: the conditions of the batch held.
+    /// For a transaction: the results of its verbs. JSON encodes this as `true`, which means that the conditions of the
+    /// batch held.
     All(Vec<Result<Answer, WireError>>),
     /// For `scan`.
     Page(Page),
@@ -64,7 +65,7 @@ pub struct TimeLeft {
     pub left_ms: u64,
 }
 
-/// Why a request was not done.
+/// Why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{message}")]
 pub struct WireError {
@@ -163,7 +164,7 @@ struct Fields {
     id: Option<RequestId>,
 }
 
-/// Reads a field that exists, even if its value is null.
+/// Reads `ok` as `Some`, even if its value is null.
 fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Answer>, D::Error> {
     Answer::deserialize(deserializer).map(Some)
 }

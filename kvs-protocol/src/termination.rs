@@ -1,8 +1,8 @@
 //! `TerminationMessage`: the line in which a server reports why it exits with an error.
 //!
-//! Invariants: the server writes the line to its termination log before it exits, Kubernetes stores it in the pod's
-//! status, and the operator converts it to a condition. So the word before the colon is part of the interface; the rest
-//! is for users.
+//! The server writes the line to its termination log before it exits. Kubernetes stores the line in the pod's status,
+//! and the operator converts it to a condition.
+//! Invariant: programs depend on the word before the colon, so that word must not change. The rest is for users.
 //!
 //! ```text
 //! corruption: /var/lib/kvs/data/00000001.log: corruption at byte 4096 (sequence 17): ...
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_server_writes_is_what_the_operator_reads() {
+    fn messages_round_trip_for_every_cause() {
         for cause in TerminationCause::ALL {
             let message = TerminationMessage { cause: *cause, text: "data/1.log: byte 3: bad".into() };
             assert_eq!(TerminationMessage::parse(&message.to_string()).unwrap(), message);
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_without_a_known_word_is_a_failure_with_all_its_text() {
+    fn a_line_without_a_known_cause_is_parsed_as_failure() {
         let message = TerminationMessage::parse("thread 'main' panicked: index out of bounds\n").unwrap();
         assert_eq!(message.cause, TerminationCause::Failure);
         assert_eq!(message.text, "thread 'main' panicked: index out of bounds");
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_message_is_one_line_cut_between_two_characters() {
+    fn a_long_message_becomes_one_line_truncated_at_a_character_boundary() {
         let message = TerminationMessage { cause: TerminationCause::Failure, text: "é\n".repeat(4096) };
         let line = message.to_string();
         assert!(line.len() <= TERMINATION_MESSAGE_LIMIT_BYTES && line.len() > TERMINATION_MESSAGE_LIMIT_BYTES - 4);

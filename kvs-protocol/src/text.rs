@@ -1,6 +1,7 @@
-//! Bytes in JSON: a string if they are UTF-8, otherwise base64 in a field with another name.
+//! Byte strings in JSON. UTF-8 is a plain string, such as `"key":"k"`. Other bytes are base64 in a field with the
+//! suffix `64`, such as `"key64":"/w=="`.
 //!
-//! Invariants: there is only one way to encode a byte string, but both formats are accepted for every input.
+//! Invariants: each byte string is written in only one format, but both formats are accepted as input.
 
 use std::fmt;
 

@@ -1,6 +1,6 @@
 //! The version of a program, with the commit from which it was built.
 //!
-//! Invariant: only `main` reads the commit at compile time. So a build from another commit compiles no library again.
+//! Invariant: only `main` reads the commit at compile time, so a new commit id does not recompile the libraries.
 
 use std::sync::{LazyLock, OnceLock};
 

@@ -1,5 +1,5 @@
 //! The client against a minimal server, over a stream in memory.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use kvs_protocol::{Answer, Client, ClientError, ErrorCode, FrameBuffer, Request, Response, Verb, WireError};
 use tokio::io::{AsyncWriteExt as _, DuplexStream};
@@ -31,7 +31,7 @@ fn get(number: usize) -> Request {
 }
 
 #[tokio::test]
-async fn a_pipeline_larger_than_every_buffer_does_not_block_itself() {
+async fn a_pipeline_larger_than_the_buffers_does_not_deadlock() {
     // Each direction has a buffer of 64 bytes: a client that reads only after it has sent everything would wait
     // forever.
     let (ours, theirs) = tokio::io::duplex(64);
@@ -48,7 +48,7 @@ async fn a_pipeline_larger_than_every_buffer_does_not_block_itself() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_typed_and_the_connection_goes_on() {
+async fn a_refusal_has_a_code_and_keeps_the_connection_usable() {
     let (ours, theirs) = tokio::io::duplex(1024);
     tokio::spawn(echo(theirs, 2));
     let mut client = Client::new(ours);
@@ -58,7 +58,7 @@ async fn a_refusal_is_typed_and_the_connection_goes_on() {
 }
 
 #[tokio::test]
-async fn who_is_read_no_further_hears_why() {
+async fn the_server_error_is_returned_even_if_sending_fails() {
     let (ours, mut theirs) = tokio::io::duplex(1024);
     theirs.write_all(b"{\"error\":{\"code\":\"too_large\",\"message\":\"too long\"}}\n").await.unwrap();
     drop(theirs);
@@ -69,7 +69,7 @@ async fn who_is_read_no_further_hears_why() {
 }
 
 #[tokio::test]
-async fn after_a_lost_connection_the_client_says_that_it_is_broken() {
+async fn calls_after_a_lost_connection_fail_with_broken() {
     let (ours, theirs) = tokio::io::duplex(1024);
     tokio::spawn(echo(theirs, 1));
     let mut client = Client::new(ours);
@@ -80,7 +80,7 @@ async fn after_a_lost_connection_the_client_says_that_it_is_broken() {
 }
 
 #[tokio::test]
-async fn an_abandoned_call_never_gives_its_answer_to_the_next_one() {
+async fn the_response_to_a_cancelled_call_never_reaches_the_next_call() {
     let (ours, mut theirs) = tokio::io::duplex(1024);
     let mut client = Client::new(ours);
     tokio::select! {
@@ -93,9 +93,9 @@ async fn an_abandoned_call_never_gives_its_answer_to_the_next_one() {
 }
 
 #[tokio::test]
-async fn another_kind_of_server_is_named_as_such() {
+async fn a_response_in_another_protocol_is_reported() {
     let (ours, mut theirs) = tokio::io::duplex(1024);
     theirs.write_all(b"-ERR unknown command\r\n").await.unwrap();
     let error = Client::new(ours).ping().await.unwrap_err().to_string();
-    assert!(error.starts_with("what answered is no Aryavarth KVS server"), "{error}");
+    assert!(error.starts_with("the peer is not an Aryavarth KVS server"), "{error}");
 }

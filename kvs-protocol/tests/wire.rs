@@ -1,5 +1,5 @@
 //! The JSON protocol: decoding reverses encoding, and invalid requests are refused with the right error code.
-#![allow(clippy::unwrap_used, reason = "a test that meets the unexpected ends")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use kvs_protocol::resp::{Decoder, ProtocolError, Step, What};
 use kvs_protocol::{
@@ -49,7 +49,7 @@ fn scan(prefix: &[u8], cursor: Option<&str>, limit: Option<u32>, values: bool) -
 }
 
 #[test]
-fn every_verb_has_a_name_that_is_read() {
+fn every_verb_name_is_recognized() {
     for name in VerbName::ALL {
         let refused = decode(&format!("{{\"{name}\":7}}")).expect_err("a number is not valid as the body of a request");
         assert_eq!(refused.body.unwrap_err().code, ErrorCode::InvalidRequest, "{name}");
@@ -57,7 +57,7 @@ fn every_verb_has_a_name_that_is_read() {
 }
 
 #[test]
-fn options_are_judged_like_every_other_field() {
+fn invalid_options_are_refused_with_their_cause() {
     for (line, message) in [
         ("{\"scan\":{\"limit\":0},\"id\":7}", "`limit` is out of range"),
         ("{\"scan\":{\"limit\":-1},\"id\":7}", "a whole number from 1"),
@@ -93,7 +93,7 @@ fn options_are_judged_like_every_other_field() {
 }
 
 #[test]
-fn a_token_is_not_shown() {
+fn tokens_appear_in_no_debug_output_or_error() {
     let request = Request { verb: Verb::Auth { token: Token::new("canary") }, id: None };
     assert!(!format!("{request:?}").contains("canary"));
     let (_, message, _) = refusal("{\"auth\":\"canary\"}");
@@ -101,9 +101,9 @@ fn a_token_is_not_shown() {
 }
 
 #[test]
-fn every_request_is_written_in_one_way_and_read_back() {
+fn requests_round_trip_through_their_canonical_encoding() {
     let not_utf8 = vec![0xff, 0x00, 0xfe];
-    let stories: Vec<(Request, &str)> = vec![
+    let cases: Vec<(Request, &str)> = vec![
         (Verb::Ping.into(), "{\"ping\":{}}\n"),
         (Verb::Get { key: b"k".to_vec() }.into(), "{\"get\":{\"key\":\"k\"}}\n"),
         (Verb::Get { key: not_utf8.clone() }.into(), "{\"get\":{\"key64\":\"/wD+\"}}\n"),
@@ -178,14 +178,14 @@ fn every_request_is_written_in_one_way_and_read_back() {
         ),
         (Request { verb: Verb::Ping, id: Some(RequestId::Text("a\"b".into())) }, "{\"ping\":{},\"id\":\"a\\\"b\"}\n"),
     ];
-    for (request, line) in stories {
+    for (request, line) in cases {
         assert_eq!(encoded(&request), line);
         assert_eq!(decode(line.trim_end_matches('\n')).unwrap(), request, "{line}");
     }
 }
 
 #[test]
-fn what_other_writers_may_send_is_read() {
+fn non_canonical_json_is_accepted() {
     let get = |key: &str| Request::from(Verb::Get { key: key.into() });
     assert_eq!(decode(" { \"get\" : { \"key\" : \"\\u006b\" } } \r").unwrap(), get("k"));
     assert_eq!(decode("{\"\\u0067et\":{\"key64\":\"aw==\"}}").unwrap(), get("k"));
@@ -217,7 +217,7 @@ fn unknown_fields_are_refused_with_and_without_an_id() {
 }
 
 #[test]
-fn json_that_is_no_request_is_invalid_and_the_id_still_comes_back() {
+fn invalid_requests_are_refused_with_their_id() {
     for line in [
         "{\"id\":7}",
         "{\"get\":{},\"id\":7}",
@@ -251,7 +251,7 @@ fn json_that_is_no_request_is_invalid_and_the_id_still_comes_back() {
 /// Such values are valid JSON, and some programs send them. If the server closed the connection, it would also lose all
 /// later requests.
 #[test]
-fn numbers_and_texts_that_nothing_holds_are_json_all_the_same() {
+fn unrepresentable_numbers_and_strings_are_invalid_but_not_malformed() {
     for body in [
         "\"get\":{\"key\":\"\\ud800\"}",
         "\"get\":{\"key\":\"\\udcff\"}",
@@ -267,7 +267,7 @@ fn numbers_and_texts_that_nothing_holds_are_json_all_the_same() {
 }
 
 #[test]
-fn a_batch_of_the_limit_passes_and_one_change_more_does_not() {
+fn the_batch_limit_is_exact() {
     let batch = |count: usize| {
         let changes = vec![Change::Remove { key: b"k".to_vec() }; count];
         encoded(&Request { verb: Verb::Batch(changes), id: Some(RequestId::Number(7)) })
@@ -279,7 +279,7 @@ fn a_batch_of_the_limit_passes_and_one_change_more_does_not() {
 }
 
 #[test]
-fn what_is_as_large_as_its_limit_passes_and_one_more_does_not() {
+fn the_limits_of_ids_pages_and_commands_are_exact() {
     let id = |bytes| format!("{{\"ping\":{{}},\"id\":\"{}\"}}", "x".repeat(bytes));
     let page = |entries: u32| format!("{{\"scan\":{{\"limit\":{entries}}}}}");
     for (passes, refused) in [(id(64), id(65)), (page(10_000), page(10_001))] {
@@ -298,7 +298,7 @@ fn what_is_as_large_as_its_limit_passes_and_one_more_does_not() {
 }
 
 #[test]
-fn an_unknown_verb_says_which_ones_there_are() {
+fn the_error_for_an_unknown_verb_lists_the_verbs() {
     let (code, message, id) = refusal("{\"increment\":{\"key\":[[[]]]},\"id\":7}");
     assert_eq!((code, id), (ErrorCode::UnknownVerb, Some(RequestId::Number(7))));
     assert_eq!(
@@ -310,7 +310,7 @@ fn an_unknown_verb_says_which_ones_there_are() {
 }
 
 #[test]
-fn an_error_does_not_repeat_what_was_sent() {
+fn errors_do_not_quote_long_input() {
     let long = "x".repeat(10_000);
     for line in [
         format!("\"{long}\""),
@@ -338,7 +338,7 @@ fn an_error_does_not_repeat_what_was_sent() {
 }
 
 #[test]
-fn what_is_no_json_object_is_malformed() {
+fn lines_that_are_not_json_objects_are_malformed() {
     for line in [
         "",
         "get k",
@@ -365,7 +365,7 @@ fn what_is_no_json_object_is_malformed() {
 }
 
 #[test]
-fn a_batch_in_a_batch_is_refused_before_it_is_read() {
+fn a_nested_batch_is_refused_before_it_is_read() {
     for depth in [2, 100_000] {
         let line = format!("{{\"id\":7,{}{}}}", "\"batch\":[{".repeat(depth), "}]".repeat(depth));
         let (code, message, id) = refusal(&line);
@@ -380,9 +380,9 @@ fn info() -> Info {
 }
 
 #[test]
-fn every_response_is_written_in_one_way_and_read_back() {
+fn responses_round_trip_through_their_canonical_encoding() {
     let ok = |answer| Response { body: Ok(answer), id: None };
-    let stories = vec![
+    let cases = vec![
         (ok(Answer::Null), "{\"ok\":null}\n"),
         (ok(Answer::Bool(true)), "{\"ok\":true}\n"),
         (ok(Answer::Bool(false)), "{\"ok\":false}\n"),
@@ -417,7 +417,7 @@ fn every_response_is_written_in_one_way_and_read_back() {
             "{\"error\":{\"code\":\"key_not_found\",\"message\":\"Key not found\"}}\n",
         ),
     ];
-    for (response, line) in stories {
+    for (response, line) in cases {
         let mut out = Vec::new();
         response.encode(&mut out);
         assert_eq!(String::from_utf8(out).unwrap(), line);
@@ -426,12 +426,12 @@ fn every_response_is_written_in_one_way_and_read_back() {
 }
 
 #[test]
-fn an_info_that_was_read_is_written_as_it_was() {
+fn info_round_trips_exactly_and_refuses_reserved_section_names() {
     let line = "{\"ok\":{\"load\":{\"poolBusySeconds\":0.9962283038836859}}}\n";
     let mut written = Vec::new();
     Response::decode(line.as_bytes()).unwrap().encode(&mut written);
     assert_eq!(String::from_utf8(written).unwrap(), line);
-    // If the sections were written in the order of their names, these would be decoded as another type.
+    // A section can't have the name of a field of a page or a backup part.
     for name in ["entries", "cursor", "file", "data64", "end"] {
         let line = format!("{{\"ok\":{{\"server\":{{}},\"{name}\":{{}}}}}}");
         assert!(Response::decode(line.as_bytes()).is_err(), "{line}");
@@ -439,7 +439,7 @@ fn an_info_that_was_read_is_written_as_it_was() {
 }
 
 #[test]
-fn a_client_reads_what_a_newer_server_adds() {
+fn unknown_error_codes_and_fields_are_accepted() {
     let line = b"{\"error\":{\"code\":\"not_leader\",\"message\":\"ask another\",\"leader\":\"b\"},\"term\":3}";
     let error = Response::decode(line).unwrap().body.unwrap_err();
     assert_eq!((error.code, error.message.as_str()), (ErrorCode::Other, "ask another"));

@@ -1,7 +1,7 @@
 //! `BatchInput`: a batch that a program reads from standard input, with one change per line.
 //!
-//! Invariants: an error names the line, and then nothing is changed. The caller must limit the size of the input,
-//! because a single line can have any length.
+//! Invariants: an error contains the line number, and no change is applied after an error. The caller must limit the
+//! size of the input, because a single line can have any length.
 
 use super::Change;
 use crate::text::without_byte_order_mark;
@@ -21,7 +21,7 @@ impl BatchInput {
     /// Reads the next line, with or without its line end.
     ///
     /// # Errors
-    /// The message of [`error`](Self::error) with the mistake.
+    /// The line is not a valid change. The message has the format of [`error`](Self::error).
     pub fn read_line(&mut self, line: &[u8]) -> Result<(), String> {
         self.lines += 1;
         let line = if self.lines == 1 { without_byte_order_mark(line) } else { line };
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn empty_lines_are_left_out_and_a_wrong_one_is_named() {
+    fn empty_lines_are_skipped_and_errors_have_the_line_number() {
         let mut batch = BatchInput::default();
         for line in ["\u{feff}{\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n", "\n", " {\"rm\":{\"key\":\"k\"}}\r\n"] {
             batch.read_line(line.as_bytes()).unwrap();

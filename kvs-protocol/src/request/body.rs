@@ -39,8 +39,7 @@ struct Fields {
     old: Option<bool>,
     expiry: Option<Expiry>,
     by: Option<i64>,
-    /// Null begins the scan, because null is also the cursor after the last page. So a loop can always send the last
-    /// cursor.
+    /// Null begins the scan like a missing field, so a client can send the field in every request of its loop.
     cursor: Option<Option<String>>,
     limit: Option<u32>,
     values: Option<bool>,

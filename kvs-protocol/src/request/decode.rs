@@ -5,10 +5,10 @@
 //! * decoding is one pass into types, without a tree of JSON values, so its memory is limited by the length of the
 //!   line;
 //! * an error quotes only a short part of the input, so the response to a long invalid line is short;
-//! * a line that is not a JSON object is [`ErrorCode::Malformed`] and ends the connection. If the server continued with
-//!   the next line, a web page could send it requests by posting lines of JSON. A line that is a JSON object fails
-//!   alone, without an effect on other requests, even if it contains a number or a string that no Rust type can
-//!   represent.
+//! * a line that is not a JSON object is [`ErrorCode::Malformed`] and ends the connection. Otherwise a web page could
+//!   send requests by posting lines of JSON;
+//! * an invalid JSON object fails without an effect on other requests, even if it contains a number or a string that no
+//!   Rust type can represent.
 
 use std::fmt;
 
@@ -30,9 +30,9 @@ impl Request {
     /// Decodes one line, without its line end.
     ///
     /// # Errors
-    /// The response to send instead: [`ErrorCode::Malformed`] (then close the connection, and say so in the message),
-    /// [`ErrorCode::InvalidRequest`], [`ErrorCode::TooLarge`] or [`ErrorCode::UnknownVerb`], with the request's id if
-    /// it could be read.
+    /// The error response, with the request's id if the id could be read. The code is [`ErrorCode::InvalidRequest`],
+    /// [`ErrorCode::TooLarge`], [`ErrorCode::UnknownVerb`] or [`ErrorCode::Malformed`]. After `Malformed`, the caller
+    /// must close the connection and add that fact to the message.
     pub fn decode(line: &[u8]) -> Result<Self, Response> {
         match fast_path::decode(line) {
             Some(verb) => Ok(Self { verb, id: None }),
@@ -70,7 +70,7 @@ impl Change {
         let no_change = || "want {\"set\":{\"key\":\"..\",\"value\":\"..\"}} or {\"rm\":{\"key\":\"..\"}}".to_owned();
         match Request::decode(line) {
             Ok(Request { verb, id: None }) => Self::of(verb).ok_or_else(no_change),
-            // Most other verbs are not changes either.
+            // For an unknown verb, the list of all verbs would mislead, because most verbs are not changes.
             Ok(_) | Err(Response { body: Err(WireError { code: ErrorCode::UnknownVerb, .. }), .. }) => Err(no_change()),
             Err(response) => Err(response.body.err().map_or_else(String::new, |error| error.message)),
         }
@@ -116,9 +116,9 @@ fn error_response(error: &serde_json::Error, line: &[u8]) -> Response {
     Response { body: Err(WireError { code, message: cause_of(error) }), id }
 }
 
-/// Why a line is not valid JSON; `None` if it is valid. Parses the whole line again, because the first pass ended at
-/// the first mistake in the request. The rest of the line may be invalid JSON, and the mistake itself may be valid
-/// JSON, such as `1e999` and `"\ud800"`.
+/// The JSON syntax error of a line; `None` if the line is valid JSON. Parses the whole line again, because the first
+/// pass stopped at the first error. That error may be valid JSON, such as `1e999` or `"\ud800"`, and a syntax error may
+/// follow it.
 fn json_syntax_error(line: &[u8]) -> Option<String> {
     if let Err(error) = std::str::from_utf8(line) {
         return Some(format!("it is not UTF-8, at byte {}", error.valid_up_to() + 1));
@@ -153,8 +153,8 @@ struct Envelope {
 
 /// Reads a request, or a change of a batch, which has the same format.
 struct EnvelopeVisitor {
-    /// Whether this is a change of a batch. A nested batch is refused before it is read, because each one could contain
-    /// the maximum number of changes.
+    /// Whether this is a change of a batch. A nested batch is refused before it is read, because every nested batch
+    /// could contain the maximum number of changes.
     is_change: bool,
 }
 
@@ -201,8 +201,8 @@ impl<'de> Visitor<'de> for EnvelopeVisitor {
     }
 }
 
-/// Reads the array after `batch`, and returns the changes and their number. Changes beyond the limit are counted but not
-/// stored.
+/// Reads the array after `batch`, and returns the changes and their number. Changes beyond the limit are counted but
+/// not stored.
 struct Changes;
 
 impl<'de> Visitor<'de> for Changes {

@@ -40,8 +40,8 @@ impl Change {
 }
 
 impl Verb {
-    /// Appends `{"verb":{"field":..` and leaves both objects open. Not for a batch, which has an array instead of that
-    /// object.
+    /// Appends `{"verb":{"field":..` and leaves both objects open. [`Request::encode`] handles batches, which have an
+    /// array instead of the inner object.
     fn encode(&self, out: &mut Vec<u8>) {
         let name = self.name();
         match self {
@@ -64,7 +64,7 @@ impl Verb {
             Self::SetIf { key, value, condition, old } => {
                 write_set(out, key, value);
                 write_condition(out, &(*condition).into());
-                // A set without both fields is the plain one, whose response is null.
+                // A set with neither `if` nor `old` would be decoded as a plain set, whose response is null.
                 if *old || *condition == Condition::Always {
                     out.extend_from_slice(if *old { b",\"old\":true" } else { b",\"old\":false" });
                 }
@@ -139,7 +139,7 @@ fn write_condition(out: &mut Vec<u8>, condition: &Expected) {
     }
 }
 
-/// Appends the time at which a key expires. A time that JSON does not have gets a name that the server refuses.
+/// Appends the expiry. An expiry without a JSON form gets a field name that the server refuses.
 fn write_expiry(out: &mut Vec<u8>, expiry: Expiry) {
     let (field, time) = match expiry {
         Expiry::Never => return,

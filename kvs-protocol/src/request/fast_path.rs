@@ -27,7 +27,7 @@ mod tests {
     use crate::Request;
 
     #[test]
-    fn plain_gets_and_sets_have_this_shape() {
+    fn only_plain_gets_and_sets_take_the_fast_path() {
         assert_eq!(decode(br#"{"get":{"key":"a b"}}"#), Some(Verb::Get { key: b"a b".to_vec() }));
         let set = Verb::Set { key: "k".into(), value: "é".into() };
         assert_eq!(decode(r#"{"set":{"key":"k","value":"é"}}"#.as_bytes()), Some(set));
@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn the_parser_agrees() {
+    fn the_fast_path_agrees_with_the_json_parser() {
         const WORDS: [&str; 13] = [
             "{\"",
             "\"}}",

@@ -4,7 +4,7 @@ use super::{Action, Update, Verb};
 use crate::words::words;
 
 words! {
-    /// The name of a verb. The plain `set` and the one with a condition have the same name.
+    /// The name of a verb. `Set` names both the plain and the conditional `set`.
     VerbName {
         /// Checks that the server responds.
         Ping => "ping",
@@ -44,8 +44,8 @@ words! {
 }
 
 impl Verb {
-    /// The verb's name. Verbs that JSON does not have return the name of one with the same access rules. A transaction
-    /// has the rules of each of its verbs.
+    /// The verb's name. A RESP-only verb returns the name of a JSON verb with the same access rules. For a transaction,
+    /// check the access rules of each of its verbs.
     #[must_use]
     pub const fn name(&self) -> VerbName {
         match self {

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_not_shown_and_is_compared_whole() {
+    fn debug_hides_the_token_and_equality_compares_all_bytes() {
         let token = Token::new("canary-secret");
         assert_eq!(format!("{token:?}"), "Token(hidden)");
         assert_eq!(token, Token::new("canary-secret"));

@@ -1,20 +1,20 @@
-//! `Update`: changes one key depending on what it holds. Counters, expiry, compare-and-set and locks are updates.
+//! `Update`: an atomic read-modify-write of one key. Counters, expiry, compare-and-set and locks are updates.
 
 /// Changes a key if the condition holds, in one atomic step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Update {
     /// The key.
     pub key: Vec<u8>,
-    /// What the key must hold; otherwise, the response is `false`.
+    /// The expected state of the key. If the key differs, the response is `false`.
     pub condition: Expected,
-    /// What to do with the key.
+    /// The change to apply.
     pub action: Action,
 }
 
-/// What a key must hold for a request to take effect.
+/// The state that a key must have for a request to take effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Expected {
-    /// Anything, or nothing.
+    /// Any value, or no value.
     Anything,
     /// No value; `"if":"missing"`.
     Missing,
@@ -24,7 +24,7 @@ pub enum Expected {
     Value(Vec<u8>),
 }
 
-/// What an update does with a key.
+/// The change that an update applies to a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
     /// Stores a value; a `set` with options. The response is `true`, or null if there is no condition.
@@ -56,7 +56,7 @@ pub enum Action {
     Expire {
         /// When the key expires.
         expiry: Expiry,
-        /// What must hold for the present expiry. JSON has only [`ExpiryCondition::Always`].
+        /// The condition for the current expiry. JSON has only [`ExpiryCondition::Always`].
         condition: ExpiryCondition,
     },
     /// Reads when the key expires; `ttl`. A missing key is an error.
@@ -68,18 +68,18 @@ pub enum Action {
 pub enum Expiry {
     /// Never.
     Never,
-    /// As before. Not in JSON.
+    /// The key keeps its current expiry. Not in JSON.
     Keep,
     /// At this time, in milliseconds since 1970; `expiresAtMs`. A time in the past removes the key.
     At(u64),
     /// This many milliseconds after the server runs the request; `ttlMs`.
     After(u64),
-    /// This many milliseconds later than before. Not in JSON.
+    /// This many milliseconds after the current expiry. Not in JSON.
     Later(u64),
 }
 
-/// What must hold for the present expiry of a key, so that [`Action::Expire`] changes it. For the comparisons, a key
-/// that never expires has the latest expiry.
+/// The condition under which [`Action::Expire`] changes the current expiry of a key. In comparisons, a key that never
+/// expires has the latest expiry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ExpiryCondition {
     /// Anything.

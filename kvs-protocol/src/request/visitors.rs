@@ -6,8 +6,8 @@ use crate::text::StrVisitor;
 
 /// Maximum number of characters of an unknown name that an error quotes.
 const QUOTED_CHARACTERS: usize = 32;
-/// A string where another type is expected. serde's own error would quote the string, which can be a whole line. So
-/// visitors are called through `deserialize_any`, which lets them refuse a string.
+/// Describes an unexpected string without quoting it. serde's own error would quote the string, which can be a whole
+/// line. Visitors are therefore called through `deserialize_any`, and refuse strings with this description.
 pub(super) const STRING: Unexpected<'static> = Unexpected::Other("string");
 
 /// The beginning of a name that a client sent, escaped.
@@ -16,7 +16,7 @@ pub(super) fn quoted(word: &str) -> String {
     format!("`{}`", beginning.escape_debug())
 }
 
-/// Lets a visitor be used where serde expects a seed.
+/// Adapts a visitor to `DeserializeSeed`.
 pub(super) struct Seed<V>(pub(super) V);
 
 impl<'de, V: Visitor<'de>> DeserializeSeed<'de> for Seed<V> {

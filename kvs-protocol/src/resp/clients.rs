@@ -1,7 +1,7 @@
 //! `Clients`: the open RESP connections of a server, for `CLIENT LIST`.
 //!
-//! Invariants: a connection is listed until its last [`Client`] is dropped; nothing here is locked for commands about
-//! keys.
+//! Invariants: a connection is listed until its last [`Client`] is dropped; commands that access keys take none of
+//! these locks.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -21,7 +21,7 @@ pub struct Clients {
 /// One connection.
 #[derive(Debug)]
 pub struct Client {
-    /// Its number in the server, from 1.
+    /// The number of the connection, from 1.
     pub(super) number: u64,
     /// The client's address and the server's.
     addresses: Option<(SocketAddr, SocketAddr)>,
@@ -30,12 +30,12 @@ pub struct Client {
     all: Weak<Clients>,
 }
 
-/// What a client says about itself.
+/// The attributes that a client sets with `HELLO` and `CLIENT`.
 #[derive(Debug, Default)]
 pub(super) struct Names {
-    /// Empty if it has none.
+    /// The name of the connection; empty if unset.
     pub(super) name: Vec<u8>,
-    /// The name of its library; empty if it sent none.
+    /// The name of the client library; empty if unset.
     pub(super) library: Vec<u8>,
     pub(super) version: Version,
 }
@@ -58,7 +58,7 @@ impl Clients {
 }
 
 impl Client {
-    /// A connection that no server lists.
+    /// A connection that is not registered in [`Clients`].
     pub(super) fn new(number: u64) -> Self {
         Self { number, addresses: None, began: Instant::now(), names: Mutex::default(), all: Weak::new() }
     }
@@ -67,8 +67,8 @@ impl Client {
         self.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Describes the connection like Redis, with its last command. Older libraries need all numbers, also those that
-    /// this server does not know.
+    /// Describes the connection in the format of Redis, with `command` as its last command. Older libraries need every
+    /// numeric field, so fields that this server does not track have fixed values.
     pub(super) fn describe(&self, command: &str) -> String {
         let (id, age) = (self.number, self.began.elapsed().as_secs());
         let (addr, laddr) = self.addresses.map(|(client, server)| (client.to_string(), server.to_string())).unzip();
@@ -81,10 +81,11 @@ impl Client {
         )
     }
 
-    /// Describes all connections of the server. The last commands of others are not known.
+    /// Describes all connections of the server. The last command of the other connections is not tracked, and is
+    /// `NULL`.
     pub(super) fn describe_all(&self, command: &str) -> String {
         let Some(all) = self.all.upgrade() else { return self.describe(command) };
-        // A client that is dropped here locks the list, so the list is released first.
+        // Dropping the last reference to a client locks the list, so the lock must be released first.
         let clients: Vec<Arc<Self>> = all.lock().values().filter_map(Weak::upgrade).collect();
         let describe = |client: Arc<Self>| client.describe(if client.number == self.number { command } else { "NULL" });
         clients.into_iter().map(describe).collect()

@@ -1,15 +1,15 @@
-//! `Clock`: how a command gives or returns a time: in seconds or milliseconds, from now or from 1970.
+//! `Clock`: the unit and the origin of a time in a command: seconds or milliseconds, relative or since 1970.
 
 use crate::request::Expiry;
 use crate::response::TimeLeft;
 
-/// The latest time at which this server may run, in milliseconds since 1970. A duration after it must be a valid time.
+/// An upper bound for the current time, in milliseconds since 1970. Adding a duration to the current time must not
+/// overflow.
 const LATEST_NOW_MS: i64 = 1 << 43;
 
-/// How a command gives a time.
+/// The unit and the origin of a time in a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Clock {
-    /// The length of its unit.
     unit_ms: i64,
     /// Whether the time counts from 1970.
     is_absolute: bool,
@@ -23,7 +23,7 @@ impl Clock {
         Self { is_absolute: true, ..self }
     }
 
-    /// The clock of an option.
+    /// The clock of the option `EX`, `PX`, `EXAT` or `PXAT`.
     pub(super) fn of(option: &[u8]) -> Option<Self> {
         let clocks = [
             ("EX", Self::SECONDS),
@@ -50,7 +50,7 @@ impl Clock {
         }
     }
 
-    /// The number that a client gets for an expiry.
+    /// Converts an expiry to the unit of this clock, rounded to the nearest whole number.
     pub(super) fn number(self, time: TimeLeft) -> i64 {
         let time = if self.is_absolute { time.at_ms } else { time.left_ms };
         i64::try_from(time).unwrap_or(i64::MAX).saturating_add(self.unit_ms / 2) / self.unit_ms

@@ -1,4 +1,4 @@
-//! The table of RESP commands, with the number of their words. `COMMAND` returns it.
+//! The table of RESP commands, with their arity and key positions. `COMMAND` returns this table.
 
 use super::clock::Clock;
 
@@ -64,7 +64,7 @@ pub(super) enum Kind {
 #[derive(Debug)]
 pub struct CommandInfo {
     pub(super) kind: Kind,
-    /// Its name, in lower case.
+    /// The name, in lower case.
     pub name: &'static str,
     /// The number of words, including the name. A negative number is a minimum.
     pub arity: i64,
@@ -78,8 +78,7 @@ pub struct CommandInfo {
     pub summary: &'static str,
 }
 
-/// Maximum number of words of a command without a list of keys. They are processed in one step, while other clients
-/// wait.
+/// Maximum number of words of a command without a list of keys. Other clients wait while these words are processed.
 const MAX_OPTIONS: i64 = 1024;
 
 const SECONDS: Clock = Clock::SECONDS;

@@ -29,7 +29,7 @@ pub struct Decoder {
 pub struct Step {
     /// How many bytes the caller must remove now.
     pub taken_bytes: usize,
-    /// What to do.
+    /// The action for the caller.
     pub what: What,
 }
 
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn after_an_error_a_transaction_runs_nothing() {
+    fn a_refused_command_aborts_the_transaction() {
         for wrong in ["GET", "NONSENSE k", "SCAN 0", "MSETNX k", "HSET k f v"] {
             let found = commands(&["MULTI", wrong, "SET k v", "EXEC", "GET k"]);
             assert_eq!(found[3], What::Ask(Verb::Unwatch, Reply::Aborted), "{wrong}");
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_has_limits_of_keys_and_bytes_to_which_long_replies_count() {
+    fn transactions_are_limited_in_keys_and_in_bytes_including_replies() {
         let is_refusal = |what: &&What| matches!(what, What::Refuse(WireError { code: ErrorCode::TooLarge, .. }));
         let many = format!("DEL{}", " k".repeat(1000));
         let pairs = format!("MSET{}", " k v".repeat(500));
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn scripts_of_libraries_are_known() {
+    fn library_scripts_are_decoded_to_requests() {
         let extend = include_str!("scripts/redis-py-extend-8.2.0.lua");
         let reacquire = include_str!("scripts/redis-py-reacquire-8.2.0.lua");
         let consume = include_str!("scripts/rate-limiter-flexible.lua");
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn many_keys_are_many_requests() {
+    fn multi_key_commands_become_one_request_per_key() {
         let found = all("*3\r\n$4\r\nMGET\r\n$1\r\na\r\n$1\r\nb\r\n*2\r\n$3\r\ndel\r\n$1\r\nc\r\n*0\r\n");
         let key = |key: &str| key.as_bytes().to_vec();
         assert_eq!(

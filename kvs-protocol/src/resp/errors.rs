@@ -4,9 +4,10 @@ use super::scripts::NO_SCRIPT;
 use crate::error_code::ErrorCode;
 use crate::response::WireError;
 
-/// The error for a write command of a client that may only read, which is the only case of `forbidden`. The general
-/// message names the verb, such as `take`, although the client sent GETDEL.
-pub(super) const NO_RIGHT: &str = "the role `read` does not permit this command; use a token with the role `write`";
+/// The error for a write command of a read-only client, which is the only cause of `forbidden`. The JSON message would
+/// name the verb, such as `take`, instead of the command GETDEL.
+pub(super) const NO_PERMISSION: &str =
+    "the role `read` does not permit this command; use a token with the role `write`";
 
 /// The error of Redis 7 for a password if none is configured. Clients compare the exact text: redis-py treats it like a
 /// wrong password, and ioredis continues.
@@ -29,14 +30,14 @@ pub(super) fn write_error(out: &mut Vec<u8>, WireError { code, message }: &WireE
     let word = match code {
         // The wording of Redis, because our own message contains advice for JSON clients.
         ErrorCode::Unauthenticated => return write_error_line(out, "NOAUTH", "Authentication required."),
-        ErrorCode::Forbidden => return write_error_line(out, "NOPERM", NO_RIGHT),
+        ErrorCode::Forbidden => return write_error_line(out, "NOPERM", NO_PERMISSION),
         ErrorCode::Busy => "BUSY",
         ErrorCode::NoSpace | ErrorCode::Poisoned => "MISCONF",
-        // Clients of Redis try again after this word.
+        // Redis clients retry after this error.
         ErrorCode::NoLeader => "LOADING",
         // Only HELLO can request something unsupported: a version of the protocol.
         ErrorCode::NotSupported => "NOPROTO",
-        // Clients then send the whole script.
+        // After this error, clients send the text of the script.
         ErrorCode::UnknownVerb if message == NO_SCRIPT => "NOSCRIPT",
         _ => "ERR",
     };

@@ -1,4 +1,4 @@
-//! The commands that set or return when a key expires: SET and its relatives, GETEX, EXPIRE, PERSIST and TTL.
+//! The commands that set or return when a key expires: SET, SETEX, GETEX, EXPIRE, PERSIST, TTL and their variants.
 //!
 //! Invariants: invalid arguments get the errors of Redis, in the same order of checks.
 
@@ -9,7 +9,7 @@ use super::reply::Reply;
 use crate::request::{Action, Condition, Expected, Expiry, ExpiryCondition, Verb};
 use crate::response::WireError;
 
-/// 1 if the expiry was changed, else 0.
+/// The reply 1 if the expiry was changed, else 0.
 pub(super) const CHANGED: Reply = Reply::Tally { is_last: true };
 
 /// `SET key value [NX | XX] [GET] [EX seconds | PX ms | EXAT time | PXAT time | KEEPTTL]`.
@@ -48,7 +48,8 @@ pub(super) fn set(mut words: Words<'_>) -> DecodeResult {
     }
 }
 
-/// An option with a time, such as `EX 10`. Only one clock may be given.
+/// Parses an option with a time, such as `EX 10`. The option may be repeated, but not combined with another expiry
+/// option.
 fn time_option<'a>(
     option: &[u8],
     words: &mut Words<'a>,
@@ -59,7 +60,7 @@ fn time_option<'a>(
     clock.zip(words.next()).ok_or_else(|| invalid("syntax error"))
 }
 
-/// The expiry of a value that is stored or read, which must be positive.
+/// Parses the time of SET, SETEX or GETEX, which must be positive.
 fn time_of(clock: Clock, time: &[u8], command: &str) -> Result<Expiry, WireError> {
     let time = clock.milliseconds(integer(time)?).filter(|time| *time > 0).ok_or_else(|| out_of_range(command))?;
     Ok(clock.expiry(time))
@@ -111,7 +112,7 @@ fn expiry_condition(options: Words<'_>) -> Result<ExpiryCondition, WireError> {
     let mut given = [false; NAMES.len()];
     for option in options {
         match NAMES.iter().position(|name| option.eq_ignore_ascii_case(name.as_bytes())) {
-            Some(place) => given[place] = true,
+            Some(position) => given[position] = true,
             None => return Err(invalid(format!("Unsupported option {}", quoted(option)))),
         }
     }
@@ -121,7 +122,7 @@ fn expiry_condition(options: Words<'_>) -> Result<ExpiryCondition, WireError> {
         }
         [_, _, true, true] => Err(invalid("GT and LT options at the same time are not compatible")),
         [true, ..] => Ok(ExpiryCondition::Missing),
-        // A key that never expires has the latest expiry, so nothing is later.
+        // GT implies XX, because no expiry is later than "never".
         [_, _, true, _] => Ok(ExpiryCondition::Later),
         [_, true, _, true] => Ok(ExpiryCondition::PresentAndEarlier),
         [_, _, _, true] => Ok(ExpiryCondition::Earlier),

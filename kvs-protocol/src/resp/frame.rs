@@ -5,8 +5,8 @@
 //! | count | `*`, digits, CR LF | [`MAX_ARGUMENTS`]; zero and negative numbers are an empty command |
 //! | each word | `$`, digits, CR LF, that many bytes, CR LF | the whole command must fit into the maximum frame size |
 //!
-//! A few lines of plain text are accepted in place of a command. `redis-cli --pipe` sends an empty line after its
-//! input. `redis-benchmark` and load balancers send `PING` as a health check. Load balancers then send `INFO
+//! Only a few inline commands (lines of plain text) are accepted. `redis-cli --pipe` sends an empty line after its
+//! input. `redis-benchmark` and load balancers send `PING` as a health check. Load balancers also send `INFO
 //! replication`, to find the server that accepts writes, and `QUIT`.
 //!
 //! Invariants: a complete word is not read again until the command is complete.
@@ -56,7 +56,7 @@ pub enum ProtocolError {
     },
 }
 
-/// The progress in reading the first command.
+/// Finds the end of the first command in a buffer. It keeps its position between calls, so it reads each word once.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Scanner {
     /// Whether the number of words was read.
@@ -203,7 +203,7 @@ mod tests {
     const LIMIT: usize = 1000;
 
     #[test]
-    fn a_command_is_found_however_it_arrives() {
+    fn a_command_is_complete_only_after_its_last_byte() {
         let command = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$4\r\n\r\n$1\r\n";
         let mut scanner = Scanner::default();
         for end in 0..command.len() {
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn every_line_of_plain_text_stands_for_a_whole_command_with_either_line_end() {
+    fn inline_commands_accept_crlf_and_lf() {
         for (line, equivalent) in TEXT_LINES {
             assert_eq!(Scanner::default().end(equivalent, LIMIT), Ok(Some(equivalent.len())));
             let text = Words::of(equivalent).collect::<Vec<_>>().join(&b' ');
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_bad_byte_is_known() {
+    fn invalid_input_fails_at_the_first_bad_byte() {
         for (bytes, error) in [
             (&b"GET k\r\n"[..], ProtocolError::Expected { expected: '*', found: b'G' }),
             (b"\r*1", ProtocolError::Expected { expected: '*', found: b'\r' }),

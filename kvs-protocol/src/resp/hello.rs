@@ -16,7 +16,8 @@ use crate::response::WireError;
 
 /// The longest name of a connection, in bytes.
 pub const MAX_NAME_BYTES: usize = 256;
-/// The settings that `CONFIG GET` returns, which clients request at the start. This server never evicts keys.
+/// The settings that `CONFIG GET` returns. Client libraries request them when they connect. This server never evicts
+/// keys.
 const CONFIGURED: &[(&str, &str)] =
     &[("appendonly", "yes"), ("databases", "1"), ("maxmemory", "0"), ("maxmemory-policy", "noeviction"), ("save", "")];
 
@@ -111,7 +112,7 @@ pub(super) fn command(mut words: Words<'_>) -> DecodeResult {
         (None, _) | (Some("info"), 0) => write_list(&mut raw, COMMANDS, write_info),
         (Some("count"), 0) => write_integer(&mut raw, COMMANDS.len()),
         (Some("list"), 0) => write_list(&mut raw, COMMANDS, |raw, command| write_bulk(raw, command.name.as_bytes())),
-        // More names than commands can only be repetitions.
+        // The limit on the number of names bounds the size of the reply.
         (Some("info"), count) if count <= COMMANDS.len() => {
             write_array(&mut raw, count);
             words.for_each(|name| match CommandInfo::find(name) {

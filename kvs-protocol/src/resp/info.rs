@@ -35,8 +35,7 @@ pub(super) fn info_text(info: &Info, sections: &[String]) -> String {
         text += "\r\n";
     }
     text.extend(FIXED_SECTIONS.iter().filter(|(name, _)| wants(name)).map(|(_, section)| *section));
-    // If the engine does not count its keys, the section is omitted: without a database, it would mean that there are
-    // no keys.
+    // If the engine does not count its keys, the section is omitted, because an empty section would mean "no keys".
     if let Some(keys) = info.get("store", "keys").and_then(serde_json::Value::as_i64).filter(|_| wants("keyspace")) {
         text += &keyspace(keys);
     }
@@ -72,13 +71,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_section_can_have_any_name() {
+    fn titles_handle_empty_and_non_ascii_names() {
         let names = ["", "server", "\u{e9}t\u{e9}"];
         assert_eq!(names.map(title), ["", "Server", "\u{c9}t\u{e9}"]);
     }
 
     #[test]
-    fn a_store_whose_keys_are_not_counted_is_not_called_empty() {
+    fn the_keyspace_section_is_omitted_without_a_key_count() {
         assert_eq!(info_text(&Info::default(), &["keyspace".to_owned()]), "");
     }
 }

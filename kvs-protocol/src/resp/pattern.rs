@@ -1,8 +1,8 @@
 //! `Pattern`: the patterns of `SCAN MATCH`: `*`, `?`, `[abc]`, `[a-z]`, `[^a]`, and `\` before a literal character.
 //!
-//! Invariants: matching is not recursive, so no pattern can exhaust the stack. Matching one text takes at most (length
-//! of the text) × (length of the pattern) steps. Matching a page of keys takes one step per byte, for any pattern and
-//! keys, because other clients wait for the same thread.
+//! Invariants: matching is not recursive, so no pattern can exhaust the stack. [`Pattern::matches`] takes at most
+//! (length of the text) × (length of the pattern) steps, and needs no preparation. [`Matcher`] builds a table first and
+//! then takes one step per byte. It is used for pages of keys, because other clients wait for the same thread.
 
 /// Maximum length of a pattern, in bytes. It is short, because it is matched against many keys.
 pub const MAX_PATTERN_BYTES: usize = 128;
@@ -90,40 +90,40 @@ impl Pattern {
         if !self.elements.contains(&Element::Any) {
             return Matcher::Plain(self);
         }
-        let (mut taking, mut staying, mut places) = (vec![0; 256], 0, 0);
+        let (mut taking, mut staying, mut positions) = (vec![0; 256], 0, 0);
         for element in &self.elements {
             if *element == Element::Any {
-                staying |= 1 << places;
+                staying |= 1 << positions;
                 continue;
             }
             for byte in (0..=u8::MAX).filter(|byte| element.accepts(*byte)) {
-                taking[usize::from(byte)] |= 1 << places;
+                taking[usize::from(byte)] |= 1 << positions;
             }
-            places += 1;
+            positions += 1;
         }
-        Matcher::Stars { taking, staying, end: 1 << places }
+        Matcher::Stars { taking, staying, end: 1 << positions }
     }
 
     /// Whether a whole text matches.
     #[must_use]
     pub fn matches(&self, text: &[u8]) -> bool {
-        let (mut element, mut place) = (0, 0);
+        let (mut element, mut position) = (0, 0);
         // The position of the last `*`, and the position in the text up to which it matches so far.
         let mut star: Option<(usize, usize)> = None;
-        while place < text.len() {
+        while position < text.len() {
             match self.elements.get(element) {
                 Some(Element::Any) => {
-                    star = Some((element, place));
+                    star = Some((element, position));
                     element += 1;
                 }
-                Some(wanted) if wanted.accepts(text[place]) => {
+                Some(wanted) if wanted.accepts(text[position]) => {
                     element += 1;
-                    place += 1;
+                    position += 1;
                 }
                 _ => {
                     let Some((at, taken)) = &mut star else { return false };
                     *taken += 1;
-                    (element, place) = (*at + 1, *taken);
+                    (element, position) = (*at + 1, *taken);
                 }
             }
         }
@@ -155,15 +155,16 @@ impl Matcher<'_> {
         match self {
             Self::Plain(pattern) => pattern.matches(text),
             Self::Stars { taking, staying, end } => {
-                let step = |places: u128, byte: &u8| (places & taking[usize::from(*byte)]) << 1 | (places & staying);
+                let step =
+                    |positions: u128, byte: &u8| (positions & taking[usize::from(*byte)]) << 1 | (positions & staying);
                 text.iter().fold(1, step) & end != 0
             }
         }
     }
 }
 
-/// Parses the text after a `[` or `[^`, and returns the class and the rest of the text. A class without a `]` extends to
-/// the end of the pattern, as in Redis.
+/// Parses the text after a `[` or `[^`, and returns the class and the rest of the text. A class without a `]` extends
+/// to the end of the pattern, as in Redis.
 fn class(negated: bool, mut text: &[u8]) -> (Element, &[u8]) {
     let mut ranges = Vec::new();
     loop {
@@ -191,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn patterns_mean_what_they_mean_in_redis() {
+    fn patterns_match_as_in_redis() {
         for (pattern, text) in [
             ("", ""),
             ("*", ""),
@@ -226,14 +227,14 @@ mod tests {
     }
 
     #[test]
-    fn a_prefix_is_what_stands_before_the_first_choice() {
+    fn the_prefix_ends_at_the_first_wildcard() {
         for (pattern, prefix) in [("user:*", "user:"), ("*", ""), ("a\\*b?", "a*b"), ("abc", "abc"), ("[a]b", "")] {
             assert_eq!(Pattern::new(pattern.as_bytes()).unwrap().prefix(), prefix.as_bytes(), "{pattern}");
         }
     }
 
     #[test]
-    fn one_text_and_many_are_matched_the_same_way() {
+    fn matcher_and_pattern_agree_on_random_input() {
         const LETTERS: [u8; 6] = *b"*?ab[]";
         let mut number = 0_u64;
         let mut text = |letters: &[u8], longest: u64| {
@@ -243,7 +244,7 @@ mod tests {
                 number >> 33
             };
             let length = next() % longest;
-            let letter = |place: u64| letters[usize::try_from(place).unwrap() % letters.len()];
+            let letter = |position: u64| letters[usize::try_from(position).unwrap() % letters.len()];
             String::from_utf8((0..length).map(|_| letter(next())).collect()).unwrap()
         };
         let found = (0..20_000).filter(|_| matches(&text(&LETTERS, 9), &text(b"ab", 7))).count();
@@ -251,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_patterns_have_room() {
+    fn patterns_of_the_maximum_length_match() {
         let stars = "*a".repeat(MAX_PATTERN_BYTES / 2);
         assert!(matches(&stars, &"ba".repeat(64)));
         let literal = "a".repeat(MAX_PATTERN_BYTES);
@@ -261,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hostile_pattern_ends() {
+    fn a_pattern_with_many_stars_terminates() {
         let pattern = "*a".repeat(MAX_PATTERN_BYTES / 2);
         assert!(!matches(&pattern, &format!("{}b", "a".repeat(64 * 1024))));
         assert!(Pattern::new(&[b'*'; MAX_PATTERN_BYTES + 1]).is_none());

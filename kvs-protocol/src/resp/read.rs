@@ -173,7 +173,8 @@ fn wrong_count(command: &CommandInfo) -> WireError {
     invalid(format!("wrong number of arguments for '{}' command", command.name))
 }
 
-/// The error for an unknown command, in the wording of Redis, with the beginning of the command and an alternative.
+/// The error for an unknown command, in the wording of Redis. It quotes the beginning of the command, and suggests an
+/// alternative if there is one.
 fn unknown(name: &[u8], words: Words<'_>) -> What {
     let mut message = format!("unknown command '{}', with args beginning with:", quoted(name));
     for word in words {

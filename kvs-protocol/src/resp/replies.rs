@@ -25,7 +25,8 @@ pub struct Replies {
     tally: u64,
     /// The error of a failed request that belongs to the current command.
     failed: Option<WireError>,
-    /// The client may not read the first value of the array. The array is then replaced by a single error.
+    /// Whether the client lacked the permission for the first element of the current array. A single error then
+    /// replaces the array.
     is_refused: bool,
 }
 
@@ -143,7 +144,7 @@ impl Replies {
         if let Some(Err(error)) = answers.last()
             && answers.len() < wanted
         {
-            // A script ended at an error.
+            // A script stopped at an error.
             return write_error(out, error);
         }
         if let Some(length) = steps.length {
@@ -156,8 +157,8 @@ impl Replies {
         }
     }
 
-    /// If the client may not read at all, the whole array is one error, as clients expect. Other errors are elements of
-    /// the array.
+    /// Writes one element of an array. If the client lacks the permission to read, one error replaces the whole array,
+    /// as clients expect. Other errors are elements of the array.
     fn element(&mut self, of: Option<usize>, body: Result<Answer, WireError>, out: &mut Vec<u8>) {
         if let Some(length) = of {
             self.is_refused =
@@ -205,11 +206,11 @@ impl Replies {
 fn part(answer: &Answer, first: i64, last: i64) -> &[u8] {
     let Answer::Bytes(value) = answer else { return &[] };
     let length = i64::try_from(value.len()).unwrap_or(i64::MAX);
-    let place = |place: i64| if place < 0 { (length.saturating_add(place)).max(0) } else { place };
+    let position = |position: i64| if position < 0 { (length.saturating_add(position)).max(0) } else { position };
     if first < 0 && last < 0 && first > last {
         return &[];
     }
-    let (first, end) = (place(first), place(last).saturating_add(1).min(length));
+    let (first, end) = (position(first), position(last).saturating_add(1).min(length));
     let range = usize::try_from(first).ok().zip(usize::try_from(end).ok());
     range.and_then(|(first, end)| value.get(first..end)).unwrap_or_default()
 }
@@ -224,21 +225,21 @@ fn write_page(out: &mut Vec<u8>, page: &Page, shows: impl Fn(&[u8]) -> bool) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::errors::{NO_PASSWORD, NO_RIGHT};
+    use super::super::errors::{NO_PASSWORD, NO_PERMISSION};
     use super::*;
     use crate::response::Entry;
 
     const NOAUTH: &str = "-NOAUTH Authentication required.\r\n";
     const WRONGPASS: &str = "-WRONGPASS invalid username-password pair or user is disabled.\r\n";
 
-    fn spelled(replies: Vec<(Reply, Result<Answer, WireError>)>) -> String {
-        let (mut speller, mut out) = (Replies::default(), Vec::new());
-        replies.into_iter().for_each(|(reply, body)| speller.encode(reply, body, &mut out));
+    fn encoded(replies: Vec<(Reply, Result<Answer, WireError>)>) -> String {
+        let (mut encoder, mut out) = (Replies::default(), Vec::new());
+        replies.into_iter().for_each(|(reply, body)| encoder.encode(reply, body, &mut out));
         String::from_utf8(out).unwrap()
     }
 
     #[test]
-    fn every_answer_has_its_spelling() {
+    fn results_and_errors_are_encoded_in_the_format_of_their_reply() {
         let refused = |code| Err(WireError::new(code, "two\r\nlines"));
         let entry = |key: &str| Entry { key: key.into(), value: None, expires_at_ms: None };
         let page = Page { entries: vec![entry("a"), entry("b")], cursor: Some("17".into()) };
@@ -253,7 +254,7 @@ mod tests {
             (Reply::Raw(b"*0\r\n".to_vec()), Ok(Answer::Bytes(b"pong".to_vec())), "*0\r\n"),
             (Reply::Value, refused(ErrorCode::TooLarge), "-ERR two  lines\r\n"),
             (Reply::Word("OK"), refused(ErrorCode::Unauthenticated), NOAUTH),
-            (Reply::Value, refused(ErrorCode::Forbidden), &format!("-NOPERM {NO_RIGHT}\r\n")),
+            (Reply::Value, refused(ErrorCode::Forbidden), &format!("-NOPERM {NO_PERMISSION}\r\n")),
             (Reply::Value, refused(ErrorCode::NotSupported), "-NOPROTO two  lines\r\n"),
             (Reply::Authenticated, Ok(Answer::Null), "+OK\r\n"),
             (Reply::Authenticated, refused(ErrorCode::Unauthenticated), WRONGPASS),
@@ -270,12 +271,12 @@ mod tests {
                 "*2\r\n$2\r\n17\r\n*1\r\n$1\r\nb\r\n",
             ),
         ] {
-            assert_eq!(spelled(vec![(reply.clone(), body)]), text, "{reply:?}");
+            assert_eq!(encoded(vec![(reply.clone(), body)]), text, "{reply:?}");
         }
     }
 
     #[test]
-    fn the_version_changes_with_the_answer_that_says_so() {
+    fn the_version_changes_only_after_a_successful_hello_or_reset() {
         let greeting = |version| Reply::Greeting { version, connection: 5, name: None, has_token: false };
         let done = || Ok(Answer::Null);
         let refused = Err(WireError::new(ErrorCode::Unauthenticated, "who?"));
@@ -290,32 +291,33 @@ mod tests {
             (Reply::Reset, done()),
             (Reply::Nil, done()),
         ];
-        let spelled_greeting = |version| {
+        let encoded_greeting = |version| {
             let mut out = Vec::new();
             write_greeting(&mut out, version, 5);
             String::from_utf8(out).unwrap()
         };
-        let (two, three) = (spelled_greeting(Version::Two), spelled_greeting(Version::Three));
+        let (two, three) = (encoded_greeting(Version::Two), encoded_greeting(Version::Three));
         assert!(two.starts_with("*14\r\n") && two.contains("$5\r\nproto\r\n:2\r\n$2\r\nid\r\n:5\r\n"), "{two}");
         assert!(three.starts_with("%7\r\n") && three.contains("$5\r\nproto\r\n:3\r\n"), "{three}");
         let expected = format!("{NOAUTH}$-1\r\n{two}{three}_\r\n{three}*1\r\n_\r\n+RESET\r\n$-1\r\n");
-        assert_eq!(spelled(replies), expected);
+        assert_eq!(encoded(replies), expected);
     }
 
     #[test]
-    fn a_client_is_called_what_was_not_refused() {
+    fn only_successful_commands_change_the_client_name() {
         let name = || Some(b"bob".to_vec());
         let greeting = || Reply::Greeting { version: None, connection: 5, name: name(), has_token: false };
         let (done, refused) = (|| Ok(Answer::Null), || Err(WireError::new(ErrorCode::Unauthenticated, "who?")));
         let named = || Reply::Named(b"eve".to_vec());
         assert_eq!(
-            spelled(vec![(greeting(), refused()), (named(), refused()), (Reply::Name, done())]),
+            encoded(vec![(greeting(), refused()), (named(), refused()), (Reply::Name, done())]),
             format!("{NOAUTH}{NOAUTH}$-1\r\n")
         );
-        let told = spelled(vec![(greeting(), done()), (Reply::Name, done()), (named(), done()), (Reply::Name, done())]);
-        assert!(told.ends_with("$3\r\nbob\r\n+OK\r\n$3\r\neve\r\n"), "{told}");
+        let output =
+            encoded(vec![(greeting(), done()), (Reply::Name, done()), (named(), done()), (Reply::Name, done())]);
+        assert!(output.ends_with("$3\r\nbob\r\n+OK\r\n$3\r\neve\r\n"), "{output}");
         assert_eq!(
-            spelled(vec![(named(), done()), (Reply::Reset, done()), (Reply::Name, done())]),
+            encoded(vec![(named(), done()), (Reply::Reset, done()), (Reply::Name, done())]),
             "+OK\r\n+RESET\r\n$-1\r\n"
         );
     }
@@ -324,19 +326,19 @@ mod tests {
     fn many_requests_can_have_one_reply() {
         let missing = || Err(WireError::new(ErrorCode::KeyNotFound, "Key not found"));
         let tally = |is_last| Reply::Tally { is_last };
-        assert_eq!(spelled(vec![(tally(false), Ok(Answer::Null)), (tally(true), missing())]), ":1\r\n");
+        assert_eq!(encoded(vec![(tally(false), Ok(Answer::Null)), (tally(true), missing())]), ":1\r\n");
         assert_eq!(
-            spelled(vec![(tally(false), Ok(Answer::Bool(true))), (tally(true), Ok(Answer::Bool(false)))]),
+            encoded(vec![(tally(false), Ok(Answer::Bool(true))), (tally(true), Ok(Answer::Bool(false)))]),
             ":1\r\n"
         );
         let failed = Err(WireError::new(ErrorCode::NoSpace, "full"));
         let replies = vec![(tally(false), failed), (tally(true), Ok(Answer::Null)), (tally(true), Ok(Answer::Null))];
-        assert_eq!(spelled(replies), "-MISCONF full\r\n:1\r\n", "each command has its own count");
+        assert_eq!(encoded(replies), "-MISCONF full\r\n:1\r\n", "each command has its own count");
         let array = vec![
             (Reply::Element { of: Some(2) }, Ok(Answer::Bytes(b"v".to_vec()))),
             (Reply::Element { of: None }, Ok(Answer::Null)),
         ];
-        assert_eq!(spelled(array), "*2\r\n$1\r\nv\r\n$-1\r\n");
+        assert_eq!(encoded(array), "*2\r\n$1\r\nv\r\n$-1\r\n");
         let refused = || Err(WireError::new(ErrorCode::Unauthenticated, "who?"));
         let element = |of| Reply::Element { of };
         let replies = vec![
@@ -345,6 +347,6 @@ mod tests {
             (element(Some(2)), Ok(Answer::Null)),
             (element(None), refused()),
         ];
-        assert_eq!(spelled(replies), format!("{NOAUTH}*2\r\n$-1\r\n{NOAUTH}"), "one for all, or one for each");
+        assert_eq!(encoded(replies), format!("{NOAUTH}*2\r\n$-1\r\n{NOAUTH}"), "one for all, or one for each");
     }
 }

@@ -19,7 +19,7 @@ pub enum Reply {
     Stored,
     /// A number; null counts as zero.
     Number,
-    /// For a command that returns the number of keys found: one of its requests.
+    /// One request of a command that returns the number of keys found, such as DEL.
     Tally {
         /// Whether this is the last request, after which the number is written.
         is_last: bool,
@@ -47,7 +47,7 @@ pub enum Reply {
     Nil,
     /// Like [`Value`](Self::Value), but `false` is nil.
     Found,
-    /// The first text if the result is `true`, else the second one. They are encoded in version 3.
+    /// The first text if the result is `true`, else the second text. Both texts are RESP3.
     Either(&'static str, &'static str),
     /// The length of the value, or nil.
     Size,
@@ -63,13 +63,13 @@ pub enum Reply {
     Nothing,
     /// The results of a transaction.
     Steps(Box<Steps>),
-    /// In [`Steps`]: a reply that needs no result.
+    /// In [`Steps`]: a reply that needs no result from the engine.
     Local(Box<Reply>),
-    /// The error of a transaction that has run nothing, if the request succeeds.
+    /// The error `EXECABORT`, if the request succeeds.
     Aborted,
     /// This error, if the request succeeds.
     Refused(WireError),
-    /// These bytes, which are encoded in version 3, if the request succeeds.
+    /// These RESP3 bytes, if the request succeeds.
     Raw(Vec<u8>),
     /// The description of the server, if the request succeeds. Afterwards, the connection uses this version and name.
     Greeting {
@@ -101,12 +101,12 @@ pub struct Steps {
     pub(super) length: Option<usize>,
     /// The format of each result.
     pub(super) parts: Vec<Reply>,
-    /// The reply if a condition does not hold, in version 3. An array is null instead.
+    /// The RESP3 reply if a condition fails. If `length` is set, the reply is a null array instead.
     pub(super) otherwise: &'static str,
 }
 
 impl Reply {
-    /// Additional memory of the reply, in bytes.
+    /// The heap memory of the reply, in bytes.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
         match self {

@@ -1,4 +1,5 @@
-//! EVAL, EVALSHA and SCRIPT. The server runs no Lua: it knows the scripts of some libraries, and does what they do.
+//! EVAL, EVALSHA and SCRIPT. The server runs no Lua. It recognizes the scripts of some libraries, and runs equivalent
+//! requests.
 //!
 //! Invariant: a script whose text is not in the directory `scripts` is refused.
 
@@ -26,7 +27,7 @@ use crate::response::WireError;
 const UNKNOWN: &str = "this server runs no Lua and does not know this script; use MULTI with WATCH, or SET with NX and PX for a lock; \
                        docs/redis-compatibility.md lists the libraries whose scripts work";
 
-/// The longest token of a script with several locks, in bytes. Each of its keys gets two copies.
+/// The longest token of a script that locks several keys, in bytes. The token is copied twice for each key.
 const MAX_SHARED_TOKEN_BYTES: usize = 256;
 
 /// `EVAL script numkeys [key ...] [arg ...]`.
@@ -61,7 +62,7 @@ pub(super) fn script(mut words: Words<'_>) -> DecodeResult {
             write_array(&mut raw, words.left());
             words.for_each(|digest| write_integer(&mut raw, u8::from(loaded::by_digest(digest).is_some())));
         }
-        // The known scripts stay known.
+        // Has no effect: the scripts stay loaded.
         ("flush", 0 | 1) => match words.next().map(lower).as_deref() {
             None | Some("sync" | "async") => return local(Reply::Word("OK")),
             Some(_) => return Err(invalid("SCRIPT FLUSH only support SYNC|ASYNC option")),
@@ -75,7 +76,7 @@ fn unknown(command: &'static str, text: &[u8]) -> DecodeResult {
     unsupported(Missing::script(command, text), WireError::new(ErrorCode::UnknownVerb, UNKNOWN))
 }
 
-/// Decodes the rest of the command, and the steps of the script.
+/// Decodes `numkeys [key ...] [arg ...]`, and returns the requests of the script.
 fn run(script: Option<Script>, text: &[u8], mut words: Words<'_>) -> DecodeResult {
     let count = integer(words.word())?;
     let count = usize::try_from(count).map_err(|_| invalid("Number of keys can't be negative"))?;
@@ -141,11 +142,11 @@ fn requests(script: Script, keys: &[&[u8]], mut args: Words<'_>) -> DecodeResult
             let (expiry, by) = (duration(&mut args, 1000)?, integer(args.word())?);
             steps(vec![add(by), expire(expiry, ExpiryCondition::Missing)])
         }
-        Script::Hit { restarts, replaces_lasting } => {
+        Script::Hit { restarts, resets_persistent } => {
             let restarts = restarts && args.word() == b"1";
             let condition = if restarts { ExpiryCondition::Always } else { ExpiryCondition::Missing };
             // A time in the past removes the key.
-            let remove = replaces_lasting.then(|| expire(Expiry::At(0), ExpiryCondition::Missing));
+            let remove = resets_persistent.then(|| expire(Expiry::At(0), ExpiryCondition::Missing));
             pair(remove.into_iter().chain([add(1), expire(duration(&mut args, 1)?, condition), time_left()]).collect())
         }
         Script::Consume => {
@@ -184,9 +185,9 @@ fn multi_lock_requests(script: Script, keys: &[&[u8]], mut args: Words<'_>) -> D
 mod tests {
     use super::*;
 
-    /// 6 MB of keys and a token would otherwise take gigabytes.
+    /// Without the limit, a command of 6 MB could allocate gigabytes for the copies of its token.
     #[test]
-    fn many_locks_have_no_long_token() {
+    fn multi_key_lock_scripts_refuse_long_tokens() {
         let script = include_str!("scripts/node-redlock-lock-4.2.0.lua");
         for (token_bytes, is_accepted) in [(MAX_SHARED_TOKEN_BYTES, true), (MAX_SHARED_TOKEN_BYTES + 1, false)] {
             let words = [script, "1", "k", &"t".repeat(token_bytes), "1000"];

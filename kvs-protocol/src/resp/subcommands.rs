@@ -1,7 +1,7 @@
 //! `Subcommands`: the subcommands of a command, for `HELP` and for errors.
 //!
-//! Invariants: every accepted subcommand is listed here. Otherwise an error about wrong arguments would
-//! call its name unknown.
+//! Invariants: every accepted subcommand is listed here. Otherwise a subcommand with wrong arguments would be reported
+//! as unknown.
 
 use super::decoded::{DecodeResult, Decoded, What, invalid, local, quoted};
 use super::frame::Words;

@@ -1,15 +1,15 @@
-//! The commands of Redis that this server does not have, each with the nearest alternative. Errors contain it, and the
-//! server's log names the command, so that an administrator can plan a migration.
+//! The unsupported commands of Redis, each with the nearest alternative. The error for the client contains the
+//! alternative. The server logs the command, so that an administrator can plan a migration.
 
 /// Maximum number of characters of a script in the log.
 const SCRIPT_CHARACTERS: usize = 100;
 
-/// What a client sent that this server does not have, for the log.
+/// An unsupported command or script that a client sent, for the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Missing {
     /// The command in lower case, with its subcommand.
     pub command: &'static str,
-    /// The beginning of the script in one line, and its length if it is longer.
+    /// The beginning of the script in one line. If the script is truncated, its length follows.
     pub script: Option<String>,
 }
 
@@ -96,7 +96,7 @@ const GROUPS: &[(&str, &str)] = &[
     ("shutdown", "send SIGTERM to the server"),
 ];
 
-/// Subcommands of commands that this server has, separated by commas, and the alternative.
+/// Unsupported subcommands of supported commands, separated by commas, and the alternative.
 const SUBCOMMANDS: &[(&str, &str)] = &[
     (
         "client caching,client getredir,client tracking,client trackinginfo",
@@ -113,7 +113,7 @@ const SUBCOMMANDS: &[(&str, &str)] = &[
     ("script debug,script kill", "The server runs only known scripts, which end at once."),
 ];
 
-/// Finds a subcommand, with its command in front, by its name in upper or lower case. Returns its name and the alternative.
+/// Finds a subcommand of `command`, ignoring case. Returns the full name, such as `client kill`, and the alternative.
 pub(super) fn find_subcommand(command: &str, name: &[u8]) -> Option<(&'static str, &'static str)> {
     SUBCOMMANDS.iter().find_map(|(names, alternative)| {
         let found = names.split(',').find(|known| {
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_supported_command_is_called_unsupported() {
+    fn supported_commands_are_not_listed_as_unsupported() {
         assert_eq!(find(b"HGETALL").map(|(name, _)| name), Some("hgetall"));
         for command in COMMANDS {
             assert_eq!(find(command.name.as_bytes()), None, "{}", command.name);

@@ -1,14 +1,14 @@
-//! The commands that change a value depending on the old one: INCR and its relatives, APPEND, SETNX, GETSET, MSETNX.
+//! The read-modify-write commands: INCR and its variants, APPEND, SETNX, GETSET and MSETNX.
 
 use super::decoded::{DecodeResult, ask, integer, invalid, transaction, update};
 use super::frame::Words;
 use super::reply::Reply;
 use crate::request::{Action, Change, Condition, Expected, Verb};
 
-/// The longest decimal number to add, in bytes. Exact numbers are shorter.
+/// The longest decimal number to add, in bytes. Every number that can be added exactly is shorter.
 const MAX_DECIMAL_BYTES: usize = 64;
 
-/// Changes a key, whatever it holds, and returns the result.
+/// Changes a key unconditionally, and returns the result.
 pub(super) fn change(key: Vec<u8>, action: Action) -> DecodeResult {
     ask(update(key, Expected::Anything, action), Reply::Value)
 }

@@ -1,7 +1,7 @@
 //! `Version`: the version of the protocol for responses, RESP2 or RESP3. They encode null, maps and sets differently.
 //!
-//! Invariants: responses about the connection are first encoded in version 3, which includes all types of version 2.
-//! They are converted when they are sent, because only then is the client's version known.
+//! Invariants: replies about the connection are first encoded in RESP3, which has all types of RESP2. They are
+//! converted when they are sent, because an earlier `HELLO` in the pipeline may still change the version.
 
 use super::write::write_array;
 
@@ -32,7 +32,7 @@ impl Version {
         });
     }
 
-    /// Writes data that is encoded in version 3.
+    /// Writes RESP3 data in this version.
     pub(super) fn write_resp3(self, out: &mut Vec<u8>, resp3: &[u8]) {
         match self {
             Self::Two => to_resp2(out, resp3),
@@ -41,7 +41,7 @@ impl Version {
     }
 }
 
-/// Converts data to version 2: maps and sets become arrays, and nulls get the format of version 2.
+/// Converts RESP3 to RESP2: maps and sets become arrays, and null becomes `$-1`.
 fn to_resp2(out: &mut Vec<u8>, mut resp3: &[u8]) {
     while let Some(&kind) = resp3.first() {
         let end = memchr::memchr(b'\n', resp3).expect("every encoded line has a line end") + 1;
@@ -62,7 +62,7 @@ fn to_resp2(out: &mut Vec<u8>, mut resp3: &[u8]) {
     }
 }
 
-/// The length in a line.
+/// Parses the length in a header line, such as `%12\r\n`.
 fn length(line: &[u8]) -> usize {
     let digits = line.iter().filter(|byte| byte.is_ascii_digit());
     digits.fold(0, |length, digit| length * 10 + usize::from(digit - b'0'))
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_version_2_does_not_have_is_lowered_and_the_rest_is_not_touched() {
+    fn resp2_conversion_changes_only_maps_sets_and_nulls() {
         for (three, two) in [
             ("%1\r\n$1\r\nk\r\n:7\r\n", "*2\r\n$1\r\nk\r\n:7\r\n"),
             ("*2\r\n~12\r\n_\r\n", "*2\r\n*12\r\n$-1\r\n"),

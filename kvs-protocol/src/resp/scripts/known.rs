@@ -1,6 +1,6 @@
-//! The known scripts: their texts, and what they do.
+//! The recognized scripts: their texts and their effects.
 
-/// What a script does. The first argument of a lock is its token.
+/// The effect of a script. The first argument of a lock script is the token of the lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Script {
     /// Removes a lock.
@@ -29,10 +29,10 @@ pub(super) enum Script {
     CountInWindow,
     /// Adds one to a counter that expires; returns the sum and the time to live.
     Hit {
-        /// Whether the first argument says if the time to live begins again.
+        /// Whether the first argument `1` restarts the time to live.
         restarts: bool,
-        /// Whether a counter that never expires begins at one.
-        replaces_lasting: bool,
+        /// Whether a counter without an expiry is reset to one.
+        resets_persistent: bool,
     },
     /// Adds to a counter that expires some seconds after its first change; returns the sum and the time to live.
     Consume,
@@ -46,8 +46,8 @@ pub(super) enum Script {
     AddToPresent,
 }
 
-/// The known scripts. Texts that differ only in white space or quotes have rows of their own if libraries send them, so
-/// that `EVALSHA` works from the start.
+/// The recognized scripts. Each variant of a text that a library sends has its own row, even if only white space or
+/// quotes differ. `EVALSHA` then works without a previous `SCRIPT LOAD`.
 pub(super) const KNOWN: &[(&str, Script)] = &[
     (include_str!("redis-py-release.lua"), Script::Release),
     (include_str!("redlock-py-release.lua"), Script::Release),
@@ -72,9 +72,9 @@ pub(super) const KNOWN: &[(&str, Script)] = &[
     (include_str!("node-redlock-unlock-5.0.0-beta.1.lua"), Script::ReleaseAll),
     (include_str!("limits-incr-expire.lua"), Script::CountInWindow),
     (include_str!("limits-clear-keys.lua"), Script::ClearMatching),
-    (include_str!("rate-limit-redis-increment-3.0.0.lua"), Script::Hit { restarts: true, replaces_lasting: false }),
-    (include_str!("rate-limit-redis-increment-4.2.3.lua"), Script::Hit { restarts: true, replaces_lasting: true }),
-    (include_str!("rate-limit-redis-increment-6.0.1.lua"), Script::Hit { restarts: false, replaces_lasting: true }),
+    (include_str!("rate-limit-redis-increment-3.0.0.lua"), Script::Hit { restarts: true, resets_persistent: false }),
+    (include_str!("rate-limit-redis-increment-4.2.3.lua"), Script::Hit { restarts: true, resets_persistent: true }),
+    (include_str!("rate-limit-redis-increment-6.0.1.lua"), Script::Hit { restarts: false, resets_persistent: true }),
     (include_str!("rate-limit-redis-get.lua"), Script::Hits),
     (include_str!("rate-limiter-flexible.lua"), Script::Consume),
     (include_str!("django-redis-incr.lua"), Script::AddToPresent),

@@ -1,7 +1,7 @@
-//! Recognizes the text of a script, and its SHA-1 after that.
+//! Recognizes a script by its text, and caches the SHA-1 of that text for `EVALSHA`.
 //!
-//! Invariants: two texts are the same script if they differ only in white space, semicolons, quotes and case; only
-//! recognized texts are remembered, and never more than [`MAX_LOADED`].
+//! Invariants: two texts are the same script if they differ only in white space, semicolons, quotes and case. Only
+//! recognized texts are cached, and at most [`MAX_LOADED`].
 
 use std::collections::HashMap;
 use std::sync::{LazyLock, PoisonError, RwLock};
@@ -13,7 +13,7 @@ use super::known::{KNOWN, Script};
 
 /// The longest text that can be a known script, in bytes.
 const MAX_SCRIPT_BYTES: usize = 4096;
-/// Maximum number of remembered texts. Only their SHA-1 and meaning are stored.
+/// Maximum number of cached texts. Only the SHA-1 and the [`Script`] are stored.
 const MAX_LOADED: usize = 1024;
 
 /// The scripts by SHA-1.
@@ -28,7 +28,7 @@ pub(super) fn by_digest(digest: &[u8]) -> Option<Script> {
     LOADED.read().unwrap_or_else(PoisonError::into_inner).get(&lower(digest)).copied()
 }
 
-/// Recognizes a text, and remembers its SHA-1, which is returned too.
+/// Recognizes a text and caches its SHA-1. Returns the SHA-1 and the script.
 pub(super) fn load(text: &[u8]) -> Option<(String, Script)> {
     if text.len() > MAX_SCRIPT_BYTES {
         return None;
@@ -37,20 +37,20 @@ pub(super) fn load(text: &[u8]) -> Option<(String, Script)> {
     if let Some(script) = by_digest(digest.as_bytes()) {
         return Some((digest, script));
     }
-    let (_, script) = KNOWN.iter().find(|(known, _)| symbols(known.as_bytes()).eq(symbols(text)))?;
+    let (_, script) = KNOWN.iter().find(|(known, _)| normalized(known.as_bytes()).eq(normalized(text)))?;
     let mut loaded = LOADED.write().unwrap_or_else(PoisonError::into_inner);
     if loaded.len() >= MAX_LOADED {
-        // Clients send a forgotten text again.
+        // A client whose text is evicted gets `NOSCRIPT`, and sends the text again.
         *loaded = of_libraries();
     }
     loaded.insert(digest.clone(), *script);
     Some((digest, *script))
 }
 
-/// What two texts of the same script have in common.
-fn symbols(text: &[u8]) -> impl Iterator<Item = u8> {
-    let symbols = text.iter().filter(|byte| !byte.is_ascii_whitespace() && **byte != b';');
-    symbols.map(|byte| if *byte == b'\'' { b'"' } else { byte.to_ascii_lowercase() })
+/// Normalizes white space, semicolons, quotes and case.
+fn normalized(text: &[u8]) -> impl Iterator<Item = u8> {
+    let normalized = text.iter().filter(|byte| !byte.is_ascii_whitespace() && **byte != b';');
+    normalized.map(|byte| if *byte == b'\'' { b'"' } else { byte.to_ascii_lowercase() })
 }
 
 fn sha1(text: &[u8]) -> String {
@@ -61,9 +61,9 @@ fn sha1(text: &[u8]) -> String {
 mod tests {
     use super::*;
 
-    // One test, because other tests of the limit would forget these texts.
+    // A single test, because the cache is global: a separate test of the limit would evict these texts.
     #[test]
-    fn copies_of_a_script_are_recognized_and_a_limited_number_is_remembered() {
+    fn reformatted_scripts_are_recognized_and_the_cache_is_bounded() {
         for (text, script) in [
             (
                 "if redis.call('GET',KEYS[1])==ARGV[1] then\n\treturn redis.call('DEL',KEYS[1])\nend\nreturn 0;",
