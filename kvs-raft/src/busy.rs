@@ -1,5 +1,5 @@
-//! `BusyKeys`: the keys that have writes in progress. A read of such a key goes through the log, behind these writes, so that
-//! a client that sends several requests at once reads its own writes.
+//! `BusyKeys`: the keys that have writes in progress. A read of such a key goes through the log, behind these writes,
+//! so a client that pipelines requests reads its own writes.
 
 use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::Arc;
@@ -7,26 +7,27 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use kvs_engine::Operation;
 
-/// Keys share this many counters by their hash. A read of an idle key that shares one with a busy key only takes longer.
+/// Number of counters, which keys share by their hash. A collision only makes the read of an idle key slower.
 const COUNTERS: u16 = 4096;
-/// The counter of operations with several keys, which hold back every read.
-const WIDE: usize = COUNTERS as usize;
+/// The index of the counter for multi-key operations. While such an operation is in progress, every key is busy.
+const MULTI_KEY: usize = COUNTERS as usize;
 
-/// Added to a counter for each write. Its upper half counts all writes, and its lower half those in progress.
+/// Added to a counter for each write. The upper half of a counter counts all writes, and the lower half counts the
+/// operations in progress.
 const ONE_WRITE: u64 = (1 << 32) + 1;
 
-/// Counts writes. Its copies share the counters.
+/// Counts writes by key. Clones share the counters.
 #[derive(Debug, Clone)]
 pub(crate) struct BusyKeys(Arc<[AtomicU64]>);
 
 impl Default for BusyKeys {
     fn default() -> Self {
-        Self((0..=WIDE).map(|_| AtomicU64::new(0)).collect())
+        Self((0..=MULTI_KEY).map(|_| AtomicU64::new(0)).collect())
     }
 }
 
 impl BusyKeys {
-    /// Counts an operation until the result is dropped.
+    /// Marks an operation as in progress until the returned guard is dropped.
     pub(crate) fn begin(&self, operation: &Operation) -> Write {
         let counter = match operation {
             Operation::Set { key, .. }
@@ -35,9 +36,9 @@ impl BusyKeys {
             | Operation::Take { key }
             | Operation::Update { key, .. }
             | Operation::Get { key } => counter_of(key),
-            Operation::Batch(_) | Operation::Transaction { .. } => WIDE,
+            Operation::Batch(_) | Operation::Transaction { .. } => MULTI_KEY,
         };
-        // A read in the queue holds back later reads, but changes no value.
+        // A queued read makes its key busy, but does not count as a write.
         let count = if matches!(operation, Operation::Get { .. }) { 1 } else { ONE_WRITE };
         self.0[counter].fetch_add(count, Ordering::AcqRel);
         Write { keys: self.clone(), counter }
@@ -54,11 +55,11 @@ impl BusyKeys {
     }
 
     fn counters(&self, key: &[u8]) -> [u64; 2] {
-        [counter_of(key), WIDE].map(|counter| self.0[counter].load(Ordering::Acquire))
+        [counter_of(key), MULTI_KEY].map(|counter| self.0[counter].load(Ordering::Acquire))
     }
 }
 
-/// A write in progress.
+/// The guard of an operation in progress.
 #[derive(Debug)]
 pub(crate) struct Write {
     keys: BusyKeys,
@@ -74,5 +75,5 @@ impl Drop for Write {
 fn counter_of(key: &[u8]) -> usize {
     let mut hasher = DefaultHasher::new();
     hasher.write(key);
-    usize::try_from(hasher.finish() % u64::from(COUNTERS)).expect("it is below the number of counters")
+    usize::try_from(hasher.finish() % u64::from(COUNTERS)).expect("the remainder is below COUNTERS")
 }

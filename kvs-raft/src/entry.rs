@@ -1,5 +1,5 @@
-//! The lines of a member's log: `{"term":3,"write":{…}}`, `{"term":3,"members":{…}}`, or `{"term":3}` for the entry with
-//! which a leader begins. The index of an entry is its sequence in the log, minus one.
+//! The format of the Raft log: one line for each entry. A line is `{"term":3,"write":{…}}`, `{"term":3,"members":{…}}`,
+//! or `{"term":3}` for the first entry of a leader. The index of an entry is its sequence in the log, minus one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -18,12 +18,13 @@ struct Line {
     members: Option<Members>,
 }
 
-/// The members of a group, as they are stored.
+/// The stored form of a group's membership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Members {
-    /// The voters. Two sets while the members change: a decision then needs a majority of both.
+    /// The voters. During a membership change (joint consensus) there are two sets, and a decision needs a majority of
+    /// both.
     voters: Vec<BTreeSet<u64>>,
-    /// The address of each member, also of those that do not vote.
+    /// The address of each member, including learners.
     addresses: BTreeMap<u64, String>,
 }
 
@@ -55,7 +56,7 @@ pub(crate) fn encode(entry: &Entry) -> Vec<u8> {
 }
 
 /// # Errors
-/// `InvalidData` if the line has another form.
+/// `InvalidData` if the line is not a valid entry.
 pub(crate) fn decode(index: u64, line: &[u8]) -> io::Result<Entry> {
     let Line { term, write, members } = serde_json::from_slice(line)?;
     let payload = match (write, members) {

@@ -1,6 +1,8 @@
-//! Founds the group: the member that has data, or else the first one, begins alone. It then adds the others.
+//! Founds (bootstraps) the group. The founder is the member that has data, or the first member if no member has data.
+//! It starts as the only voter, and then adds the other members.
 //!
-//! Invariant: a group is founded only when every configured member responds, has the same list, and belongs to no group.
+//! Invariant: a group is founded only when every configured member responds, has the same list, and belongs to no
+//! group.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,13 +15,13 @@ use crate::machine;
 use crate::node::Node;
 use crate::store::GROUP;
 
-/// Founds the group if that is the task of this member. The error says what a user must change first.
+/// Founds the group if this member is the founder. The error tells the user what to fix.
 pub(crate) async fn found(node: &Node) -> Result<(), String> {
     let mut with_data = Vec::new();
     for address in &node.own.members {
-        let hello = node.ask(address).await?;
+        let hello = node.request_hello(address).await?;
         if hello.has_group {
-            // Its leader adds this member, unless that group has lost most of its members.
+            // The leader of that group will add this member, unless the group has lost its majority.
             if node.hello().has_data {
                 return Err(format!("{address} belongs to another group; if that is lost, empty its data directory"));
             }
@@ -39,17 +41,17 @@ pub(crate) async fn found(node: &Node) -> Result<(), String> {
     if with_data.is_empty() && node.own.is_founded {
         let advice =
             "restore a backup; for an empty store, recreate the KvsStore, or remove the setting replication.founded";
-        node.own.home.fail(Error::io("all members have lost their data", io::Error::other(advice)));
+        node.own.local.fail(Error::io("all members have lost their data", io::Error::other(advice)));
         return Ok(());
     }
-    begin_alone(node).await.map_err(|error| format!("can't found the group: {error}"))
+    found_as_only_voter(node).await.map_err(|error| format!("can't found the group: {error}"))
 }
 
-async fn begin_alone(node: &Node) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    let facts = node.own.home.facts();
-    let store = node.front.store.get();
-    store.set(GROUP, GroupId::new(facts.former_group.as_ref()).0)?;
+async fn found_as_only_voter(node: &Node) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+    let metadata = node.own.local.metadata();
+    let store = node.frontend.store.get();
+    store.set(GROUP, GroupId::new(metadata.former_group.as_ref()).0)?;
     // Fsync first, so that a power failure can't bring back the log position of a former group.
     machine::sync_store(&store)?;
-    Ok(node.raft.initialize(BTreeMap::from([(facts.node, BasicNode::new(&node.own.address))])).await?)
+    Ok(node.raft.initialize(BTreeMap::from([(metadata.node, BasicNode::new(&node.own.address))])).await?)
 }

@@ -1,4 +1,4 @@
-//! `Front`: how the threads of clients submit operations.
+//! `Frontend`: the entry point through which client threads submit operations to the Raft thread.
 
 use std::sync::Arc;
 
@@ -7,46 +7,47 @@ use kvs_engine::{Completion, Error, KvStore, KvsEngine as _, Mutation, Operation
 use openraft::RaftMetrics;
 use tokio::sync::Notify;
 
-use crate::leading::Leading;
+use crate::leadership::Leadership;
 use crate::queue::{Queue, Read};
 use crate::state::POSITION;
 use crate::status::votes;
 use crate::store::CurrentStore;
 use crate::types::Types;
 
-/// What the threads of clients share with the thread of the replication.
-pub(crate) struct Front {
+/// The state that client threads share with the Raft thread.
+pub(crate) struct Frontend {
     pub(crate) store: Arc<CurrentStore>,
     pub(crate) log: FramedLog,
     pub(crate) queue: Arc<Queue>,
-    pub(crate) leading: Arc<Leading>,
-    /// Asks the member to stop.
+    pub(crate) leadership: Arc<Leadership>,
+    /// Signals the member to stop.
     pub(crate) stop: Notify,
-    /// Each read holds a copy until it is confirmed.
+    /// Counts the unconfirmed reads: each of them holds a clone.
     unconfirmed: Arc<()>,
 }
 
-impl Front {
+impl Frontend {
     pub(crate) fn new(store: Arc<CurrentStore>, log: FramedLog, queue: Arc<Queue>) -> Self {
-        Self { store, log, queue, leading: Arc::default(), stop: Notify::new(), unconfirmed: Arc::default() }
+        Self { store, log, queue, leadership: Arc::default(), stop: Notify::new(), unconfirmed: Arc::default() }
     }
 
-    /// Reads a value from the store if this member leads and no write of the key is in progress. Puts all other operations
-    /// into the queue, and reads of the position too, because every write changes it. On a full disk, the leader refuses operations that need more space.
+    /// Submits an operation. The leader reads a key directly from its store if no write of the key is in progress. All
+    /// other operations are queued. A read of `POSITION` is always queued, because every write changes that key. If its
+    /// disk is full, the leader refuses operations that need more space.
     pub(crate) fn enqueue(self: &Arc<Self>, operation: Operation, completion: Completion) {
-        if self.store.home.failure().is_some() {
+        if self.store.local.failure().is_some() {
             return completion.complete(Err(Error::NoLeader));
         }
         let store = self.store.get();
-        let Some(term) = self.leading.term() else { return self.queue.push(&operation, 0, completion) };
+        let Some(term) = self.leadership.term() else { return self.queue.push(&operation, 0, completion) };
         if let Operation::Get { key } = &operation
             && key != POSITION
-            && self.leading.reads_in(term)
+            && self.leadership.reads_in(term)
             && self.queue.busy.is_idle(key)
         {
             let writes = self.queue.busy.writes_so_far(key);
-            let (front, key, unconfirmed) = (Arc::clone(self), key.clone(), Arc::clone(&self.unconfirmed));
-            let read = move |result| front.has_read(Read { term, key, writes, result, completion, unconfirmed });
+            let (frontend, key, unconfirmed) = (Arc::clone(self), key.clone(), Arc::clone(&self.unconfirmed));
+            let read = move |result| frontend.has_read(Read { term, key, writes, result, completion, unconfirmed });
             return store.submit(operation, Completion::call(read));
         }
         if !frees_space(&operation) && !self.has_space() {
@@ -57,8 +58,8 @@ impl Front {
 
     fn has_read(&self, read: Read) {
         if let Err(error @ Error::Corruption { .. }) = read.result {
-            // This member ends, and the next leader has the value.
-            self.store.home.fail(error);
+            // This member exits. The client can retry on the next leader, which has an intact value.
+            self.store.local.fail(error);
             return read.completion.complete(Err(Error::NoLeader));
         }
         self.queue.push_read(read);
@@ -73,15 +74,15 @@ impl Front {
         !self.store.get().is_read_only() && !self.log.is_read_only()
     }
 
-    /// Whether this member has caught up, takes part in decisions and has not failed.
+    /// Whether this member has caught up, is a voter and has not failed.
     pub(crate) fn is_ready(&self, metrics: &RaftMetrics<Types>) -> bool {
         let is_voter = votes(metrics.membership_config.membership(), metrics.id);
-        is_voter && self.leading.has_joined() && self.store.home.failure().is_none()
+        is_voter && self.leadership.has_joined() && self.store.local.failure().is_none()
     }
 
-    /// Whether this member leads and serves.
-    pub(crate) fn takes_operations(&self) -> bool {
-        self.leading.term().is_some() && !self.queue.is_closed() && self.store.home.failure().is_none()
+    /// Whether this member is the leader and accepts operations.
+    pub(crate) fn accepts_operations(&self) -> bool {
+        self.leadership.term().is_some() && !self.queue.is_closed() && self.store.local.failure().is_none()
     }
 }
 
@@ -93,7 +94,7 @@ fn frees_space(operation: &Operation) -> bool {
     }
 }
 
-/// The size of the values that an operation may read or write again, although it does not contain them.
+/// The size of the stored values that an operation may read or rewrite, in bytes.
 fn read_bytes(store: &KvStore, operation: &Operation) -> usize {
     match operation {
         Operation::Set { .. } | Operation::Remove { .. } | Operation::Batch(_) => 0,

@@ -1,11 +1,11 @@
-//! `GroupId`: the name of a group, by which members with the data of different groups never work together.
+//! `GroupId`: identifies a group, so that members with the data of different groups never form one group.
 
 use serde::{Deserialize, Serialize};
 
 use crate::machine::random;
 
-/// A random number for each founding, with spaces between them: a group that begins with `recover` adds one to the name of
-/// the group that it replaces.
+/// One random number for each founding, separated by spaces. A group that is founded by `recover` appends a number to
+/// the id of the group that it replaces.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GroupId(pub(crate) String);
 
@@ -14,7 +14,7 @@ impl GroupId {
         Self(replaced.map_or_else(|| random().to_string(), |Self(replaced)| format!("{replaced} {}", random())))
     }
 
-    /// Whether this group began with `recover` on a member of the other one.
+    /// Whether this group was founded by `recover` on a member of `other`.
     pub(crate) fn replaces(&self, other: &Self) -> bool {
         self.0.strip_prefix(&other.0).is_some_and(|rest| rest.starts_with(' '))
     }

@@ -1,5 +1,5 @@
-//! Lets another member lead when the leader stops or its disk is full. Writes then pause for a few milliseconds instead of
-//! an election.
+//! Transfers leadership when the leader stops or its disk is full. Writes then pause for a few milliseconds instead of
+//! waiting for an election.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,17 +12,17 @@ use crate::tasks::{sleep, timeout};
 
 /// How often a leader checks its disk.
 const SPACE_CHECK: Duration = Duration::from_millis(200);
-/// How long a leader that stops waits for the next one, and for the operations that it has begun.
-const PATIENCE: Duration = Duration::from_secs(2);
-/// How long a former leader keeps refusing the operations of other members. They send refused operations to the next leader,
-/// while a closed connection would leave the outcome unknown.
+/// How long a stopping leader waits for its successor and for the operations in progress.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a former leader stays connected to refuse forwarded operations. Members resend a refused operation to the
+/// new leader, whereas a closed connection would leave the outcome unknown.
 const LINGER: Duration = Duration::from_millis(100);
 
-/// Runs until the member stops.
+/// Transfers leadership whenever this member is the leader and its disk is full. Runs until the member stops.
 pub(crate) async fn when_full(node: Arc<Node>) {
     loop {
         sleep(SPACE_CHECK).await;
-        if node.front.leading.term().is_none() || node.front.has_space() {
+        if node.frontend.leadership.term().is_none() || node.frontend.has_space() {
             continue;
         }
         let Some(next) = successor(&node).await else { continue };
@@ -33,7 +33,7 @@ pub(crate) async fn when_full(node: Arc<Node>) {
     }
 }
 
-/// Hands over if this member leads, and completes the operations that other members have forwarded.
+/// Transfers leadership if this member is the leader, and completes the operations that other members have forwarded.
 pub(crate) async fn before_stop(node: &Node) {
     let handed_over = async {
         let next = successor(node).await?;
@@ -47,19 +47,20 @@ pub(crate) async fn before_stop(node: &Node) {
         }
         Some(())
     };
-    if timeout(PATIENCE, handed_over).await.is_err() {
+    if timeout(TIMEOUT, handed_over).await.is_err() {
         tracing::warn!("no other member took over in time");
     }
 }
 
-/// Selects a voter that responds, has caught up and has space. Members that stay in the group come first.
+/// Selects a voter that responds, has caught up and has disk space. Prefers voters that stay in the group.
 async fn successor(node: &Node) -> Option<u64> {
     let metrics = node.raft.metrics().borrow_watched().clone();
     let members = metrics.membership_config.membership();
     let voters = members.voter_ids().filter(|voter| *voter != metrics.id && has_caught_up(&metrics, *voter));
     let asked = voters.map(|voter| async move {
         let address = &members.get_node(&voter)?.addr;
-        let hello = node.own.ask(address).await.ok().filter(|hello| hello.node == voter && hello.has_space)?;
+        let hello =
+            node.own.request_hello(address).await.ok().filter(|hello| hello.node == voter && hello.has_space)?;
         Some((hello.members.contains(address), voter))
     });
     join_all(asked).await.into_iter().flatten().max().map(|(_, voter)| voter)

@@ -1,8 +1,8 @@
-//! `Leading`: whether this member may answer reads from its own store.
+//! `Leadership`: tracks whether this member is the leader, and so may serve reads from its own store.
 //!
-//! A leader has every acknowledged write in its store once it has applied the first entry of its own term. A read takes
-//! the value first and then makes sure that the member still leads the same term: so no other member can have accepted a
-//! newer write before the value was taken.
+//! A leader has every acknowledged write in its store once it has applied the first entry of its own term. A read
+//! fetches the value first, and then confirms that the member is still the leader of that term. The confirmation proves
+//! that no other leader accepted a newer write before the value was fetched.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -11,42 +11,43 @@ use openraft::Instant as _;
 use crate::tasks::Instant;
 
 /// A member has caught up if it lacks at most this many entries.
-pub(crate) const LAG: u64 = 100;
-/// How long a leader may be silent before it counts as lost, in milliseconds. It sends a heartbeat every 60 ms.
-const SILENCE_MS: u64 = 1000;
+pub(crate) const MAX_LAG_ENTRIES: u64 = 100;
+/// Time without a message after which the leader counts as lost, in milliseconds. A leader sends a heartbeat every 60
+/// ms.
+const HEARTBEAT_TIMEOUT_MS: u64 = 1000;
 
-/// The term that this member leads.
+/// The leadership of this member and its progress in the log, for client threads.
 #[derive(Debug)]
-pub(crate) struct Leading {
-    /// The term that this member was elected for; 0 if it does not lead.
+pub(crate) struct Leadership {
+    /// The term in which this member was elected; 0 if it is not the leader.
     elected: AtomicU64,
-    /// The last term in which it began to hand over.
+    /// The last term in which this member began to transfer leadership.
     handed_over: AtomicU64,
-    /// The term of the last entry that it applied, and its index.
+    /// The term and the index of the last applied entry.
     applied: AtomicU64,
     index: AtomicU64,
-    /// When the leader was last heard, in milliseconds after `began`; 0 if never.
-    heard: AtomicU64,
+    /// When the last message of the leader arrived, in milliseconds after `began`; 0 if none has arrived.
+    last_heartbeat: AtomicU64,
     has_joined: AtomicBool,
     began: Instant,
 }
 
-impl Default for Leading {
+impl Default for Leadership {
     fn default() -> Self {
         Self {
             elected: AtomicU64::new(0),
             handed_over: AtomicU64::new(0),
             applied: AtomicU64::new(0),
             index: AtomicU64::new(0),
-            heard: AtomicU64::new(0),
+            last_heartbeat: AtomicU64::new(0),
             has_joined: AtomicBool::new(false),
             began: Instant::now(),
         }
     }
 }
 
-impl Leading {
-    /// Reports the last entry that this member applied.
+impl Leadership {
+    /// Records the last entry that this member applied.
     pub(crate) fn applied(&self, term: u64, index: u64) {
         self.index.store(index, Ordering::Release);
         self.applied.store(term, Ordering::Release);
@@ -61,10 +62,10 @@ impl Leading {
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX).max(1)
     }
 
-    /// Reports a message of the leader, with the index of the last entry that it has committed.
-    pub(crate) fn heard(&self, committed: u64) {
-        self.heard.store(self.now(), Ordering::Relaxed);
-        self.has_joined.fetch_or(self.index() + LAG >= committed, Ordering::Relaxed);
+    /// Records a message from the leader, with the leader's commit index.
+    pub(crate) fn record_heartbeat(&self, committed: u64) {
+        self.last_heartbeat.store(self.now(), Ordering::Relaxed);
+        self.has_joined.fetch_or(self.index() + MAX_LAG_ENTRIES >= committed, Ordering::Relaxed);
     }
 
     /// Whether the member has caught up with its group at some time after its start.
@@ -72,32 +73,33 @@ impl Leading {
         self.has_joined.load(Ordering::Relaxed)
     }
 
-    /// Whether the leader was heard a moment ago.
-    pub(crate) fn hears_leader(&self) -> bool {
-        let heard = self.heard.load(Ordering::Relaxed);
-        heard > 0 && self.now() - heard < SILENCE_MS
+    /// Whether a message from the leader arrived within `HEARTBEAT_TIMEOUT_MS`.
+    pub(crate) fn has_recent_heartbeat(&self) -> bool {
+        let last_heartbeat = self.last_heartbeat.load(Ordering::Relaxed);
+        last_heartbeat > 0 && self.now() - last_heartbeat < HEARTBEAT_TIMEOUT_MS
     }
 
-    /// Reports the term that this member leads, or `None` if another one does.
+    /// Records the term in which this member is the leader; `None` if it is not the leader.
     pub(crate) fn elected(&self, term: Option<u64>) {
         if term.is_some() {
-            self.heard(0);
+            self.record_heartbeat(0);
         }
         self.elected.store(term.unwrap_or(0), Ordering::Release);
     }
 
-    /// The term that this member leads, once it has applied an entry of that term.
+    /// The term in which this member is the leader; `None` until it has applied an entry of that term.
     pub(crate) fn term(&self) -> Option<u64> {
         let elected = self.elected.load(Ordering::Acquire);
         (elected != 0 && self.applied.load(Ordering::Acquire) == elected).then_some(elected)
     }
 
-    /// Sends all further reads of this term through the log. After a hand-over, they could not be confirmed.
+    /// Sends all further reads of this term through the log, because direct reads can't be confirmed after a leadership
+    /// transfer.
     pub(crate) fn end_reads(&self) {
         self.handed_over.store(self.elected.load(Ordering::Acquire), Ordering::Release);
     }
 
-    /// Whether reads of this term may use the store.
+    /// Whether reads in this term may access the store directly.
     pub(crate) fn reads_in(&self, term: u64) -> bool {
         self.handed_over.load(Ordering::Acquire) != term
     }
@@ -110,12 +112,12 @@ mod tests {
 
     #[test]
     fn a_member_has_joined_only_when_it_has_caught_up() {
-        let leading = |applied: u64| {
-            let leading = Leading::default();
-            leading.applied(1, applied);
-            leading.heard(5_000);
-            (leading.hears_leader(), leading.has_joined())
+        let leadership = |applied: u64| {
+            let leadership = Leadership::default();
+            leadership.applied(1, applied);
+            leadership.record_heartbeat(5_000);
+            (leadership.has_recent_heartbeat(), leadership.has_joined())
         };
-        assert_eq!(simulate(0, async { [10, 4_990].map(leading) }), [(true, false), (true, true)]);
+        assert_eq!(simulate(0, async { [10, 4_990].map(leadership) }), [(true, false), (true, true)]);
     }
 }

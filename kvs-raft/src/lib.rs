@@ -1,21 +1,21 @@
 //! Replication: a store whose members keep the same data, so that it survives the loss of any one of them.
 //!
-//! [`ReplicatedStore`] is an engine like any other. Every member takes every request, and passes it to the leader. The leader
-//! appends it to the log of all members; when most of them have it on their disks, each member applies it to its own
-//! [`KvStore`](kvs_engine::KvStore).
+//! [`ReplicatedStore`] implements the engine interface. Every member accepts every request, and forwards it to the
+//! leader. The leader appends the request to the log of all members. When a majority has fsynced the entry, each member
+//! applies it to its own [`KvStore`](kvs_engine::KvStore).
 //!
-//! openraft implements the protocol. No other crate of this project names its types.
+//! openraft implements the Raft protocol. No other crate of this project uses openraft's types.
 
-mod answer;
 mod busy;
 mod entry;
 mod founding;
-mod front;
+mod frontend;
 mod group_id;
 mod hand_over;
-mod home;
-mod leading;
+mod leadership;
+mod local_state;
 mod log;
+mod log_compaction;
 #[cfg_attr(test, path = "simulation/machine.rs")]
 mod machine;
 mod member;
@@ -27,7 +27,6 @@ mod rebuild;
 mod recover;
 mod replicated;
 mod run;
-mod shortening;
 #[cfg(test)]
 mod simulation;
 mod snapshot;
@@ -36,6 +35,7 @@ mod status;
 mod store;
 mod tasks;
 mod types;
+mod wire_result;
 
 pub use member::Group;
 pub use recover::leave_at_next_start;

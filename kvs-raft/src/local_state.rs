@@ -1,4 +1,4 @@
-//! `Home`: the small file with the number of a member and its vote, and the reason why the member must end.
+//! `LocalState`: the member's own state: the file `member.json` with its node id and its vote, and its fatal error.
 //!
 //! Invariant: a vote is durable before it is sent to another member.
 
@@ -15,23 +15,23 @@ use crate::group_id::GroupId;
 use crate::machine::random;
 use crate::types::{LogId, Vote};
 
-/// The directory of the replication in the data directory.
-pub(crate) const FOLDER: &str = "raft";
+/// The subdirectory of the data directory that has the replication's files.
+pub(crate) const DIRECTORY: &str = "raft";
 pub(crate) const NAME: &str = "member.json";
 
-/// The content of the file.
+/// The content of `member.json`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Facts {
-    /// The number of the member. It belongs to the data: an empty directory gets a new one.
+pub(crate) struct Metadata {
+    /// The node id. It belongs to the data directory: a member with an empty directory gets a new id.
     pub(crate) node: u64,
-    /// The directory of the store, after a snapshot has replaced the first one.
+    /// The directory of the store, if a snapshot has replaced the original store.
     pub(crate) store: Option<String>,
     vote: Option<StoredVote>,
     /// The last entry that was removed from the log: its term and its index.
     purged: Option<(u64, u64)>,
-    /// Whether the next start is to replace the data by a copy from the leader. A start does not read enough to find damage
-    /// again.
+    /// Whether the next start must replace the data with a snapshot from the leader. This flag is stored, because a
+    /// start does not read enough data to detect the damage again.
     #[serde(default)]
     pub(crate) needs_rebuild: bool,
     /// The group that the member left with `recover`.
@@ -42,11 +42,11 @@ pub(crate) struct Facts {
 struct StoredVote {
     term: u64,
     node: u64,
-    /// Whether that member won the election.
+    /// Whether `node` won the election.
     won: bool,
 }
 
-impl Facts {
+impl Metadata {
     pub(crate) fn vote(&self) -> Option<Vote> {
         let StoredVote { term, node, won } = self.vote?;
         Some(if won { Vote::new_committed(term, node) } else { Vote::new(term, node) })
@@ -66,79 +66,80 @@ impl Facts {
     }
 }
 
-/// The file, and its content.
+/// The content of `member.json`, and the fatal error of the member.
 #[derive(Debug)]
-pub(crate) struct Home {
-    folder: PathBuf,
-    facts: Mutex<Facts>,
+pub(crate) struct LocalState {
+    directory: PathBuf,
+    metadata: Mutex<Metadata>,
     failure: OnceLock<Error>,
 }
 
-impl Home {
-    /// Reads the file, or begins a new one with a new number.
+impl LocalState {
+    /// Reads the file, or creates it with a new node id.
     ///
     /// # Errors
     /// I/O errors, and `InvalidData` if the file is damaged.
-    pub(crate) fn open(folder: PathBuf) -> io::Result<Self> {
-        let path = folder.join(NAME);
-        let facts = match fs::read(&path) {
+    pub(crate) fn open(directory: PathBuf) -> io::Result<Self> {
+        let path = directory.join(NAME);
+        let metadata = match fs::read(&path) {
             Ok(bytes) => serde_json::from_slice(&bytes)
                 .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, format!("{}: {error}", path.display())))?,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Facts { node: random(), ..Facts::default() },
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Metadata { node: random(), ..Metadata::default() },
             Err(error) => return Err(error),
         };
-        let home = Self { folder, facts: Mutex::new(facts), failure: OnceLock::new() };
-        home.change(|_| ())?;
-        Ok(home)
+        let local = Self { directory, metadata: Mutex::new(metadata), failure: OnceLock::new() };
+        local.change(|_| ())?;
+        Ok(local)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Facts> {
-        self.facts.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Metadata> {
+        self.metadata.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn facts(&self) -> Facts {
+    pub(crate) fn metadata(&self) -> Metadata {
         self.lock().clone()
     }
 
-    /// The free space on the disk; a disk that can't be asked counts as large.
+    /// The free space on the disk; `u64::MAX` if the query fails.
     pub(crate) fn free_bytes(&self) -> u64 {
-        RealStorage::create(&self.folder).map_or(u64::MAX, |disk| disk.free_bytes())
+        RealStorage::create(&self.directory).map_or(u64::MAX, |disk| disk.free_bytes())
     }
 
-    /// Leaves the group with the store in this directory. The member takes a new number, so that members of the old group
-    /// can't mistake it.
+    /// Leaves the group, and selects `store` as the directory of the store. The member gets a new node id, so that the
+    /// old group can't mistake it for its former member.
     ///
     /// # Errors
     /// As [`change`](Self::change).
     pub(crate) fn leave_group(&self, store: Option<String>, former_group: Option<GroupId>) -> io::Result<()> {
-        self.change(|facts| *facts = Facts { node: random(), store, former_group, ..Facts::default() })
+        self.change(|metadata| *metadata = Metadata { node: random(), store, former_group, ..Metadata::default() })
     }
 
-    /// Why the member refuses all operations. Its process must end.
+    /// The fatal error, after which the member refuses all operations and its process must exit.
     pub(crate) fn failure(&self) -> Option<&Error> {
         self.failure.get()
     }
 
-    /// Makes the member refuse all operations. Damage is recorded for the next start.
+    /// Sets the fatal error. If the error is corruption, also requests a rebuild.
     pub(crate) fn fail(&self, error: Error) {
         if matches!(error, Error::Corruption { .. }) {
-            self.ask_for_rebuild();
+            self.request_rebuild();
         }
         let _ = self.failure.set(error);
     }
 
-    /// Lets the next start replace the data, if the other members have all of it.
-    pub(crate) fn ask_for_rebuild(&self) {
-        if self.facts().needs_rebuild {
+    /// Requests that the next start replaces the data, provided that the other members have a majority.
+    pub(crate) fn request_rebuild(&self) {
+        if self.metadata().needs_rebuild {
             return;
         }
-        match self.change(|facts| facts.needs_rebuild = true) {
+        match self.change(|metadata| metadata.needs_rebuild = true) {
             Ok(()) => tracing::error!("this member needs a new copy of the store; it gets one after a restart"),
             Err(error) => tracing::error!(%error, "can't record that this member needs a new copy of the store"),
         }
     }
 
-    /// Returns the result of reading the store or the log, and [fails](Self::fail) if it reports damage.
+    /// Passes on the result of a read from the store or the log. Calls [`fail`](Self::fail) if the result reports
+    /// corruption.
     pub(crate) fn checked<T>(&self, result: kvs_engine::Result<T>) -> kvs_engine::Result<T> {
         if let Err(error @ Error::Corruption { .. }) = &result {
             self.fail(error.clone());
@@ -146,21 +147,21 @@ impl Home {
         result
     }
 
-    /// Changes the facts durably.
+    /// Changes the metadata durably.
     ///
     /// # Errors
-    /// I/O errors; the facts in memory are unchanged.
-    pub(crate) fn change(&self, change: impl FnOnce(&mut Facts)) -> io::Result<()> {
-        let mut facts = self.lock();
-        let mut changed = facts.clone();
+    /// I/O errors; the metadata in memory is unchanged.
+    pub(crate) fn change(&self, change: impl FnOnce(&mut Metadata)) -> io::Result<()> {
+        let mut metadata = self.lock();
+        let mut changed = metadata.clone();
         change(&mut changed);
-        let new = self.folder.join(format!("{NAME}.new"));
+        let new = self.directory.join(format!("{NAME}.new"));
         let mut text = serde_json::to_vec(&changed)?;
         text.push(b'\n');
         write_file(&new, &text)?.sync_all()?;
-        fs::rename(&new, self.folder.join(NAME))?;
-        File::open(&self.folder)?.sync_all()?;
-        *facts = changed;
+        fs::rename(&new, self.directory.join(NAME))?;
+        File::open(&self.directory)?.sync_all()?;
+        *metadata = changed;
         Ok(())
     }
 }
@@ -170,14 +171,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_stores_its_number_and_its_vote() {
-        let folder = tempfile::tempdir().unwrap();
-        let home = Home::open(folder.path().to_owned()).unwrap();
+    fn the_node_id_the_vote_and_the_purge_position_survive_a_reopen() {
+        let directory = tempfile::tempdir().unwrap();
+        let local = LocalState::open(directory.path().to_owned()).unwrap();
         let vote = Vote::new_committed(7, 3);
-        home.change(|facts| facts.set_vote(&vote)).unwrap();
-        home.change(|facts| facts.set_purged(&LogId::new_term_index(6, 9))).unwrap();
-        let again = Home::open(folder.path().to_owned()).unwrap().facts();
-        assert_eq!(again, home.facts());
+        local.change(|metadata| metadata.set_vote(&vote)).unwrap();
+        local.change(|metadata| metadata.set_purged(&LogId::new_term_index(6, 9))).unwrap();
+        let again = LocalState::open(directory.path().to_owned()).unwrap().metadata();
+        assert_eq!(again, local.metadata());
         assert_eq!((again.vote(), again.purged()), (Some(vote), Some(LogId::new_term_index(6, 9))));
     }
 }

@@ -15,23 +15,23 @@ use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 
 use crate::entry;
-use crate::home::Home;
+use crate::local_state::LocalState;
 use crate::machine;
 use crate::tasks::sleep;
 use crate::types::{Entry, LogId, Types, Vote};
 
-/// The newest entries stay in memory up to this many bytes: members that keep up need no others.
+/// Size of the cache of the newest entries, in bytes. Followers that keep up are served from this cache alone.
 const RECENT_BYTES: usize = 4 * 1024 * 1024;
-/// The most bytes of entries that are read or sent together.
-const PART_BYTES: usize = 1024 * 1024;
-/// How long an append waits if the disk is full.
-const FULL_PAUSE: Duration = Duration::from_millis(200);
+/// Maximum size of the entries that are read or sent together, in bytes.
+const CHUNK_BYTES: usize = 1024 * 1024;
+/// Time between two attempts to append while the disk is full.
+const DISK_FULL_RETRY: Duration = Duration::from_millis(200);
 
-/// The log. Its copies share everything.
+/// The Raft log. Clones share the same log.
 #[derive(Clone)]
 pub(crate) struct RaftLog {
     log: FramedLog,
-    home: Arc<Home>,
+    local: Arc<LocalState>,
     recent: Arc<Mutex<Recent>>,
 }
 
@@ -56,7 +56,7 @@ impl Recent {
         }
     }
 
-    /// Some entries from `start` on, or `None` if the first of them is not here.
+    /// One chunk of the entries in `start..end`; `None` if the first entry is not cached.
     fn read(&self, start: u64, end: u64) -> Option<Vec<Entry>> {
         let first = self.entries.front()?.log_id.index();
         let skipped = usize::try_from(start.checked_sub(first)?).ok()?;
@@ -64,7 +64,7 @@ impl Recent {
         let fits = |entry: &&Entry| {
             let is_first = bytes == 0;
             bytes += bytes_of(entry);
-            entry.log_id.index() < end && (is_first || bytes <= PART_BYTES)
+            entry.log_id.index() < end && (is_first || bytes <= CHUNK_BYTES)
         };
         let entries: Vec<Entry> = self.entries.iter().skip(skipped).take_while(fits).cloned().collect();
         (!entries.is_empty()).then_some(entries)
@@ -76,15 +76,15 @@ fn bytes_of(entry: &Entry) -> usize {
 }
 
 impl RaftLog {
-    pub(crate) fn new(log: FramedLog, home: Arc<Home>) -> Self {
-        Self { log, home, recent: Arc::default() }
+    pub(crate) fn new(log: FramedLog, local: Arc<LocalState>) -> Self {
+        Self { log, local, recent: Arc::default() }
     }
 
     fn recent(&self) -> MutexGuard<'_, Recent> {
         self.recent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Some entries from `start` on, at least one if `start` is below `end`.
+    /// One chunk of the entries in `start..end`. It has at least one entry unless the range is empty.
     fn read(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         if start >= end {
             return Ok(Vec::new());
@@ -93,12 +93,12 @@ impl RaftLog {
             return Ok(entries);
         }
         let records = usize::try_from(end - start).unwrap_or(usize::MAX);
-        let lines = self.log.read_appended(start + 1, ReadLimits { records, bytes: PART_BYTES });
-        let lines = self.home.checked(lines).map_err(io_error)?;
+        let lines = self.log.read_appended(start + 1, ReadLimits { records, bytes: CHUNK_BYTES });
+        let lines = self.local.checked(lines).map_err(io_error)?;
         lines.into_iter().map(|line| entry::decode(line.sequence - 1, &line.payload)).collect()
     }
 
-    /// Makes sure that the next line has the sequence of this index. An empty log can begin anywhere.
+    /// Ensures that the next line gets the sequence of this index. An empty log can begin at any index.
     fn begin_at(&self, index: u64) -> io::Result<()> {
         let (first, next) = (self.log.first_sequence(), self.log.last_sequence() + 1);
         if next == index + 1 {
@@ -111,7 +111,7 @@ impl RaftLog {
         self.log.purge_before(index + 1).map_err(io_error)
     }
 
-    /// The first index of a range that the log has, and the one after its last.
+    /// Limits a range to the entries in the log. Returns the first index and the exclusive end.
     fn ends_of(&self, range: &impl RangeBounds<u64>) -> (u64, u64) {
         let start = match range.start_bound() {
             Bound::Included(start) => *start,
@@ -123,16 +123,17 @@ impl RaftLog {
             Bound::Excluded(end) => *end,
             Bound::Unbounded => u64::MAX,
         };
-        // Some purged entries are still in the log, because it removes whole files.
-        let purged_end = self.home.facts().purged().map_or(0, |last| last.index() + 1);
+        // Some purged entries are still on disk, because the log deletes only whole files.
+        let purged_end = self.local.metadata().purged().map_or(0, |last| last.index() + 1);
         (start.max(purged_end).max(self.log.first_sequence() - 1), end.min(self.log.last_sequence()))
     }
 
-    /// Appends a line. Waits while the disk is full: the other members go on, and this one catches up.
+    /// Appends a line, and retries while the disk is full. The other members continue, and this member catches up
+    /// later.
     async fn append_line<T>(&self, append: impl Fn(&FramedLog) -> kvs_engine::Result<T>) -> io::Result<T> {
         loop {
             match append(&self.log) {
-                Err(Error::NoSpace | Error::TooManyFiles) => sleep(FULL_PAUSE).await,
+                Err(Error::NoSpace | Error::TooManyFiles) => sleep(DISK_FULL_RETRY).await,
                 result => return result.map_err(io_error),
             }
         }
@@ -142,7 +143,7 @@ impl RaftLog {
 /// The last entry of a log; `None` if it is empty, or can't be read.
 pub(crate) fn last_entry(log: &FramedLog) -> Option<LogId> {
     let sequence = log.last_sequence();
-    let lines = log.read_appended(sequence, ReadLimits { records: 1, bytes: PART_BYTES }).ok()?;
+    let lines = log.read_appended(sequence, ReadLimits { records: 1, bytes: CHUNK_BYTES }).ok()?;
     let line = lines.into_iter().find(|line| line.sequence == sequence)?;
     Some(entry::decode(sequence - 1, &line.payload).ok()?.log_id)
 }
@@ -159,31 +160,31 @@ impl RaftLogReader<Types> for RaftLog {
         let (mut start, end) = self.ends_of(&range);
         let mut entries = Vec::new();
         while start < end {
-            let part = self.read(start, end)?;
-            let Some(last) = part.last() else { break };
+            let chunk = self.read(start, end)?;
+            let Some(last) = chunk.last() else { break };
             start = last.log_id.index() + 1;
-            entries.extend(part);
+            entries.extend(chunk);
         }
         Ok(entries)
     }
 
-    /// Reads the entries part by part, because a member that starts may have to apply many.
+    /// Reads the entries in chunks, because a member may have to apply many entries at its start.
     async fn entries_stream<R>(&mut self, range: R) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
     where
         R: RangeBounds<u64> + Clone + std::fmt::Debug + OptionalSend,
     {
         let (start, end) = self.ends_of(&range);
         let log = self.clone();
-        let parts = stream::unfold(start, move |start| {
-            let part = log.read(start, end);
+        let chunks = stream::unfold(start, move |start| {
+            let chunk = log.read(start, end);
             async move {
-                match part {
-                    Ok(part) => part.last().map(|last| last.log_id.index() + 1).map(|next| (Ok(part), next)),
+                match chunk {
+                    Ok(chunk) => chunk.last().map(|last| last.log_id.index() + 1).map(|next| (Ok(chunk), next)),
                     Err(error) => Some((Err(error), end)),
                 }
             }
         });
-        parts.flat_map(|part| match part {
+        chunks.flat_map(|chunk| match chunk {
             Ok(entries) => stream::iter(entries.into_iter().map(Ok).collect::<Vec<_>>()),
             Err(error) => stream::iter(vec![Err(error)]),
         })
@@ -194,7 +195,7 @@ impl RaftLogReader<Types> for RaftLog {
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        Ok(self.home.facts().vote())
+        Ok(self.local.metadata().vote())
     }
 }
 
@@ -202,11 +203,11 @@ impl RaftLogStorage<Types> for RaftLog {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
-        let last_purged_log_id = self.home.facts().purged();
+        let last_purged_log_id = self.local.metadata().purged();
         if let Some(purged) = last_purged_log_id
             && self.log.last_sequence() < purged.index() + 1
         {
-            // The member died before it could remove the entries.
+            // The member crashed after it recorded the purge, and before it removed the entries.
             self.log.purge_before(purged.index() + 2).map_err(io_error)?;
         }
         let end = self.log.last_sequence();
@@ -223,7 +224,7 @@ impl RaftLogStorage<Types> for RaftLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        self.home.change(|facts| facts.set_vote(vote))
+        self.local.change(|metadata| metadata.set_vote(vote))
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
@@ -248,7 +249,7 @@ impl RaftLogStorage<Types> for RaftLog {
 
     async fn purge(&mut self, last: LogId) -> io::Result<()> {
         // Recorded first, so that a crash leaves no unexplained gap.
-        self.home.change(|facts| facts.set_purged(&last))?;
+        self.local.change(|metadata| metadata.set_purged(&last))?;
         self.log.purge_before(last.index() + 2).map_err(io_error)
     }
 }
@@ -262,7 +263,7 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::leading::Leading;
+    use crate::leadership::Leadership;
     use crate::state::State;
     use crate::store::CurrentStore;
 
@@ -270,18 +271,18 @@ mod tests {
 
     impl StoreBuilder<Types, RaftLog, State, TempDir> for Stores {
         async fn build(&self) -> Result<(TempDir, RaftLog, State), StorageError<Types>> {
-            let folder = tempfile::tempdir().unwrap();
-            let home = Arc::new(Home::open(folder.path().to_owned()).unwrap());
-            let log = FramedLog::open(folder.path().join("log"), LogOptions::default()).unwrap();
-            let data = folder.path().join("data");
-            let store = CurrentStore::open(&data, folder.path(), Options::default(), Arc::clone(&home)).unwrap();
-            let state = State::open(Arc::new(store), Arc::new(Leading::default())).unwrap();
-            Ok((folder, RaftLog::new(log, home), state))
+            let directory = tempfile::tempdir().unwrap();
+            let local = Arc::new(LocalState::open(directory.path().to_owned()).unwrap());
+            let log = FramedLog::open(directory.path().join("log"), LogOptions::default()).unwrap();
+            let data = directory.path().join("data");
+            let store = CurrentStore::open(&data, directory.path(), Options::default(), Arc::clone(&local)).unwrap();
+            let state = State::open(Arc::new(store), Arc::new(Leadership::default())).unwrap();
+            Ok((directory, RaftLog::new(log, local), state))
         }
     }
 
     #[test]
-    fn the_log_and_the_store_pass_the_tests_of_openraft() {
+    fn the_log_and_the_store_pass_the_storage_suite_of_openraft() {
         machine::simulate(0, Suite::test_all(Stores)).unwrap();
     }
 }

@@ -1,6 +1,7 @@
-//! Keeps the log short: entries that the store has on the disk need not stay there.
+//! Log compaction: purges the entries that the store has applied and fsynced.
 //!
-//! Each step removes the entries before the previous step. So a member that was away for a moment catches up from the log.
+//! Each compaction purges only the entries up to the previous compaction. A member with a short outage can therefore
+//! catch up from the log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,22 +11,23 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use crate::node::Node;
 use crate::tasks::sleep;
 
-/// How many bytes are appended to the log before it is shortened. It is at most twice as long.
+/// Number of bytes that are appended between two compactions. The log grows to at most twice this size.
 const LOG_BYTES: u64 = 128 * 1024 * 1024;
-/// The same, while a member gets a copy of the store.
-const MOST_LOG_BYTES: u64 = 16 * LOG_BYTES;
-/// How often the length is checked.
-const PAUSE: Duration = Duration::from_secs(1);
+/// Replaces `LOG_BYTES` while a member receives a snapshot.
+const MAX_LOG_BYTES: u64 = 16 * LOG_BYTES;
+/// How often the size of the log is checked.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Runs until the member stops.
-pub(crate) async fn shorten_log(node: Arc<Node>) {
-    let (earlier_bytes, mut shortened_at) = (node.front.log.stats().disk_bytes, 0);
+/// Compacts the log periodically. Runs until the member stops.
+pub(crate) async fn compact_log(node: Arc<Node>) {
+    let (earlier_bytes, mut shortened_at) = (node.frontend.log.stats().disk_bytes, 0);
     loop {
-        sleep(PAUSE).await;
-        let appended = earlier_bytes + node.front.log.stats().appended_bytes;
-        // A member that gets a copy of the store needs the entries after it. On a small disk, the store needs the space more.
-        let limit = if is_copying(&node) { MOST_LOG_BYTES } else { LOG_BYTES };
-        let limit = limit.min(node.own.home.free_bytes() / 4).max(1);
+        sleep(CHECK_INTERVAL).await;
+        let appended = earlier_bytes + node.frontend.log.stats().appended_bytes;
+        // A member that receives a snapshot needs the entries after it. On a small disk, space for the store has
+        // priority.
+        let limit = if member_needs_snapshot(&node) { MAX_LOG_BYTES } else { LOG_BYTES };
+        let limit = limit.min(node.own.local.free_bytes() / 4).max(1);
         if appended - shortened_at < limit {
             continue;
         }
@@ -43,7 +45,7 @@ pub(crate) async fn shorten_log(node: Arc<Node>) {
     }
 }
 
-/// Removes the entries of the last snapshot from the log. If there is no snapshot, begins one for the next call.
+/// Purges the entries up to the last snapshot. If there is no snapshot, starts one for the next call.
 pub(crate) async fn purge_first_entries(node: &Node) -> Result<(), String> {
     let snapshot = node.raft.metrics().borrow_watched().snapshot;
     let done = match snapshot {
@@ -53,8 +55,8 @@ pub(crate) async fn purge_first_entries(node: &Node) -> Result<(), String> {
     done.map_err(|error| error.to_string())
 }
 
-/// Whether a member lacks entries that the log does not have any more.
-fn is_copying(node: &Node) -> bool {
+/// Whether a member lacks purged entries, and so needs a snapshot.
+fn member_needs_snapshot(node: &Node) -> bool {
     let metrics = node.raft.metrics();
     let metrics = metrics.borrow_watched();
     metrics.replication.iter().flatten().any(|(_, last)| last.as_ref() < metrics.purged.as_ref())

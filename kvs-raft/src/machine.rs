@@ -1,6 +1,6 @@
-//! What a member uses of its machine: the runtime, the network, random numbers, and waiting for the disk.
+//! The member's access to its environment: the runtime, the network, random numbers and blocking disk I/O.
 //!
-//! Unit tests replace this module by `simulation/machine.rs`, so that a seed decides the order of all events.
+//! Unit tests replace this module with `simulation/machine.rs`, so that a seed determines the order of all events.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::io;
@@ -14,19 +14,19 @@ use tokio::net::{TcpListener, TcpStream};
 pub(crate) type Runtime = openraft::impls::TokioRuntime;
 pub(crate) type Stream = TcpStream;
 
-/// A random number of 1 to 2^53 - 1, which every JSON reader keeps exactly.
+/// A random number from 1 to 2^53 - 1, which every JSON parser represents exactly.
 pub(crate) fn random() -> u64 {
     (RandomState::new().hash_one(0) >> 11).max(1)
 }
 
-/// Runs work that waits for the disk on another thread, so that it delays no heartbeat.
+/// Runs blocking disk I/O on another thread, so that it does not delay heartbeats.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     tokio::task::spawn_blocking(work).await?
 }
 
-/// The same for work whose result does not matter.
+/// Like [`blocking`], but does not wait for the work.
 pub(crate) fn in_background(work: impl FnOnce() + Send + 'static) {
     let _ = std::thread::Builder::new().name("kvs-raft-remove".to_owned()).spawn(work);
 }
@@ -36,7 +36,7 @@ pub(crate) fn sync_log(log: &FramedLog, durable: impl FnOnce(Result<u64>) + Send
     log.when_durable(log.last_sequence(), durable)
 }
 
-/// Starts to write what was applied to the store.
+/// Starts writing the applied entries to the files of the store.
 pub(crate) fn write_store(store: &KvStore) {
     store.kick();
 }
@@ -46,11 +46,11 @@ pub(crate) fn sync_store(store: &KvStore) -> Result<()> {
     store.flush()
 }
 
-/// Connects to another member. The connection breaks if its machine does not acknowledge a packet within `patience`.
-pub(crate) async fn connect(address: &str, patience: Option<Duration>) -> io::Result<Stream> {
+/// Connects to another member. The connection breaks if a packet is not acknowledged within `time_limit`.
+pub(crate) async fn connect(address: &str, time_limit: Option<Duration>) -> io::Result<Stream> {
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
-    socket2::SockRef::from(&stream).set_tcp_user_timeout(patience)?;
+    socket2::SockRef::from(&stream).set_tcp_user_timeout(time_limit)?;
     Ok(stream)
 }
 

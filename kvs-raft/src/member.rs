@@ -1,6 +1,7 @@
-//! `Member`: opens the files of a member, before it takes part in its group.
+//! `Member`: opens the files and the listener of a member, before the member joins its group.
 //!
-//! Invariant: a member without a vote belongs to no group, and has no log. So one write of `member.json` leaves a group.
+//! Invariant: a member without a vote belongs to no group, and its log is deleted at the start. A member therefore
+//! leaves its group with one atomic write of `member.json`.
 
 use std::fs;
 use std::io;
@@ -12,14 +13,14 @@ use kvs_engine::log::{FramedLog, LogOptions};
 use kvs_engine::storage::RealStorage;
 use kvs_engine::{Error, Options, Result, SyncPolicy};
 
-use crate::front::Front;
-use crate::home::{FOLDER, Home};
+use crate::frontend::Frontend;
+use crate::local_state::{DIRECTORY, LocalState};
 use crate::machine::Listener;
-use crate::peers::connection::Own;
+use crate::peers::connection::OwnConfig;
 use crate::peers::secure::Security;
 use crate::queue::Queue;
 use crate::rebuild::discard_if_replaceable;
-use crate::recover::leave_if_ordered;
+use crate::recover::leave_if_requested;
 use crate::store::CurrentStore;
 
 /// The members of a store.
@@ -29,17 +30,18 @@ pub struct Group {
     pub members: Vec<String>,
     /// The address of this member.
     pub own: String,
-    /// The secrets with which members authenticate, of at least 32 bytes each. A member uses the first one, and accepts all
-    /// of them. Without a secret, every client that reaches the addresses can change the data.
+    /// The secrets that authenticate the members, of at least 32 bytes each. A member uses the first secret, and
+    /// accepts all of them. Without a secret, every client that can reach the addresses can change the data.
     pub secrets: Vec<Vec<u8>>,
-    /// Whether the store exists already. If no member has data then, the first one fails instead of beginning an empty store.
+    /// Whether the store already exists. If true and no member has data, the first member fails instead of creating an
+    /// empty store.
     pub is_founded: bool,
 }
 
 /// The files and the address of a member.
 pub(crate) struct Member {
-    pub(crate) front: Arc<Front>,
-    pub(crate) own: Arc<Own>,
+    pub(crate) frontend: Arc<Frontend>,
+    pub(crate) own: Arc<OwnConfig>,
     pub(crate) listener: Listener,
 }
 
@@ -48,56 +50,56 @@ impl Member {
     ///
     /// # Errors
     /// As [`KvStore::open_with`](kvs_engine::KvStore::open_with), and I/O errors if the address can't be used.
-    pub(crate) async fn open(folder: &Path, options: &Options, group: Group) -> Result<Self> {
+    pub(crate) async fn open(directory: &Path, options: &Options, group: Group) -> Result<Self> {
         let Group { members, own: address, secrets, is_founded } = group;
         let listener = Listener::bind(&address).await;
         let listener =
             listener.map_err(|error| Error::io(format!("listening on {address} for the other members"), error))?;
-        let raft = folder.join(FOLDER);
-        RealStorage::create(folder).and_then(|_| RealStorage::create(&raft)).map_err(failed("creating", &raft))?;
-        let home = Arc::new(Home::open(raft.clone()).map_err(failed("opening", &raft))?);
+        let raft = directory.join(DIRECTORY);
+        RealStorage::create(directory).and_then(|_| RealStorage::create(&raft)).map_err(failed("creating", &raft))?;
+        let local = Arc::new(LocalState::open(raft.clone()).map_err(failed("opening", &raft))?);
         let security = Security::new(&secrets).map_err(failed("securing", &raft))?;
-        let own = Arc::new(Own { home: Arc::clone(&home), address, security, members, is_founded });
-        let mut opened = open_files(folder, options, &home).await;
+        let own = Arc::new(OwnConfig { local: Arc::clone(&local), address, security, members, is_founded });
+        let mut opened = open_files(directory, options, &local).await;
         let needs_rebuild = match &opened {
-            Ok(_) => home.facts().needs_rebuild,
+            Ok(_) => local.metadata().needs_rebuild,
             Err(error) => matches!(error, Error::Corruption { .. }),
         };
         if needs_rebuild && discard_if_replaceable(&own).await.map_err(failed("replacing the data of", &raft))? {
             drop(opened);
-            opened = open_files(folder, options, &home).await;
+            opened = open_files(directory, options, &local).await;
         }
-        Ok(Self { front: Arc::new(opened?), own, listener })
+        Ok(Self { frontend: Arc::new(opened?), own, listener })
     }
 }
 
-async fn open_files(folder: &Path, options: &Options, home: &Arc<Home>) -> Result<Front> {
-    let raft = folder.join(FOLDER);
+async fn open_files(directory: &Path, options: &Options, local: &Arc<LocalState>) -> Result<Frontend> {
+    let raft = directory.join(DIRECTORY);
     let queue = Arc::new(Queue::default());
-    let store = Arc::new(CurrentStore::open(folder, &raft, store_options(options, &queue), Arc::clone(home))?);
-    let log_folder = raft.join("log");
-    let open_log = || FramedLog::open(&log_folder, log_options(options));
-    leave_if_ordered(&raft, open_log, &store).await?;
-    if home.facts().vote().is_none() {
-        // The store may come from a former group, or from the backup of one.
+    let store = Arc::new(CurrentStore::open(directory, &raft, store_options(options, &queue), Arc::clone(local))?);
+    let log_directory = raft.join("log");
+    let open_log = || FramedLog::open(&log_directory, log_options(options));
+    leave_if_requested(&raft, open_log, &store).await?;
+    if local.metadata().vote().is_none() {
+        // The store may contain the Raft state of a former group, for example after a restore.
         store.get().leave_group()?;
-        if log_folder.exists() {
-            fs::remove_dir_all(&log_folder).map_err(failed("removing", &log_folder))?;
+        if log_directory.exists() {
+            fs::remove_dir_all(&log_directory).map_err(failed("removing", &log_directory))?;
         }
     }
-    let (log, facts) = (open_log()?, home.facts());
-    if log.last_sequence() == 0 && facts.vote().is_some_and(|vote| vote.leader_id().voted_for == facts.node) {
-        // The member ended while it founded its group, before the first entry was durable. It begins again.
-        home.leave_group(facts.store, facts.former_group).map_err(failed("leaving the group of", &raft))?;
+    let (log, metadata) = (open_log()?, local.metadata());
+    if log.last_sequence() == 0 && metadata.vote().is_some_and(|vote| vote.leader_id().voted_for == metadata.node) {
+        // The member crashed while founding its group, before the first entry was durable. The founding starts again.
+        local.leave_group(metadata.store, metadata.former_group).map_err(failed("leaving the group of", &raft))?;
         store.get().leave_group()?;
     }
-    Ok(Front::new(store, log, queue))
+    Ok(Frontend::new(store, log, queue))
 }
 
 fn store_options(options: &Options, queue: &Arc<Queue>) -> Options {
     let queue = Arc::clone(queue);
     Options {
-        // The log of the replication is fsynced, and restores the writes that the store loses.
+        // The Raft log is fsynced, and is replayed if the store loses writes.
         sync: SyncPolicy::Os,
         remove_expired: Some(Arc::new(move |operation, completion| {
             queue.push(&operation, 0, completion);
@@ -118,7 +120,7 @@ fn log_options(options: &Options) -> LogOptions {
     }
 }
 
-fn failed(action: &str, folder: &Path) -> impl FnOnce(io::Error) -> Error {
-    let context = format!("{action} {}", folder.display());
+fn failed(action: &str, directory: &Path) -> impl FnOnce(io::Error) -> Error {
+    let context = format!("{action} {}", directory.display());
     move |error| Error::io(context, error)
 }

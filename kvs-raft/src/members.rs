@@ -1,10 +1,10 @@
-//! Changes the members of the group until they are those of the configuration.
+//! Changes the membership of the group step by step, until it matches the configured list of members.
 //!
 //! Invariants:
-//! * addresses are added and removed only when most voters have the same list and no member has another one, so an outdated
-//!   list on one member changes nothing;
-//! * new members vote only when all of them have caught up, and all at once, so the group never has two voters on the way
-//!   from one to three.
+//! * addresses are added and removed only when a majority of the voters has the same list and no responding member has
+//!   another list. An outdated list on one member therefore changes nothing;
+//! * new members become voters together, when all of them have caught up. A group that grows from one voter to three
+//!   therefore never has two.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,22 +15,22 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::{BasicNode, ChangeMembers};
 
 use crate::founding::found;
+use crate::log_compaction::purge_first_entries;
 use crate::node::{Node, has_caught_up};
 use crate::peers::Hello;
-use crate::shortening::purge_first_entries;
 use crate::tasks::sleep;
 use crate::types::Membership;
 
 /// How often the members are compared with the configuration.
-const PAUSE: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How the members that respond introduce themselves, by their addresses.
+/// The [`Hello`] of each member that responds, by address.
 type Hellos = BTreeMap<String, Hello>;
 
 /// The next change of the members.
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
-    /// Sends the log to a new member, which does not vote yet.
+    /// Adds a learner, which receives the log but does not vote.
     Add(u64, String),
     /// Makes these the voters, and removes all other voters.
     Vote(BTreeSet<u64>),
@@ -38,14 +38,14 @@ enum Step {
     Remove(u64),
 }
 
-/// The next step from the present members to the configured ones. `None` if there is nothing to do at present.
+/// The next step from the current to the configured membership; `None` if no step is needed or possible.
 fn next_step(
     members: &Membership,
     wanted: &BTreeMap<u64, String>,
     has_caught_up: impl Fn(u64) -> bool,
 ) -> Option<Step> {
     if let [_, .., last] = &members.get_joint_config()[..] {
-        // A leader died in the middle of a change, which must end first.
+        // A leader crashed during a membership change. That change must complete first.
         return Some(Step::Vote(last.clone()));
     }
     if let Some((node, address)) = wanted.iter().find(|(node, _)| members.get_node(node).is_none()) {
@@ -61,7 +61,7 @@ fn next_step(
     Some(Step::Vote(voters))
 }
 
-/// Runs until the member stops.
+/// Founds the group or changes its membership as needed. Runs until the member stops.
 pub(crate) async fn converge(node: Arc<Node>) {
     if !node.own.members.contains(&node.own.address) {
         tracing::warn!(
@@ -71,30 +71,30 @@ pub(crate) async fn converge(node: Arc<Node>) {
     }
     let mut last = None;
     loop {
-        let obstacle = if node.front.leading.term().is_some() {
+        let problem = if node.frontend.leadership.term().is_some() {
             change(&node).await.err()
         } else if node.hello().has_group {
             None
         } else {
             found(&node).await.err()
         };
-        if obstacle != last {
-            if let Some(obstacle) = &obstacle {
-                tracing::warn!("{obstacle}");
+        if problem != last {
+            if let Some(problem) = &problem {
+                tracing::warn!("{problem}");
             }
-            last = obstacle;
+            last = problem;
         }
-        sleep(PAUSE).await;
+        sleep(CHECK_INTERVAL).await;
     }
 }
 
-/// Takes the next step towards the configured members. The error says what a user must change first.
+/// Takes the next step towards the configured membership. The error tells the user what to fix.
 async fn change(node: &Node) -> Result<(), String> {
     let metrics = node.raft.metrics().borrow_watched().clone();
     let members = metrics.membership_config.membership();
-    let hellos = ask_all(node, members).await;
+    let hellos = request_all_hellos(node, members).await;
     let agreed = check_lists(&node.own.members, members, &hellos);
-    // If the lists differ, the voters keep their addresses, so that a lost disk is still replaced.
+    // If the lists differ, the voters' addresses stay unchanged. A member that lost its disk is still replaced.
     let addresses = if agreed.is_ok() { node.own.members.clone() } else { voter_addresses(members) };
     let mut wanted = BTreeMap::new();
     for address in &addresses {
@@ -110,16 +110,17 @@ async fn change(node: &Node) -> Result<(), String> {
         take(node, step, members).await.map_err(|error| format!("can't change the members yet: {error}"))?;
     }
     match silent {
-        // Asks again, for the cause.
-        Some(address) => node.ask(address).await.map(drop),
+        // Connects again, to report the cause.
+        Some(address) => node.request_hello(address).await.map(drop),
         None => agreed,
     }
 }
 
-/// Asks the configured members and the present ones.
-async fn ask_all(node: &Node, members: &Membership) -> Hellos {
+/// Requests the [`Hello`] of all configured and all current members.
+async fn request_all_hellos(node: &Node, members: &Membership) -> Hellos {
     let addresses: BTreeSet<&String> = members.nodes().map(|(_, at)| &at.addr).chain(&node.own.members).collect();
-    let asked = addresses.into_iter().map(async |address| Some((address.clone(), node.ask(address).await.ok()?)));
+    let asked =
+        addresses.into_iter().map(async |address| Some((address.clone(), node.request_hello(address).await.ok()?)));
     join_all(asked).await.into_iter().flatten().collect()
 }
 
@@ -127,7 +128,7 @@ fn voter_addresses(members: &Membership) -> Vec<String> {
     members.voter_ids().filter_map(|voter| Some(members.get_node(&voter)?.addr.clone())).collect()
 }
 
-/// Checks that most voters have this list, and that no member has another one.
+/// Checks that a majority of the voters has this list, and that no responding member has another list.
 fn check_lists(list: &[String], members: &Membership, hellos: &Hellos) -> Result<(), String> {
     if let Some((address, _)) = hellos.iter().find(|(_, hello)| hello.members != list) {
         return Err(format!("{address} has another list of members; the members change when all have the same one"));
@@ -139,7 +140,7 @@ fn check_lists(list: &[String], members: &Membership, hellos: &Hellos) -> Result
 
 /// Refuses a member whose data the group would overwrite.
 fn check_data(node: &Node, address: &str, hello: &Hello) -> Result<(), String> {
-    if hello.group.is_some() && hello.group != node.front.store.group() {
+    if hello.group.is_some() && hello.group != node.frontend.store.group() {
         return Err(format!("{address} has the data of another group; empty its data directory"));
     }
     if hello.has_data && !hello.has_group {
@@ -149,16 +150,17 @@ fn check_data(node: &Node, address: &str, hello: &Hello) -> Result<(), String> {
 }
 
 async fn take(node: &Node, step: Step, members: &Membership) -> Result<(), String> {
-    let has_purged = node.own.home.facts().purged().is_some();
+    let has_purged = node.own.local.metadata().purged().is_some();
     match step {
-        // The store can be older than the group: new members get a copy of it, and only then the log.
+        // The store can have data from before the founding, which is not in the log. A purge forces the leader to send
+        // a snapshot to new members.
         Step::Add(..) if !has_purged => purge_first_entries(node).await,
         Step::Add(member, address) => {
             tracing::info!(member, address, "a new member gets the data");
             let added = node.raft.add_learner(member, BasicNode::new(address), false).await;
             added.map(drop).map_err(|error| error.to_string())
         }
-        // A member that stays takes over and makes the change, so that writes go on.
+        // This leader is being removed. A remaining voter takes over and makes the change, so that writes continue.
         Step::Vote(voters)
             if !voters.contains(node.raft.node_id())
                 && let Some(next) = members.voter_ids().find(|voter| voters.contains(voter)) =>
@@ -200,11 +202,15 @@ mod tests {
         assert_eq!(next_step(&members(&[1], &[2, 3]), &wanted(&[1, 2, 3]), all), Some(Step::Vote(three)));
         assert_eq!(next_step(&members(&[1, 2, 3], &[]), &wanted(&[1, 2, 3]), all), None);
         assert_eq!(next_step(&members(&[1, 2, 3], &[]), &wanted(&[1]), all), Some(Step::Vote(BTreeSet::from([1]))));
-        assert_eq!(next_step(&members(&[1], &[2]), &wanted(&[1]), all), Some(Step::Remove(2)), "it never voted");
+        assert_eq!(next_step(&members(&[1], &[2]), &wanted(&[1]), all), Some(Step::Remove(2)), "a learner is removed");
 
         let (one, two) = (BTreeSet::from([1]), BTreeSet::from([1, 2, 3]));
         let nodes: BTreeMap<u64, BasicNode> = two.iter().map(|node| (*node, BasicNode::new(node))).collect();
         let half = Membership::new(vec![one, two.clone()], nodes).unwrap();
-        assert_eq!(next_step(&half, &wanted(&[1, 2, 3]), all), Some(Step::Vote(two)), "an interrupted change ends");
+        assert_eq!(
+            next_step(&half, &wanted(&[1, 2, 3]), all),
+            Some(Step::Vote(two)),
+            "an interrupted change completes"
+        );
     }
 }

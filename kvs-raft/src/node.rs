@@ -1,4 +1,4 @@
-//! `Node`: the member's part of the group. It runs on a thread of its own, so that no work of clients delays a heartbeat.
+//! `Node`: the Raft node of this member. It runs on its own thread, so that client work never delays a heartbeat.
 
 use std::io;
 use std::sync::Arc;
@@ -9,28 +9,28 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::ClientWriteError;
 use openraft::{Config, Instant as _, Raft, RaftMetrics, ReadPolicy, SnapshotPolicy};
 
-use crate::front::Front;
-use crate::leading::LAG;
+use crate::frontend::Frontend;
+use crate::leadership::MAX_LAG_ENTRIES;
 use crate::log::RaftLog;
 use crate::peers::Hello;
 use crate::peers::client::Peers;
-use crate::peers::connection::Own;
-use crate::queue::{Group, Read};
+use crate::peers::connection::OwnConfig;
+use crate::queue::{PendingBatch, Read};
 use crate::state::State;
 use crate::tasks::{sleep, timeout};
 use crate::types::{Batch, Callback, Proposal, Types};
 
 /// A leader counts as lost after this long without responses from a majority.
-const QUORUM_PATIENCE: Duration = Duration::from_secs(1);
-/// How long other members may take to confirm that this one leads.
-const CONFIRM_PATIENCE: Duration = Duration::from_secs(1);
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout for a majority to confirm that this member is the leader.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A member of a group.
 pub(crate) struct Node {
     pub(crate) raft: Raft<Types, State>,
-    pub(crate) front: Arc<Front>,
-    pub(crate) own: Arc<Own>,
-    /// Each request with operations of another member holds a copy until it is answered.
+    pub(crate) frontend: Arc<Frontend>,
+    pub(crate) own: Arc<OwnConfig>,
+    /// Counts the forwarded requests in progress: each of them holds a clone.
     pub(crate) forwarded: Arc<()>,
 }
 
@@ -38,28 +38,28 @@ pub(crate) struct Node {
 pub(crate) enum Leader {
     Here,
     There { node: u64, address: String },
-    Nobody,
+    Unknown,
 }
 
 /// Whether another member has nearly all entries, according to the leader.
 pub(crate) fn has_caught_up(metrics: &RaftMetrics<Types>, member: u64) -> bool {
     let matched = metrics.replication.as_ref().and_then(|members| members.get(&member)?.as_ref());
-    matched.is_some_and(|matched| matched.index() + LAG >= metrics.last_log_index.unwrap_or(0))
+    matched.is_some_and(|matched| matched.index() + MAX_LAG_ENTRIES >= metrics.last_log_index.unwrap_or(0))
 }
 
-/// A leader that most members can't reach does not count: they may have another one.
+/// The current leader. A leader that has lost contact with the majority does not count, because the majority may have
+/// elected another leader.
 pub(crate) fn leader(metrics: &RaftMetrics<Types>) -> Leader {
     match metrics.current_leader {
-        None => Leader::Nobody,
+        None => Leader::Unknown,
         Some(node) if node == metrics.id => {
             let is_alone = metrics.membership_config.membership().voter_ids().count() == 1;
-            let is_cut_off =
-                metrics.last_quorum_acked.is_some_and(|last| last.into_inner().elapsed() > QUORUM_PATIENCE);
-            if is_alone || !is_cut_off { Leader::Here } else { Leader::Nobody }
+            let is_cut_off = metrics.last_quorum_acked.is_some_and(|last| last.into_inner().elapsed() > QUORUM_TIMEOUT);
+            if is_alone || !is_cut_off { Leader::Here } else { Leader::Unknown }
         }
         Some(node) => match metrics.membership_config.membership().get_node(&node) {
             Some(at) => Leader::There { node, address: at.addr.clone() },
-            None => Leader::Nobody,
+            None => Leader::Unknown,
         },
     }
 }
@@ -67,18 +67,18 @@ pub(crate) fn leader(metrics: &RaftMetrics<Types>) -> Leader {
 fn config() -> Config {
     Config {
         cluster_name: "kvs".to_owned(),
-        // A new leader takes writes 0.7 s after the old one died, and at most 0.8 s.
+        // After a crash of the leader, the next leader usually accepts writes after 0.7 s, and at most after 0.8 s.
         heartbeat_interval: 60,
         election_timeout_min: 200,
         election_timeout_max: 400,
-        // shortening.rs takes snapshots and purges the log, by bytes.
+        // log_compaction.rs triggers snapshots and purges, based on the size of the log in bytes.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         broadcast_submitted_on_append: Some(true),
         enable_pre_vote: Some(true),
-        // A leader that lost entries in a power failure would use their numbers again.
+        // A restored leader that lost entries in a power failure would reuse their indexes.
         enable_leader_restore: Some(false),
-        // Without this, a member that only some others can reach can block each election.
+        // Without this probe, a member that only some members can reach could block every election.
         quorum_loss_probe_interval: Some(1_000),
         ..Config::default()
     }
@@ -86,14 +86,14 @@ fn config() -> Config {
 
 impl Node {
     /// # Errors
-    /// The cause why the member can't start.
-    pub(crate) async fn start(front: Arc<Front>, own: Arc<Own>) -> io::Result<Arc<Self>> {
+    /// The reason why the member can't start.
+    pub(crate) async fn start(frontend: Arc<Frontend>, own: Arc<OwnConfig>) -> io::Result<Arc<Self>> {
         let config = Arc::new(config().validate().map_err(io::Error::other)?);
-        let state = State::open(Arc::clone(&front.store), Arc::clone(&front.leading))?;
-        let log = RaftLog::new(front.log.clone(), Arc::clone(&own.home));
-        let peers = Peers { own: Arc::clone(&own), store: Arc::clone(&front.store) };
-        let raft = Raft::new(own.home.facts().node, config, peers, log, state).await.map_err(io::Error::other)?;
-        Ok(Arc::new(Self { raft, front, own, forwarded: Arc::default() }))
+        let state = State::open(Arc::clone(&frontend.store), Arc::clone(&frontend.leadership))?;
+        let log = RaftLog::new(frontend.log.clone(), Arc::clone(&own.local));
+        let peers = Peers { own: Arc::clone(&own), store: Arc::clone(&frontend.store) };
+        let raft = Raft::new(own.local.metadata().node, config, peers, log, state).await.map_err(io::Error::other)?;
+        Ok(Arc::new(Self { raft, frontend, own, forwarded: Arc::default() }))
     }
 
     /// Whether another member waits for the results of its operations.
@@ -105,12 +105,12 @@ impl Node {
         leader(&self.raft.metrics().borrow_watched())
     }
 
-    /// How this member introduces itself.
+    /// The state that this member reports to other members.
     pub(crate) fn hello(&self) -> Hello {
         let (has_group, leads, learners) = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();
-            let leads = matches!(leader(&metrics), Leader::Here) && self.front.takes_operations();
+            let leads = matches!(leader(&metrics), Leader::Here) && self.frontend.accepts_operations();
             let members = metrics.membership_config.membership();
             let voters = members.voter_ids().filter(|_| leads).collect();
             (metrics.last_log_index.is_some() || metrics.current_term > 0, voters, members.learner_ids().collect())
@@ -118,30 +118,30 @@ impl Node {
         Hello {
             node: *self.raft.node_id(),
             has_group,
-            group: self.front.store.group(),
-            has_data: self.front.store.get().stats().keys > 0 || self.own.home.facts().former_group.is_some(),
-            has_space: self.front.has_space(),
+            group: self.frontend.store.group(),
+            has_data: self.frontend.store.get().stats().keys > 0 || self.own.local.metadata().former_group.is_some(),
+            has_space: self.frontend.has_space(),
             members: self.own.members.clone(),
             leads,
             learners,
         }
     }
 
-    /// As [`Own::ask`], also for the address of this member.
-    pub(crate) async fn ask(&self, address: &str) -> Result<Hello, String> {
-        if address == self.own.address { Ok(self.hello()) } else { self.own.ask(address).await }
+    /// Like [`OwnConfig::request_hello`], but also accepts the address of this member.
+    pub(crate) async fn request_hello(&self, address: &str) -> Result<Hello, String> {
+        if address == self.own.address { Ok(self.hello()) } else { self.own.request_hello(address).await }
     }
 
-    /// Asks another member to lead. Reads that wait for their confirmation get it first.
+    /// Waits until all direct reads are confirmed, and then transfers leadership to `next`.
     pub(crate) async fn transfer_leader(&self, next: u64) -> Result<(), String> {
-        self.front.leading.end_reads();
-        while self.front.has_unconfirmed_reads() {
+        self.frontend.leadership.end_reads();
+        while self.frontend.has_unconfirmed_reads() {
             sleep(Duration::from_millis(1)).await;
         }
         self.raft.trigger().transfer_leader(next).await.map_err(|error| error.to_string())
     }
 
-    /// Keeps [`Leading`](crate::leading::Leading) up to date.
+    /// Keeps [`Leadership`](crate::leadership::Leadership) up to date.
     pub(crate) async fn watch_leader(self: Arc<Self>) {
         let mut metrics = self.raft.metrics();
         let mut leader = None;
@@ -158,57 +158,57 @@ impl Node {
                 }
                 if let Err(error) = &metrics.running_state {
                     let reason = format!("the replication has stopped: {error}");
-                    self.own.home.fail(Error::Poisoned { reason });
+                    self.own.local.fail(Error::Poisoned { reason });
                 }
                 (metrics.current_leader == Some(metrics.id)).then_some(metrics.current_term)
             };
-            self.front.leading.elected(elected);
+            self.frontend.leadership.elected(elected);
             if metrics.changed().await.is_err() {
-                return self.front.leading.elected(None);
+                return self.frontend.leadership.elected(None);
             }
         }
     }
 
-    /// Appends operations to the log of all members. Their results come when this member has applied them.
-    pub(crate) async fn propose(&self, group: Group) {
-        let options = &self.front.store.options;
+    /// Appends operations to the log of all members. The operations complete when this member has applied them.
+    pub(crate) async fn propose(&self, batch: PendingBatch) {
+        let options = &self.frontend.store.options;
         let proposal = Proposal::new(&Batch {
             at: options.clock.now(),
             max_value_bytes: options.limits.value_bytes,
-            operations: group.operations.iter().map(|operation| &**operation).collect(),
+            operations: batch.operations.iter().map(|operation| &**operation).collect(),
         });
-        let (queue, ticket) = (Arc::clone(&self.front.queue), self.front.queue.send(group));
-        let answer = Callback(Box::new(move |result: openraft::raft::ClientWriteResult<Types>| {
-            let Some(group) = ticket.take() else { return };
+        let (queue, ticket) = (Arc::clone(&self.frontend.queue), self.frontend.queue.send(batch));
+        let callback = Callback(Box::new(move |result: openraft::raft::ClientWriteResult<Types>| {
+            let Some(batch) = ticket.take() else { return };
             match result {
-                Ok(response) => group.answer(response.data.of_operations),
-                // Not appended, because this member does not lead any more.
-                Err(ClientWriteError::ForwardToLeader(_)) => queue.put_back(group),
-                Err(_) => group.refuse(&Error::OutcomeUnknown),
+                Ok(response) => batch.complete(response.data.of_operations),
+                // The entry was not appended, because this member is not the leader.
+                Err(ClientWriteError::ForwardToLeader(_)) => queue.put_back(batch),
+                Err(_) => batch.fail(&Error::OutcomeUnknown),
             }
         }));
-        if let Err(error) = self.raft.client_write_ff(proposal, Some(answer)).await {
+        if let Err(error) = self.raft.client_write_ff(proposal, Some(callback)).await {
             tracing::error!(%error, "the replication has stopped");
         }
     }
 
-    /// Confirms that this member leads, and then returns the values that were read before.
+    /// Completes direct reads, after a majority has confirmed that this member is still the leader.
     pub(crate) async fn confirm_reads(self: Arc<Self>) {
-        while let Some(reads) = self.front.queue.next_reads().await {
-            let confirmed = timeout(CONFIRM_PATIENCE, self.raft.get_read_linearizer(ReadPolicy::ReadIndex)).await;
+        while let Some(reads) = self.frontend.queue.next_reads().await {
+            let confirmed = timeout(CONFIRM_TIMEOUT, self.raft.get_read_linearizer(ReadPolicy::ReadIndex)).await;
             let term = confirmed.ok().and_then(Result::ok).map(|read| **read.read_log_id().committed_leader_id());
             for Read { term: read_in, key, writes, result, completion, unconfirmed } in reads {
                 if term == Some(read_in) {
                     completion.complete(result);
-                } else if self.front.queue.busy.writes_so_far(&key) == writes {
-                    self.front.queue.push(&Operation::Get { key }, 0, completion);
+                } else if self.frontend.queue.busy.writes_so_far(&key) == writes {
+                    self.frontend.queue.push(&Operation::Get { key }, 0, completion);
                 } else {
-                    // Another attempt could return a write that the client sent after this read.
+                    // A retry could return the value of a write that the client sent after this read.
                     completion.complete(Err(Error::NoLeader));
                 }
                 drop(unconfirmed);
             }
-            self.front.queue.kick();
+            self.frontend.queue.kick();
         }
     }
 }

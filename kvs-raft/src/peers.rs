@@ -18,31 +18,31 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use crate::answer::Answer;
 use crate::group_id::GroupId;
 use crate::types::{Types, Vote};
+use crate::wire_result::WireResult;
 
 /// The version of the messages. A member refuses a version that it does not support.
 pub(crate) const VERSION: u32 = 1;
 
-/// How a member introduces itself.
+/// The state that a member reports at the start of each connection.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Hello {
     pub(crate) node: u64,
-    /// Whether it belongs to a group already.
+    /// Whether the member belongs to a group.
     pub(crate) has_group: bool,
-    /// The name of that group, once the member has its data.
+    /// The id of the member's group; `None` until the member has the data of the group.
     pub(crate) group: Option<GroupId>,
-    /// Whether its store has keys, or comes from a group that it left with `recover`.
+    /// Whether the member's store has keys, or the member has left a group with `recover`.
     pub(crate) has_data: bool,
-    /// Whether its disk has space for writes.
+    /// Whether the member's disk has space for writes.
     pub(crate) has_space: bool,
-    /// The addresses of all members, as its configuration has them.
+    /// The list of members in the member's configuration.
     pub(crate) members: Vec<String>,
-    /// The numbers of the voters, if it is the leader.
+    /// The node ids of the voters if the member is the leader; otherwise empty.
     pub(crate) leads: Vec<u64>,
-    /// The numbers of the members that do not vote.
+    /// The node ids of the learners.
     pub(crate) learners: Vec<u64>,
 }
 
@@ -57,13 +57,13 @@ pub(crate) enum Request {
     Vote(VoteRequest<Types>),
     PreVote(VoteRequest<Types>),
     TransferLeader(TransferLeaderRequest<Types>),
-    /// A copy of the store. The bytes of its files follow, one after the other.
+    /// A snapshot of the store. The contents of the files follow the line, in the order of `files`.
     Snapshot {
         vote: Vote,
         meta: SnapshotMetaOf<Types>,
         files: Vec<(String, u64)>,
     },
-    /// Operations of another member's clients, for the leader.
+    /// Client operations that a member forwards to the leader.
     Submit(Vec<Box<RawValue>>),
 }
 
@@ -75,8 +75,8 @@ pub(crate) enum Response {
     Vote(VoteResponse<Types>),
     Snapshot(SnapshotResponse<Types>),
     Done,
-    Submit(Vec<Answer>),
-    /// The member does not lead, or stops.
+    Submit(Vec<WireResult>),
+    /// The member is not the leader, or is stopping.
     Refused(String),
 }
 
@@ -87,8 +87,8 @@ pub(crate) async fn write_line(to: &mut (impl AsyncWrite + Unpin), message: &imp
     to.flush().await
 }
 
-/// Reads one message; `None` if the other end closed the connection. If the call is dropped, `line` keeps what came so
-/// far, for the next call.
+/// Reads one message; `None` if the peer closed the connection. If the call is cancelled, `line` keeps the received
+/// bytes for the next call.
 pub(crate) async fn read_message<T: DeserializeOwned>(
     from: &mut (impl AsyncBufRead + Unpin),
     line: &mut Vec<u8>,

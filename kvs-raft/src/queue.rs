@@ -1,6 +1,6 @@
-//! `Queue`: the operations of clients that the thread of the replication has not taken yet.
+//! `Queue`: the client operations that wait for the Raft thread, in batches of one log entry each.
 //!
-//! Invariant: operations leave the queue in the order in which they came.
+//! Invariant: operations leave the queue in the order of their arrival.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,26 +14,26 @@ use tokio::sync::Notify;
 use crate::busy::{BusyKeys, Write};
 use crate::tasks::Instant;
 
-/// The most operations and bytes of one log entry.
-const MOST_OPERATIONS: usize = 1024;
-const MOST_BYTES: usize = 256 * 1024;
+/// Maximum number of operations and of bytes in one log entry.
+const MAX_OPERATIONS: usize = 1024;
+const MAX_BYTES: usize = 256 * 1024;
 
 /// Operations for one log entry, and the completions for their results.
 #[derive(Debug)]
-pub(crate) struct Group {
+pub(crate) struct PendingBatch {
     pub(crate) operations: Vec<Box<RawValue>>,
     waiting: Vec<(Completion, Write)>,
     bytes: usize,
-    /// Whether it can be sent again without a change of the result.
+    /// Whether the batch is read-only, and so can be retried safely.
     pub(crate) only_reads: bool,
     pub(crate) since: Instant,
-    /// Whether the last attempt to send it found no leader.
-    pub(crate) is_back: bool,
-    /// Its place in the queue.
+    /// Whether the batch was put back, because an attempt to send it found no leader.
+    pub(crate) is_requeued: bool,
+    /// The position of the batch in the order of arrival.
     number: u64,
 }
 
-impl Group {
+impl PendingBatch {
     fn new(number: u64) -> Self {
         Self {
             operations: Vec::new(),
@@ -41,55 +41,56 @@ impl Group {
             bytes: 0,
             only_reads: true,
             since: Instant::now(),
-            is_back: false,
+            is_requeued: false,
             number,
         }
     }
 
     /// Completes each operation with its result.
-    pub(crate) fn answer(self, results: Vec<Result<Outcome>>) {
+    pub(crate) fn complete(self, results: Vec<Result<Outcome>>) {
         for ((completion, write), result) in self.waiting.into_iter().zip(results) {
-            // First, because the client may send its next request at once.
+            // Releases the key first, because the client may send its next request immediately.
             drop(write);
             completion.complete(result);
         }
     }
 
-    /// Answers all operations with the same error.
-    pub(crate) fn refuse(self, error: &Error) {
+    /// Completes all operations with the same error.
+    pub(crate) fn fail(self, error: &Error) {
         let results = self.waiting.iter().map(|_| Err(error.clone())).collect();
-        self.answer(results);
+        self.complete(results);
     }
 }
 
-/// A group on its way through the log, until it is answered or times out.
+/// A batch that was proposed or forwarded. The response and the timeout race to take it.
 #[derive(Debug, Clone)]
-pub(crate) struct Ticket(Arc<Mutex<Option<Group>>>);
+pub(crate) struct Ticket(Arc<Mutex<Option<PendingBatch>>>);
 
 impl Ticket {
-    /// Takes the group in order to answer it; `None` if it was answered already.
-    pub(crate) fn take(&self) -> Option<Group> {
+    /// Takes the batch to complete it; `None` if it was already taken.
+    pub(crate) fn take(&self) -> Option<PendingBatch> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 }
 
-/// A value that was read, and that may be shown once the member has made sure that it still leads this term.
+/// The result of a direct read. It may be returned once a majority confirms that this member is still the leader of
+/// `term`.
 pub(crate) struct Read {
     pub(crate) term: u64,
     pub(crate) key: Vec<u8>,
-    /// The writes of the key before the read; see [`BusyKeys::writes_so_far`].
+    /// The write count of the key before the read; see [`BusyKeys::writes_so_far`].
     pub(crate) writes: u64,
     pub(crate) result: Result<Outcome>,
     pub(crate) completion: Completion,
-    /// Counts the read until it is dropped.
+    /// Counts this read as unconfirmed until it is dropped.
     pub(crate) unconfirmed: Arc<()>,
 }
 
 #[derive(Default)]
 struct State {
-    groups: VecDeque<Group>,
+    batches: VecDeque<PendingBatch>,
     reads: Vec<Read>,
-    /// Groups that have left the queue, the oldest first.
+    /// The batches that were proposed or forwarded, oldest first.
     sent: VecDeque<(Instant, Ticket)>,
     next_number: u64,
     is_closed: bool,
@@ -99,8 +100,8 @@ struct State {
 pub(crate) struct Queue {
     state: Mutex<State>,
     pub(crate) busy: BusyKeys,
-    group_came: Notify,
-    read_came: Notify,
+    batch_arrived: Notify,
+    read_arrived: Notify,
 }
 
 impl Queue {
@@ -108,10 +109,10 @@ impl Queue {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds an operation, which may handle this many bytes of values that it does not contain. It waits for
-    /// [`kick`](Self::kick).
+    /// Adds an operation. `more_bytes` is the size of the stored values that the operation may read or rewrite. Call
+    /// [`kick`](Self::kick) afterwards to wake the Raft thread.
     pub(crate) fn push(&self, operation: &Operation, more_bytes: usize, completion: Completion) {
-        // Without the lock, because it takes most of the time.
+        // Serializes outside the lock, because serializing is the slowest step.
         let text = to_raw_value(operation).expect("keys, values and numbers can be written as JSON");
         let write = self.busy.begin(operation);
         let mut state = self.lock();
@@ -119,72 +120,73 @@ impl Queue {
             drop(state);
             return completion.complete(Err(Error::Closed));
         }
-        let is_full = |group: &Group| group.operations.len() >= MOST_OPERATIONS || group.bytes >= MOST_BYTES;
-        if state.groups.back().is_none_or(is_full) {
+        let is_full = |batch: &PendingBatch| batch.operations.len() >= MAX_OPERATIONS || batch.bytes >= MAX_BYTES;
+        if state.batches.back().is_none_or(is_full) {
             state.next_number += 1;
-            let group = Group::new(state.next_number);
-            state.groups.push_back(group);
+            let batch = PendingBatch::new(state.next_number);
+            state.batches.push_back(batch);
         }
-        let group = state.groups.back_mut().expect("it was added above");
-        group.bytes += text.get().len() + more_bytes;
-        group.only_reads &= matches!(operation, Operation::Get { .. });
-        group.operations.push(text);
-        group.waiting.push((completion, write));
+        let batch = state.batches.back_mut().expect("a batch was added above");
+        batch.bytes += text.get().len() + more_bytes;
+        batch.only_reads &= matches!(operation, Operation::Get { .. });
+        batch.operations.push(text);
+        batch.waiting.push((completion, write));
     }
 
-    /// Puts a group back to its place, after a change of the leader.
-    pub(crate) fn put_back(&self, mut group: Group) {
-        group.is_back = true;
+    /// Puts a batch back at its original position, after a change of the leader.
+    pub(crate) fn put_back(&self, mut batch: PendingBatch) {
+        batch.is_requeued = true;
         let mut state = self.lock();
         if state.is_closed {
             drop(state);
-            return group.refuse(&Error::Closed);
+            return batch.fail(&Error::Closed);
         }
-        let place = state.groups.partition_point(|other| other.number < group.number);
-        state.groups.insert(place, group);
+        let index = state.batches.partition_point(|other| other.number < batch.number);
+        state.batches.insert(index, batch);
         drop(state);
         self.kick();
     }
 
     pub(crate) fn kick(&self) {
-        self.group_came.notify_one();
+        self.batch_arrived.notify_one();
     }
 
-    /// Waits for the next group; `None` once the queue is closed.
-    pub(crate) async fn next(&self) -> Option<Group> {
+    /// Waits for the next batch; `None` once the queue is closed.
+    pub(crate) async fn next(&self) -> Option<PendingBatch> {
         loop {
             {
                 let mut state = self.lock();
-                if let Some(group) = state.groups.pop_front() {
-                    return Some(group);
+                if let Some(batch) = state.batches.pop_front() {
+                    return Some(batch);
                 }
                 if state.is_closed {
                     return None;
                 }
             }
-            self.group_came.notified().await;
+            self.batch_arrived.notified().await;
         }
     }
 
-    /// Lets a group wait for its results, but not for ever.
-    pub(crate) fn send(&self, group: Group) -> Ticket {
-        let ticket = Ticket(Arc::new(Mutex::new(Some(group))));
+    /// Registers a batch as sent, so that [`expire`](Self::expire) can time it out.
+    pub(crate) fn send(&self, batch: PendingBatch) -> Ticket {
+        let ticket = Ticket(Arc::new(Mutex::new(Some(batch))));
         self.lock().sent.push_back((Instant::now(), ticket.clone()));
         ticket
     }
 
-    /// Answers groups that have waited for longer than that: most members are gone, or the leader hangs.
-    pub(crate) fn expire(&self, patience: Duration) {
+    /// Fails the batches that were sent more than `time_limit` ago. This happens if the majority is lost or the leader
+    /// hangs.
+    pub(crate) fn expire(&self, time_limit: Duration) {
         let mut expired = Vec::new();
         {
             let mut state = self.lock();
-            while state.sent.front().is_some_and(|(since, _)| since.elapsed() > patience) {
+            while state.sent.front().is_some_and(|(since, _)| since.elapsed() > time_limit) {
                 expired.extend(state.sent.pop_front().and_then(|(_, ticket)| ticket.take()));
             }
         }
-        for group in expired {
-            let error = if group.only_reads { Error::NoLeader } else { Error::OutcomeUnknown };
-            group.refuse(&error);
+        for batch in expired {
+            let error = if batch.only_reads { Error::NoLeader } else { Error::OutcomeUnknown };
+            batch.fail(&error);
         }
     }
 
@@ -196,7 +198,7 @@ impl Queue {
         }
         state.reads.push(read);
         drop(state);
-        self.read_came.notify_one();
+        self.read_arrived.notify_one();
     }
 
     /// Waits for reads and takes all of them; `None` once the queue is closed.
@@ -211,7 +213,7 @@ impl Queue {
                     return None;
                 }
             }
-            self.read_came.notified().await;
+            self.read_arrived.notified().await;
         }
     }
 
@@ -219,22 +221,22 @@ impl Queue {
         self.lock().is_closed
     }
 
-    /// Answers the groups that were sent, when the member has stopped.
+    /// Fails all sent batches with `OutcomeUnknown`. Call this after the member has stopped.
     pub(crate) fn end(&self) {
         let sent = std::mem::take(&mut self.lock().sent);
-        sent.into_iter().filter_map(|(_, ticket)| ticket.take()).for_each(|group| group.refuse(&Error::OutcomeUnknown));
+        sent.into_iter().filter_map(|(_, ticket)| ticket.take()).for_each(|batch| batch.fail(&Error::OutcomeUnknown));
     }
 
-    /// Refuses what is left, and everything that comes later.
+    /// Refuses all queued and all future operations.
     pub(crate) fn close(&self) {
-        let (groups, reads) = {
+        let (batches, reads) = {
             let mut state = self.lock();
             state.is_closed = true;
-            (std::mem::take(&mut state.groups), std::mem::take(&mut state.reads))
+            (std::mem::take(&mut state.batches), std::mem::take(&mut state.reads))
         };
-        groups.into_iter().for_each(|group| group.refuse(&Error::Closed));
+        batches.into_iter().for_each(|batch| batch.fail(&Error::Closed));
         reads.into_iter().for_each(|read| read.completion.complete(Err(Error::Closed)));
-        self.group_came.notify_one();
-        self.read_came.notify_one();
+        self.batch_arrived.notify_one();
+        self.read_arrived.notify_one();
     }
 }

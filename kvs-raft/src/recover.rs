@@ -1,7 +1,7 @@
-//! Leaves a group that has lost most of its members, with all data of this member.
+//! Lets a member leave a group that has lost its majority. The member keeps all its data.
 //!
-//! The command can run beside the server, so it writes an order into a file, which the next start carries out. A crash at any
-//! point leaves the order or its result.
+//! The command `recover` can run while the server runs, so it only writes a marker file. The member leaves at its next
+//! start. After a crash at any point, either the marker still exists or the member has left.
 
 use std::fs::{self, File};
 use std::io;
@@ -15,53 +15,53 @@ use kvs_engine::log::FramedLog;
 use kvs_engine::{Error, Result};
 use openraft::RaftLogReader as _;
 
-use crate::home::{FOLDER, NAME};
-use crate::leading::Leading;
+use crate::leadership::Leadership;
+use crate::local_state::{DIRECTORY, NAME};
 use crate::log::RaftLog;
 use crate::machine;
 use crate::state::State;
 use crate::store::CurrentStore;
 
-/// The file with the order.
-const ORDER: &str = "LEAVE";
+/// The name of the marker file.
+const LEAVE_MARKER: &str = "LEAVE";
 
-/// Makes a member leave its group at its next start. It keeps its data, and can begin a new group.
+/// Makes a member leave its group at its next start. The member keeps its data, and can found a new group.
 ///
 /// # Errors
 /// I/O errors, and `NotFound` if the directory does not belong to a member.
 pub fn leave_at_next_start(data: &Path) -> io::Result<()> {
-    let folder = data.join(FOLDER);
-    File::open(folder.join(NAME))?;
-    kvs_engine::storage::write_file(&folder.join(ORDER), b"")?.sync_all()?;
-    File::open(folder)?.sync_all()
+    let directory = data.join(DIRECTORY);
+    File::open(directory.join(NAME))?;
+    kvs_engine::storage::write_file(&directory.join(LEAVE_MARKER), b"")?.sync_all()?;
+    File::open(directory)?.sync_all()
 }
 
-/// Carries out the order, if there is one.
-pub(crate) async fn leave_if_ordered(
-    folder: &Path,
+/// Leaves the group if the marker file exists.
+pub(crate) async fn leave_if_requested(
+    directory: &Path,
     open_log: impl FnOnce() -> Result<FramedLog>,
     store: &Arc<CurrentStore>,
 ) -> Result<()> {
-    let order = folder.join(ORDER);
-    if !order.exists() {
+    let marker = directory.join(LEAVE_MARKER);
+    if !marker.exists() {
         return Ok(());
     }
-    let failed = |error| Error::io(format!("leaving the group of {}", folder.display()), error);
-    let facts = store.home.facts();
-    if facts.vote().is_some() {
+    let failed = |error| Error::io(format!("leaving the group of {}", directory.display()), error);
+    let metadata = store.local.metadata();
+    if metadata.vote().is_some() {
         let log = open_log()?;
-        apply_rest(RaftLog::new(log.clone(), Arc::clone(&store.home)), Arc::clone(store)).await.map_err(failed)?;
+        apply_rest(RaftLog::new(log.clone(), Arc::clone(&store.local)), Arc::clone(store)).await.map_err(failed)?;
         machine::sync_store(&store.get())?;
         log.close()?;
-        store.home.leave_group(facts.store, store.group()).map_err(failed)?;
+        store.local.leave_group(metadata.store, store.group()).map_err(failed)?;
         tracing::warn!("this member has left its group, with its data");
     }
-    fs::remove_file(order).and_then(|()| File::open(folder)?.sync_all()).map_err(failed)
+    fs::remove_file(marker).and_then(|()| File::open(directory)?.sync_all()).map_err(failed)
 }
 
 /// Applies all remaining entries, because any of them may have been acknowledged.
 async fn apply_rest(mut log: RaftLog, store: Arc<CurrentStore>) -> io::Result<()> {
-    let mut state = State::open(store, Arc::new(Leading::default()))?;
+    let mut state = State::open(store, Arc::new(Leadership::default()))?;
     let start = state.applied().map_or(Bound::Unbounded, |last| Bound::Excluded(last.index()));
     let mut entries = pin!(log.entries_stream((start, Bound::Unbounded)).await);
     while let Some(entry) = entries.next().await {

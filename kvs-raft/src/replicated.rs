@@ -1,4 +1,4 @@
-//! `ReplicatedStore`: a store whose members keep the same data, as an engine like any other.
+//! `ReplicatedStore`: the implementation of `KvsEngine` for one member of a replicated store.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use kvs_engine::storage::Storage;
 use kvs_engine::{Completion, Error, KvStore, KvsEngine, Operation, Options, Outcome, Page, Result, Scan, Stats};
 use openraft::async_runtime::watch::WatchReceiver as _;
 
-use crate::front::Front;
+use crate::frontend::Frontend;
 use crate::log::last_entry;
 use crate::machine::Listener;
 use crate::member::{Group, Member};
@@ -20,8 +20,8 @@ use crate::run::run;
 use crate::state::{POSITION, Position, RESERVED};
 use crate::status::{Metrics, Status};
 
-/// How long a scan waits until this member has the newest entries, and how often it checks that.
-const CATCH_UP_PATIENCE: Duration = Duration::from_secs(5);
+/// How long a scan waits for this member to apply the newest entries, and the polling interval.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 const CATCH_UP_CHECK: Duration = Duration::from_micros(200);
 
 /// A store whose members keep the same data: a handle that is cheap to clone.
@@ -31,28 +31,29 @@ pub struct ReplicatedStore {
 }
 
 struct Shared {
-    front: Arc<Front>,
+    frontend: Arc<Frontend>,
     metrics: Metrics,
-    /// Whether the group is to go on without this member.
+    /// Whether this member is missing from its own list of members, and so is being removed.
     is_leaving: bool,
-    /// Held while the store is closed.
+    /// The Raft thread. The lock is held while the store is being closed.
     thread: Mutex<Option<JoinHandle<()>>>,
     closed: OnceLock<Result<()>>,
 }
 
 impl ReplicatedStore {
-    /// Opens this member's data, and joins the other members. Damaged data is deleted if they can replace it.
+    /// Opens this member's data, and joins the other members. Damaged data is deleted if the other members can replace
+    /// it.
     ///
     /// # Errors
     /// As [`KvStore::open_with`], and I/O errors if the address can't be used.
-    pub fn open(folder: &Path, options: Options, group: Group) -> Result<Self> {
+    pub fn open(directory: &Path, options: Options, group: Group) -> Result<Self> {
         let is_leaving = !group.members.contains(&group.own);
         let (sender, started) = mpsc::channel();
-        let folder = folder.to_owned();
+        let directory = directory.to_owned();
         let serve = async move {
-            match start(&folder, &options, group).await {
+            match start(&directory, &options, group).await {
                 Ok((node, listener)) => {
-                    let _ = sender.send(Ok((Arc::clone(&node.front), node.raft.metrics())));
+                    let _ = sender.send(Ok((Arc::clone(&node.frontend), node.raft.metrics())));
                     run(node, listener).await;
                 }
                 Err(error) => drop(sender.send(Err(error))),
@@ -61,42 +62,43 @@ impl ReplicatedStore {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(not_started)?;
         let thread = thread::Builder::new().name("kvs-raft".to_owned()).spawn(move || runtime.block_on(serve));
         let thread = Mutex::new(Some(thread.map_err(not_started)?));
-        let (front, metrics) = started.recv().map_err(|_| not_started(io::Error::other("its thread ended")))??;
-        Ok(Self { shared: Arc::new(Shared { front, metrics, is_leaving, thread, closed: OnceLock::new() }) })
+        let (frontend, metrics) = started.recv().map_err(|_| not_started(io::Error::other("its thread ended")))??;
+        Ok(Self { shared: Arc::new(Shared { frontend, metrics, is_leaving, thread, closed: OnceLock::new() }) })
     }
 
-    /// The state of the group, as this member has it.
+    /// This member's view of the group.
     #[must_use]
     pub fn status(&self) -> Status {
-        let Shared { front, metrics, .. } = &*self.shared;
+        let Shared { frontend, metrics, .. } = &*self.shared;
         let has_leader = match leader(&metrics.borrow_watched()) {
             Leader::Here => true,
-            Leader::There { .. } => front.leading.hears_leader(),
-            Leader::Nobody => false,
+            Leader::There { .. } => frontend.leadership.has_recent_heartbeat(),
+            Leader::Unknown => false,
         };
-        Status::of(metrics, has_leader, last_entry(&front.log))
+        Status::of(metrics, has_leader, last_entry(&frontend.log))
     }
 
-    /// Whether clients should use this member: it takes part in decisions and is to stay in the group.
+    /// Whether clients should use this member: it is a voter, has caught up, has not failed and is not being removed.
     #[must_use]
     pub fn is_ready(&self) -> bool {
-        let Shared { front, metrics, is_leaving, .. } = &*self.shared;
-        !is_leaving && front.is_ready(&metrics.borrow_watched())
+        let Shared { frontend, metrics, is_leaving, .. } = &*self.shared;
+        !is_leaving && frontend.is_ready(&metrics.borrow_watched())
     }
 
-    /// Waits until this member has applied every write that was acknowledged, or submitted here, before the call.
+    /// Waits until this member has applied the earlier writes: all acknowledged writes, and all writes submitted to
+    /// this member.
     fn catch_up(&self) -> Result<()> {
         let (completion, waiter) = mpsc::channel();
         let read = Operation::Get { key: POSITION.to_vec() };
-        self.shared.front.enqueue(read, Completion::call(move |result| drop(completion.send(result))));
+        self.shared.frontend.enqueue(read, Completion::call(move |result| drop(completion.send(result))));
         self.kick();
         let Outcome::Value(Some(position)) = waiter.recv().map_err(|_| Error::Closed)?? else { return Ok(()) };
         let position: Position = serde_json::from_slice(&position)
             .map_err(|error| Error::io("reading the leader's position", io::Error::from(error)))?;
         let begin = Instant::now();
-        // The read is in the entry after that position.
-        while self.shared.front.leading.index() <= position.index {
-            if begin.elapsed() > CATCH_UP_PATIENCE {
+        // The read is in the entry after `position`, and that entry may contain earlier writes.
+        while self.shared.frontend.leadership.index() <= position.index {
+            if begin.elapsed() > CATCH_UP_TIMEOUT {
                 return Err(Error::NoLeader);
             }
             thread::sleep(CATCH_UP_CHECK);
@@ -106,13 +108,13 @@ impl ReplicatedStore {
 
     /// Reads the store of this member.
     fn read<T>(&self, read: impl FnOnce(&KvStore) -> Result<T>) -> Result<T> {
-        let store = &self.shared.front.store;
-        store.home.checked(read(&store.get()))
+        let store = &self.shared.frontend.store;
+        store.local.checked(read(&store.get()))
     }
 
-    /// Refuses operations that are too large, and those with the replication's own keys.
+    /// Refuses operations that are too large, or that access a reserved key.
     fn check(&self, operation: &Operation) -> Result<()> {
-        self.shared.front.store.options.limits.check_operation(operation)?;
+        self.shared.frontend.store.options.limits.check_operation(operation)?;
         let is_reserved = match operation {
             Operation::Get { key } | Operation::Set { key, .. } => key.starts_with(RESERVED),
             operation => operation.keys().iter().any(|key| key.starts_with(RESERVED)),
@@ -124,9 +126,9 @@ impl ReplicatedStore {
     }
 }
 
-async fn start(folder: &Path, options: &Options, group: Group) -> Result<(Arc<Node>, Listener)> {
-    let Member { front, own, listener } = Member::open(folder, options, group).await?;
-    Ok((Node::start(front, own).await.map_err(not_started)?, listener))
+async fn start(directory: &Path, options: &Options, group: Group) -> Result<(Arc<Node>, Listener)> {
+    let Member { frontend, own, listener } = Member::open(directory, options, group).await?;
+    Ok((Node::start(frontend, own).await.map_err(not_started)?, listener))
 }
 
 fn not_started(error: io::Error) -> Error {
@@ -145,19 +147,19 @@ impl KvsEngine for ReplicatedStore {
         if let Err(error) = self.check(&operation) {
             return completion.complete(Err(error));
         }
-        self.shared.front.enqueue(operation, completion);
+        self.shared.frontend.enqueue(operation, completion);
     }
 
     fn kick(&self) {
-        self.shared.front.queue.kick();
+        self.shared.frontend.queue.kick();
     }
 
     fn prefetch(&self, keys: &[&[u8]]) {
-        self.shared.front.store.get().prefetch(keys);
+        self.shared.frontend.store.get().prefetch(keys);
     }
 
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {
-        self.shared.front.store.get().value_bytes_at_most(key)
+        self.shared.frontend.store.get().value_bytes_at_most(key)
     }
 
     /// Blocks until this member has the newest entries.
@@ -180,8 +182,8 @@ impl KvsEngine for ReplicatedStore {
     }
 
     fn stats(&self) -> Stats {
-        let stats = self.shared.front.store.get().stats();
-        let log = self.shared.front.log.stats();
+        let stats = self.shared.frontend.store.get().stats();
+        let log = self.shared.frontend.log.stats();
         Stats {
             disk_bytes: stats.disk_bytes + log.disk_bytes,
             syncs: log.syncs,
@@ -191,28 +193,28 @@ impl KvsEngine for ReplicatedStore {
     }
 
     fn missing_files(&self) -> Result<Vec<PathBuf>> {
-        self.shared.front.store.get().missing_files()
+        self.shared.frontend.store.get().missing_files()
     }
 
-    /// Does nothing: every acknowledged write is durable on most members.
+    /// Only reports a fatal error, because every acknowledged write is already durable on a majority.
     fn flush(&self) -> Result<()> {
         self.fatal().map_or(Ok(()), Err)
     }
 
     fn close(&self) -> Result<()> {
-        let Shared { front, thread, closed, .. } = &*self.shared;
-        let Front { store, log, stop, .. } = &**front;
+        let Shared { frontend, thread, closed, .. } = &*self.shared;
+        let Frontend { store, log, stop, .. } = &**frontend;
         let mut thread = thread.lock().unwrap_or_else(PoisonError::into_inner);
         stop.notify_one();
         if let Some(thread) = thread.take() {
-            // A panic was reported when it happened.
+            // The panic hook has already reported a panic of the thread.
             let _ = thread.join();
         }
         closed.get_or_init(|| store.get().close().and(log.close())).clone()
     }
 
     fn fatal(&self) -> Option<Error> {
-        let Front { store, log, .. } = &*self.shared.front;
-        store.get().fatal().or_else(|| log.fatal()).or_else(|| store.home.failure().cloned())
+        let Frontend { store, log, .. } = &*self.shared.frontend;
+        store.get().fatal().or_else(|| log.fatal()).or_else(|| store.local.failure().cloned())
     }
 }

@@ -1,4 +1,4 @@
-//! Runs the tasks of a member, and passes the operations of its clients to the leader.
+//! Runs the tasks of a member, and proposes or forwards the operations of its clients.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,15 +11,15 @@ use crate::node::{Leader, Node};
 use crate::peers::forward::Forwarder;
 use crate::peers::server;
 use crate::tasks::{Task, sleep};
-use crate::{hand_over, members, shortening};
+use crate::{hand_over, log_compaction, members};
 
 /// How long operations wait for a leader.
-const LEADER_PATIENCE: Duration = Duration::from_secs(2);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long operations wait for their results while there is a leader.
-const RESULT_PATIENCE: Duration = Duration::from_secs(5);
-/// How often a member without a leader looks for one.
+const RESULT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a member without a leader checks for a new leader.
 const LEADER_CHECK: Duration = Duration::from_millis(2);
-/// How often operations are checked that wait for their results.
+/// How often pending operations are checked for a timeout.
 const EXPIRY_CHECK: Duration = Duration::from_millis(250);
 
 /// Serves clients and other members until the member is asked to stop.
@@ -29,7 +29,7 @@ pub(crate) async fn run(node: Arc<Node>, listener: Listener) {
         Task::spawn(Arc::clone(&node).watch_leader()),
         Task::spawn(Arc::clone(&node).confirm_reads()),
         Task::spawn(members::converge(Arc::clone(&node))),
-        Task::spawn(shortening::shorten_log(Arc::clone(&node))),
+        Task::spawn(log_compaction::compact_log(Arc::clone(&node))),
         Task::spawn(expire(Arc::clone(&node))),
         Task::spawn(hand_over::when_full(Arc::clone(&node))),
         Task::spawn(stop_on_request(Arc::clone(&node))),
@@ -39,45 +39,45 @@ pub(crate) async fn run(node: Arc<Node>, listener: Listener) {
     if let Err(error) = node.raft.shutdown().await {
         tracing::error!(%error, "the replication did not stop cleanly");
     }
-    node.front.queue.end();
+    node.frontend.queue.end();
 }
 
-/// Runs until the queue is closed.
+/// Proposes each batch if this member is the leader, and otherwise forwards it. Runs until the queue is closed.
 async fn pass_to_leader(node: &Node) {
-    let mut forwarder = Forwarder::new(Arc::clone(&node.own), Arc::clone(&node.front.queue), node.raft.metrics());
-    while let Some(group) = node.front.queue.next().await {
-        if node.own.home.failure().is_some() || group.is_back && group.since.elapsed() > LEADER_PATIENCE {
-            group.refuse(&Error::NoLeader);
+    let mut forwarder = Forwarder::new(Arc::clone(&node.own), Arc::clone(&node.frontend.queue), node.raft.metrics());
+    while let Some(batch) = node.frontend.queue.next().await {
+        if node.own.local.failure().is_some() || batch.is_requeued && batch.since.elapsed() > LEADER_TIMEOUT {
+            batch.fail(&Error::NoLeader);
             continue;
         }
-        if group.is_back {
+        if batch.is_requeued {
             sleep(LEADER_CHECK).await;
         }
         let left = match node.leader() {
             Leader::Here => {
-                node.propose(group).await;
+                node.propose(batch).await;
                 continue;
             }
-            Leader::There { node, address } => forwarder.send(node, &address, group).await,
-            Leader::Nobody => Err(group),
+            Leader::There { node, address } => forwarder.send(node, &address, batch).await,
+            Leader::Unknown => Err(batch),
         };
-        if let Err(group) = left {
-            node.front.queue.put_back(group);
+        if let Err(batch) = left {
+            node.frontend.queue.put_back(batch);
         }
     }
 }
 
-/// Ends the waiting for results that may never come.
+/// Fails the operations whose results have timed out.
 async fn expire(node: Arc<Node>) {
     loop {
         sleep(EXPIRY_CHECK).await;
-        let has_leader = !matches!(node.leader(), Leader::Nobody);
-        node.front.queue.expire(if has_leader { RESULT_PATIENCE } else { LEADER_PATIENCE });
+        let has_leader = !matches!(node.leader(), Leader::Unknown);
+        node.frontend.queue.expire(if has_leader { RESULT_TIMEOUT } else { LEADER_TIMEOUT });
     }
 }
 
 async fn stop_on_request(node: Arc<Node>) {
-    node.front.stop.notified().await;
+    node.frontend.stop.notified().await;
     hand_over::before_stop(&node).await;
-    node.front.queue.close();
+    node.frontend.queue.close();
 }

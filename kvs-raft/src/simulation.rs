@@ -1,4 +1,5 @@
-//! Runs real members on a simulated machine, with random faults, and checks that their clients get linearizable results.
+//! Runs real members on a simulated machine, with random faults, and checks that their clients get linearizable
+//! results.
 //!
 //! Invariant: one seed gives one history. `KVS_SEED=7 cargo test -p kvs-raft --lib simulation` repeats a failure, and
 //! `KVS_TORTURE=full` runs many more seeds.
@@ -28,7 +29,8 @@ const SEEDS_IN_FULL: u64 = 500;
 const CLIENTS: usize = 4;
 /// The rounds of faults in one history.
 const ROUNDS: usize = 6;
-/// The clients go on to another key after this many operations, which limits the search of the checker.
+/// The clients switch to another key after this many operations, which bounds the search of the linearizability
+/// checker.
 const OPERATIONS_OF_KEY: u64 = 40;
 const ADD_ONE: kvs_engine::Action = kvs_engine::Action::Add { by: 1 };
 
@@ -41,22 +43,22 @@ enum Fault {
     PowerLossOfAll,
     Isolation,
     RandomCuts,
-    ShortLog,
+    LogCompaction,
     LostDisk,
     Damage,
     OtherList,
 }
 
-/// The faults that can come at any time.
+/// The faults that can be injected at any time.
 const FAULTS: [Fault; 8] = {
     use Fault::*;
-    [Kill, Stop, Pause, PowerLoss, PowerLossOfAll, Isolation, RandomCuts, ShortLog]
+    [Kill, Stop, Pause, PowerLoss, PowerLossOfAll, Isolation, RandomCuts, LogCompaction]
 };
 
-/// What happened with one seed.
+/// The operations and faults of the run with one seed.
 #[derive(Debug, Default)]
 struct History {
-    /// Counts the calls and results of operations.
+    /// A logical clock that advances at each call and each result.
     clock: Cell<u64>,
     operations: Cell<u64>,
     is_over: Cell<bool>,
@@ -96,7 +98,8 @@ impl History {
         history
     }
 
-    /// Sends random operations to random members. Each second key is a counter, so a write that is applied twice shows.
+    /// Sends random operations to random members. Every second key is a counter, which reveals a write that is applied
+    /// twice.
     async fn work(&self, servers: &Servers) {
         while !self.is_over.get() {
             let number = self.operations.replace(self.operations.get() + 1);
@@ -111,14 +114,14 @@ impl History {
                 3 => Operation::SetIf { key, value, condition: Condition::Missing, old: false },
                 _ => Operation::Take { key },
             };
-            // Sometimes also to a server that has left the group.
+            // Some operations go to a server that has left the group.
             let machine = below(if below(50) == 0 { MACHINES } else { servers.listed.get() });
             self.act(servers, machine, name, operation).await;
             wait_up_to(60).await;
         }
     }
 
-    /// Records an operation. Returns whether it had a result.
+    /// Runs and records an operation. Returns whether the operation had a result.
     async fn act(&self, servers: &Servers, machine: usize, key: u64, operation: Operation) -> bool {
         let tick = || self.clock.replace(self.clock.get() + 1);
         let called = tick();
@@ -149,14 +152,15 @@ impl History {
         is_answered
     }
 
-    /// Causes a few faults at a time, and ends them.
+    /// Injects faults in rounds, and heals them after each round.
     async fn disturb(&self, servers: &Servers) {
         for _ in 0..ROUNDS {
             for machine in 0..MACHINES {
                 servers.start(machine).await;
             }
             if below(2) == 0 {
-                // One at a time, because two of them can destroy a majority. The other faults hit them in progress.
+                // At most one of these faults per round, because two could destroy a majority. The other faults are
+                // injected during the recovery from it.
                 servers.settle().await;
                 let faults = [Fault::OtherList, Fault::LostDisk, Fault::Damage];
                 self.cause(servers, faults[below(if servers.listed.get() > 1 { 3 } else { 1 })]).await;
@@ -192,7 +196,7 @@ impl History {
             Fault::PowerLossOfAll => drop(join_all((0..MACHINES).map(|machine| servers.cut_power(machine))).await),
             Fault::Isolation => cut(&|from, to| from == victim || to == victim),
             Fault::RandomCuts => cut(&|_, _| below(3) == 0),
-            Fault::ShortLog => (0..MACHINES).for_each(|machine| servers.shorten_log(machine)),
+            Fault::LogCompaction => (0..MACHINES).for_each(|machine| servers.compact_log(machine)),
             Fault::LostDisk => {
                 servers.lose_disk(victim).await;
                 servers.start(victim).await;
@@ -215,7 +219,7 @@ impl History {
     }
 }
 
-/// Names the seed of a history that fails.
+/// Prints the seed if the test panics.
 struct Seed(u64);
 
 impl Drop for Seed {
@@ -252,14 +256,14 @@ fn results_are_linearizable_under_random_faults() {
 }
 
 #[test]
-fn one_seed_gives_one_history() {
+fn the_same_seed_reproduces_the_same_history() {
     let [first, again, other] = [1, 1, 2].map(|seed| format!("{:?}", History::of(seed)));
     assert!(first == again && first != other);
 }
 
-/// The operations count, so none of them could be repeated after an unknown outcome.
+/// The operations are increments, so they can't be retried after an unknown outcome.
 #[test]
-fn no_operation_fails_while_members_stop_one_after_the_other() {
+fn no_operation_fails_during_a_rolling_restart() {
     for seed in (0..SEEDS).map(Seed) {
         simulate(seed.0, async {
             let servers = Servers::new(3);
@@ -318,7 +322,7 @@ fn a_new_group_survives_the_loss_of_its_leader_as_soon_as_its_members_are_ready(
     }
 }
 
-/// A member builds a snapshot right after it has received one that is newer than its metadata.
+/// With this seed, a member builds a snapshot right after it has installed one whose data is newer than its metadata.
 #[test]
 fn a_snapshot_is_never_ahead_of_the_applied_entries() {
     History::of(456);

@@ -1,7 +1,7 @@
-//! `Snapshot`: a copy of the store for a member that lacks entries which the log does not have any more.
+//! `Snapshot`: a copy of the store, for a member that lacks entries that were purged from the log.
 //!
-//! Nothing is copied before a member needs it. The copy may be newer than its metadata says: a member leaves out the entries
-//! that its store contains already.
+//! The store is copied only when a member needs the snapshot. The copy may therefore be newer than the metadata of the
+//! snapshot. The receiver skips the entries that the copy already contains.
 
 use std::io;
 use std::sync::Arc;
@@ -12,37 +12,36 @@ use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 
 use crate::log::io_error;
 use crate::machine;
-use crate::store::{CurrentStore, Temporary};
+use crate::store::{CurrentStore, TemporaryDirectory};
 use crate::types::Types;
 
-/// The file that names the store. All members send the same one with a backup, so that backups are known to be of the same
-/// store.
+/// The file that identifies the store. Snapshots include it, so that the backups of all members have the same identity.
 const IDENTITY: &str = "identity.json";
 
 /// The data of a snapshot.
 pub(crate) enum Snapshot {
-    /// The store of this member, at the time when it is read.
+    /// The live store of this member. It is copied when the snapshot is sent.
     Here(Arc<CurrentStore>),
     /// A store that another member sent.
-    Received(Temporary),
+    Received(TemporaryDirectory),
 }
 
 impl Snapshot {
-    /// A directory with the data. A copy of a store has hard links where the file system allows them.
+    /// A directory with the files of the snapshot. A local copy uses hard links if the file system supports them.
     ///
     /// # Errors
     /// As [`KvStore::backup_linked`].
-    pub(crate) async fn into_folder(self) -> io::Result<Temporary> {
+    pub(crate) async fn into_directory(self) -> io::Result<TemporaryDirectory> {
         let store = match self {
-            Self::Received(folder) => return Ok(folder),
+            Self::Received(directory) => return Ok(directory),
             Self::Here(store) => store,
         };
         machine::blocking(move || {
-            let folder = store.new_folder()?;
+            let directory = store.new_directory()?;
             // The copy is verified, so no damage reaches another member.
-            let copied = KvStore::clone(&store.get()).backup_linked(folder.path(), &[IDENTITY]);
-            store.home.checked(copied).map_err(io_error)?;
-            Ok(folder)
+            let copied = KvStore::clone(&store.get()).backup_linked(directory.path(), &[IDENTITY]);
+            store.local.checked(copied).map_err(io_error)?;
+            Ok(directory)
         })
         .await
     }

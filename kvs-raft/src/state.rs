@@ -1,8 +1,9 @@
 //! `State`: applies committed entries to the store.
 //!
-//! Invariants: an entry and its position are written as one atomic step, so no entry is applied twice and none is left out;
-//! what an entry does depends only on the entries before it, so all members have the same data; applying never fails: on
-//! a full disk, it waits.
+//! Invariants:
+//! * an entry and its position are written atomically, so no entry is applied twice or skipped;
+//! * the effect of an entry depends only on the earlier entries, so all members have the same data;
+//! * a full disk delays an entry, but never fails it.
 
 use std::io;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder as _};
 use serde::{Deserialize, Serialize};
 
 use crate::entry::Members;
-use crate::leading::Leading;
+use crate::leadership::Leadership;
 use crate::log::io_error;
 use crate::machine;
 use crate::snapshot::{Builder, Snapshot};
@@ -25,27 +26,28 @@ use crate::store::CurrentStore;
 use crate::tasks::sleep;
 use crate::types::{Batch, Entry, LogId, Results, StoredMembership, Types};
 
-/// Keys that begin with this are the replication's own. Clients can neither see nor change them.
+/// The prefix of the keys that are reserved for the replication. Clients can't read or change these keys.
 pub(crate) const RESERVED: &[u8] = b"\0raft/";
-/// Holds the [`Position`].
+/// The key of the [`Position`].
 pub(crate) const POSITION: &[u8] = GROUP_KEYS[1];
-/// Holds the [`Group`].
+/// The key of the [`StoredMembers`].
 const MEMBERS: &[u8] = GROUP_KEYS[0];
-/// How long applying waits if the disk is full.
-const FULL_PAUSE: Duration = Duration::from_millis(200);
+/// Time between two attempts to apply an entry while the disk is full.
+const DISK_FULL_RETRY: Duration = Duration::from_millis(200);
 
 /// The last entry that the store contains.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(crate) struct Position {
     term: u64,
     pub(crate) index: u64,
-    /// The highest time of an entry so far, in milliseconds since 1970. Keys expire by it, so it never goes back.
+    /// The highest timestamp of all applied entries, in milliseconds since 1970. Expiry uses this time, so it must
+    /// never decrease.
     at: u64,
 }
 
-/// The members, and the entry that made them so.
+/// The membership, with the id of the entry that set it.
 #[derive(Debug, Serialize, Deserialize)]
-struct Group {
+struct StoredMembers {
     term: u64,
     index: u64,
     members: Members,
@@ -55,14 +57,14 @@ struct Group {
 pub(crate) struct State {
     store: Arc<CurrentStore>,
     position: Option<Position>,
-    /// The last entry that was passed to this state, and the members at that entry. The store is ahead of it after a
-    /// snapshot that was newer than its metadata.
+    /// The last entry that openraft passed to this state machine, and the membership at that entry. `position` is ahead
+    /// of this entry after a snapshot whose data was newer than its metadata.
     meta: SnapshotMetaOf<Types>,
-    leading: Arc<Leading>,
+    leadership: Arc<Leadership>,
 }
 
 fn read<T: for<'a> Deserialize<'a>>(store: &CurrentStore, key: &[u8]) -> io::Result<Option<T>> {
-    let value = store.home.checked(store.get().get(key)).map_err(io_error)?;
+    let value = store.local.checked(store.get().get(key)).map_err(io_error)?;
     Ok(value.map(|value| serde_json::from_slice(&value)).transpose()?)
 }
 
@@ -74,15 +76,15 @@ fn set(key: &[u8], value: &impl Serialize) -> Operation {
 impl State {
     /// # Errors
     /// I/O errors of the store.
-    pub(crate) fn open(store: Arc<CurrentStore>, leading: Arc<Leading>) -> io::Result<Self> {
+    pub(crate) fn open(store: Arc<CurrentStore>, leadership: Arc<Leadership>) -> io::Result<Self> {
         let last_membership = match read(&store, MEMBERS)? {
-            Some(Group { term, index, members }) => {
+            Some(StoredMembers { term, index, members }) => {
                 StoredMembership::new(Some(LogId::new_term_index(term, index)), members.try_into()?)
             }
             None => StoredMembership::default(),
         };
         let meta = SnapshotMetaOf::<Types> { last_log_id: None, last_membership };
-        let mut state = Self { store, position: None, meta, leading };
+        let mut state = Self { store, position: None, meta, leadership };
         state.read_position()?;
         state.meta.last_log_id = state.applied();
         Ok(state)
@@ -92,7 +94,7 @@ impl State {
         self.position = read(&self.store, POSITION)?;
         if let Some(Position { term, index, at }) = self.position {
             self.store.options.clock.advance_to(at);
-            self.leading.applied(term, index);
+            self.leadership.applied(term, index);
         }
         Ok(())
     }
@@ -108,8 +110,8 @@ impl State {
             self.meta.last_membership = StoredMembership::new(Some(entry.log_id), members.clone());
         }
         if self.position.is_some_and(|position| index <= position.index) {
-            // A snapshot can be newer than its metadata says.
-            self.leading.applied(term, index);
+            // The store already contains this entry, because its snapshot was newer than the snapshot's metadata.
+            self.leadership.applied(term, index);
             return Ok(Results::default());
         }
         let at = self.position.map_or(0, |position| position.at);
@@ -124,21 +126,21 @@ impl State {
                     operations
                 }
                 EntryPayload::Membership(members) => {
-                    vec![set(MEMBERS, &Group { term, index, members: members.into() })]
+                    vec![set(MEMBERS, &StoredMembers { term, index, members: members.into() })]
                 }
                 EntryPayload::Blank => Vec::new(),
             };
             operations.push(set(POSITION, &position));
             match self.store.get().apply(operations, position.at, limits) {
-                Err(Error::NoSpace | Error::TooManyFiles) => sleep(FULL_PAUSE).await,
-                applied => break self.store.home.checked(applied).map_err(io_error)?,
+                Err(Error::NoSpace | Error::TooManyFiles) => sleep(DISK_FULL_RETRY).await,
+                applied => break self.store.local.checked(applied).map_err(io_error)?,
             }
         };
         self.position = Some(position);
         // Otherwise a member whose clock is behind would give new keys an expiry that has passed for the group.
         self.store.options.clock.advance_to(position.at);
-        self.leading.applied(term, index);
-        // The last one is that of the position.
+        self.leadership.applied(term, index);
+        // The last result belongs to the write of `POSITION`.
         results.pop();
         Ok(Results { of_operations: results })
     }
@@ -172,7 +174,7 @@ impl RaftStateMachine<Types> for State {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, snapshot: Snapshot) -> io::Result<()> {
-        let received = snapshot.into_folder().await?;
+        let received = snapshot.into_directory().await?;
         let store = Arc::clone(&self.store);
         machine::blocking(move || store.replace(received).map_err(io_error)).await?;
         self.meta = meta.clone();

@@ -1,4 +1,4 @@
-//! `Status`: the state of a group, as one member has it.
+//! `Status`: one member's view of its group.
 
 use std::time::Duration;
 
@@ -9,32 +9,32 @@ use serde::Serialize;
 
 use crate::types::{LogId, Membership, Types};
 
-/// How long a member may leave heartbeats unanswered before it counts as lost.
-const SILENCE: Duration = Duration::from_secs(2);
+/// Time without a heartbeat response after which a member counts as lost.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) type Metrics = WatchReceiverOf<Types, openraft::RaftMetrics<Types>>;
 
-/// What a member does in its group.
+/// The role of a member in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Role {
-    /// It orders the writes.
+    /// The member orders the writes.
     Leader,
-    /// It votes, and follows a leader or waits for one.
+    /// The member votes, and follows a leader or waits for one.
     Follower,
-    /// It gets the data and does not vote yet, or belongs to no group.
+    /// The member receives the data but does not vote yet, or belongs to no group.
     Learner,
 }
 
-/// The state of a group, as one member has it.
+/// One member's view of its group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
-    /// What this member does.
+    /// The role of this member.
     pub role: Role,
     /// The address of the leader, if there is one.
     pub leader: Option<String>,
-    /// The number of the last election that reached this member.
+    /// The current Raft term of this member.
     pub term: u64,
     /// The term and the index of the last log entry that this member has.
     pub last_entry: Option<(u64, u64)>,
@@ -48,23 +48,23 @@ pub struct Status {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberStatus {
-    /// Its address.
+    /// The address of the member.
     pub address: String,
-    /// Whether it takes part in decisions.
+    /// Whether the member is a voter.
     pub votes: bool,
-    /// How many log entries it lacks. Only the leader reports this.
+    /// How many log entries the member lacks. Only the leader reports this.
     pub missing_entries: Option<u64>,
 }
 
-/// Whether a member takes part in decisions. While the members change, a decision needs a majority of the old and of the new
-/// voters, so a new member can't replace an old one yet.
+/// Whether a member is in every set of voters. During a membership change, a decision needs a majority of both the old
+/// and the new voters, so a new voter does not count yet.
 pub(crate) fn votes(members: &Membership, node: u64) -> bool {
     let sets = members.get_joint_config();
     !sets.is_empty() && sets.iter().all(|voters| voters.contains(&node))
 }
 
 impl Status {
-    /// `has_leader` is whether the group has a leader that most members can reach, and `last` the last entry of this member.
+    /// `has_leader` is whether a majority can reach the leader. `last` is the last log entry of this member.
     pub(crate) fn of(metrics: &Metrics, has_leader: bool, last: Option<LogId>) -> Self {
         let metrics = metrics.borrow_watched();
         let members = metrics.membership_config.membership();
@@ -75,7 +75,8 @@ impl Status {
         };
         let spare_members = metrics.heartbeat.as_ref().map(|responses| {
             let last_response = |voter: &u64| responses.get(voter).copied().flatten();
-            let responds = |voter: &u64| last_response(voter).is_some_and(|at| at.into_inner().elapsed() < SILENCE);
+            let responds =
+                |voter: &u64| last_response(voter).is_some_and(|at| at.into_inner().elapsed() < HEARTBEAT_TIMEOUT);
             let responding = members.voter_ids().filter(|voter| *voter == metrics.id || responds(voter)).count();
             responding.saturating_sub(members.voter_ids().count() / 2 + 1)
         });

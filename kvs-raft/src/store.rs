@@ -12,37 +12,37 @@ use kvs_engine::backup::GROUP_KEYS;
 use kvs_engine::{Error, KvStore, KvsEngine as _, Options, Result};
 
 use crate::group_id::GroupId;
-use crate::home::Home;
+use crate::local_state::LocalState;
 use crate::machine::{self, random};
 
-/// Directories of received stores begin with this.
+/// The prefix of the directory names of received stores.
 const PREFIX: &str = "store-";
-/// Holds the [`GroupId`], which all members get from the first one with its data.
+/// The key of the [`GroupId`]. The founder writes it, and the other members receive it in their first snapshot.
 pub(crate) const GROUP: &[u8] = GROUP_KEYS[2];
 
-/// The name of a directory for another store.
+/// A random directory name for a new store.
 pub(crate) fn new_name() -> String {
     format!("{PREFIX}{:013x}", random())
 }
 
-/// The store, and how to open the next one.
+/// The open store, with the paths and options for opening its replacement.
 pub(crate) struct CurrentStore {
     current: ArcSwap<KvStore>,
-    /// The data directory, which has the first store.
+    /// The data directory, which contains the original store.
     pub(crate) data: PathBuf,
-    /// The directory of the replication, which has all others.
+    /// The replication's directory, which contains the received stores.
     raft: PathBuf,
     pub(crate) options: Options,
-    pub(crate) home: Arc<Home>,
+    pub(crate) local: Arc<LocalState>,
 }
 
 impl CurrentStore {
-    /// Opens the store, and removes what an interrupted replacement left.
+    /// Opens the store, and removes the files of an interrupted replacement.
     ///
     /// # Errors
     /// As [`KvStore::open_with`].
-    pub(crate) fn open(data: &Path, raft: &Path, options: Options, home: Arc<Home>) -> Result<Self> {
-        let current = home.facts().store;
+    pub(crate) fn open(data: &Path, raft: &Path, options: Options, local: Arc<LocalState>) -> Result<Self> {
+        let current = local.metadata().store;
         let failed = |error| Error::io(format!("reading {}", raft.display()), error);
         for entry in fs::read_dir(raft).map_err(failed)? {
             let name = entry.map_err(failed)?.file_name().to_string_lossy().into_owned();
@@ -53,46 +53,46 @@ impl CurrentStore {
         if current.is_some() {
             KvStore::remove_from(data)?;
         }
-        let folder = current.map_or_else(|| data.to_owned(), |name| raft.join(name));
-        let store = KvStore::open_with(folder, options.clone())?;
-        Ok(Self { current: ArcSwap::from_pointee(store), data: data.to_owned(), raft: raft.to_owned(), options, home })
+        let directory = current.map_or_else(|| data.to_owned(), |name| raft.join(name));
+        let store = KvStore::open_with(directory, options.clone())?;
+        Ok(Self { current: ArcSwap::from_pointee(store), data: data.to_owned(), raft: raft.to_owned(), options, local })
     }
 
     pub(crate) fn get(&self) -> arc_swap::Guard<Arc<KvStore>> {
         self.current.load()
     }
 
-    /// The group whose data the store has; `None` also if the store can't be read.
+    /// The id of the group in the store; `None` if the store has no id or can't be read.
     pub(crate) fn group(&self) -> Option<GroupId> {
-        let name = self.home.checked(self.get().get(GROUP)).ok()??;
+        let name = self.local.checked(self.get().get(GROUP)).ok()??;
         Some(GroupId(String::from_utf8_lossy(&name).into_owned()))
     }
 
-    /// A new, empty directory for a store that another member sends, or for one that is sent.
+    /// Creates an empty directory for an incoming or outgoing snapshot.
     ///
     /// # Errors
     /// I/O errors.
-    pub(crate) fn new_folder(&self) -> io::Result<Temporary> {
-        let folder = self.raft.join(new_name());
-        kvs_engine::storage::create_directory(&folder, &self.raft)?;
-        Ok(Temporary(Some(folder)))
+    pub(crate) fn new_directory(&self) -> io::Result<TemporaryDirectory> {
+        let directory = self.raft.join(new_name());
+        kvs_engine::storage::create_directory(&directory, &self.raft)?;
+        Ok(TemporaryDirectory(Some(directory)))
     }
 
     /// Replaces the store by a received one.
     ///
     /// # Errors
     /// As [`KvStore::open_with`]; the old store stays.
-    pub(crate) fn replace(&self, received: Temporary) -> Result<()> {
-        let folder = received.path().to_owned();
-        let failed = |error| Error::io(format!("replacing the store by {}", folder.display()), error);
-        let store = KvStore::open_with(&folder, self.options.clone())?;
-        File::open(&self.raft).and_then(|folder| folder.sync_all()).map_err(failed)?;
-        let name = folder.file_name().map(|name| name.to_string_lossy().into_owned());
-        let before = self.home.facts().store;
-        self.home.change(|facts| (facts.store, facts.needs_rebuild) = (name, false)).map_err(failed)?;
+    pub(crate) fn replace(&self, received: TemporaryDirectory) -> Result<()> {
+        let directory = received.path().to_owned();
+        let failed = |error| Error::io(format!("replacing the store by {}", directory.display()), error);
+        let store = KvStore::open_with(&directory, self.options.clone())?;
+        File::open(&self.raft).and_then(|directory| directory.sync_all()).map_err(failed)?;
+        let name = directory.file_name().map(|name| name.to_string_lossy().into_owned());
+        let before = self.local.metadata().store;
+        self.local.change(|metadata| (metadata.store, metadata.needs_rebuild) = (name, false)).map_err(failed)?;
         received.keep();
         let old = self.current.swap(Arc::new(store));
-        // Its content does not matter any more. What stays behind is removed at the next start.
+        // An error is harmless, because the old store is deleted. The next start removes any remaining files.
         let _ = old.close();
         let removed = match before {
             None => KvStore::remove_from(&self.data),
@@ -107,11 +107,11 @@ impl CurrentStore {
 
 /// A directory that is removed when this is dropped.
 #[derive(Debug)]
-pub(crate) struct Temporary(Option<PathBuf>);
+pub(crate) struct TemporaryDirectory(Option<PathBuf>);
 
-impl Temporary {
+impl TemporaryDirectory {
     pub(crate) fn path(&self) -> &Path {
-        self.0.as_deref().expect("it is taken only at the end")
+        self.0.as_deref().expect("only `keep` and `drop` take the path")
     }
 
     fn keep(mut self) {
@@ -119,11 +119,12 @@ impl Temporary {
     }
 }
 
-impl Drop for Temporary {
+impl Drop for TemporaryDirectory {
     fn drop(&mut self) {
-        if let Some(folder) = self.0.take() {
-            // Thousands of files would delay heartbeats. The next start removes what is left.
-            machine::in_background(move || drop(fs::remove_dir_all(folder)));
+        if let Some(directory) = self.0.take() {
+            // Deleting thousands of files on this thread would delay heartbeats. The next start removes any remaining
+            // files.
+            machine::in_background(move || drop(fs::remove_dir_all(directory)));
         }
     }
 }

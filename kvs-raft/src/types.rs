@@ -1,4 +1,4 @@
-//! The types with which openraft is compiled, and what a log entry holds.
+//! The type configuration of openraft, and the payload of log entries.
 
 use std::fmt;
 use std::io;
@@ -12,7 +12,7 @@ use serde_json::value::{RawValue, to_raw_value};
 
 use crate::machine::Runtime;
 
-/// The types with which openraft is compiled.
+/// The type configuration of openraft.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Types;
 
@@ -53,9 +53,9 @@ pub(crate) struct Proposal(Arc<RawValue>);
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Batch<O> {
-    /// The leader's time in milliseconds since 1970, by which keys expire.
+    /// The leader's time in milliseconds since 1970. All members use this time for expiry.
     pub(crate) at: u64,
-    /// The leader's limit for a value.
+    /// The leader's maximum size of a value.
     pub(crate) max_value_bytes: usize,
     pub(crate) operations: Vec<O>,
 }

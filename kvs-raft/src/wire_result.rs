@@ -1,4 +1,5 @@
-//! `Answer`: the result of an operation, on its way from the leader to the member that forwarded it.
+//! `WireResult`: the serializable result of an operation, which the leader sends to the member that forwarded the
+//! operation.
 
 use std::collections::HashSet;
 use std::sync::{Mutex, PoisonError};
@@ -8,14 +9,14 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
-pub(crate) enum Answer {
+pub(crate) enum WireResult {
     Done,
     Missing,
     Value(#[serde(with = "text")] Vec<u8>),
     Stored(bool),
     Number(i64),
     ExpiresAt(Option<u64>),
-    All(Vec<Answer>),
+    All(Vec<WireResult>),
     KeyNotFound,
     WrongValue(String),
     TooLarge { what: String, bytes: usize, limit_bytes: usize },
@@ -25,7 +26,7 @@ pub(crate) enum Answer {
     Failed(String),
 }
 
-impl From<Result<Outcome>> for Answer {
+impl From<Result<Outcome>> for WireResult {
     fn from(result: Result<Outcome>) -> Self {
         match result {
             Ok(Outcome::Done) => Self::Done,
@@ -41,7 +42,7 @@ impl From<Result<Outcome>> for Answer {
                 Self::TooLarge { what: what.to_owned(), bytes, limit_bytes }
             }
             Err(Error::NoSpace) => Self::NoSpace,
-            // The leader stops before it has begun the operation; another member will lead.
+            // `Closed` means that the leader stopped before it began the operation, so the client can retry.
             Err(Error::NoLeader | Error::Closed) => Self::NoLeader,
             Err(Error::OutcomeUnknown) => Self::OutcomeUnknown,
             Err(error) => Self::Failed(error.to_string()),
@@ -49,31 +50,32 @@ impl From<Result<Outcome>> for Answer {
     }
 }
 
-impl From<Answer> for Result<Outcome> {
-    fn from(answer: Answer) -> Self {
+impl From<WireResult> for Result<Outcome> {
+    fn from(answer: WireResult) -> Self {
         match answer {
-            Answer::Done => Ok(Outcome::Done),
-            Answer::Missing => Ok(Outcome::Value(None)),
-            Answer::Value(value) => Ok(Outcome::Value(Some(value))),
-            Answer::Stored(stored) => Ok(Outcome::Stored(stored)),
-            Answer::Number(number) => Ok(Outcome::Number(number)),
-            Answer::ExpiresAt(time) => Ok(Outcome::ExpiresAt(time)),
-            Answer::All(answers) => Ok(Outcome::All(answers.into_iter().map(Self::from).collect())),
-            Answer::KeyNotFound => Err(Error::KeyNotFound),
-            Answer::WrongValue(reason) => Err(Error::WrongValue { reason: lasting(reason) }),
-            Answer::TooLarge { what, bytes, limit_bytes } => {
-                Err(Error::TooLarge { what: lasting(what), bytes, limit_bytes })
+            WireResult::Done => Ok(Outcome::Done),
+            WireResult::Missing => Ok(Outcome::Value(None)),
+            WireResult::Value(value) => Ok(Outcome::Value(Some(value))),
+            WireResult::Stored(stored) => Ok(Outcome::Stored(stored)),
+            WireResult::Number(number) => Ok(Outcome::Number(number)),
+            WireResult::ExpiresAt(time) => Ok(Outcome::ExpiresAt(time)),
+            WireResult::All(answers) => Ok(Outcome::All(answers.into_iter().map(Self::from).collect())),
+            WireResult::KeyNotFound => Err(Error::KeyNotFound),
+            WireResult::WrongValue(reason) => Err(Error::WrongValue { reason: intern(reason) }),
+            WireResult::TooLarge { what, bytes, limit_bytes } => {
+                Err(Error::TooLarge { what: intern(what), bytes, limit_bytes })
             }
-            Answer::NoSpace => Err(Error::NoSpace),
-            Answer::NoLeader => Err(Error::NoLeader),
-            Answer::OutcomeUnknown => Err(Error::OutcomeUnknown),
-            Answer::Failed(cause) => Err(Error::io("the store's leader failed", std::io::Error::other(cause))),
+            WireResult::NoSpace => Err(Error::NoSpace),
+            WireResult::NoLeader => Err(Error::NoLeader),
+            WireResult::OutcomeUnknown => Err(Error::OutcomeUnknown),
+            WireResult::Failed(cause) => Err(Error::io("the store's leader failed", std::io::Error::other(cause))),
         }
     }
 }
 
-/// Keeps a text for the rest of the process. The engine has only a few such texts.
-fn lasting(text: String) -> &'static str {
+/// Interns a string for the lifetime of the process. The leak is bounded, because the engine has only a few such
+/// strings.
+fn intern(text: String) -> &'static str {
     static TEXTS: Mutex<Option<HashSet<&'static str>>> = Mutex::new(None);
     let mut texts = TEXTS.lock().unwrap_or_else(PoisonError::into_inner);
     let texts = texts.get_or_insert_default();
@@ -90,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_gets_the_same_result_from_each_member() {
+    fn results_round_trip_through_json() {
         let results = [
             Ok(Outcome::Done),
             Ok(Outcome::Value(None)),
@@ -102,8 +104,8 @@ mod tests {
             Err(Error::OutcomeUnknown),
         ];
         for result in results {
-            let text = serde_json::to_string(&Answer::from(result.clone())).unwrap();
-            let again: Result<Outcome> = serde_json::from_str::<Answer>(&text).unwrap().into();
+            let text = serde_json::to_string(&WireResult::from(result.clone())).unwrap();
+            let again: Result<Outcome> = serde_json::from_str::<WireResult>(&text).unwrap().into();
             assert_eq!(again, result, "{text}");
         }
     }

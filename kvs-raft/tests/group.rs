@@ -19,8 +19,8 @@ fn own_address() -> Ipv4Addr {
 
 /// Members that reach each other through the loopback interface.
 pub(crate) struct Members {
-    pub(crate) folder: TempDir,
-    /// The list for members that are opened.
+    pub(crate) directory: TempDir,
+    /// The member list that a member gets when it is opened.
     pub(crate) addresses: Vec<String>,
     pub(crate) is_founded: bool,
     /// The time of each member's machine, in milliseconds.
@@ -41,7 +41,7 @@ impl Members {
         let host = own_address();
         let addresses = (0..count).map(|number| format!("{host}:{}", 15_000 + number)).collect();
         Self {
-            folder: tempfile::tempdir().unwrap(),
+            directory: tempfile::tempdir().unwrap(),
             addresses,
             is_founded: false,
             times: (0..count).map(|_| Arc::default()).collect(),
@@ -51,10 +51,10 @@ impl Members {
     }
 
     pub(crate) fn data(&self, number: usize) -> PathBuf {
-        self.folder.path().join(number.to_string())
+        self.directory.path().join(number.to_string())
     }
 
-    /// Members of which the first has data from a time without replication.
+    /// Three members. The first member starts with an existing, unreplicated store.
     pub(crate) fn over(data: impl FnOnce(&KvStore)) -> Self {
         let mut members = Self::new(3);
         let store = KvStore::open(members.data(0)).unwrap();
@@ -116,7 +116,7 @@ impl Members {
         panic!("member {number} never leads");
     }
 
-    /// Waits until all members take part in decisions.
+    /// Waits until all members are voters.
     pub(crate) fn wait_until_complete(&self) {
         wait_for("all members vote", || {
             let mut states = self.stores.iter().flatten().map(ReplicatedStore::status);

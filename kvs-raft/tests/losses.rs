@@ -19,8 +19,8 @@ fn with_a_key() -> Members {
 }
 
 /// Changes a byte of the value in the store of this directory. Returns the file.
-fn damage(folder: &Path) -> PathBuf {
-    let files = fs::read_dir(folder).unwrap().map(|file| file.unwrap().path());
+fn damage(directory: &Path) -> PathBuf {
+    let files = fs::read_dir(directory).unwrap().map(|file| file.unwrap().path());
     let mut segments = files.filter(|file| file.extension().is_some_and(|end| end == "log"));
     let found = segments.find_map(|file| {
         let offset = fs::read(&file).unwrap().windows(VALUE.len()).position(|bytes| bytes == VALUE)?;
@@ -31,8 +31,8 @@ fn damage(folder: &Path) -> PathBuf {
     file
 }
 
-/// Starts the first member until it has deleted the damaged file, as a supervisor does: a busy machine can hide the majority
-/// for a while. Checks that the member then has the value in its own store.
+/// Restarts the first member until it has deleted the damaged file, as a supervisor would. On a busy machine, a start
+/// can time out before it finds the majority. Then checks that the member has the value in its own store.
 fn is_rebuilt(members: &mut Members, damaged: &Path) {
     let own = members.addresses[0].clone();
     for attempt in 0.. {
@@ -74,7 +74,7 @@ fn damaged_data_is_deleted_only_while_the_other_members_have_a_majority() {
     let mut members = with_a_key();
     (0..2).for_each(|number| members.stop(number));
     let file = damage(&members.data(0));
-    // Without it, the start reads every record.
+    // Without a checkpoint, the start reads every record.
     let _ = fs::remove_file(members.data(0).join("CHECKPOINT"));
     let own = members.addresses[0].clone();
     assert!(matches!(members.try_open_at(0, &own), Err(Error::Corruption { .. })));
@@ -85,7 +85,7 @@ fn damaged_data_is_deleted_only_while_the_other_members_have_a_majority() {
 }
 
 #[test]
-fn a_damaged_leader_sends_no_copy_to_a_new_member() {
+fn a_damaged_leader_sends_no_snapshot_to_a_new_member() {
     let mut members = with_a_key();
     members.let_lead(0);
     members.stop(1);
@@ -101,13 +101,13 @@ fn a_damaged_leader_sends_no_copy_to_a_new_member() {
 }
 
 #[test]
-fn the_last_member_begins_a_new_group_and_two_former_members_that_come_back_do_not_serve() {
+fn recover_founds_a_new_group_and_returning_former_members_do_not_serve() {
     let mut members = Members::start(3);
     members.wait_until_complete();
     (0..100).for_each(|number| with_leader(|| members.store(2).set(format!("{number}"), "value")));
     with_leader(|| members.store(2).count());
     (0..3).for_each(|number| members.stop(number));
-    let away = |number: usize| members.folder.path().join(format!("away {number}"));
+    let away = |number: usize| members.directory.path().join(format!("away {number}"));
     let away = [away(0), away(1)];
     (0..2).for_each(|number| fs::rename(members.data(number), &away[number]).unwrap());
     leave_at_next_start(&members.data(2)).unwrap();
@@ -143,7 +143,7 @@ fn a_store_without_keys_can_be_recovered() {
 }
 
 #[test]
-fn members_that_have_all_lost_their_data_begin_no_empty_store() {
+fn no_empty_store_is_created_after_all_members_lose_their_data() {
     let mut members = Members::new(3);
     members.is_founded = true;
     (0..3).for_each(|number| members.open(number));
@@ -152,7 +152,7 @@ fn members_that_have_all_lost_their_data_begin_no_empty_store() {
 }
 
 #[test]
-fn a_founder_that_has_stored_its_vote_but_not_its_first_entry_founds_again() {
+fn founding_restarts_after_a_crash_between_the_vote_and_the_first_entry() {
     let mut members = Members::new(3);
     let raft = members.data(0).join("raft");
     fs::create_dir_all(&raft).unwrap();

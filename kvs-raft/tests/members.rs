@@ -1,4 +1,4 @@
-//! Members serve together, stop, join and leave.
+//! Tests of members that serve requests, stop, join and leave.
 
 use std::sync::atomic::Ordering;
 use std::sync::mpsc;
@@ -10,7 +10,7 @@ use kvs_engine::{Completion, Error, KvStore, KvsEngine as _, Operation, Scan};
 use crate::group::{Members, wait_for, with_leader};
 
 #[test]
-fn every_member_shows_what_another_one_stored() {
+fn writes_to_any_member_are_visible_on_all_members() {
     let members = Members::start(3);
     for number in 0..3 {
         let key = format!("key {number}");
@@ -19,7 +19,7 @@ fn every_member_shows_what_another_one_stored() {
             assert_eq!(with_leader(|| members.store(reader).get(key.clone())), Some(b"value".to_vec()));
         }
     }
-    // Each attempt has a key of its own, because one with an unknown outcome may have counted.
+    // Each attempt uses a new key, because an attempt with an unknown outcome may have been applied.
     let mut attempts = 0;
     let sum = with_leader(|| {
         attempts += 1;
@@ -34,7 +34,7 @@ fn every_member_shows_what_another_one_stored() {
 }
 
 #[test]
-fn the_others_go_on_without_any_one_member() {
+fn the_group_serves_while_any_one_member_is_stopped() {
     let mut members = Members::start(3);
     members.wait_until_complete();
     for stopped in 0..3 {
@@ -48,7 +48,7 @@ fn the_others_go_on_without_any_one_member() {
 }
 
 #[test]
-fn new_members_get_what_the_store_had_before() {
+fn new_members_receive_the_data_from_before_replication() {
     let mut members = Members::over(|store| {
         (0..1000).for_each(|number| store.set(format!("old {number}"), "x".repeat(1000)).unwrap());
     });
@@ -62,34 +62,34 @@ fn new_members_get_what_the_store_had_before() {
 }
 
 #[test]
-fn a_backup_of_any_member_becomes_a_store_or_a_group_of_its_own() {
+fn a_backup_of_any_member_restores_as_a_single_store_or_a_new_group() {
     let mut members = Members::over(|store| store.set("key", "value").unwrap());
     std::fs::write(members.data(0).join("identity.json"), "{}").unwrap();
     members.wait_until_complete();
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for number in 0..3 {
-        let target = RealStorage::create(folder.path().join(number.to_string())).unwrap();
+        let target = RealStorage::create(directory.path().join(number.to_string())).unwrap();
         with_leader(|| members.store(number).backup_into(&target, &["identity.json"]));
         assert!(
-            folder.path().join(number.to_string()).join("identity.json").exists(),
+            directory.path().join(number.to_string()).join("identity.json").exists(),
             "member {number} names the store"
         );
         members.stop(number);
         members.open(number);
     }
-    let alone = KvStore::open(folder.path().join("1")).unwrap();
+    let alone = KvStore::open(directory.path().join("1")).unwrap();
     alone.leave_group().unwrap();
     assert_eq!(alone.count().unwrap(), 1);
 
     let mut again = Members::new(3);
-    std::fs::rename(folder.path().join("2"), again.data(0)).unwrap();
+    std::fs::rename(directory.path().join("2"), again.data(0)).unwrap();
     (0..3).for_each(|number| again.open(number));
     again.wait_until_complete();
     assert_eq!(with_leader(|| again.store(1).get("key")), Some(b"value".to_vec()));
 }
 
 #[test]
-fn a_member_that_lost_its_disk_gets_everything_again() {
+fn a_member_that_lost_its_disk_receives_all_data_again() {
     let mut members = Members::start(3);
     members.wait_until_complete();
     with_leader(|| members.store(0).set("key", "value"));
@@ -137,7 +137,7 @@ fn a_leader_with_an_outdated_list_removes_no_member() {
     members.open(0);
     members.addresses = all;
     members.let_lead(0);
-    // The leader compares the members with its list five times meanwhile.
+    // During this time, the leader compares the membership with its list five times.
     std::thread::sleep(Duration::from_secs(1));
     members.stop(0);
     with_leader(|| members.store(1).set("key", "value"));
@@ -145,7 +145,7 @@ fn a_leader_with_an_outdated_list_removes_no_member() {
 }
 
 #[test]
-fn keys_live_as_long_as_asked_after_the_clock_of_a_leader_has_jumped() {
+fn new_keys_do_not_expire_early_after_a_clock_jump_of_the_leader() {
     const MINUTE_MS: u64 = 60_000;
     let mut members = Members::start(3);
     members.let_lead(0);

@@ -1,7 +1,7 @@
-//! `Peer`: the connection that openraft uses to talk to another member.
+//! `Peer`: the connection over which openraft sends messages to another member.
 //!
-//! Invariants: a message reaches only the member that it is for, although its address can belong to another one;
-//! every failure counts as "unreachable", so that openraft pauses before it tries again.
+//! Invariants: the node id is checked on connecting, because another node may have taken over the address. Every
+//! failure is reported as "unreachable", so that openraft backs off before it retries.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -21,7 +21,7 @@ use openraft::raft::{
 };
 use openraft::{BasicNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 
-use super::connection::{Connection, Own, unexpected};
+use super::connection::{Connection, OwnConfig, unexpected};
 use super::snapshot::send_snapshot;
 use super::{Hello, Request, Response};
 use crate::snapshot::Snapshot;
@@ -29,12 +29,12 @@ use crate::store::CurrentStore;
 use crate::tasks::timeout;
 use crate::types::{LogId, Types, Vote};
 
-/// How long a member may take to answer. Its disk may be busy for a while.
-const PATIENCE: Duration = Duration::from_secs(2);
-/// The most appends that wait for an answer.
+/// Timeout for a response. It is long enough for a temporarily busy disk.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum number of appends that wait for a response.
 const APPENDS_IN_FLIGHT: usize = 16;
 
-/// Another member, for one kind of messages.
+/// The client for one other member. openraft uses a separate client for each kind of message.
 pub(crate) struct Peer {
     node: u64,
     address: String,
@@ -48,7 +48,7 @@ impl Peer {
             return Ok(connection);
         }
         let (connection, hello) = Connection::open(&self.address, &self.peers.own, None).await?;
-        self.peers.end_if_replaced(&self.address, &hello);
+        self.peers.fail_if_replaced(&self.address, &hello);
         if hello.node != self.node {
             let cause = format!("{} is member {}, not {}", self.address, hello.node, self.node);
             return Err(io::Error::other(cause));
@@ -63,7 +63,7 @@ impl Peer {
             self.connection = Some(connection);
             io::Result::Ok(response)
         };
-        let response = timeout(PATIENCE, calling).await.flatten();
+        let response = timeout(TIMEOUT, calling).await.flatten();
         match response {
             Ok(Response::Refused(cause)) => Err(Unreachable::from_string(cause)),
             response => response.map_err(|error| Unreachable::new(&error)),
@@ -71,7 +71,7 @@ impl Peer {
     }
 }
 
-fn wrong<E: From<Unreachable<Types>>>() -> E {
+fn unexpected_response<E: From<Unreachable<Types>>>() -> E {
     Unreachable::from_string("an unexpected response").into()
 }
 
@@ -88,11 +88,11 @@ impl RaftNetworkV2<Types> for Peer {
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         match self.call(Request::Append(request)).await? {
             Response::Append(response) => Ok(response),
-            _ => Err(wrong()),
+            _ => Err(unexpected_response()),
         }
     }
 
-    /// Sends appends without waiting for the answers of those before them.
+    /// Pipelines appends: sends each append without waiting for the earlier responses.
     fn stream_append<'a, S>(
         &'a mut self,
         requests: S,
@@ -105,18 +105,18 @@ impl RaftNetworkV2<Types> for Peer {
             let connection = self.connect().await.map_err(|error| Unreachable::new(&error))?;
             let flow = Flow { connection: Some(connection), back: &mut self.connection, sent: VecDeque::new() };
             let appends = Appends { requests, flow, is_ended: false };
-            let answers: Appending<'a> = Box::pin(stream::unfold(Some(appends), |appends| async move {
+            let responses: Appending<'a> = Box::pin(stream::unfold(Some(appends), |appends| async move {
                 let mut appends = appends?;
                 match appends.next().await {
                     Ok(Some(result)) => {
-                        let goes_on = result.is_ok();
-                        Some((Ok(result), goes_on.then_some(appends)))
+                        let continues = result.is_ok();
+                        Some((Ok(result), continues.then_some(appends)))
                     }
                     Ok(None) => None,
                     Err(error) => Some((Err(Unreachable::new(&error).into()), None)),
                 }
             }));
-            Ok(answers)
+            Ok(responses)
         })
     }
 
@@ -127,7 +127,7 @@ impl RaftNetworkV2<Types> for Peer {
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         match self.call(Request::Vote(request)).await? {
             Response::Vote(response) => Ok(response),
-            _ => Err(wrong()),
+            _ => Err(unexpected_response()),
         }
     }
 
@@ -138,7 +138,7 @@ impl RaftNetworkV2<Types> for Peer {
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         match self.call(Request::PreVote(request)).await? {
             Response::Vote(response) => Ok(response),
-            _ => Err(wrong()),
+            _ => Err(unexpected_response()),
         }
     }
 
@@ -166,24 +166,24 @@ impl RaftNetworkV2<Types> for Peer {
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
         match self.call(Request::TransferLeader(request)).await? {
             Response::Done => Ok(Ok(())),
-            _ => Err(wrong()),
+            _ => Err(unexpected_response()),
         }
     }
 }
 
-/// Appends on their way to another member.
+/// The pipelined appends to one member.
 struct Appends<'a, S> {
     requests: S,
     flow: Flow<'a>,
     is_ended: bool,
 }
 
-/// A connection that goes back to its [`Peer`] if every request on it was answered.
+/// A borrowed connection. On drop, it returns to its [`Peer`] if no response is outstanding.
 struct Flow<'a> {
     /// `None` after an error, and while a request is being written.
     connection: Option<Connection>,
     back: &'a mut Option<Connection>,
-    /// The entry before each append that waits for its answer, and its last one.
+    /// For each append without a response: the id of the preceding entry, and the id of the last entry.
     sent: VecDeque<(Option<LogId>, Option<LogId>)>,
 }
 
@@ -196,7 +196,7 @@ impl Drop for Flow<'_> {
 }
 
 impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<'_, S> {
-    /// The next answer; `None` when all are there. Sends further appends meanwhile.
+    /// Sends further appends while it waits for the next response. Returns `None` after the last response.
     async fn next(&mut self) -> io::Result<Option<StreamAppendResult<Types>>> {
         let Flow { connection, sent, .. } = &mut self.flow;
         loop {
@@ -207,12 +207,12 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<'_, S> {
             let Some(open) = connection else { return Err(io::ErrorKind::BrokenPipe.into()) };
             tokio::select! {
                 biased;
-                response = timeout(PATIENCE, open.receive()), if !sent.is_empty() => {
+                response = timeout(TIMEOUT, open.receive()), if !sent.is_empty() => {
                     let response = response.flatten();
                     if response.is_err() {
                         *connection = None;
                     }
-                    let (before, last) = sent.pop_front().expect("it is not empty");
+                    let (before, last) = sent.pop_front().expect("this branch runs only if an append was sent");
                     return match response? {
                         Response::Append(response) => Ok(Some(response.into_stream_result(before, last))),
                         other => Err(unexpected(other)),
@@ -223,8 +223,8 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<'_, S> {
                     Some(request) => {
                         let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
                         sent.push_back((request.prev_log_id, last));
-                        let mut open = connection.take().expect("it is open");
-                        timeout(PATIENCE, open.send(&Request::Append(request))).await??;
+                        let mut open = connection.take().expect("the connection was checked above");
+                        timeout(TIMEOUT, open.send(&Request::Append(request))).await??;
                         *connection = Some(open);
                     }
                 }
@@ -233,21 +233,21 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<'_, S> {
     }
 }
 
-/// Makes the connections of openraft.
+/// Creates a [`Peer`] for each connection of openraft.
 #[derive(Clone)]
 pub(crate) struct Peers {
-    pub(crate) own: Arc<Own>,
+    pub(crate) own: Arc<OwnConfig>,
     pub(crate) store: Arc<CurrentStore>,
 }
 
 impl Peers {
-    /// Ends this member if `recover` has replaced its group. Each election connects to all voters, so former members that
-    /// come back do not serve as a second store.
-    fn end_if_replaced(&self, address: &str, hello: &Hello) {
+    /// Fails this member if `recover` has replaced its group. Each election connects to all voters, so returning former
+    /// members detect the new group before they can serve as a second store.
+    fn fail_if_replaced(&self, address: &str, hello: &Hello) {
         if hello.group.as_ref().zip(self.store.group()).is_some_and(|(theirs, ours)| theirs.replaces(&ours)) {
             let cause =
                 format!("`recover` has replaced its group; empty this directory to join the group of {address}");
-            self.own.home.fail(Error::io(self.store.data.display().to_string(), io::Error::other(cause)));
+            self.own.local.fail(Error::io(self.store.data.display().to_string(), io::Error::other(cause)));
         }
     }
 }

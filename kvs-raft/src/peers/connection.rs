@@ -1,4 +1,4 @@
-//! `Connection`: a connection to another member that both ends have introduced themselves on.
+//! `Connection`: an authenticated connection to another member, after the `Hello` exchange.
 
 use std::io;
 use std::sync::Arc;
@@ -8,16 +8,16 @@ use tokio::io::{BufReader, ReadHalf, WriteHalf, split};
 
 use super::secure::{Link, Security};
 use super::{Hello, Request, Response, VERSION, read_message, write_line};
-use crate::home::Home;
+use crate::local_state::LocalState;
 use crate::machine;
 use crate::tasks::timeout;
 
-/// How long another member may take to introduce itself.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// Timeout for connecting to another member, including its `Hello`.
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The identity and the configuration of this member.
-pub(crate) struct Own {
-    pub(crate) home: Arc<Home>,
+pub(crate) struct OwnConfig {
+    pub(crate) local: Arc<LocalState>,
     pub(crate) address: String,
     pub(crate) security: Security,
     /// The addresses of all members that the group should have.
@@ -26,9 +26,9 @@ pub(crate) struct Own {
     pub(crate) is_founded: bool,
 }
 
-impl Own {
-    /// How another member introduces itself. The error says for users why it does not.
-    pub(crate) async fn ask(&self, address: &str) -> Result<Hello, String> {
+impl OwnConfig {
+    /// Requests the [`Hello`] of another member. The error is a message for the user.
+    pub(crate) async fn request_hello(&self, address: &str) -> Result<Hello, String> {
         let opened = Connection::open(address, self, None).await;
         opened.map(|(_, hello)| hello).map_err(|error| format!("{address} does not respond: {error}"))
     }
@@ -45,17 +45,21 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Connects, and returns how the other member introduced itself. The connection breaks if the other machine does not
-    /// confirm within `patience` that it received something.
+    /// Connects, and returns the [`Hello`] of the other member. The connection breaks if a packet is not acknowledged
+    /// within `time_limit`.
     ///
     /// # Errors
     /// I/O errors, and `TimedOut`.
-    pub(crate) async fn open(address: &str, own: &Own, patience: Option<Duration>) -> io::Result<(Self, Hello)> {
-        timeout(PATIENCE, Self::connect(address, own, patience)).await?
+    pub(crate) async fn open(
+        address: &str,
+        own: &OwnConfig,
+        time_limit: Option<Duration>,
+    ) -> io::Result<(Self, Hello)> {
+        timeout(TIMEOUT, Self::connect(address, own, time_limit)).await?
     }
 
-    async fn connect(address: &str, own: &Own, patience: Option<Duration>) -> io::Result<(Self, Hello)> {
-        let stream = machine::connect(address, patience).await?;
+    async fn connect(address: &str, own: &OwnConfig, time_limit: Option<Duration>) -> io::Result<(Self, Hello)> {
+        let stream = machine::connect(address, time_limit).await?;
         let (reader, writer) = split(own.security.connect(stream).await?);
         let mut connection = Self { reader: BufReader::new(reader), writer, line: Vec::new() };
         match connection.call(&Request::Hello { version: VERSION }).await? {

@@ -1,6 +1,6 @@
-//! `Forwarder`: passes operations of this member's clients to the leader.
+//! `Forwarder`: forwards the operations of this member's clients to the leader.
 //!
-//! Invariant: a group whose answer is lost is sent again only if it changes nothing.
+//! Invariant: a batch whose response is lost is sent again only if it is read-only.
 
 use std::collections::VecDeque;
 use std::io;
@@ -15,8 +15,8 @@ use serde_json::value::RawValue;
 use tokio::io::AsyncWriteExt as _;
 
 use super::Response;
-use super::connection::{Connection, Own, Reader, Writer, receive};
-use crate::queue::{Group, Queue, Ticket};
+use super::connection::{Connection, OwnConfig, Reader, Writer, receive};
+use crate::queue::{PendingBatch, Queue, Ticket};
 use crate::status::Metrics;
 use crate::tasks::{Task, sleep, timeout};
 
@@ -26,15 +26,15 @@ struct Submit<'a> {
     submit: &'a [Box<RawValue>],
 }
 
-/// How long the leader may take to read a group.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// How long the leader's machine may take to confirm that it received something, and how long a replaced leader may take
-/// to answer. After a lost network, no other sign comes.
-const NETWORK_PATIENCE: Duration = Duration::from_millis(800);
+/// Timeout for writing a batch to the leader.
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout for a TCP acknowledgement from the leader, and for the responses of a replaced leader. A network partition
+/// can be detected only by this timeout.
+const NETWORK_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// The connection to the leader.
 pub(crate) struct Forwarder {
-    own: Arc<Own>,
+    own: Arc<OwnConfig>,
     queue: Arc<Queue>,
     metrics: Metrics,
     link: Option<Link>,
@@ -54,10 +54,10 @@ impl Drop for Link {
 }
 
 impl Link {
-    /// Whether answers can still come.
+    /// Whether responses are outstanding and can still arrive.
     fn is_awaited(&self) -> bool {
         let sent = self.sent.lock().unwrap_or_else(PoisonError::into_inner);
-        !sent.is_broken && !sent.groups.is_empty()
+        !sent.is_broken && !sent.batches.is_empty()
     }
 
     fn end(&self) -> bool {
@@ -65,73 +65,74 @@ impl Link {
     }
 }
 
-/// Groups that wait for their answers.
+/// The batches that wait for their responses.
 struct Sent {
-    groups: VecDeque<Ticket>,
+    batches: VecDeque<Ticket>,
     queue: Arc<Queue>,
     is_broken: bool,
-    /// Whether groups went back into the queue.
-    has_returned: bool,
+    /// Whether a batch was put back into the queue.
+    has_requeued: bool,
 }
 
 impl Sent {
-    /// Puts refused and read-only groups back into the queue; the others fail with `OutcomeUnknown`. Returns whether a
-    /// group went back, also in an earlier call.
+    /// Puts refused and read-only batches back into the queue. All other batches fail with `OutcomeUnknown`. Returns
+    /// whether this call or an earlier call has put a batch back.
     fn end(&mut self, are_refused: bool) -> bool {
         self.is_broken = true;
-        for group in self.groups.drain(..).filter_map(|ticket| ticket.take()) {
-            if are_refused || group.only_reads {
-                self.has_returned = true;
-                self.queue.put_back(group);
+        for batch in self.batches.drain(..).filter_map(|ticket| ticket.take()) {
+            if are_refused || batch.only_reads {
+                self.has_requeued = true;
+                self.queue.put_back(batch);
             } else {
-                group.refuse(&Error::OutcomeUnknown);
+                batch.fail(&Error::OutcomeUnknown);
             }
         }
-        self.has_returned
+        self.has_requeued
     }
 }
 
 impl Forwarder {
-    pub(crate) fn new(own: Arc<Own>, queue: Arc<Queue>, metrics: Metrics) -> Self {
+    pub(crate) fn new(own: Arc<OwnConfig>, queue: Arc<Queue>, metrics: Metrics) -> Self {
         Self { own, queue, metrics, link: None }
     }
 
-    /// Sends a group to the leader. If that is not possible, returns the group.
-    pub(crate) async fn send(&mut self, leader: u64, address: &str, group: Group) -> Result<(), Group> {
+    /// Sends a batch to the leader. Returns the batch as the error if it can't be sent.
+    pub(crate) async fn send(&mut self, leader: u64, address: &str, batch: PendingBatch) -> Result<(), PendingBatch> {
         let is_usable =
             |link: &Link| link.leader == leader && !link.sent.lock().unwrap_or_else(PoisonError::into_inner).is_broken;
         if self.link.as_ref().is_some_and(|link| link.leader != leader && link.is_awaited()) {
-            // A leader that hands over still answers what it has begun.
-            return Err(group);
+            // The former leader still responds to the batches in progress.
+            return Err(batch);
         }
         if !self.link.as_ref().is_some_and(is_usable) {
-            // Groups that go back were submitted before this one, and must be sent before it.
+            // Requeued batches are older than this batch, and must be sent first.
             if self.link.take().is_some_and(|link| link.end()) {
-                return Err(group);
+                return Err(batch);
             }
             match self.connect(leader, address).await {
                 Ok(link) => self.link = Some(link),
                 Err(error) => {
                     tracing::debug!(%error, leader, "the leader can't be reached");
-                    return Err(group);
+                    return Err(batch);
                 }
             }
         }
-        let Some(link) = &mut self.link else { return Err(group) };
-        let mut line = serde_json::to_vec(&Submit { submit: &group.operations }).expect("it is JSON already");
+        let Some(link) = &mut self.link else { return Err(batch) };
+        let mut line =
+            serde_json::to_vec(&Submit { submit: &batch.operations }).expect("the operations are valid JSON");
         line.push(b'\n');
         {
             let mut sent = link.sent.lock().unwrap_or_else(PoisonError::into_inner);
             if sent.is_broken {
-                return Err(group);
+                return Err(batch);
             }
-            sent.groups.push_back(self.queue.send(group));
+            sent.batches.push_back(self.queue.send(batch));
         }
         let writing = async {
             link.writer.write_all(&line).await?;
             link.writer.flush().await
         };
-        if !matches!(timeout(PATIENCE, writing).await, Ok(Ok(()))) {
+        if !matches!(timeout(TIMEOUT, writing).await, Ok(Ok(()))) {
             self.link = None;
         }
         Ok(())
@@ -140,9 +141,9 @@ impl Forwarder {
     async fn connect(&mut self, leader: u64, address: &str) -> io::Result<Link> {
         let (connection, hello) = tokio::select! {
             biased;
-            opened = Connection::open(address, &self.own, Some(NETWORK_PATIENCE)) => opened?,
+            opened = Connection::open(address, &self.own, Some(NETWORK_TIMEOUT)) => opened?,
             _ = self.metrics.wait_until(|metrics| metrics.current_leader != Some(leader)) => {
-                return Err(io::Error::other("it does not lead any more"));
+                return Err(io::Error::other("the leader has changed"));
             }
         };
         if hello.node != leader {
@@ -150,20 +151,20 @@ impl Forwarder {
         }
         let (reader, writer) = connection.split();
         let sent =
-            Sent { groups: VecDeque::new(), queue: Arc::clone(&self.queue), is_broken: false, has_returned: false };
+            Sent { batches: VecDeque::new(), queue: Arc::clone(&self.queue), is_broken: false, has_requeued: false };
         let sent = Arc::new(Mutex::new(sent));
         let mut metrics = self.metrics.clone();
         let replaced = async move {
             let _ = metrics.wait_until(|metrics| metrics.current_leader.is_some_and(|other| other != leader)).await;
-            // A leader that stops still answers what it has begun.
-            sleep(NETWORK_PATIENCE).await;
+            // A stopping leader still responds to the batches in progress.
+            sleep(NETWORK_TIMEOUT).await;
         };
         let receiving = Task::spawn(receive_all(reader, replaced, Arc::clone(&sent)));
         Ok(Link { leader, writer, sent, _receiving: receiving })
     }
 }
 
-/// Receives answers until the connection breaks or the leader was `replaced`.
+/// Receives responses until the connection breaks or `replaced` completes.
 async fn receive_all(mut reader: Reader, replaced: impl Future<Output = ()>, sent: Arc<Mutex<Sent>>) {
     let mut line = Vec::new();
     let mut replaced = pin!(replaced);
@@ -176,8 +177,8 @@ async fn receive_all(mut reader: Reader, replaced: impl Future<Output = ()>, sen
         let ticket = {
             let mut sent = sent.lock().unwrap_or_else(PoisonError::into_inner);
             match &response {
-                Ok(Response::Submit(_)) => sent.groups.pop_front(),
-                // It does not lead any more. It has done neither this group nor those after it.
+                Ok(Response::Submit(_)) => sent.batches.pop_front(),
+                // The peer is not the leader. It has applied neither this batch nor the later batches.
                 Ok(_) => {
                     sent.end(true);
                     return;
@@ -188,8 +189,8 @@ async fn receive_all(mut reader: Reader, replaced: impl Future<Output = ()>, sen
                 }
             }
         };
-        if let (Some(group), Ok(Response::Submit(answers))) = (ticket.and_then(|ticket| ticket.take()), response) {
-            group.answer(answers.into_iter().map(Into::into).collect());
+        if let (Some(batch), Ok(Response::Submit(results))) = (ticket.and_then(|ticket| ticket.take()), response) {
+            batch.complete(results.into_iter().map(Into::into).collect());
         }
     }
 }

@@ -1,8 +1,8 @@
 //! `Link`: a connection between two members, encrypted if they share a secret.
 //!
-//! Each connection uses TLS 1.3 with self-signed certificates. Then each end proves that it has a secret, by a
-//! code over the secret and a number that only the two ends of this TLS session have. So a third party in the middle can
-//! neither read nor answer, and no certificate has to be made, distributed or renewed.
+//! Each connection uses TLS 1.3 with self-signed certificates. Each end then proves that it has a secret: it sends an
+//! HMAC of keying material that is exported from this TLS session (channel binding). A man in the middle can therefore
+//! neither read nor respond, and no certificate has to be issued, distributed or renewed.
 
 use std::io;
 use std::sync::Arc;
@@ -16,8 +16,8 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 /// The shortest secret, in bytes.
-const SHORTEST_SECRET: usize = 32;
-/// Names the use of the number that both ends derive from their TLS session.
+const MIN_SECRET_BYTES: usize = 32;
+/// The exporter label for the keying material of the TLS session.
 const LABEL: &[u8] = b"EXPORTER-aryavarth-kvs-members";
 const PROOF_BYTES: usize = 32;
 
@@ -26,12 +26,12 @@ pub(crate) trait Link: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Link for T {}
 
-/// How members connect.
+/// The TLS settings and secrets for connections between members; `None` for plain TCP.
 #[derive(Clone)]
 pub(crate) struct Security(Option<Arc<Shared>>);
 
 struct Shared {
-    /// This member uses the first one, and accepts all of them.
+    /// This member uses the first secret, and accepts all of them.
     secrets: Vec<hmac::Key>,
     connector: TlsConnector,
     acceptor: TlsAcceptor,
@@ -48,8 +48,8 @@ impl Security {
     /// `InvalidInput` if a secret is too short to be safe.
     pub(crate) fn new(secrets: &[Vec<u8>]) -> io::Result<Self> {
         let Some(shortest) = secrets.iter().map(Vec::len).min() else { return Ok(Self(None)) };
-        if shortest < SHORTEST_SECRET {
-            let cause = format!("a secret of the members has {shortest} bytes; it needs at least {SHORTEST_SECRET}");
+        if shortest < MIN_SECRET_BYTES {
+            let cause = format!("a secret of the members has {shortest} bytes; it needs at least {MIN_SECRET_BYTES}");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, cause));
         }
         let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -59,7 +59,8 @@ impl Security {
         let server = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_protocol_versions(versions);
         let server = server.map_err(failed)?.with_no_client_auth().with_single_cert(vec![made.cert.der().clone()], key);
         let client = ClientConfig::builder_with_provider(Arc::clone(&provider)).with_protocol_versions(versions);
-        let client = client.map_err(failed)?.dangerous().with_custom_certificate_verifier(Arc::new(Anyone(provider)));
+        let client =
+            client.map_err(failed)?.dangerous().with_custom_certificate_verifier(Arc::new(AnyCertificate(provider)));
         Ok(Self(Some(Arc::new(Shared {
             secrets: secrets.iter().map(|secret| hmac::Key::new(hmac::HMAC_SHA256, secret)).collect(),
             connector: TlsConnector::from(Arc::new(client.with_no_client_auth())),
@@ -71,12 +72,13 @@ impl Security {
     /// I/O errors, and `PermissionDenied` if the other end has another secret.
     pub(crate) async fn connect(&self, stream: impl Link + 'static) -> io::Result<Box<dyn Link>> {
         let Some(shared) = &self.0 else { return Ok(Box::new(stream)) };
-        let name = ServerName::try_from("member").expect("it is a valid name");
+        let name = ServerName::try_from("member").expect("`member` is a valid DNS name");
         let mut stream = shared.connector.connect(name, stream).await?;
-        let number = stream.get_ref().1.export_keying_material([0; PROOF_BYTES], LABEL, None).map_err(failed)?;
-        stream.write_all(shared.proof(b"client", &number).as_ref()).await?;
+        let keying_material =
+            stream.get_ref().1.export_keying_material([0; PROOF_BYTES], LABEL, None).map_err(failed)?;
+        stream.write_all(shared.proof(b"client", &keying_material).as_ref()).await?;
         stream.flush().await?;
-        shared.check(&mut stream, b"server", &number).await?;
+        shared.check(&mut stream, b"server", &keying_material).await?;
         Ok(Box::new(stream))
     }
 
@@ -85,26 +87,27 @@ impl Security {
     pub(crate) async fn accept(&self, stream: impl Link + 'static) -> io::Result<Box<dyn Link>> {
         let Some(shared) = &self.0 else { return Ok(Box::new(stream)) };
         let mut stream = shared.acceptor.accept(stream).await?;
-        let number = stream.get_ref().1.export_keying_material([0; PROOF_BYTES], LABEL, None).map_err(failed)?;
-        // First, so that a stranger gets nothing to guess the secret from.
-        shared.check(&mut stream, b"client", &number).await?;
-        stream.write_all(shared.proof(b"server", &number).as_ref()).await?;
+        let keying_material =
+            stream.get_ref().1.export_keying_material([0; PROOF_BYTES], LABEL, None).map_err(failed)?;
+        // The client is checked first, so that an attacker gets no proof for guessing the secret offline.
+        shared.check(&mut stream, b"client", &keying_material).await?;
+        stream.write_all(shared.proof(b"server", &keying_material).as_ref()).await?;
         stream.flush().await?;
         Ok(Box::new(stream))
     }
 }
 
 impl Shared {
-    fn proof(&self, end: &[u8], number: &[u8]) -> hmac::Tag {
-        hmac::sign(&self.secrets[0], &[end, number].concat())
+    fn proof(&self, end: &[u8], keying_material: &[u8]) -> hmac::Tag {
+        hmac::sign(&self.secrets[0], &[end, keying_material].concat())
     }
 
-    async fn check(&self, stream: &mut (impl AsyncRead + Unpin), end: &[u8], number: &[u8]) -> io::Result<()> {
+    async fn check(&self, stream: &mut (impl AsyncRead + Unpin), end: &[u8], keying_material: &[u8]) -> io::Result<()> {
         let mut proof = [0; PROOF_BYTES];
         // The server closes the connection if it does not accept the secret of the client.
         let is_read = stream.read_exact(&mut proof).await.is_ok();
-        let is_known =
-            is_read && self.secrets.iter().any(|secret| hmac::verify(secret, &[end, number].concat(), &proof).is_ok());
+        let is_known = is_read
+            && self.secrets.iter().any(|secret| hmac::verify(secret, &[end, keying_material].concat(), &proof).is_ok());
         if is_known {
             Ok(())
         } else {
@@ -115,9 +118,9 @@ impl Shared {
 
 /// Accepts every certificate, because the secret authenticates the other end.
 #[derive(Debug)]
-struct Anyone(Arc<CryptoProvider>);
+struct AnyCertificate(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Anyone {
+impl ServerCertVerifier for AnyCertificate {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,
@@ -156,7 +159,7 @@ impl ServerCertVerifier for Anyone {
 mod tests {
     use super::*;
 
-    /// Connects two members with the secrets that consist of these bytes.
+    /// Connects two members. Each byte of the arguments stands for one secret.
     async fn connect(client: &[u8], server: &[u8]) -> (io::Result<Box<dyn Link>>, io::Result<Box<dyn Link>>) {
         let security = |bytes: &[u8]| Security::new(&bytes.iter().map(|byte| vec![*byte; 32]).collect::<Vec<_>>());
         let (client, server) = (security(client).unwrap(), security(server).unwrap());
@@ -181,7 +184,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn members_connect_in_each_step_of_a_rotation() {
+    async fn members_connect_in_each_step_of_a_secret_rotation() {
         let steps: [&[u8]; 4] = [&[1], &[1, 2], &[2, 1], &[2]];
         for pair in steps.windows(2) {
             for (client, server) in [(pair[0], pair[1]), (pair[1], pair[0])] {

@@ -1,6 +1,6 @@
-//! Answers other members.
+//! Serves the requests of other members.
 //!
-//! Invariant: requests of one connection begin in their order, and are answered in their order.
+//! Invariant: the requests of one connection start in order, and their responses are sent in order.
 
 use std::future::Future;
 use std::io;
@@ -17,20 +17,20 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::snapshot::receive_files;
 use super::{Request, Response, VERSION, read_message, write_line};
-use crate::answer::Answer;
 use crate::machine::{Listener, Stream};
 use crate::node::Node;
 use crate::snapshot::Snapshot;
 use crate::tasks::{sleep, spawn, timeout};
 use crate::types::Types;
+use crate::wire_result::WireResult;
 
-/// The most requests of one connection that are not answered yet.
+/// Maximum number of pending requests of one connection.
 const REQUESTS_IN_FLIGHT: usize = 64;
 
 /// How long another member may take to authenticate.
-const HANDSHAKE_PATIENCE: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-type Answering = Pin<Box<dyn Future<Output = Response> + Send>>;
+type ResponseFuture = Pin<Box<dyn Future<Output = Response> + Send>>;
 
 /// Accepts connections until the member stops.
 pub(crate) async fn accept(mut listener: Listener, node: Arc<Node>) {
@@ -53,9 +53,9 @@ pub(crate) async fn accept(mut listener: Listener, node: Arc<Node>) {
 }
 
 async fn serve(stream: Stream, node: &Arc<Node>) -> io::Result<()> {
-    let stream = timeout(HANDSHAKE_PATIENCE, node.own.security.accept(stream)).await??;
+    let stream = timeout(HANDSHAKE_TIMEOUT, node.own.security.accept(stream)).await??;
     let (reader, writer) = split(stream);
-    let (sender, mut answers) = mpsc::channel::<Answering>(REQUESTS_IN_FLIGHT);
+    let (sender, mut answers) = mpsc::channel::<ResponseFuture>(REQUESTS_IN_FLIGHT);
     spawn(async move {
         let mut writer = writer;
         while let Some(answer) = answers.recv().await {
@@ -67,10 +67,10 @@ async fn serve(stream: Stream, node: &Arc<Node>) -> io::Result<()> {
     let (mut reader, mut line) = (BufReader::new(reader), Vec::new());
     while let Some(request) = read_message(&mut reader, &mut line).await? {
         if let Request::Snapshot { vote, meta, files } = request {
-            let received = receive_files(&mut reader, &files, &node.front.store).await?;
+            let received = receive_files(&mut reader, &files, &node.frontend.store).await?;
             let (raft, snapshot) =
                 (node.raft.clone(), SnapshotOf::<Types, _> { meta, snapshot: Snapshot::Received(received) });
-            let installed: Answering = Box::pin(async move {
+            let installed: ResponseFuture = Box::pin(async move {
                 let installed = raft.install_full_snapshot(vote, snapshot).await;
                 installed.map_or_else(|error| Response::Refused(error.to_string()), Response::Snapshot)
             });
@@ -79,27 +79,27 @@ async fn serve(stream: Stream, node: &Arc<Node>) -> io::Result<()> {
             }
             continue;
         }
-        let (answer, goes_on) = match request {
+        let (answer, continues) = match request {
             Request::Submit(operations) => match submit(&operations, node) {
                 Ok(answer) => (answer, true),
-                // The other member sends everything again, in its order, so nothing after this may be done.
-                Err(cause) => (Box::pin(std::future::ready(Response::Refused(cause))) as Answering, false),
+                // The other member resends this batch and all later batches in order, so no later request may run.
+                Err(cause) => (Box::pin(std::future::ready(Response::Refused(cause))) as ResponseFuture, false),
             },
             request => (begin(request, node), true),
         };
-        if sender.send(answer).await.is_err() || !goes_on {
+        if sender.send(answer).await.is_err() || !continues {
             break;
         }
     }
     Ok(())
 }
 
-/// Begins to answer a request.
-fn begin(request: Request, node: &Arc<Node>) -> Answering {
+/// Starts a request, and returns the future of its response.
+fn begin(request: Request, node: &Arc<Node>) -> ResponseFuture {
     let refused = |error: &dyn std::fmt::Display| Response::Refused(error.to_string());
-    let (raft, front) = (node.raft.clone(), Arc::clone(&node.front));
-    // A task begins at once, and tasks begin in their order.
-    let spawned = |answer: Answering| -> Answering {
+    let (raft, frontend) = (node.raft.clone(), Arc::clone(&node.frontend));
+    // Spawning starts the request without waiting for earlier responses. Tasks start in the order of spawning.
+    let spawned = |answer: ResponseFuture| -> ResponseFuture {
         let task = spawn(answer);
         Box::pin(async move { task.await.unwrap_or_else(|error| Response::Refused(error.to_string())) })
     };
@@ -116,7 +116,7 @@ fn begin(request: Request, node: &Arc<Node>) -> Answering {
             let committed = request.leader_commit.map_or(0, |last| last.index());
             let appended = raft.append_entries(request).await;
             if appended.as_ref().is_ok_and(AppendEntriesResponse::is_success) {
-                front.leading.heard(committed);
+                frontend.leadership.record_heartbeat(committed);
             }
             appended.map_or_else(|error| refused(&error), Response::Append)
         })),
@@ -131,54 +131,54 @@ fn begin(request: Request, node: &Arc<Node>) -> Answering {
         Request::TransferLeader(request) => spawned(Box::pin(async move {
             raft.handle_transfer_leader(request).await.map_or_else(|error| refused(&error), |_| Response::Done)
         })),
-        Request::Snapshot { .. } | Request::Submit(_) => unreachable!("the caller handles them"),
+        Request::Snapshot { .. } | Request::Submit(_) => unreachable!("`serve` handles these requests"),
     }
 }
 
-/// Submits the operations as if clients of this member had sent them. After an error, none of them was submitted.
-fn submit(texts: &[Box<RawValue>], node: &Node) -> Result<Answering, String> {
-    if !node.front.takes_operations() {
+/// Submits forwarded operations like those of local clients. On an error, no operation was submitted.
+fn submit(texts: &[Box<RawValue>], node: &Node) -> Result<ResponseFuture, String> {
+    if !node.frontend.accepts_operations() {
         return Err("this member does not lead".to_owned());
     }
     let operations: Result<Vec<Operation>, _> = texts.iter().map(|text| serde_json::from_str(text.get())).collect();
     let operations = operations.map_err(|error| error.to_string())?;
     let (sender, answered) = oneshot::channel();
     let missing = operations.len();
-    let collected = Collected { results: vec![Answer::OutcomeUnknown; missing], missing, sender: Some(sender) };
-    let answers = Arc::new(Answers(Mutex::new(collected)));
+    let collected = Collected { results: vec![WireResult::OutcomeUnknown; missing], missing, sender: Some(sender) };
+    let answers = Arc::new(ResultCollector(Mutex::new(collected)));
     for (number, operation) in (0..).zip(operations) {
-        node.front.enqueue(operation, Completion::new(Arc::clone(&answers) as Arc<dyn Complete>, number));
+        node.frontend.enqueue(operation, Completion::new(Arc::clone(&answers) as Arc<dyn Complete>, number));
     }
-    node.front.queue.kick();
-    node.front.store.get().kick();
+    node.frontend.queue.kick();
+    node.frontend.store.get().kick();
     let forwarded = Arc::clone(&node.forwarded);
     Ok(Box::pin(async move {
-        let answers = answered.await.unwrap_or_else(|_| vec![Answer::OutcomeUnknown; missing]);
+        let answers = answered.await.unwrap_or_else(|_| vec![WireResult::OutcomeUnknown; missing]);
         drop(forwarded);
         Response::Submit(answers)
     }))
 }
 
 /// Collects the results of forwarded operations.
-struct Answers(Mutex<Collected>);
+struct ResultCollector(Mutex<Collected>);
 
 struct Collected {
-    results: Vec<Answer>,
+    results: Vec<WireResult>,
     missing: usize,
-    sender: Option<oneshot::Sender<Vec<Answer>>>,
+    sender: Option<oneshot::Sender<Vec<WireResult>>>,
 }
 
-impl Complete for Answers {
+impl Complete for ResultCollector {
     fn complete(&self, token: u64, result: kvs_engine::Result<Outcome>) {
         let mut answers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let Collected { results, missing, sender } = &mut *answers;
-        let place = usize::try_from(token).expect("it is the place in a vector");
-        results[place] = result.into();
+        let index = usize::try_from(token).expect("the token is an index into the results");
+        results[index] = result.into();
         *missing -= 1;
         if *missing == 0
             && let Some(sender) = sender.take()
         {
-            // The other member may be gone.
+            // The other member may have disconnected.
             let _ = sender.send(std::mem::take(results));
         }
     }

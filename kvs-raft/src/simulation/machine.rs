@@ -1,7 +1,8 @@
-//! The machine of members in unit tests: one thread, a virtual clock, and random numbers from a seed. It has the functions
-//! of `machine.rs`, and lets a test kill and pause processes and cut the network.
+//! Replaces `machine.rs` in unit tests, with one thread, a virtual clock and seeded random numbers. A test can kill and
+//! pause processes, and partition the network.
 //!
-//! The stores are real. A member blocks until their threads are done, so these threads never decide the order of events.
+//! The stores are real. A member blocks until the threads of its store are done, so these threads never affect the
+//! order of events.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use std::cell::RefCell;
@@ -32,7 +33,7 @@ const BUFFER_BYTES: usize = 64 * 1024;
 #[derive(Default)]
 struct World {
     random: u64,
-    /// The process whose task runs.
+    /// The process of the running task.
     current: Option<Arc<Process>>,
     listeners: BTreeMap<String, mpsc::UnboundedSender<Stream>>,
     /// Packets from the first address to the second one are lost.
@@ -61,7 +62,7 @@ pub(crate) struct Process {
     /// The last sequence of the log whose fsync was reported.
     pub(crate) synced_sequence: AtomicU64,
     tasks: Mutex<Vec<AbortHandle>>,
-    /// While the process is paused, the tasks that would run.
+    /// The wakers of the suspended tasks; `None` unless the process is paused.
     paused: Mutex<Option<Vec<Waker>>>,
 }
 
@@ -170,7 +171,7 @@ impl AsyncRuntime for Runtime {
     }
 }
 
-/// The next number of the seed, by SplitMix64.
+/// The next random number, generated with SplitMix64.
 pub(crate) fn random() -> u64 {
     WORLD.with_borrow_mut(|world| {
         world.random = world.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -180,10 +181,10 @@ pub(crate) fn random() -> u64 {
     })
 }
 
-/// Waits for up to this many microseconds, and once in a hundred calls for a hundred times as long.
+/// Waits for a random time of up to `usual_us` microseconds. In 1 % of the calls, the limit is 100 times higher.
 async fn delay(usual_us: u64) {
-    let most_us = if random().is_multiple_of(100) { 100 * usual_us } else { usual_us };
-    SimRuntime::sleep(Duration::from_micros(1 + random() % most_us)).await;
+    let max_us = if random().is_multiple_of(100) { 100 * usual_us } else { usual_us };
+    SimRuntime::sleep(Duration::from_micros(1 + random() % max_us)).await;
 }
 
 pub(crate) async fn blocking<T>(work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
@@ -217,19 +218,19 @@ pub(crate) fn sync_store(store: &KvStore) -> Result<()> {
     store.backup(&process.synced_store, &[]).map(drop)
 }
 
-/// Loses the packets from the first address of each pair to the second one, and delivers all others.
+/// Drops the packets from the first address of each pair to the second address. All other packets are delivered.
 pub(crate) fn cut(pairs: BTreeSet<(String, String)>) {
     WORLD.with_borrow_mut(|world| world.cuts = pairs);
 }
 
-/// Waits until a packet has arrived. TCP sends it again while the way is cut, unless `patience` ends first.
-async fn travel(way: &(String, String), patience: Option<Duration>) -> io::Result<()> {
+/// Waits until a packet has arrived. While the route is cut, TCP retransmits the packet until `time_limit` expires.
+async fn travel(way: &(String, String), time_limit: Option<Duration>) -> io::Result<()> {
     let arrived = async {
         while WORLD.with_borrow(|world| world.cuts.contains(way)) {
             SimRuntime::sleep(Duration::from_millis(200)).await;
         }
     };
-    SimRuntime::timeout(patience.unwrap_or(Duration::from_secs(900)), arrived).await.map_err(io::Error::other)?;
+    SimRuntime::timeout(time_limit.unwrap_or(Duration::from_secs(900)), arrived).await.map_err(io::Error::other)?;
     delay(500).await;
     Ok(())
 }
@@ -238,12 +239,12 @@ async fn carry(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
     way: &(String, String),
-    patience: Option<Duration>,
+    time_limit: Option<Duration>,
 ) -> io::Result<()> {
     let mut packet = vec![0; BUFFER_BYTES];
     loop {
         let length = from.read(&mut packet).await?;
-        travel(way, patience).await?;
+        travel(way, time_limit).await?;
         if length == 0 {
             return Ok(());
         }
@@ -251,7 +252,7 @@ async fn carry(
     }
 }
 
-pub(crate) async fn connect(address: &str, patience: Option<Duration>) -> io::Result<Stream> {
+pub(crate) async fn connect(address: &str, time_limit: Option<Duration>) -> io::Result<Stream> {
     let own = current().unwrap().address.clone();
     let (there, back) = ((own.clone(), address.to_owned()), (address.to_owned(), own));
     travel(&there, None).await?;
@@ -266,7 +267,7 @@ pub(crate) async fn connect(address: &str, patience: Option<Duration>) -> io::Re
         let ((from_client, to_client), (from_server, to_server)) = (split(near), split(far));
         tokio::select! {
             biased;
-            _ = carry(from_client, to_server, &there, patience) => {}
+            _ = carry(from_client, to_server, &there, time_limit) => {}
             _ = carry(from_server, to_client, &back, None) => {}
         }
     }));

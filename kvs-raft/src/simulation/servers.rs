@@ -1,4 +1,4 @@
-//! `Servers`: five simulated machines with a member each, of which the first ones are listed as the group.
+//! `Servers`: five simulated machines with one member each. The first `listed` machines form the group.
 
 use std::cell::{Cell, RefCell};
 use std::fs;
@@ -12,17 +12,17 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use tempfile::TempDir;
 use tokio::sync::{Notify, oneshot};
 
-use crate::home::FOLDER;
+use crate::local_state::DIRECTORY;
+use crate::log_compaction::purge_first_entries;
 use crate::machine::{self, Process, random};
 use crate::member::{Group, Member};
 use crate::node::{Leader, Node};
 use crate::run::run;
-use crate::shortening::purge_first_entries;
 use crate::tasks::{sleep, spawn, timeout};
 
 pub(super) const MACHINES: usize = 5;
-/// How long the members may take to reach a state without faults, on the virtual clock.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Timeout for the members to recover after the faults, on the virtual clock.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running member.
 #[derive(Clone)]
@@ -35,8 +35,8 @@ struct Server {
 }
 
 pub(super) struct Servers {
-    folder: TempDir,
-    /// The number of members in the list, for servers that start.
+    directory: TempDir,
+    /// The length of the member list that a server gets at its start.
     pub(super) listed: Cell<usize>,
     running: RefCell<[Option<Server>; MACHINES]>,
 }
@@ -47,13 +47,13 @@ pub(super) fn address(machine: usize) -> String {
 
 impl Servers {
     pub(super) fn new(listed: usize) -> Self {
-        // In memory, because the simulation decides what an fsync keeps.
-        let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
-        Self { folder, listed: Cell::new(listed), running: RefCell::default() }
+        // Uses tmpfs, because the simulation decides which writes survive a power loss.
+        let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+        Self { directory, listed: Cell::new(listed), running: RefCell::default() }
     }
 
     fn data(&self, machine: usize) -> PathBuf {
-        self.folder.path().join(address(machine))
+        self.directory.path().join(address(machine))
     }
 
     fn server(&self, machine: usize) -> Option<Server> {
@@ -73,11 +73,11 @@ impl Servers {
         let group = Group { members: self.list(), own: address(machine), secrets: Vec::new(), is_founded: false };
         let options = Options { segment_bytes: 64 * 1024, compaction_threshold_bytes: u64::MAX, ..Options::default() };
         let started = process.run(async {
-            let Member { front, own, listener } = Member::open(&self.data(machine), &options, group).await.unwrap();
-            machine::sync_store(&front.store.get()).unwrap();
-            process.synced_sequence.store(front.log.last_sequence(), Ordering::Relaxed);
-            let node = Node::start(front, own).await.unwrap();
-            let (first_store, stopped) = (node.own.home.facts().store, Arc::new(Notify::new()));
+            let Member { frontend, own, listener } = Member::open(&self.data(machine), &options, group).await.unwrap();
+            machine::sync_store(&frontend.store.get()).unwrap();
+            process.synced_sequence.store(frontend.log.last_sequence(), Ordering::Relaxed);
+            let node = Node::start(frontend, own).await.unwrap();
+            let (first_store, stopped) = (node.own.local.metadata().store, Arc::new(Notify::new()));
             let server = Server { process: Arc::clone(&process), node, first_store, stopped };
             let Server { node, stopped, .. } = server.clone();
             drop(spawn(async move {
@@ -98,8 +98,8 @@ impl Servers {
     pub(super) async fn stop(&self, machine: usize) {
         let Some(server) = self.server(machine) else { return };
         server.process.resume();
-        server.node.front.stop.notify_one();
-        timeout(PATIENCE, server.stopped.notified()).await.expect("a server stops");
+        server.node.frontend.stop.notify_one();
+        timeout(TIMEOUT, server.stopped.notified()).await.expect("a server stops");
         self.kill(machine).await;
     }
 
@@ -108,22 +108,22 @@ impl Servers {
         self.end(machine, |_| ()).await;
     }
 
-    /// Kills a server. Its log and its store lose some or all of what was written after their last fsync.
+    /// Kills a server. Its log and its store lose some or all writes after their last fsync.
     pub(super) async fn cut_power(&self, machine: usize) {
-        let shorten_log = |server: &Server| {
-            let log = &server.node.front.log;
+        let compact_log = |server: &Server| {
+            let log = &server.node.frontend.log;
             let kept = server.process.synced_sequence.load(Ordering::Relaxed).max(log.first_sequence() - 1);
             log.truncate_after((kept + random() % 2).min(log.last_sequence())).unwrap();
         };
-        let Some(server) = self.end(machine, shorten_log).await else { return };
-        let store = server.node.own.home.facts().store;
+        let Some(server) = self.end(machine, compact_log).await else { return };
+        let store = server.node.own.local.metadata().store;
         if store != server.first_store || random().is_multiple_of(3) {
             return;
         }
-        let folder = store.map_or_else(|| self.data(machine), |name| self.data(machine).join(FOLDER).join(name));
-        KvStore::remove_from(&folder).unwrap();
+        let directory = store.map_or_else(|| self.data(machine), |name| self.data(machine).join(DIRECTORY).join(name));
+        KvStore::remove_from(&directory).unwrap();
         for file in fs::read_dir(&server.process.synced_store).unwrap().map(std::io::Result::unwrap) {
-            fs::copy(file.path(), folder.join(file.file_name())).unwrap();
+            fs::copy(file.path(), directory.join(file.file_name())).unwrap();
         }
     }
 
@@ -132,24 +132,24 @@ impl Servers {
         fs::remove_dir_all(self.data(machine)).unwrap();
     }
 
-    /// Kills a server that has found damage.
+    /// Kills a server and marks its data as damaged.
     pub(super) async fn damage(&self, machine: usize) {
-        self.end(machine, |server| server.node.own.home.ask_for_rebuild()).await;
+        self.end(machine, |server| server.node.own.local.request_rebuild()).await;
     }
 
     async fn end(&self, machine: usize, before_closing: impl FnOnce(&Server)) -> Option<Server> {
         let server = self.running.borrow_mut()[machine].take()?;
-        assert_eq!(server.node.own.home.failure(), None, "machine {machine}");
+        assert_eq!(server.node.own.local.failure(), None, "machine {machine}");
         server.process.kill();
         // The runtime drops the tasks meanwhile.
         sleep(Duration::from_micros(1)).await;
         before_closing(&server);
-        server.node.front.store.get().close().and(server.node.front.log.close()).unwrap();
+        server.node.frontend.store.get().close().and(server.node.frontend.log.close()).unwrap();
         Some(server)
     }
 
     /// Removes all applied entries from the log of a member, so that members that lag need a copy of the store.
-    pub(super) fn shorten_log(&self, machine: usize) {
+    pub(super) fn compact_log(&self, machine: usize) {
         let Some(Server { process, node, .. }) = self.server(machine) else { return };
         drop(spawn(process.run(async move {
             node.raft.trigger().snapshot().await.ok()?;
@@ -158,15 +158,15 @@ impl Servers {
         })));
     }
 
-    /// The result of an operation; `None` if the server is not running, or ends or hangs meanwhile.
+    /// The result of an operation; `None` if the server exits or hangs during the operation.
     pub(super) async fn ask(&self, machine: usize, operation: Operation) -> Option<Result<Outcome>> {
         let Some(Server { process, node, .. }) = self.server(machine) else {
             return Some(Err(kvs_engine::Error::Closed));
         };
         let asked = spawn(process.run(async move {
             let (sender, result) = oneshot::channel();
-            node.front.enqueue(operation, Completion::call(move |result| drop(sender.send(result))));
-            node.front.queue.kick();
+            node.frontend.enqueue(operation, Completion::call(move |result| drop(sender.send(result))));
+            node.frontend.queue.kick();
             result.await.ok()
         }));
         timeout(Duration::from_secs(3), asked).await.ok()?.ok()??
@@ -176,17 +176,17 @@ impl Servers {
     pub(super) fn leader(&self) -> Option<usize> {
         let leaders = (0..MACHINES).filter_map(|machine| {
             let node = self.server(machine)?.node;
-            Some((node.front.leading.term().filter(|_| matches!(node.leader(), Leader::Here))?, machine))
+            Some((node.frontend.leadership.term().filter(|_| matches!(node.leader(), Leader::Here))?, machine))
         });
         leaders.max().map(|(_, machine)| machine)
     }
 
     /// Whether all listed members are ready.
     pub(super) fn are_ready(&self) -> bool {
-        self.listed_nodes().all(|node| node.front.is_ready(&node.raft.metrics().borrow_watched()))
+        self.listed_nodes().all(|node| node.frontend.is_ready(&node.raft.metrics().borrow_watched()))
     }
 
-    /// Gives all servers the present list, and waits until the listed ones are the voters.
+    /// Starts all servers with the current list, and waits until the listed members are the voters.
     pub(super) async fn settle(&self) {
         for machine in 0..MACHINES {
             if self.server(machine).is_some_and(|server| server.node.own.members != self.list()) {
@@ -213,12 +213,12 @@ impl Servers {
     /// Checks that all listed members have the same keys and values.
     pub(super) async fn compare_stores(&self) {
         self.wait_until("all members have applied the same entries", || {
-            let indexes: Vec<u64> = self.listed_nodes().map(|node| node.front.leading.index()).collect();
+            let indexes: Vec<u64> = self.listed_nodes().map(|node| node.frontend.leadership.index()).collect();
             indexes.iter().all(|index| *index == indexes[0])
         })
         .await;
         let content = |node: Arc<Node>| {
-            let page = node.front.store.get().scan(&Scan { max_keys: 10_000, ..Scan::default() }).unwrap();
+            let page = node.frontend.store.get().scan(&Scan { max_keys: 10_000, ..Scan::default() }).unwrap();
             assert!(page.next.is_none());
             let mut entries: Vec<_> = page.entries.into_iter().map(|entry| (entry.key, entry.value)).collect();
             entries.sort();
@@ -233,7 +233,7 @@ impl Servers {
     }
 
     async fn wait_until(&self, what: &str, is_done: impl Fn() -> bool) {
-        for _ in 0..PATIENCE.as_millis() / 50 {
+        for _ in 0..TIMEOUT.as_millis() / 50 {
             if is_done() {
                 return;
             }
