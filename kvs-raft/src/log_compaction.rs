@@ -1,0 +1,63 @@
+//! Log compaction: purges the entries that the store has applied and fsynced.
+//!
+//! Each compaction purges only the entries up to the previous compaction. A member with a short outage can therefore
+//! catch up from the log.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::async_runtime::watch::WatchReceiver as _;
+
+use crate::node::Node;
+use crate::tasks::sleep;
+
+/// Number of bytes that are appended between two compactions. The log grows to at most twice this size.
+const LOG_BYTES: u64 = 128 * 1024 * 1024;
+/// Replaces `LOG_BYTES` while a member receives a snapshot.
+const MAX_LOG_BYTES: u64 = 16 * LOG_BYTES;
+/// How often the size of the log is checked.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Compacts the log periodically. Runs until the member stops.
+pub(crate) async fn compact_log(node: Arc<Node>) {
+    let (earlier_bytes, mut shortened_at) = (node.frontend.log.stats().disk_bytes, 0);
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        let appended = earlier_bytes + node.frontend.log.stats().appended_bytes;
+        // A member that receives a snapshot needs the entries after it. On a small disk, space for the store has
+        // priority.
+        let limit = if member_needs_snapshot(&node) { MAX_LOG_BYTES } else { LOG_BYTES };
+        let limit = limit.min(node.own.local.free_bytes() / 4).max(1);
+        if appended - shortened_at < limit {
+            continue;
+        }
+        shortened_at = appended;
+        let previous = node.raft.metrics().borrow_watched().snapshot;
+        let shortened = async {
+            if let Some(previous) = previous {
+                node.raft.trigger().purge_log(previous.index()).await?;
+            }
+            node.raft.trigger().snapshot().await
+        };
+        if let Err(error) = shortened.await {
+            tracing::warn!(%error, "can't shorten the log");
+        }
+    }
+}
+
+/// Purges the entries up to the last snapshot. If there is no snapshot, starts one for the next call.
+pub(crate) async fn purge_first_entries(node: &Node) -> Result<(), String> {
+    let snapshot = node.raft.metrics().borrow_watched().snapshot;
+    let done = match snapshot {
+        None => node.raft.trigger().snapshot().await,
+        Some(last) => node.raft.trigger().purge_log(last.index()).await,
+    };
+    done.map_err(|error| error.to_string())
+}
+
+/// Whether a member lacks purged entries, and so needs a snapshot.
+fn member_needs_snapshot(node: &Node) -> bool {
+    let metrics = node.raft.metrics();
+    let metrics = metrics.borrow_watched();
+    metrics.replication.iter().flatten().any(|(_, last)| last.as_ref() < metrics.purged.as_ref())
+}
