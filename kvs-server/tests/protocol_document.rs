@@ -119,17 +119,17 @@ fn documented_limits_match_the_code() {
         ("| line |", vec![wire::DEFAULT_MAX_FRAME_BYTES, wire::MAX_KEY_BYTES]),
         ("| connections |", vec![limits::MAX_CONNECTIONS]),
         ("| requests of one connection", vec![limits::MAX_PIPELINE_REQUESTS, limits::MAX_PIPELINE_BYTES]),
-        ("| answers of one connection", vec![limits::MAX_OUTPUT_BYTES]),
-        ("| requests that wait so", vec![limits::READ_AHEAD_BYTES]),
+        ("| responses of one connection", vec![limits::MAX_OUTPUT_BYTES]),
+        ("| requests that wait for unread responses", vec![limits::READ_AHEAD_BYTES]),
         (
-            "| answers of one connection while",
+            "| responses of one connection while",
             vec![limits::Limits::for_values(wire::DEFAULT_MAX_VALUE_BYTES).in_flight_bytes / limits::UNREAD_SHARE],
         ),
-        ("| time to take answers", vec![usize::try_from(limits::WRITE_DEADLINE.as_secs()).unwrap()]),
-        ("| the same while 7/8", vec![usize::try_from(limits::UNTAKEN_DEADLINE.as_secs()).unwrap()]),
+        ("| time to read responses |", vec![usize::try_from(limits::WRITE_DEADLINE.as_secs()).unwrap()]),
+        ("| time to read responses while 7/8", vec![usize::try_from(limits::UNTAKEN_DEADLINE.as_secs()).unwrap()]),
         ("| time for a line |", vec![usize::try_from(limits::FRAME_DEADLINE.as_secs()).unwrap()]),
         ("| idle, while all connections", vec![usize::try_from(limits::IDLE_WHEN_FULL.as_secs()).unwrap()]),
-        ("| to have asked for nothing", vec![usize::try_from(limits::SILENT_DEADLINE.as_secs()).unwrap()]),
+        ("| time to the first request", vec![usize::try_from(limits::SILENT_DEADLINE.as_secs()).unwrap()]),
         (
             "| before authentication",
             vec![limits::STRANGER_FRAME_BYTES, usize::try_from(limits::AUTH_DEADLINE.as_secs()).unwrap()],
@@ -142,7 +142,10 @@ fn documented_limits_match_the_code() {
             ],
         ),
         ("| TLS handshake |", vec![usize::try_from(limits::HANDSHAKE_DEADLINE.as_secs()).unwrap()]),
-        ("| large lines and answers", vec![limits::Limits::for_values(wire::DEFAULT_MAX_VALUE_BYTES).in_flight_bytes]),
+        (
+            "| large lines and responses",
+            vec![limits::Limits::for_values(wire::DEFAULT_MAX_VALUE_BYTES).in_flight_bytes],
+        ),
     ] {
         let line = table.lines().find(|line| line.starts_with(row)).unwrap_or_else(|| panic!("no row {row}"));
         for number in numbers {
