@@ -9,9 +9,9 @@ use crate::failure::Failure;
 use crate::forward::Stream;
 
 /// The time limit for the whole response.
-const ANSWER_LIMIT: Duration = Duration::from_secs(20);
+const RESPONSE_LIMIT: Duration = Duration::from_secs(20);
 /// The maximum size of a response, in bytes. Metrics take some tens of kilobytes.
-const MOST_BYTES: u64 = 4 * 1024 * 1024;
+const MAX_BYTES: u64 = 4 * 1024 * 1024;
 
 /// Sends a GET request and returns the body of the response.
 ///
@@ -20,22 +20,22 @@ const MOST_BYTES: u64 = 4 * 1024 * 1024;
 pub async fn get(mut stream: Stream, path: &str) -> Result<String, Failure> {
     // HTTP/1.0, so that the response is not chunked and ends with the connection.
     let request = format!("GET {path} HTTP/1.0\r\nHost: admin\r\n\r\n");
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     let exchange = async {
         stream.write_all(request.as_bytes()).await?;
         stream.flush().await?;
-        stream.take(MOST_BYTES).read_to_end(&mut answer).await
+        stream.take(MAX_BYTES).read_to_end(&mut response).await
     };
-    match timeout(ANSWER_LIMIT, exchange).await {
+    match timeout(RESPONSE_LIMIT, exchange).await {
         Ok(result) => result.map_err(Failure::io(format!("GET {path}")))?,
         Err(_elapsed) => return Err(Failure::Unexpected(format!("GET {path}: no response in time"))),
     };
-    parse(&String::from_utf8_lossy(&answer)).map_err(|cause| Failure::Unexpected(format!("GET {path}: {cause}")))
+    parse(&String::from_utf8_lossy(&response)).map_err(|cause| Failure::Unexpected(format!("GET {path}: {cause}")))
 }
 
 /// The body of a response, or the reason why it has none.
-fn parse(answer: &str) -> Result<String, String> {
-    let (head, body) = answer.split_once("\r\n\r\n").ok_or_else(|| format!("no HTTP answer: {answer:?}"))?;
+fn parse(response: &str) -> Result<String, String> {
+    let (head, body) = response.split_once("\r\n\r\n").ok_or_else(|| format!("not an HTTP response: {response:?}"))?;
     let status = head.lines().next().unwrap_or_default();
     if status.split(' ').nth(1) != Some("200") {
         return Err(format!("{status}: {}", body.trim()));
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_success_has_a_body() {
+    fn parse_returns_the_body_only_for_status_200() {
         assert_eq!(parse("HTTP/1.0 200 OK\r\ncontent-length: 3\r\n\r\nok\n").as_deref(), Ok("ok\n"));
         let refusal = parse("HTTP/1.1 503 Service Unavailable\r\n\r\nstarting\n");
         assert_eq!(refusal, Err("HTTP/1.1 503 Service Unavailable: starting".into()));

@@ -12,9 +12,9 @@ use crate::failure::Failure;
 use crate::waiting::{NotYet, until};
 
 /// The time without a write after which the operator has finished its work.
-const CALM: Duration = Duration::from_secs(2);
+const QUIET_PERIOD: Duration = Duration::from_secs(2);
 /// The time limit for the operator to stop writing.
-const REST_LIMIT: Duration = Duration::from_secs(60);
+const IDLE_LIMIT: Duration = Duration::from_secs(60);
 
 /// The API server's audit log.
 #[derive(Debug, Clone)]
@@ -30,7 +30,7 @@ pub struct Position(u64);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
     /// The action and its object, such as `patch kvsstores/status orders`.
-    pub deed: String,
+    pub action: String,
     /// The namespace; empty for a request about all namespaces.
     pub namespace: String,
     /// Whether the request can change something.
@@ -38,7 +38,7 @@ pub struct Request {
     /// Whether the operator's permissions allowed it.
     pub is_allowed: bool,
     /// The permissions that it needed, such as `patch apps/statefulsets`.
-    pub rights: Vec<String>,
+    pub permissions: Vec<String>,
 }
 
 /// A write of any client.
@@ -49,7 +49,7 @@ pub struct Write {
     /// The time of its receipt, in RFC 3339 with microseconds, so that the texts sort chronologically.
     pub at: String,
     /// The action and its object.
-    pub deed: String,
+    pub action: String,
 }
 
 impl AuditLog {
@@ -76,7 +76,7 @@ impl AuditLog {
         let requests = self.operator_requests(since)?.into_iter();
         Ok(requests
             .filter(|request| request.is_write && request.namespace == namespace)
-            .map(|done| done.deed)
+            .map(|write| write.action)
             .collect())
     }
 
@@ -111,8 +111,8 @@ impl AuditLog {
         let text = self.text(since)?;
         let lines = text.lines().filter(|line| line.contains(&agent));
         Ok(lines
-            .filter_map(Write::whoever)
-            .filter(|(write, place)| place == namespace && !write.is_lease())
+            .filter_map(Write::parse_any_user)
+            .filter(|(write, write_namespace)| write_namespace == namespace && !write.is_lease())
             .map(|(write, _)| write)
             .collect())
     }
@@ -135,17 +135,17 @@ impl AuditLog {
     ///
     /// # Errors
     /// If the operator keeps writing. The error contains the writes.
-    pub async fn at_rest(&self, namespace: &str) -> Result<Position, Failure> {
-        let mut silence = (self.end()?, Instant::now());
+    pub async fn wait_until_quiet(&self, namespace: &str) -> Result<Position, Failure> {
+        let mut quiet_since = (self.end()?, Instant::now());
         let mut last = Vec::new();
-        until(format!("the operator has finished its work in {namespace}"), REST_LIMIT, async || {
-            let news = self.operator_writes(namespace, silence.0)?;
-            if !news.is_empty() {
-                silence = (self.end()?, Instant::now());
-                last = news;
+        until(format!("the operator has finished its work in {namespace}"), IDLE_LIMIT, async || {
+            let new_writes = self.operator_writes(namespace, quiet_since.0)?;
+            if !new_writes.is_empty() {
+                quiet_since = (self.end()?, Instant::now());
+                last = new_writes;
             }
-            if silence.1.elapsed() >= CALM {
-                Ok(silence.0)
+            if quiet_since.1.elapsed() >= QUIET_PERIOD {
+                Ok(quiet_since.0)
             } else {
                 Err(NotYet(format!("its last writes were {last:?}")))
             }
@@ -165,23 +165,23 @@ impl Write {
             return None;
         }
         let event: Value = serde_json::from_str(line).ok()?;
-        let is_done = event["responseStatus"]["code"].as_u64().is_some_and(|code| code < 300);
-        let (write, place) = Self::whoever(line)?;
+        let is_success = event["responseStatus"]["code"].as_u64().is_some_and(|code| code < 300);
+        let (write, write_namespace) = Self::parse_any_user(line)?;
         let user = write.user.strip_prefix(accounts)?.to_owned();
-        (is_done && place == namespace && !write.is_lease()).then_some(Self { user, ..write })
+        (is_success && write_namespace == namespace && !write.is_lease()).then_some(Self { user, ..write })
     }
 
     /// Parses a line that reports a write. Also returns its namespace.
-    fn whoever(line: &str) -> Option<(Self, String)> {
+    fn parse_any_user(line: &str) -> Option<(Self, String)> {
         let event: Value = serde_json::from_str(line).ok()?;
         let user = event["user"]["username"].as_str()?.to_owned();
         let request = Request::parse(line, &user)?;
         let at = event["requestReceivedTimestamp"].as_str()?.to_owned();
-        request.is_write.then_some((Self { user, at, deed: request.deed }, request.namespace))
+        request.is_write.then_some((Self { user, at, action: request.action }, request.namespace))
     }
 
     fn is_lease(&self) -> bool {
-        self.deed.contains(" leases")
+        self.action.contains(" leases")
     }
 }
 
@@ -196,30 +196,30 @@ impl Request {
         }
         let event: Value = serde_json::from_str(line).ok()?;
         let verb = event["verb"].as_str()?;
-        let is_answered =
+        let has_response =
             event["stage"] == "ResponseComplete" || (verb == "watch" && event["stage"] == "ResponseStarted");
-        if event["user"]["username"] != user || !is_answered {
+        if event["user"]["username"] != user || !has_response {
             return None;
         }
-        let word = |field: &str| event["objectRef"][field].as_str().unwrap_or_default();
-        let subresource = if word("subresource").is_empty() { "" } else { "/" };
-        let resource = format!("{}{subresource}{}", word("resource"), word("subresource"));
-        let group = if word("apiGroup").is_empty() { "core" } else { word("apiGroup") };
+        let object_field = |field: &str| event["objectRef"][field].as_str().unwrap_or_default();
+        let subresource = if object_field("subresource").is_empty() { "" } else { "/" };
+        let resource = format!("{}{subresource}{}", object_field("resource"), object_field("subresource"));
+        let group = if object_field("apiGroup").is_empty() { "core" } else { object_field("apiGroup") };
         // Requests about the API server itself, such as discovery, are not about an object and are allowed for every
         // account.
-        let is_about_objects = !word("resource").is_empty();
-        let mut rights = if is_about_objects { vec![format!("{verb} {group}/{resource}")] } else { Vec::new() };
+        let is_about_objects = !object_field("resource").is_empty();
+        let mut permissions = if is_about_objects { vec![format!("{verb} {group}/{resource}")] } else { Vec::new() };
         // A server-side apply is a patch. If it creates the object, it also needs the permission to create.
         if verb == "patch" && event["responseStatus"]["code"] == 201 {
-            rights.push(format!("create {group}/{resource}"));
+            permissions.push(format!("create {group}/{resource}"));
         }
         let is_dry_run = event["requestURI"].as_str().is_some_and(|address| address.contains("dryRun=All"));
         Some(Self {
-            deed: format!("{verb} {resource} {}", word("name")),
-            namespace: word("namespace").to_owned(),
+            action: format!("{verb} {resource} {}", object_field("name")),
+            namespace: object_field("namespace").to_owned(),
             is_write: !matches!(verb, "get" | "list" | "watch") && !is_dry_run,
             is_allowed: event["annotations"]["authorization.k8s.io/decision"] == "allow",
-            rights,
+            permissions,
         })
     }
 }
@@ -239,12 +239,12 @@ mod tests {
     }
 
     #[test]
-    fn finished_requests_of_one_user_are_found() {
+    fn parse_finds_only_finished_requests_of_the_given_user() {
         let parse = |line: &str| Request::parse(line, "operator");
         let write = line("patch", "operator", "ResponseComplete", "allow");
-        let deed = "patch kvsstores/status orders".to_owned();
-        let rights = vec!["patch kvs.aryavarth.io/kvsstores/status".to_owned()];
-        let expected = Request { deed, namespace: "shop".into(), is_write: true, is_allowed: true, rights };
+        let action = "patch kvsstores/status orders".to_owned();
+        let permissions = vec!["patch kvs.aryavarth.io/kvsstores/status".to_owned()];
+        let expected = Request { action, namespace: "shop".into(), is_write: true, is_allowed: true, permissions };
         assert_eq!(parse(&write), Some(expected));
         assert_eq!(parse(&write[..write.len() - 1]), None);
         assert_eq!(parse(&line("patch", "operator-2", "ResponseComplete", "allow")), None);
@@ -255,12 +255,12 @@ mod tests {
     }
 
     #[test]
-    fn asking_which_kinds_there_are_needs_no_right_of_a_role() {
+    fn discovery_requests_need_no_permission() {
         let line = json!({
             "kind": "Event", "verb": "get", "stage": "ResponseComplete", "user": {"username": "operator"},
             "requestURI": "/apis/cert-manager.io/v1", "annotations": {"authorization.k8s.io/decision": "allow"},
         });
         let request = Request::parse(&line.to_string(), "operator").unwrap();
-        assert!(request.rights.is_empty() && request.is_allowed && !request.is_write, "{request:?}");
+        assert!(request.permissions.is_empty() && request.is_allowed && !request.is_write, "{request:?}");
     }
 }

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 use crate::audit::{AuditLog, Position};
 use crate::failure::Failure;
-use crate::namespace::MADE_BY_STORIES;
+use crate::namespace::TEST_NAMESPACE_LABEL;
 use crate::process::Program;
 use crate::settings::{Settings, repository};
 use crate::waiting::{NotYet, until};
@@ -25,7 +25,7 @@ pub const OPERATOR_NAMESPACE: &str = "e2e-operator";
 /// The Helm release of the operator, which is also the name of its Deployment and service account.
 pub const OPERATOR_RELEASE: &str = "kvs-operator";
 /// The name of the CRD of KvsStore.
-pub const DEFINITION: &str = "kvsstores.kvs.aryavarth.io";
+pub const CRD_NAME: &str = "kvsstores.kvs.aryavarth.io";
 
 /// The time limit of a call to the API server.
 const CALL_LIMIT: Duration = Duration::from_secs(20);
@@ -43,7 +43,7 @@ pub struct Cluster {
     /// The audit log.
     pub audit: AuditLog,
     /// The end of the audit log when this run started.
-    pub began: Position,
+    pub start_position: Position,
     /// The home directory of the programs, so that their caches are deleted with it.
     home: TempDir,
 }
@@ -85,8 +85,8 @@ impl Cluster {
         let home = tempfile::tempdir().map_err(Failure::io("creating a directory for the programs"))?;
         let seconds = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let audit = AuditLog::new(settings.audit_log.clone());
-        let began = audit.end()?;
-        Ok(Self { settings, client, audit, began, run: format!("e2e-{:x}", seconds & 0x00ff_ffff), home })
+        let start_position = audit.end()?;
+        Ok(Self { settings, client, audit, start_position, run: format!("e2e-{:x}", seconds & 0x00ff_ffff), home })
     }
 
     /// kubectl with the permissions of this cluster's administrator.
@@ -99,8 +99,8 @@ impl Cluster {
 
     /// Helm with the permissions of this cluster's administrator.
     #[must_use]
-    pub fn helm(&self, generation: Helm, namespace: &str) -> Program {
-        let name = match generation {
+    pub fn helm(&self, helm_version: Helm, namespace: &str) -> Program {
+        let name = match helm_version {
             Helm::Three => "helm3",
             Helm::Four => "helm",
         };
@@ -146,9 +146,9 @@ impl Cluster {
         let path = format!("{}:{}:/usr/bin:/bin", self.settings.tools.display(), client.display());
         self.program(Path::new("/bin/bash"))
             .args(["-euc", line])
-            .folder(repository())
-            .variable("PATH", path)
-            .variable("KUBECONFIG", &self.settings.kubeconfig)
+            .current_directory(repository())
+            .env_var("PATH", path)
+            .env_var("KUBECONFIG", &self.settings.kubeconfig)
     }
 
     fn program(&self, path: &Path) -> Program {
@@ -159,16 +159,16 @@ impl Cluster {
     ///
     /// # Errors
     /// The output of Helm.
-    pub async fn install_operator(&self, generation: Helm) -> Result<(), Failure> {
-        self.install_operator_with(generation, &[]).await
+    pub async fn install_operator(&self, helm_version: Helm) -> Result<(), Failure> {
+        self.install_operator_with(helm_version, &[]).await
     }
 
     /// Like `install_operator`, with flags for Helm, such as `--set=replicas=0` to install only the CRDs and roles.
     ///
     /// # Errors
     /// The output of Helm.
-    pub async fn install_operator_with(&self, generation: Helm, flags: &[&str]) -> Result<(), Failure> {
-        self.helm(generation, OPERATOR_NAMESPACE)
+    pub async fn install_operator_with(&self, helm_version: Helm, flags: &[&str]) -> Result<(), Failure> {
+        self.helm(helm_version, OPERATOR_NAMESPACE)
             .args(["install", OPERATOR_RELEASE])
             .args([chart("kvs-operator")])
             .args(flags)
@@ -191,11 +191,9 @@ impl Cluster {
     /// # Errors
     /// If the cluster is not for tests, or the objects of an earlier run can't be deleted.
     pub async fn prepare(&mut self) -> Result<(), Failure> {
-        let definitions = Api::<CustomResourceDefinition>::all(self.client.clone());
-        let definition = definitions.get_opt(DEFINITION).await.map_err(Failure::kubernetes("reading the CRD"))?;
-        let owner = definition.map(|definition| {
-            definition.annotations().get("meta.helm.sh/release-namespace").cloned().unwrap_or_default()
-        });
+        let crds = Api::<CustomResourceDefinition>::all(self.client.clone());
+        let crd = crds.get_opt(CRD_NAME).await.map_err(Failure::kubernetes("reading the CRD"))?;
+        let owner = crd.map(|crd| crd.annotations().get("meta.helm.sh/release-namespace").cloned().unwrap_or_default());
         match owner.as_deref() {
             None | Some(OPERATOR_NAMESPACE) => self.purge().await?,
             Some(_) => {
@@ -203,7 +201,7 @@ impl Cluster {
                 return Err(Failure::Setup(format!("this cluster already has the CRD of KvsStore; {advice}")));
             }
         }
-        self.began = self.audit.end()?;
+        self.start_position = self.audit.end()?;
         Ok(())
     }
 
@@ -215,15 +213,16 @@ impl Cluster {
     /// If an object is not deleted in time.
     pub async fn purge(&self) -> Result<(), Failure> {
         let namespaces = Api::<NamespaceObject>::all(self.client.clone());
-        let ours = ListParams::default().labels(MADE_BY_STORIES);
-        let list = namespaces.list(&ours).await.map_err(Failure::kubernetes("listing namespaces"))?;
+        let test_namespaces = ListParams::default().labels(TEST_NAMESPACE_LABEL);
+        let list = namespaces.list(&test_namespaces).await.map_err(Failure::kubernetes("listing namespaces"))?;
         for namespace in list {
             delete(&namespaces, &namespace.name_any()).await?;
         }
         until("every namespace of the tests is deleted", PURGE_LIMIT, async || {
-            let left = namespaces.list(&ours).await.map_err(Failure::kubernetes("listing namespaces"))?;
-            let left: Vec<String> = left.iter().map(why_left).collect();
-            if left.is_empty() { Ok(()) } else { Err(NotYet(left.join(", "))) }
+            let remaining =
+                namespaces.list(&test_namespaces).await.map_err(Failure::kubernetes("listing namespaces"))?;
+            let remaining: Vec<String> = remaining.iter().map(why_not_deleted).collect();
+            if remaining.is_empty() { Ok(()) } else { Err(NotYet(remaining.join(", "))) }
         })
         .await?;
         // Delete the cluster-scoped objects, and the namespace of deploy/operator.yaml.
@@ -245,22 +244,22 @@ pub fn chart(name: &str) -> std::path::PathBuf {
 /// KvsStore as a generic resource, without the operator's Rust types, as other clients see it.
 #[must_use]
 pub fn kvs_stores() -> ApiResource {
-    own_kind("KvsStore", "kvsstores")
+    custom_resource("KvsStore", "kvsstores")
 }
 
 /// KvsBackup as a generic resource.
 #[must_use]
 pub fn kvs_backups() -> ApiResource {
-    own_kind("KvsBackup", "kvsbackups")
+    custom_resource("KvsBackup", "kvsbackups")
 }
 
 /// KvsBackupSchedule as a generic resource.
 #[must_use]
 pub fn kvs_backup_schedules() -> ApiResource {
-    own_kind("KvsBackupSchedule", "kvsbackupschedules")
+    custom_resource("KvsBackupSchedule", "kvsbackupschedules")
 }
 
-fn own_kind(kind: &str, plural: &str) -> ApiResource {
+fn custom_resource(kind: &str, plural: &str) -> ApiResource {
     ApiResource {
         group: "kvs.aryavarth.io".into(),
         version: "v1alpha1".into(),
@@ -281,7 +280,7 @@ async fn delete(namespaces: &Api<NamespaceObject>, name: &str) -> Result<(), Fai
 }
 
 /// The reason why a namespace still exists.
-fn why_left(namespace: &NamespaceObject) -> String {
+fn why_not_deleted(namespace: &NamespaceObject) -> String {
     let conditions = namespace.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let reasons: Vec<&str> = conditions
         .filter(|condition| condition.status == "True")

@@ -18,16 +18,17 @@ const LIMIT: Duration = Duration::from_secs(15);
 pub async fn of_namespace(namespace: &Namespace) -> String {
     let mut report = conditions(namespace).await;
     let kinds = "kvsstores,kvsbackups,kvsbackupschedules,jobs,statefulsets,pods,persistentvolumeclaims,services";
-    report.push_str(&said(namespace.kubectl(["get", kinds, "--output", "wide"])).await);
-    report.push_str(&said(namespace.kubectl(["get", "events", "--sort-by=.metadata.creationTimestamp"])).await);
+    report.push_str(&command_output(namespace.kubectl(["get", kinds, "--output", "wide"])).await);
+    report
+        .push_str(&command_output(namespace.kubectl(["get", "events", "--sort-by=.metadata.creationTimestamp"])).await);
     let pods = Api::<Pod>::namespaced(namespace.cluster.client.clone(), &namespace.name);
     let pods = pods.list(&ListParams::default()).await.map(|list| list.items).unwrap_or_default();
     for pod in pods {
         let name = pod.name_any();
-        report.push_str(&said(namespace.kubectl(["logs", &name, "--all-containers", "--tail=40"])).await);
+        report.push_str(&command_output(namespace.kubectl(["logs", &name, "--all-containers", "--tail=40"])).await);
         let restarted = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
         if restarted.into_iter().any(|container| container.restart_count > 0) {
-            report.push_str(&said(namespace.kubectl(["logs", &name, "--previous", "--tail=40"])).await);
+            report.push_str(&command_output(namespace.kubectl(["logs", &name, "--previous", "--tail=40"])).await);
         }
     }
     report.push_str(&operator_log(namespace).await);
@@ -44,8 +45,9 @@ async fn conditions(namespace: &Namespace) -> String {
     for store in stores {
         let conditions = store.data.pointer("/status/conditions").and_then(Value::as_array).cloned();
         for condition in conditions.unwrap_or_default() {
-            let word = |field: &str| condition[field].as_str().unwrap_or("?").to_owned();
-            let line = format!("{}={} {}: {}", word("type"), word("status"), word("reason"), word("message"));
+            let text_of = |field: &str| condition[field].as_str().unwrap_or("?").to_owned();
+            let line =
+                format!("{}={} {}: {}", text_of("type"), text_of("status"), text_of("reason"), text_of("message"));
             report.push_str(&format!("-- {}: {line}\n", store.name_any()));
         }
     }
@@ -68,7 +70,7 @@ async fn operator_log(namespace: &Namespace) -> String {
 }
 
 /// A command with its output.
-async fn said(program: Program) -> String {
+async fn command_output(program: Program) -> String {
     match program.limit(LIMIT).run().await {
         Ok(output) => format!("-- {}\n{}{}", output.line, output.stdout, output.stderr),
         Err(failure) => format!("-- {failure}\n"),

@@ -12,22 +12,22 @@ pub enum Failure {
     Setup(String),
 
     /// The API server returned an error or did not respond.
-    #[error("{doing}: {source}")]
+    #[error("{operation}: {source}")]
     Kubernetes {
         /// The operation in progress.
-        doing: String,
+        operation: String,
         /// The error of the API server.
         #[source]
         source: Box<kube::Error>,
     },
 
     /// A program exited with an unexpected status.
-    #[error("`{line}` {ending}{output}")]
+    #[error("`{line}` {outcome}{output}")]
     Program {
         /// The command line.
         line: String,
         /// How it exited.
-        ending: String,
+        outcome: String,
         /// Its output, if there is any.
         output: String,
     },
@@ -44,10 +44,10 @@ pub enum Failure {
     },
 
     /// An error of a file or a connection.
-    #[error("{doing}: {source}")]
+    #[error("{operation}: {source}")]
     InputOutput {
         /// The operation in progress.
-        doing: String,
+        operation: String,
         /// The error of the operating system.
         #[source]
         source: io::Error,
@@ -60,12 +60,12 @@ pub enum Failure {
 
 impl Failure {
     /// Adds the operation to an error of the API server.
-    pub fn kubernetes(doing: impl Into<String>) -> impl FnOnce(kube::Error) -> Self {
-        move |source| Self::Kubernetes { doing: doing.into(), source: Box::new(source) }
+    pub fn kubernetes(operation: impl Into<String>) -> impl FnOnce(kube::Error) -> Self {
+        move |source| Self::Kubernetes { operation: operation.into(), source: Box::new(source) }
     }
 
     /// Adds the operation to an error of the operating system.
-    pub fn io(doing: impl Into<String>) -> impl FnOnce(io::Error) -> Self {
-        move |source| Self::InputOutput { doing: doing.into(), source }
+    pub fn io(operation: impl Into<String>) -> impl FnOnce(io::Error) -> Self {
+        move |source| Self::InputOutput { operation: operation.into(), source }
     }
 }

@@ -30,13 +30,13 @@ pub type KvsClient = kvs_protocol::Client<Stream>;
 /// If the API server refuses or does not respond in time. If the pod has just died, this call succeeds, and the stream
 /// then ends or stays silent. So callers must set a time limit for reads.
 pub async fn open(pods: &Api<Pod>, pod: &str, port: u16) -> Result<Stream, Failure> {
-    let doing = || format!("forwarding port {port} of pod {pod}");
+    let operation = || format!("forwarding port {port} of pod {pod}");
     let Ok(forwarder) = timeout(OPEN_LIMIT, pods.portforward(pod, &[port])).await else {
-        return Err(Failure::Unexpected(format!("{}: no response within {} s", doing(), OPEN_LIMIT.as_secs())));
+        return Err(Failure::Unexpected(format!("{}: no response within {} s", operation(), OPEN_LIMIT.as_secs())));
     };
-    let mut forwarder = forwarder.map_err(Failure::kubernetes(doing()))?;
+    let mut forwarder = forwarder.map_err(Failure::kubernetes(operation()))?;
     let stream = forwarder.take_stream(port);
-    let stream = stream.ok_or_else(|| Failure::Unexpected(format!("{}: the forwarder has no stream", doing())))?;
+    let stream = stream.ok_or_else(|| Failure::Unexpected(format!("{}: the forwarder has no stream", operation())))?;
     Ok(Box::new(stream))
 }
 

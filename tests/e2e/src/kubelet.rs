@@ -20,7 +20,7 @@ const BACKUP_LABEL: &str = "kvs.aryavarth.io/backup";
 /// The report of every backup, regardless of its store.
 const REPORT: &str = "{\"folder\": \"/backups\", \"files\": 3, \"bytes\": 99, \"last_sequence\": 7, \"sha256\": \"0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef\"}";
 /// The maximum number of concurrent status updates.
-const AT_A_TIME: usize = 8;
+const CONCURRENCY: usize = 8;
 
 /// A fake kubelet for the pods of a namespace.
 pub struct Kubelet {
@@ -33,13 +33,13 @@ impl Kubelet {
     pub fn start(client: Client, namespace: &str) -> Self {
         let pods = Api::<Pod>::namespaced(client, namespace);
         let task = tokio::spawn(async move {
-            let seen = watcher(pods.clone(), watcher::Config::default()).default_backoff().applied_objects();
-            let silent = seen.filter_map(|pod| std::future::ready(pod.ok().filter(is_silent)));
-            silent
-                .for_each_concurrent(AT_A_TIME, |pod| {
+            let watched = watcher(pods.clone(), watcher::Config::default()).default_backoff().applied_objects();
+            let pending = watched.filter_map(|pod| std::future::ready(pod.ok().filter(needs_status)));
+            pending
+                .for_each_concurrent(CONCURRENCY, |pod| {
                     let pods = pods.clone();
                     async move {
-                        let patch = Patch::Merge(json!({"status": answers(&pod)}));
+                        let patch = Patch::Merge(json!({"status": simulated_status(&pod)}));
                         let patched = pods.patch_status(&pod.name_any(), &PatchParams::default(), &patch).await;
                         // The pod may have been deleted.
                         if let Err(error) = patched.map_err(Failure::kubernetes("setting the status of a pod")) {
@@ -60,34 +60,34 @@ impl Drop for Kubelet {
 }
 
 /// Whether a pod has no status from a kubelet yet.
-fn is_silent(pod: &Pod) -> bool {
+fn needs_status(pod: &Pod) -> bool {
     let has_node = pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some());
-    let is_spoken_for =
+    let has_status =
         pod.status.as_ref().is_some_and(|status| matches!(status.phase.as_deref(), Some("Running" | "Succeeded")));
-    !has_node && !is_spoken_for && pod.metadata.deletion_timestamp.is_none()
+    !has_node && !has_status && pod.metadata.deletion_timestamp.is_none()
 }
 
 /// The status of a pod whose containers are ready, or have completed successfully.
-fn answers(pod: &Pod) -> Value {
+fn simulated_status(pod: &Pod) -> Value {
     let is_job = pod.labels().contains_key(BACKUP_LABEL);
-    let condition = |word: &str| json!({"type": word, "status": "True"});
+    let condition = |kind: &str| json!({"type": kind, "status": "True"});
     let container = |container: &Container, state: Value, is_ready: bool| {
         json!({
             "name": container.name, "image": container.image, "imageID": "", "ready": is_ready, "restartCount": 0,
             "started": is_ready, "state": state,
         })
     };
-    let ended = |message: &str| {
+    let terminated = |message: &str| {
         json!({"terminated": {
             "exitCode": 0, "reason": "Completed", "message": message,
             "startedAt": "2026-01-01T00:00:00Z", "finishedAt": "2026-01-01T00:00:01Z",
         }})
     };
     let spec = pod.spec.clone().unwrap_or_default();
-    let before = spec.init_containers.iter().flatten().map(|each| container(each, ended(""), true));
-    let before: Vec<Value> = before.collect();
+    let init_statuses = spec.init_containers.iter().flatten().map(|each| container(each, terminated(""), true));
+    let init_statuses: Vec<Value> = init_statuses.collect();
     let (phase, conditions, containers): (_, &[&str], Vec<Value>) = if is_job {
-        let containers = spec.containers.iter().map(|each| container(each, ended(REPORT), false));
+        let containers = spec.containers.iter().map(|each| container(each, terminated(REPORT), false));
         ("Succeeded", &["PodScheduled", "Initialized"], containers.collect())
     } else {
         let containers = spec.containers.iter().map(|each| container(each, json!({"running": {}}), true));
@@ -95,6 +95,6 @@ fn answers(pod: &Pod) -> Value {
     };
     let conditions: Vec<Value> = conditions.iter().copied().map(condition).collect();
     json!({
-        "phase": phase, "conditions": conditions, "containerStatuses": containers, "initContainerStatuses": before,
+        "phase": phase, "conditions": conditions, "containerStatuses": containers, "initContainerStatuses": init_statuses,
     })
 }

@@ -1,5 +1,5 @@
 //! The infrastructure of the end-to-end tests in tests/stories and tests/faults: a real cluster, processes with time
-//! limits, polling, and diagnostics. A test is called a `Story`.
+//! limits, polling, and diagnostics.
 //!
 //! Invariants: every wait polls a condition until a deadline, and every process has a time limit. A test uses only its
 //! own namespace and the kubeconfig of the test cluster. A failure contains the last observed state.

@@ -12,9 +12,9 @@ use crate::process::Program;
 use crate::store::Store;
 
 /// The label of the tests' namespaces.
-pub const MADE_BY_STORIES: &str = "kvs.aryavarth.io/e2e";
+pub const TEST_NAMESPACE_LABEL: &str = "kvs.aryavarth.io/e2e";
 /// The maximum length of a namespace's name, in bytes.
-const LONGEST_NAME: usize = 63;
+const MAX_NAME_BYTES: usize = 63;
 
 /// A namespace and its cluster.
 #[derive(Clone)]
@@ -26,15 +26,15 @@ pub struct Namespace {
 }
 
 impl Namespace {
-    /// Creates the namespace of a test, `<run>-<story>`.
+    /// Creates the namespace of a test, `<run>-<test>`.
     ///
     /// # Errors
     /// If the API server refuses.
-    pub async fn of_story(cluster: Rc<Cluster>, story: &str, attempt: u32) -> Result<Self, Failure> {
+    pub async fn for_test(cluster: Rc<Cluster>, test: &str, attempt: u32) -> Result<Self, Failure> {
         // The namespace of the first attempt may still exist.
         let again = if attempt > 1 { "again-" } else { "" };
-        let mut name = format!("{}-{again}{}", cluster.run, story.replace('_', "-"));
-        name.truncate(LONGEST_NAME);
+        let mut name = format!("{}-{again}{}", cluster.run, test.replace('_', "-"));
+        name.truncate(MAX_NAME_BYTES);
         Self::create(cluster, name.trim_end_matches('-').to_owned()).await
     }
 
@@ -43,7 +43,7 @@ impl Namespace {
     /// # Errors
     /// If the API server refuses.
     pub async fn create(cluster: Rc<Cluster>, name: String) -> Result<Self, Failure> {
-        let labels = [(MADE_BY_STORIES, "true"), ("pod-security.kubernetes.io/enforce", "restricted")];
+        let labels = [(TEST_NAMESPACE_LABEL, "true"), ("pod-security.kubernetes.io/enforce", "restricted")];
         let object = NamespaceObject {
             metadata: ObjectMeta {
                 name: Some(name.clone()),

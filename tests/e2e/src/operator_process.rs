@@ -22,11 +22,11 @@ use crate::failure::Failure;
 use crate::waiting::{NotYet, until};
 
 /// The number of log lines to keep.
-const MOST_LINES: usize = 200;
+const MAX_LINES: usize = 200;
 /// The time limit for its first log line.
 const START_LIMIT: Duration = Duration::from_secs(30);
 /// The message with which it exits if it could not renew its Lease.
-const LEASE_IS_LOST: &str = "was not renewed in time";
+const LEASE_LOST_MESSAGE: &str = "was not renewed in time";
 
 /// A running operator.
 pub struct OperatorProcess {
@@ -86,7 +86,7 @@ impl OperatorProcess {
                 let mut reader = BufReader::new(stderr).lines();
                 while let Ok(Some(line)) = reader.next_line().await {
                     let mut lines = lines.lock().unwrap_or_else(PoisonError::into_inner);
-                    if lines.len() == MOST_LINES {
+                    if lines.len() == MAX_LINES {
                         lines.pop_front();
                     }
                     lines.push_back(line);
@@ -117,8 +117,8 @@ impl OperatorProcess {
     ///
     /// # Errors
     /// If it does not exit in time.
-    pub async fn end(&mut self, limit: Duration) -> Result<ExitStatus, Failure> {
-        let ending = async {
+    pub async fn wait_for_exit(&mut self, limit: Duration) -> Result<ExitStatus, Failure> {
+        let exit = async {
             let status = self.child.wait().await;
             if let Some(reader) = &mut self.reader {
                 // The task neither panics nor is cancelled.
@@ -127,7 +127,7 @@ impl OperatorProcess {
             self.reader = None;
             status
         };
-        match timeout(limit, ending).await {
+        match timeout(limit, exit).await {
             Ok(status) => status.map_err(Failure::io("waiting for the operator")),
             Err(_elapsed) => Err(Failure::Unexpected(format!("the operator did not exit:\n{}", self.log()))),
         }
@@ -137,25 +137,25 @@ impl OperatorProcess {
     ///
     /// # Errors
     /// The error of the operating system.
-    pub fn ended(&mut self) -> Result<Option<ExitStatus>, Failure> {
+    pub fn exit_status(&mut self) -> Result<Option<ExitStatus>, Failure> {
         self.child.try_wait().map_err(Failure::io("checking whether the operator has exited"))
     }
 
     /// Whether it exited because it could not renew its Lease for 10 s. This is the intended behaviour, and on an
-    /// overloaded machine it is not caused by the test. Call this after [`end`](Self::end).
+    /// overloaded machine it is not caused by the test. Call this after [`Self::wait_for_exit`].
     #[must_use]
-    pub fn lost_its_lease(&self) -> bool {
-        self.log().contains(LEASE_IS_LOST)
+    pub fn lost_lease(&self) -> bool {
+        self.log().contains(LEASE_LOST_MESSAGE)
     }
 
     /// Waits until it has logged a line with this text.
     ///
     /// # Errors
     /// If it does not do so in time. The error contains the log.
-    pub async fn says(&self, words: &str, limit: Duration) -> Result<String, Failure> {
-        until(format!("the operator logs '{words}'"), limit, async || {
+    pub async fn wait_for_log(&self, text: &str, limit: Duration) -> Result<String, Failure> {
+        until(format!("the operator logs '{text}'"), limit, async || {
             let log = self.log();
-            let found = log.lines().find(|line| line.contains(words)).map(str::to_owned);
+            let found = log.lines().find(|line| line.contains(text)).map(str::to_owned);
             found.ok_or(NotYet(log))
         })
         .await
@@ -166,7 +166,7 @@ impl OperatorProcess {
     /// # Errors
     /// If it does not log the address in time.
     pub async fn admin_address(&self) -> Result<SocketAddr, Failure> {
-        let line = self.says("kvs-operator starts", START_LIMIT).await?;
+        let line = self.wait_for_log("kvs-operator starts", START_LIMIT).await?;
         let line: Value = serde_json::from_str(&line).unwrap_or_default();
         let address = line["admin_addr"].as_str().and_then(|address| address.parse().ok());
         address.ok_or_else(|| Failure::Unexpected(format!("no address in {line}")))

@@ -68,14 +68,14 @@ impl Program {
 
     /// Sets the working directory.
     #[must_use]
-    pub fn folder(mut self, folder: &Path) -> Self {
-        self.command.current_dir(folder);
+    pub fn current_directory(mut self, current_directory: &Path) -> Self {
+        self.command.current_dir(current_directory);
         self
     }
 
     /// Sets an environment variable.
     #[must_use]
-    pub fn variable(mut self, name: &str, value: impl AsRef<OsStr>) -> Self {
+    pub fn env_var(mut self, name: &str, value: impl AsRef<OsStr>) -> Self {
         self.command.env(name, value);
         self
     }
@@ -102,16 +102,16 @@ impl Program {
     pub async fn run(mut self) -> Result<Output, Failure> {
         let mut child = self.command.spawn().map_err(Failure::io(format!("starting {}", self.line)))?;
         let input = child.stdin.take().zip(self.input.take());
-        let feeding = async {
+        let write_input = async {
             if let Some((mut pipe, input)) = input {
                 // Ignore the error: if the program exits without reading everything, its output has the reason.
                 let _ = pipe.write_all(&input).await;
             }
         };
-        let ending = async { tokio::join!(feeding, child.wait_with_output()).1 };
-        let Ok(output) = timeout(self.limit, ending).await else {
-            let ending = format!("is not done after {} s", self.limit.as_secs());
-            return Err(Failure::Program { line: self.line, ending, output: String::new() });
+        let outcome = async { tokio::join!(write_input, child.wait_with_output()).1 };
+        let Ok(output) = timeout(self.limit, outcome).await else {
+            let outcome = format!("did not exit within {} s", self.limit.as_secs());
+            return Err(Failure::Program { line: self.line, outcome, output: String::new() });
         };
         let output = output.map_err(Failure::io(format!("waiting for {}", self.line)))?;
         Ok(Output {
@@ -128,7 +128,7 @@ impl Program {
     /// As [`run`](Self::run), and if it fails.
     pub async fn succeed(self) -> Result<String, Failure> {
         let output = self.run().await?;
-        if output.status.success() { Ok(output.stdout) } else { Err(output.surprise()) }
+        if output.status.success() { Ok(output.stdout) } else { Err(output.into_failure()) }
     }
 
     /// Runs the program, which must fail, and returns its result.
@@ -137,7 +137,7 @@ impl Program {
     /// As [`run`](Self::run), and if it succeeds.
     pub async fn fail(self) -> Result<Output, Failure> {
         let output = self.run().await?;
-        if output.status.success() { Err(output.surprise()) } else { Ok(output) }
+        if output.status.success() { Err(output.into_failure()) } else { Ok(output) }
     }
 
     /// Starts the program in the background. Its standard input stays open. Its standard error is read only at the end,
@@ -164,11 +164,11 @@ impl Program {
 impl Output {
     /// A failure that contains the exit status and the output of the program.
     #[must_use]
-    pub fn surprise(self) -> Failure {
+    pub fn into_failure(self) -> Failure {
         let Self { line, status, stdout, stderr } = self;
         let output = [stdout, stderr].map(|text| text.trim().to_owned()).join("\n").trim().to_owned();
         let output = if output.is_empty() { output } else { format!(":\n{output}") };
-        Failure::Program { line, ending: format!("exited with {status}"), output }
+        Failure::Program { line, outcome: format!("exited with {status}"), output }
     }
 }
 
@@ -189,8 +189,11 @@ impl Background {
     /// # Errors
     /// If there is none within the time limit, or the program exits.
     pub async fn next_line(&mut self) -> Result<String, Failure> {
-        let failure =
-            |ending: &str| Failure::Program { line: self.line.clone(), ending: ending.into(), output: String::new() };
+        let failure = |outcome: &str| Failure::Program {
+            line: self.line.clone(),
+            outcome: outcome.into(),
+            output: String::new(),
+        };
         match timeout(self.limit, self.lines.next_line()).await {
             Ok(Ok(Some(line))) => Ok(line),
             Ok(Ok(None)) => Err(failure("exited too early")),
@@ -207,15 +210,15 @@ impl Background {
         let Self { child, line, limit, input, lines } = self;
         drop((input, lines));
         let Ok(output) = timeout(limit, child.wait_with_output()).await else {
-            let ending = format!("is not done after {} s", limit.as_secs());
-            return Err(Failure::Program { line, ending, output: String::new() });
+            let outcome = format!("did not exit within {} s", limit.as_secs());
+            return Err(Failure::Program { line, outcome, output: String::new() });
         };
         let output = output.map_err(Failure::io(format!("waiting for {line}")))?;
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         if output.status.success() {
             return Ok(stderr);
         }
-        Err(Output { line, status: output.status, stdout: String::new(), stderr }.surprise())
+        Err(Output { line, status: output.status, stdout: String::new(), stderr }.into_failure())
     }
 }
 
@@ -228,7 +231,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_program_gets_its_input_and_gives_its_output() {
+    async fn program_reads_stdin_and_reports_output_and_status() {
         assert_eq!(shell("cat; echo $HOME").input("in ").succeed().await.unwrap(), "in /nonexistent\n");
         let failure = shell("echo why >&2; exit 3").succeed().await.unwrap_err().to_string();
         assert!(failure.contains("exit status: 3") && failure.ends_with("why"), "{failure}");
@@ -237,13 +240,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_program_that_outlives_its_limit_is_killed() {
+    async fn program_is_killed_at_its_time_limit() {
         let failure = shell("sleep 600").limit(Duration::from_millis(50)).run().await.unwrap_err().to_string();
-        assert!(failure.contains("is not done"), "{failure}");
+        assert!(failure.contains("did not exit"), "{failure}");
     }
 
     #[tokio::test]
-    async fn a_background_program_is_talked_to_line_by_line() {
+    async fn background_program_reads_and_writes_lines() {
         let mut program = shell("read word; echo $word; read more || echo end >&2").start().unwrap();
         program.input.as_mut().unwrap().write_all(b"hello\n").await.unwrap();
         assert_eq!(program.next_line().await.unwrap(), "hello");

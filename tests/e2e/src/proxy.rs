@@ -1,7 +1,7 @@
 //! `Proxy`: simulates a faulty API server, between the operator and the real one.
 //!
 //! It listens on loopback without TLS and forwards requests with administrator permissions. A function of the test, the
-//! judge, selects the fault for each request. All requests are recorded, so that a test can count them.
+//! policy, selects the fault for each request. All requests are recorded, so that a test can count them.
 //!
 //! Invariants: the proxy simulates only faults that a real network or API server can have. In particular, a request
 //! with a successful response always took effect. The size of bodies and the number of recorded requests are limited.
@@ -29,18 +29,18 @@ use tokio::time::{sleep, timeout};
 use crate::failure::Failure;
 
 /// The maximum size of a request's body, in bytes.
-const MOST_BYTES: usize = 4 * 1024 * 1024;
+const MAX_BYTES: usize = 4 * 1024 * 1024;
 /// The maximum number of recorded requests, which is more than any test sends.
-const MOST_REQUESTS: usize = 200_000;
+const MAX_REQUESTS: usize = 200_000;
 
-/// A request as the judge receives it.
+/// A request as the policy receives it.
 #[derive(Debug, Clone)]
-pub struct Asked {
+pub struct RecordedRequest {
     /// The number of writes so far, including this request if it is a write. Writes of Leases are not counted.
     pub writes: u64,
     /// The number of writes in progress when it arrived, including this request if it is a write. Writes of Leases are
     /// not counted.
-    pub under_way: usize,
+    pub in_progress: usize,
     /// Its method.
     pub method: Method,
     /// Its path and query.
@@ -61,11 +61,11 @@ pub enum Verdict {
     /// The request is not forwarded, and the connection is closed.
     LoseRequest,
     /// The request is forwarded, and the connection is closed without a response.
-    LoseAnswer,
+    LoseResponse,
     /// The request is forwarded, but there is never a response, so the client waits until its own time limit.
-    Silence,
+    NeverRespond,
     /// The request is forwarded twice. The client receives the second response.
-    Twice,
+    Duplicate,
     /// The client is killed before the request is forwarded.
     KillBefore,
     /// The client is killed after the request took effect and before the response.
@@ -81,7 +81,7 @@ pub enum Verdict {
     Gone,
 }
 
-impl Asked {
+impl RecordedRequest {
     /// Whether the request is a write. A dry run is not: an operator that is killed after each dry run would never make
     /// progress.
     #[must_use]
@@ -103,15 +103,15 @@ impl Asked {
 
     /// The path without the query.
     #[must_use]
-    pub fn place(&self) -> &str {
+    pub fn path_without_query(&self) -> &str {
         self.path.split('?').next().unwrap_or_default()
     }
 }
 
-type Judge = dyn Fn(&Asked) -> Verdict + Send + Sync;
+type Policy = dyn Fn(&RecordedRequest) -> Verdict + Send + Sync;
 type Killer = dyn Fn() + Send + Sync;
 type Error = Box<dyn std::error::Error + Send + Sync>;
-type Answer = Result<Response<UnsyncBoxBody<Bytes, Error>>, Error>;
+type HandlerResult = Result<Response<UnsyncBoxBody<Bytes, Error>>, Error>;
 
 /// The proxy. Dropping this value stops it.
 pub struct Proxy {
@@ -123,17 +123,17 @@ pub struct Proxy {
 
 struct Inner {
     client: Client,
-    /// The judge, and the function that kills the client. Locked only to copy them, never across an await.
-    judge: Mutex<Arc<Judge>>,
+    /// The policy, and the function that kills the client. Locked only to copy them, never across an await.
+    policy: Mutex<Arc<Policy>>,
     killer: Mutex<Arc<Killer>>,
     /// The recorded requests. Locked only to append or copy, never across an await.
-    asked: Mutex<Vec<Asked>>,
+    requests: Mutex<Vec<RecordedRequest>>,
     /// Each write in progress holds a clone of this value, so its reference count is the number of writes.
-    under_way: Arc<()>,
+    in_progress: Arc<()>,
 }
 
 impl Proxy {
-    /// Starts a proxy on a free port for the cluster of this kubeconfig. Without a judge, all requests pass.
+    /// Starts a proxy on a free port for the cluster of this kubeconfig. Without a policy, all requests pass.
     ///
     /// # Errors
     /// If the kubeconfig is unusable or no port is free.
@@ -150,10 +150,10 @@ impl Proxy {
         let address = listener.local_addr().map_err(Failure::io("listening on loopback"))?;
         let inner = Arc::new(Inner {
             client,
-            judge: Mutex::new(Arc::new(|_| Verdict::Pass)),
+            policy: Mutex::new(Arc::new(|_| Verdict::Pass)),
             killer: Mutex::new(Arc::new(|| {})),
-            asked: Mutex::default(),
-            under_way: Arc::default(),
+            requests: Mutex::default(),
+            in_progress: Arc::default(),
         });
         let serving = Arc::clone(&inner);
         let listener = tokio::spawn(async move {
@@ -164,34 +164,34 @@ impl Proxy {
         Ok(Self { address, inner, listener })
     }
 
-    /// Sets the judge for all further requests.
-    pub fn judge(&self, judge: impl Fn(&Asked) -> Verdict + Send + Sync + 'static) {
-        *lock(&self.inner.judge) = Arc::new(judge);
+    /// Sets the policy for all further requests.
+    pub fn set_policy(&self, policy: impl Fn(&RecordedRequest) -> Verdict + Send + Sync + 'static) {
+        *lock(&self.inner.policy) = Arc::new(policy);
     }
 
     /// Sets the function that kills the client for [`Verdict::KillBefore`] and [`Verdict::KillAfter`].
-    pub fn kills(&self, killer: impl Fn() + Send + Sync + 'static) {
+    pub fn set_killer(&self, killer: impl Fn() + Send + Sync + 'static) {
         *lock(&self.inner.killer) = Arc::new(killer);
     }
 
     /// All requests so far, in order.
     #[must_use]
-    pub fn asked(&self) -> Vec<Asked> {
-        lock(&self.inner.asked).clone()
+    pub fn requests(&self) -> Vec<RecordedRequest> {
+        lock(&self.inner.requests).clone()
     }
 
     /// All writes so far, except for those of Leases.
     #[must_use]
-    pub fn writes(&self) -> Vec<Asked> {
-        self.asked().into_iter().filter(|asked| asked.is_write() && !asked.is_lease()).collect()
+    pub fn writes(&self) -> Vec<RecordedRequest> {
+        self.requests().into_iter().filter(|request| request.is_write() && !request.is_lease()).collect()
     }
 
     /// Writes a kubeconfig with the address of the proxy.
     ///
     /// # Errors
     /// If the file can't be written.
-    pub fn write_kubeconfig(&self, folder: &Path, namespace: &str) -> Result<PathBuf, Failure> {
-        let path = folder.join(format!("kubeconfig-{}", self.address.port()));
+    pub fn write_kubeconfig(&self, directory: &Path, namespace: &str) -> Result<PathBuf, Failure> {
+        let path = directory.join(format!("kubeconfig-{}", self.address.port()));
         let text = format!(
             "{{apiVersion: v1, kind: Config, current-context: proxy, contexts: [{{name: proxy, context: {{cluster: proxy, user: proxy, namespace: {namespace}}}}}], clusters: [{{name: proxy, cluster: {{server: 'http://{}'}}}}], users: [{{name: proxy, user: {{}}}}]}}",
             self.address
@@ -208,19 +208,19 @@ impl Drop for Proxy {
 }
 
 async fn serve(stream: TcpStream, inner: Arc<Inner>) {
-    let service = service_fn(move |request| answer(request, Arc::clone(&inner)));
+    let service = service_fn(move |request| handle(request, Arc::clone(&inner)));
     // Ignore errors of the connection: a simulated fault closes it, too.
     let _ = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
 }
 
-async fn answer(request: Request<Incoming>, inner: Arc<Inner>) -> Answer {
+async fn handle(request: Request<Incoming>, inner: Arc<Inner>) -> HandlerResult {
     // The write stops counting as in progress before the client gets the response, so it never overlaps with the same
     // client's next write.
-    let (asked, _under_way) = inner.note(&request);
-    let judge = lock(&inner.judge).clone();
-    let verdict = judge(&asked);
+    let (recorded, _in_progress) = inner.record(&request);
+    let policy = lock(&inner.policy).clone();
+    let verdict = policy(&recorded);
     let (mut parts, body) = request.into_parts();
-    let body = Limited::new(body, MOST_BYTES).collect().await?.to_bytes();
+    let body = Limited::new(body, MAX_BYTES).collect().await?.to_bytes();
     // These headers belong to this connection, and the forwarded request has its own.
     for name in [HOST, CONNECTION, CONTENT_LENGTH] {
         parts.headers.remove(name);
@@ -233,36 +233,36 @@ async fn answer(request: Request<Incoming>, inner: Arc<Inner>) -> Answer {
         Ok(inner.client.send(request).await?)
     };
     match verdict {
-        Verdict::Pass => Ok(whole(pass().await?)),
+        Verdict::Pass => Ok(boxed(pass().await?)),
         Verdict::Refuse(status) => Ok(refusal(status)),
         Verdict::Misreport(status) => {
-            settle(pass().await?).await;
+            drain(pass().await?).await;
             Ok(refusal(status))
         }
         Verdict::LoseRequest => Err("the request was lost".into()),
-        Verdict::LoseAnswer => {
-            settle(pass().await?).await;
+        Verdict::LoseResponse => {
+            drain(pass().await?).await;
             Err("the response was lost".into())
         }
-        Verdict::Silence => {
-            settle(pass().await?).await;
+        Verdict::NeverRespond => {
+            drain(pass().await?).await;
             // Never respond. This future is dropped when the client closes the connection.
             std::future::pending().await
         }
-        Verdict::Twice => {
-            settle(pass().await?).await;
-            Ok(whole(pass().await?))
+        Verdict::Duplicate => {
+            drain(pass().await?).await;
+            Ok(boxed(pass().await?))
         }
         Verdict::KillBefore => {
             inner.kill();
             Err("the client was killed".into())
         }
         Verdict::KillAfter => {
-            settle(pass().await?).await;
+            drain(pass().await?).await;
             inner.kill();
             Err("the client was killed".into())
         }
-        Verdict::Watch { delay, end } => Ok(slow(pass().await?, delay, end)),
+        Verdict::Watch { delay, end } => Ok(delayed(pass().await?, delay, end)),
         Verdict::Gone => {
             let event = r#"{"type":"ERROR","object":{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"Expired","message":"too old resource version","code":410}}"#;
             Ok(text(StatusCode::OK, format!("{event}\n")))
@@ -272,19 +272,20 @@ async fn answer(request: Request<Incoming>, inner: Arc<Inner>) -> Answer {
 
 impl Inner {
     /// Records a request. Hold the returned value while a write is in progress.
-    fn note(&self, request: &Request<Incoming>) -> (Asked, Option<Arc<()>>) {
-        let mut all = lock(&self.asked);
+    fn record(&self, request: &Request<Incoming>) -> (RecordedRequest, Option<Arc<()>>) {
+        let mut all = lock(&self.requests);
         let path = request.uri().path_and_query().map(ToString::to_string).unwrap_or_default();
         let writes = all.last().map_or(0, |last| last.writes);
-        let mut asked = Asked { writes, under_way: 0, method: request.method().clone(), path, at: Instant::now() };
-        let held = (asked.is_write() && !asked.is_lease()).then(|| Arc::clone(&self.under_way));
-        asked.writes += u64::from(held.is_some());
+        let mut recorded =
+            RecordedRequest { writes, in_progress: 0, method: request.method().clone(), path, at: Instant::now() };
+        let held = (recorded.is_write() && !recorded.is_lease()).then(|| Arc::clone(&self.in_progress));
+        recorded.writes += u64::from(held.is_some());
         // Subtract the proxy's own reference.
-        asked.under_way = Arc::strong_count(&self.under_way) - 1;
-        if all.len() < MOST_REQUESTS {
-            all.push(asked.clone());
+        recorded.in_progress = Arc::strong_count(&self.in_progress) - 1;
+        if all.len() < MAX_REQUESTS {
+            all.push(recorded.clone());
         }
-        (asked, held)
+        (recorded, held)
     }
 
     fn kill(&self) {
@@ -294,26 +295,26 @@ impl Inner {
 }
 
 /// Waits for the end of a response, because only then has the write certainly taken effect.
-async fn settle(response: Response<Body>) {
+async fn drain(response: Response<Body>) {
     // Ignore an interrupted response, because it is discarded anyway.
     let _ = response.into_body().collect().await;
 }
 
-fn whole(response: Response<Body>) -> Response<UnsyncBoxBody<Bytes, Error>> {
+fn boxed(response: Response<Body>) -> Response<UnsyncBoxBody<Bytes, Error>> {
     response.map(|body| body.map_err(Into::into).boxed_unsync())
 }
 
 /// Delays the chunks of a watch, and ends it early.
-fn slow(response: Response<Body>, delay: Duration, end: Duration) -> Response<UnsyncBoxBody<Bytes, Error>> {
+fn delayed(response: Response<Body>, delay: Duration, end: Duration) -> Response<UnsyncBoxBody<Bytes, Error>> {
     let deadline = Instant::now() + end;
     response.map(|body| {
-        let pieces = stream::unfold(body, move |mut body| async move {
-            let left = deadline.saturating_duration_since(Instant::now());
-            let frame = timeout(left, body.frame()).await.ok()??;
+        let chunks = stream::unfold(body, move |mut body| async move {
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            let frame = timeout(remaining, body.frame()).await.ok()??;
             sleep(delay).await;
             Some((frame.map_err(Into::into), body))
         });
-        BodyExt::boxed_unsync(StreamBody::new(pieces))
+        BodyExt::boxed_unsync(StreamBody::new(chunks))
     })
 }
 

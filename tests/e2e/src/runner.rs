@@ -22,46 +22,46 @@ use crate::namespace::Namespace;
 use crate::settings::is_long;
 
 /// The default time limit of a test: more than twice the duration of any test on the slowest known machine.
-const STORY_LIMIT: Duration = Duration::from_secs(360);
+const TEST_LIMIT: Duration = Duration::from_secs(360);
 
 /// The time limit for collecting diagnostics.
 const DIAGNOSIS_LIMIT: Duration = Duration::from_secs(60);
 
 /// The result of a test.
-pub type Told = Result<(), Failure>;
+pub type TestResult = Result<(), Failure>;
 
 /// A test on a real cluster.
-pub struct Story {
+pub struct Test {
     name: &'static str,
     /// If set, the test creates this namespace for other tests, and it is not deleted after the test. Otherwise the
     /// test gets its own namespace, which is deleted with it.
-    lasting: Option<&'static str>,
+    shared_namespace: Option<&'static str>,
     /// The time limit.
     limit: Duration,
     /// Whether `make test` leaves this test to `make test-long`.
     is_long: bool,
-    tell: Box<dyn Fn(Namespace) -> LocalBoxFuture<'static, Told>>,
+    run: Box<dyn Fn(Namespace) -> LocalBoxFuture<'static, TestResult>>,
 }
 
-impl Story {
+impl Test {
     /// Creates a test. The name states the expected behaviour.
-    pub fn new<F>(name: &'static str, tell: impl Fn(Namespace) -> F + 'static) -> Self
+    pub fn new<F>(name: &'static str, run: impl Fn(Namespace) -> F + 'static) -> Self
     where
-        F: Future<Output = Told> + 'static,
+        F: Future<Output = TestResult> + 'static,
     {
-        let tell = Box::new(move |namespace| tell(namespace).boxed_local());
-        Self { name, lasting: None, limit: STORY_LIMIT, is_long: false, tell }
+        let run = Box::new(move |namespace| run(namespace).boxed_local());
+        Self { name, shared_namespace: None, limit: TEST_LIMIT, is_long: false, run }
     }
 
     /// Makes this test create a namespace that other tests need.
     #[must_use]
-    pub fn leaves(self, namespace: &'static str) -> Self {
-        Self { lasting: Some(namespace), ..self }
+    pub fn creates_namespace(self, namespace: &'static str) -> Self {
+        Self { shared_namespace: Some(namespace), ..self }
     }
 
     /// Sets the time limit.
     #[must_use]
-    pub fn within(self, limit: Duration) -> Self {
+    pub fn with_limit(self, limit: Duration) -> Self {
         Self { limit, ..self }
     }
 
@@ -76,7 +76,7 @@ impl Story {
 #[derive(Debug)]
 pub struct Failed {
     /// Its name.
-    pub story: &'static str,
+    pub test: &'static str,
     /// The expected and the observed behaviour.
     pub cause: String,
 }
@@ -91,53 +91,53 @@ pub struct Summary {
     /// The tests that failed once and passed when they ran again, with the cause of the failure.
     pub repeated: Vec<Failed>,
     /// The number of tests that were not selected.
-    pub left_out: usize,
+    pub filtered_out: usize,
 }
 
 impl fmt::Display for Summary {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { passed, failed, repeated, left_out } = self;
-        for Failed { story, cause } in repeated {
-            writeln!(formatter, "passed at the second attempt: {story}; the first one: {cause}")?;
+        let Self { passed, failed, repeated, filtered_out } = self;
+        for Failed { test, cause } in repeated {
+            writeln!(formatter, "passed at the second attempt: {test}; the first one: {cause}")?;
         }
-        for Failed { story, cause } in failed {
-            writeln!(formatter, "{story}: {cause}\ntest {story} ... FAILED")?;
+        for Failed { test, cause } in failed {
+            writeln!(formatter, "{test}: {cause}\ntest {test} ... FAILED")?;
         }
         let verdict = if failed.is_empty() { "ok" } else { "FAILED" };
         let failed = failed.len();
         write!(
             formatter,
-            "test result: {verdict}. {passed} passed; {failed} failed; 0 ignored; 0 measured; {left_out} filtered out"
+            "test result: {verdict}. {passed} passed; {failed} failed; 0 ignored; 0 measured; {filtered_out} filtered out"
         )
     }
 }
 
-/// Selects the tests whose names contain one of the words. Without words, selects all tests of the short or the long
-/// version.
-pub fn select(tests: Vec<Story>, words: &[String], summary: &mut Summary) -> Vec<Story> {
-    let (selected, others): (Vec<_>, Vec<_>) = tests.into_iter().partition(|test| match words {
+/// Selects the tests whose names contain one of the filters. Without filters, selects all tests of the short or the
+/// long version.
+pub fn select(tests: Vec<Test>, filters: &[String], summary: &mut Summary) -> Vec<Test> {
+    let (selected, others): (Vec<_>, Vec<_>) = tests.into_iter().partition(|test| match filters {
         [] => !test.is_long || is_long(),
-        _ => words.iter().any(|word| test.name.contains(word.as_str())),
+        _ => filters.iter().any(|filter| test.name.contains(filter.as_str())),
     });
-    summary.left_out += others.len();
+    summary.filtered_out += others.len();
     selected
 }
 
-/// Runs the tests, at most `side_by_side` at a time. If the settings allow a second attempt, a failed test runs once
+/// Runs the tests, at most `parallelism` at a time. If the settings allow a second attempt, a failed test runs once
 /// more, after the others and alone.
-pub async fn tell(cluster: &Rc<Cluster>, stories: Vec<Story>, side_by_side: usize, summary: &mut Summary) {
-    let told = stream::iter(&stories).map(|story| async move { (story, tell_one(cluster, story, 1).await) });
-    let told: Vec<_> = told.buffer_unordered(side_by_side).collect().await;
-    for (story, told) in told {
-        let Err(failed) = told else {
+pub async fn run(cluster: &Rc<Cluster>, tests: Vec<Test>, parallelism: usize, summary: &mut Summary) {
+    let results = stream::iter(&tests).map(|test| async move { (test, run_one(cluster, test, 1).await) });
+    let results: Vec<_> = results.buffer_unordered(parallelism).collect().await;
+    for (test, result) in results {
+        let Err(failed) = result else {
             summary.passed += 1;
             continue;
         };
-        if !cluster.settings.second_attempt || story.lasting.is_some() {
+        if !cluster.settings.second_attempt || test.shared_namespace.is_some() {
             summary.failed.push(failed);
             continue;
         }
-        match tell_one(cluster, story, 2).await {
+        match run_one(cluster, test, 2).await {
             Ok(()) => {
                 summary.passed += 1;
                 summary.repeated.push(failed);
@@ -147,27 +147,27 @@ pub async fn tell(cluster: &Rc<Cluster>, stories: Vec<Story>, side_by_side: usiz
     }
 }
 
-async fn tell_one(cluster: &Rc<Cluster>, story: &Story, attempt: u32) -> Result<(), Failed> {
+async fn run_one(cluster: &Rc<Cluster>, test: &Test, attempt: u32) -> Result<(), Failed> {
     let begin = Instant::now();
-    let name = story.name;
+    let name = test.name;
     let keep_failed = cluster.settings.keep_failed;
-    let namespace = match story.lasting {
-        None => Namespace::of_story(Rc::clone(cluster), name, attempt).await,
-        Some(lasting) => Namespace::create(Rc::clone(cluster), lasting.to_owned()).await,
+    let namespace = match test.shared_namespace {
+        None => Namespace::for_test(Rc::clone(cluster), name, attempt).await,
+        Some(shared_namespace) => Namespace::create(Rc::clone(cluster), shared_namespace.to_owned()).await,
     };
     let namespace = match namespace {
         Ok(namespace) => namespace,
         Err(failure) => {
             eprintln!("FAIL          {name}: {failure}");
-            return Err(Failed { story: name, cause: failure.to_string() });
+            return Err(Failed { test: name, cause: failure.to_string() });
         }
     };
-    let told = timeout(story.limit, AssertUnwindSafe((story.tell)(namespace.clone())).catch_unwind()).await;
-    let cause = match told {
+    let result = timeout(test.limit, AssertUnwindSafe((test.run)(namespace.clone())).catch_unwind()).await;
+    let cause = match result {
         Ok(Ok(Ok(()))) => None,
         Ok(Ok(Err(failure))) => Some(failure.to_string()),
         Ok(Err(panic)) => Some(panic_message(panic.as_ref())),
-        Err(_elapsed) => Some(format!("it is not done after {} s", story.limit.as_secs())),
+        Err(_elapsed) => Some(format!("the test did not finish within {} s", test.limit.as_secs())),
     };
     let seconds = begin.elapsed().as_secs_f32();
     if let Some(cause) = &cause {
@@ -178,32 +178,33 @@ async fn tell_one(cluster: &Rc<Cluster>, story: &Story, attempt: u32) -> Result<
     } else {
         eprintln!("ok   {seconds:6.1} s  {name}");
     }
-    if story.lasting.is_none()
+    if test.shared_namespace.is_none()
         && (cause.is_none() || !keep_failed)
         && let Err(failure) = namespace.delete().await
     {
         eprintln!("warning: {failure}");
     }
-    cause.map_or(Ok(()), |cause| Err(Failed { story: name, cause }))
+    cause.map_or(Ok(()), |cause| Err(Failed { test: name, cause }))
 }
 
 thread_local! {
     /// The location of the last panic. All tests share one thread.
-    static LAST_PANIC_PLACE: RefCell<String> = const { RefCell::new(String::new()) };
+    static LAST_PANIC_LOCATION: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
 /// Stores the location of a panic instead of printing it, because the runner prints it with the test's result.
 pub fn remember_panics() {
     std::panic::set_hook(Box::new(|panic| {
-        let place = panic.location().map(|place| format!("{}:{}", place.file(), place.line())).unwrap_or_default();
-        LAST_PANIC_PLACE.with_borrow_mut(|last| *last = place);
+        let location =
+            panic.location().map(|location| format!("{}:{}", location.file(), location.line())).unwrap_or_default();
+        LAST_PANIC_LOCATION.with_borrow_mut(|last| *last = location);
     }));
 }
 
 fn panic_message(panic: &(dyn Any + Send)) -> String {
     let message = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
-    let place = LAST_PANIC_PLACE.with_borrow(Clone::clone);
-    format!("{place}: {}", message.unwrap_or("a panic without a message"))
+    let location = LAST_PANIC_LOCATION.with_borrow(Clone::clone);
+    format!("{location}: {}", message.unwrap_or("a panic without a message"))
 }
 
 #[cfg(test)]
@@ -211,13 +212,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_summary_has_the_format_of_cargo_test() {
-        let failed = |story, cause: &str| vec![Failed { story, cause: cause.to_owned() }];
+    fn summary_has_the_format_of_cargo_test() {
+        let failed = |test, cause: &str| vec![Failed { test, cause: cause.to_owned() }];
         let summary = Summary {
             passed: 3,
             failed: failed("it_rains", "wet"),
             repeated: failed("it_is_dry", "late"),
-            left_out: 2,
+            filtered_out: 2,
         };
         assert_eq!(
             summary.to_string(),

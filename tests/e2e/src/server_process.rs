@@ -74,23 +74,23 @@ fn find(container: &str) -> Result<ServerProcess, Failure> {
 /// Opens a process if it is the server in this container.
 fn open_if_in(pid: u32, container: &str) -> Option<ServerProcess> {
     let raw = i32::try_from(pid).ok().and_then(Pid::from_raw)?;
-    let is_it = || {
-        let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
+    let is_server = || {
+        let cgroups = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
         let program = fs::read_to_string(format!("/proc/{pid}/comm")).ok()?;
-        (program.trim_end() == PROGRAM && names_container(&groups, container)).then_some(())
+        (program.trim_end() == PROGRAM && is_cgroup_of(&cgroups, container)).then_some(())
     };
-    is_it()?;
+    is_server()?;
     let handle = pidfd_open(raw, PidfdFlags::empty()).ok()?;
     // Checks again, because the process id may have been reused before the pidfd was opened.
-    is_it()?;
+    is_server()?;
     Some(ServerProcess { pid, handle })
 }
 
 /// Whether a process's cgroups belong to a container. The last part of a cgroup's path is the container's id, with a
 /// prefix and a suffix if systemd created it.
-fn names_container(groups: &str, container: &str) -> bool {
+fn is_cgroup_of(cgroups: &str, container: &str) -> bool {
     !container.is_empty()
-        && groups.lines().filter_map(|line| line.rsplit('/').next()).any(|last| {
+        && cgroups.lines().filter_map(|line| line.rsplit('/').next()).any(|last| {
             let last = last.strip_suffix(".scope").unwrap_or(last);
             last == container || last.strip_prefix("cri-containerd-") == Some(container)
         })
@@ -101,11 +101,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn control_groups_name_their_container() {
+    fn cgroup_paths_match_only_their_container() {
         let old = "12:memory:/node1/kubepods/besteffort/pod1/abc\n1:name=systemd:/node1/kubepods/besteffort/pod1/abc";
         let systemd = "0::/kubelet.slice/pod1.slice/cri-containerd-abc.scope";
-        assert!(names_container(old, "abc") && names_container(systemd, "abc"));
-        assert!(!names_container(old, "ab") && !names_container(old, "pod1") && !names_container("0::/", ""));
+        assert!(is_cgroup_of(old, "abc") && is_cgroup_of(systemd, "abc"));
+        assert!(!is_cgroup_of(old, "ab") && !is_cgroup_of(old, "pod1") && !is_cgroup_of("0::/", ""));
     }
 
     #[test]

@@ -36,11 +36,11 @@ impl Settings {
     /// # Errors
     /// The missing prerequisite, and the command that provides it.
     pub fn from_environment() -> Result<Self, Failure> {
-        let state = folder("KVS_E2E_STATE", "the directory of a running test cluster, such as .cluster/test")?;
-        let tools = folder("KVS_E2E_TOOLS", "the directory with kubectl, helm, helm3 and promtool")?;
+        let state = directory("KVS_E2E_STATE", "the directory of a running test cluster, such as .cluster/test")?;
+        let tools = directory("KVS_E2E_TOOLS", "the directory with kubectl, helm, helm3 and promtool")?;
         let settings = Self {
-            kubeconfig: present(state.join("kubeconfig"), "start the cluster first, with `make test`")?,
-            audit_log: present(state.join("audit.log"), "start the cluster first, with `make test`")?,
+            kubeconfig: existing(state.join("kubeconfig"), "start the cluster first, with `make test`")?,
+            audit_log: existing(state.join("audit.log"), "start the cluster first, with `make test`")?,
             kvs_client: program("KVS_CLIENT", "kvs-client")?,
             kvs_operator: program("KVS_OPERATOR", "kvs-operator")?,
             keep_failed: env::var_os("KVS_E2E_KEEP").is_some(),
@@ -48,7 +48,7 @@ impl Settings {
             tools,
         };
         for tool in ["kubectl", "helm", "promtool"] {
-            present(settings.tools.join(tool), "build the tools with tests/bin/tools")?;
+            existing(settings.tools.join(tool), "build the tools with tests/bin/tools")?;
         }
         Ok(settings)
     }
@@ -62,11 +62,11 @@ pub(crate) fn is_long() -> bool {
 /// Whether `make torture-operator` runs the tests.
 #[must_use]
 pub fn is_torture() -> bool {
-    env::var("KVS_TORTURE").is_ok_and(|word| word == "full")
+    env::var("KVS_TORTURE").is_ok_and(|mode| mode == "full")
 }
 
 /// The directory in an environment variable. A relative path starts at the top of the repository.
-fn folder(variable: &str, meaning: &str) -> Result<PathBuf, Failure> {
+fn directory(variable: &str, meaning: &str) -> Result<PathBuf, Failure> {
     let Some(value) = env::var_os(variable).filter(|value| !value.is_empty()) else {
         return Err(Failure::Setup(format!(
             "{variable} is not set ({meaning}); `make test` starts a Kubernetes cluster and runs these tests on it"
@@ -79,14 +79,14 @@ fn folder(variable: &str, meaning: &str) -> Result<PathBuf, Failure> {
 fn program(variable: &str, name: &str) -> Result<PathBuf, Failure> {
     let advice = format!("run `cargo build -p {name}`, or set {variable} to the program");
     if let Some(value) = env::var_os(variable).filter(|value| !value.is_empty()) {
-        return present(repository().join(value), &advice);
+        return existing(repository().join(value), &advice);
     }
     let own = env::current_exe().map_err(Failure::io("finding this program"))?;
     // The test program is at target/PROFILE/deps/stories-HASH.
     let profile = own.ancestors().nth(2).unwrap_or(Path::new("."));
-    present(profile.join(name), &advice)
+    existing(profile.join(name), &advice)
 }
 
-fn present(path: PathBuf, advice: &str) -> Result<PathBuf, Failure> {
+fn existing(path: PathBuf, advice: &str) -> Result<PathBuf, Failure> {
     if path.exists() { Ok(path) } else { Err(Failure::Setup(format!("there is no {}; {advice}", path.display()))) }
 }

@@ -47,7 +47,7 @@ impl Store {
 
     /// The name of its PVC.
     #[must_use]
-    pub fn claim_name(&self) -> String {
+    pub fn pvc_name(&self) -> String {
         format!("data-{}-0", self.name)
     }
 
@@ -125,7 +125,7 @@ impl Store {
     ///
     /// # Errors
     /// If that does not happen in time.
-    pub async fn other_pod(&self, uid: &str) -> Result<Pod, Failure> {
+    pub async fn replacement_pod(&self, uid: &str) -> Result<Pod, Failure> {
         until(format!("pod {} is replaced and Ready", self.pod_name()), READY_LIMIT, async || {
             let pod = self.pod().await?;
             match (pod.uid(), is_ready(&pod)) {
@@ -140,11 +140,11 @@ impl Store {
     ///
     /// # Errors
     /// If it does not exist or the API server does not respond.
-    pub async fn claim(&self) -> Result<PersistentVolumeClaim, Failure> {
-        let name = self.claim_name();
-        let claims =
+    pub async fn pvc(&self) -> Result<PersistentVolumeClaim, Failure> {
+        let name = self.pvc_name();
+        let pvcs =
             Api::<PersistentVolumeClaim>::namespaced(self.namespace.cluster.client.clone(), &self.namespace.name);
-        claims.get(&name).await.map_err(Failure::kubernetes(format!("reading PVC {name}")))
+        pvcs.get(&name).await.map_err(Failure::kubernetes(format!("reading PVC {name}")))
     }
 
     /// A command of kvs-client that connects to the store with `--store`.

@@ -7,7 +7,7 @@ use crate::failure::Failure;
 /// The file in that package.
 const FILE: &str = "/usr/share/unicode/UnicodeData.txt";
 /// A lower bound for the number of names in any recent version of Unicode.
-const LEAST_NAMES: usize = 30_000;
+const MIN_NAMES: usize = 30_000;
 
 /// One character.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub fn characters() -> Result<Vec<Character>, Failure> {
     let text = std::fs::read_to_string(Path::new(FILE))
         .map_err(|error| Failure::Setup(format!("{FILE}: {error}; run `apt-get install unicode-data`")))?;
     let characters: Vec<Character> = text.lines().filter_map(parse).collect();
-    if characters.len() < LEAST_NAMES {
+    if characters.len() < MIN_NAMES {
         return Err(Failure::Setup(format!("{FILE} names only {} characters", characters.len())));
     }
     Ok(characters)
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_becomes_a_line() {
+    fn unicode_data_line_converts_to_a_json_line() {
         let letter = parse("0041;LATIN CAPITAL LETTER A;Lu;0;L;;;;;N;;;;0061;").unwrap();
         assert_eq!(letter.json_line(), "{\"key\":\"U+0041\",\"value\":\"LATIN CAPITAL LETTER A\"}\n");
         assert_eq!(parse("nothing"), None);

@@ -27,14 +27,14 @@ impl From<Failure> for NotYet {
 pub async fn until<T>(
     awaited: impl Into<String>,
     limit: Duration,
-    mut look: impl AsyncFnMut() -> Result<T, NotYet>,
+    mut poll: impl AsyncFnMut() -> Result<T, NotYet>,
 ) -> Result<T, Failure> {
     let deadline = Instant::now() + limit;
     let mut seen = "nothing, because the first poll did not return".to_owned();
     loop {
-        match timeout_at(deadline, look()).await {
+        match timeout_at(deadline, poll()).await {
             Ok(Ok(found)) => return Ok(found),
-            Ok(Err(NotYet(instead))) => seen = instead,
+            Ok(Err(NotYet(state))) => seen = state,
             Err(_elapsed) => return Err(Failure::Deadline { awaited: awaited.into(), seen, limit }),
         }
         if Instant::now() + POLL >= deadline {
@@ -49,24 +49,24 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_was_found_is_returned() {
-        let mut looks = 0;
-        let found = until("three looks", Duration::from_secs(60), async || {
-            looks += 1;
-            if looks == 3 { Ok(looks) } else { Err(NotYet(format!("{looks} looks"))) }
+    async fn until_returns_the_first_successful_result() {
+        let mut polls = 0;
+        let found = until("three polls", Duration::from_secs(60), async || {
+            polls += 1;
+            if polls == 3 { Ok(polls) } else { Err(NotYet(format!("{polls} polls"))) }
         });
         assert_eq!(found.await.unwrap(), 3);
     }
 
     #[tokio::test]
-    async fn a_deadline_tells_what_was_last_seen() {
+    async fn deadline_error_contains_the_last_observed_state() {
         let never = until("the end of days", Duration::from_millis(250), async || Err::<(), _>(NotYet("a day".into())));
         let failure = never.await.unwrap_err().to_string();
         assert_eq!(failure, "not within 0 s: the end of days; last seen: a day");
     }
 
     #[tokio::test]
-    async fn a_look_that_hangs_ends_at_the_deadline_too() {
+    async fn hanging_poll_fails_at_the_deadline() {
         let hangs = until("an answer", Duration::from_millis(50), std::future::pending::<Result<(), NotYet>>);
         assert!(matches!(hangs.await, Err(Failure::Deadline { .. })));
     }

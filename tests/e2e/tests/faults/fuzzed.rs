@@ -15,42 +15,42 @@ use std::time::Duration;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{DeleteParams, DynamicObject, ListParams, PostParams};
 use kube::{Api, ResourceExt as _};
-use kvs_e2e::cluster::{DEFINITION, kvs_stores};
+use kvs_e2e::cluster::{CRD_NAME, kvs_stores};
 use kvs_e2e::namespace::Namespace;
 use kvs_e2e::proxy::Verdict;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::condition;
 use kvs_e2e::{Failure, NotYet, until};
 use kvs_operator::resource::{KvsStore, KvsStoreSpec};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::ground::{Ground, Snapshot, child_kinds};
-use crate::hostile::Throws;
+use crate::drift::{self, Change};
+use crate::faulty_api::RequestRng;
+use crate::fixture::{Fixture, Snapshot, managed_kinds};
 use crate::is_torture;
-use crate::mending::{self, Change};
-use specs::{Dice, Specs};
+use specs::{Rng, Specs};
 
 /// The number of seeds in the long version, unless `KVS_SEEDS` is set.
-const MANY: u64 = 6;
+const LONG_SEEDS: u64 = 6;
 /// The time limit until the operator has finished its work on all stores.
 const LIMIT: Duration = Duration::from_secs(180);
 /// The time without a write after which the operator has finished its work.
-const CALM: Duration = Duration::from_millis(1500);
+const QUIET_PERIOD: Duration = Duration::from_millis(1500);
 /// The time for which stores are observed, to detect endless writes.
-const WATCHED: Duration = Duration::from_secs(5);
-/// The maximum number of writes for a store during `WATCHED`. A store that can't be reconciled is retried after 1, 2
-/// and 4 seconds, and each attempt writes the objects that are valid.
-const MOST_WRITES: usize = 12;
+const OBSERVATION_PERIOD: Duration = Duration::from_secs(5);
+/// The maximum number of writes for a store during `OBSERVATION_PERIOD`. A store that can't be reconciled is retried
+/// after 1, 2 and 4 seconds, and each attempt writes the objects that are valid.
+const MAX_WRITES: usize = 12;
 /// The annotation with a hash of the applied manifest.
-const MARK: &str = "kvs.aryavarth.io/applied-hash";
+const HASH_ANNOTATION: &str = "kvs.aryavarth.io/applied-hash";
 /// Kinds that other controllers create from the operator's objects.
-const THEIRS: [&str; 3] = ["PersistentVolumeClaim", "Pod", "Job"];
+const FOREIGN_KINDS: [&str; 3] = ["PersistentVolumeClaim", "Pod", "Job"];
 /// One in this many writes kills the operator, while this is enabled.
-const DEADLY: u64 = 25;
+const KILL_ONE_IN: u64 = 25;
 
 /// The amount of work for one seed.
-struct Size {
+struct Workload {
     verdicts: usize,
     stores: usize,
     changes: usize,
@@ -58,97 +58,97 @@ struct Size {
 }
 
 /// The short version runs one seed with little work. `KVS_SEED` repeats a seed.
-pub(super) async fn judged_alike(namespace: Namespace) -> Told {
+pub(super) async fn validation_agrees_and_stores_converge(namespace: Namespace) -> TestResult {
     let number = |variable: &str| std::env::var(variable).ok().and_then(|text| text.parse::<u64>().ok());
     let seeds = match number("KVS_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 1..1 + number("KVS_SEEDS").unwrap_or(if is_torture() { MANY } else { 1 }),
+        None => 1..1 + number("KVS_SEEDS").unwrap_or(if is_torture() { LONG_SEEDS } else { 1 }),
     };
-    let size = if is_torture() {
-        Size { verdicts: 400, stores: 24, changes: 8, broken: 60 }
+    let workload = if is_torture() {
+        Workload { verdicts: 400, stores: 24, changes: 8, broken: 60 }
     } else {
         // The short version damages no objects, because that is slow while the operator is being killed. Other tests of
         // this program damage each field.
         let broken = if std::env::var_os("KVS_E2E_LONG").is_some() { 12 } else { 0 };
-        Size { verdicts: 100, stores: 8, changes: 3, broken }
+        Workload { verdicts: 100, stores: 8, changes: 3, broken }
     };
     let schema = schema(&namespace).await?;
     for seed in seeds {
-        let told = of_seed(&namespace, &schema, seed, &size).await;
-        if told.is_err() {
+        let result = run_seed(&namespace, &schema, seed, &workload).await;
+        if result.is_err() {
             eprintln!("    repeat it with KVS_SEED={seed}");
         }
-        told?;
+        result?;
     }
     Ok(())
 }
 
-async fn of_seed(namespace: &Namespace, schema: &Value, seed: u64, size: &Size) -> Told {
-    let ground = Ground::new(namespace, &format!("fuzzed-{seed}")).await?;
+async fn run_seed(namespace: &Namespace, schema: &Value, seed: u64, workload: &Workload) -> TestResult {
+    let fixture = Fixture::new(namespace, &format!("fuzzed-{seed}")).await?;
     let rules = rules(schema);
     let mut specs = Specs::new(schema, seed);
     let (mut accepted, mut refused) = (Vec::new(), 0);
-    for _ in 0..size.verdicts {
+    for _ in 0..workload.verdicts {
         let (spec, is_broken) = specs.next();
-        match verdict(&ground, &rules, &spec, is_broken).await? {
-            Some(kept) => accepted.push(kept),
+        match compare_create_validation(&fixture, &rules, &spec, is_broken).await? {
+            Some(stored) => accepted.push(stored),
             None => refused += 1,
         }
     }
     assert!(
-        accepted.len() >= size.stores && refused >= size.stores,
+        accepted.len() >= workload.stores && refused >= workload.stores,
         "too few specs were accepted ({}) or refused ({refused})",
         accepted.len()
     );
 
-    let throws = Throws::new(seed, &ground);
-    let (is_deadly, kills) = (Arc::new(AtomicBool::new(true)), Arc::new(AtomicU64::new(0)));
+    let random = RequestRng::new(seed, &fixture);
+    let (kills_enabled, kills) = (Arc::new(AtomicBool::new(true)), Arc::new(AtomicU64::new(0)));
     {
-        let (is_deadly, kills) = (Arc::clone(&is_deadly), Arc::clone(&kills));
-        ground.proxy.judge(move |asked| {
-            let (throw, _) = throws.of(asked);
-            let is_counted = asked.is_write() && !asked.is_lease() && is_deadly.load(Ordering::Relaxed);
-            if !is_counted || !throw.is_multiple_of(DEADLY) {
+        let (kills_enabled, kills) = (Arc::clone(&kills_enabled), Arc::clone(&kills));
+        fixture.proxy.set_policy(move |request| {
+            let (roll, _) = random.roll_for(request);
+            let is_counted = request.is_write() && !request.is_lease() && kills_enabled.load(Ordering::Relaxed);
+            if !is_counted || !roll.is_multiple_of(KILL_ONE_IN) {
                 return Verdict::Pass;
             }
             kills.fetch_add(1, Ordering::Relaxed);
-            if throw.is_multiple_of(2) { Verdict::KillAfter } else { Verdict::KillBefore }
+            if roll.is_multiple_of(2) { Verdict::KillAfter } else { Verdict::KillBefore }
         });
     }
     let work = async {
-        let names: Vec<String> = (0..size.stores).map(|number| format!("f{number}")).collect();
+        let names: Vec<String> = (0..workload.stores).map(|number| format!("f{number}")).collect();
         for (name, spec) in names.iter().zip(&accepted) {
-            let created = stores(&ground).create(&PostParams::default(), &object(name, spec)).await;
+            let created = stores(&fixture).create(&PostParams::default(), &object(name, spec)).await;
             created.map(drop).map_err(Failure::kubernetes(format!("creating {name} of {spec}")))?;
         }
-        let before = done(&ground, &names).await?;
-        is_deadly.store(false, Ordering::Relaxed);
-        nothing_is_hot(&ground, &names).await?;
-        let changes = changed(&ground, &rules, &names, &accepted, size.changes).await?;
-        is_deadly.store(true, Ordering::Relaxed);
-        let broken = break_children(&ground, &before, size.broken, &mut Dice(seed)).await?;
-        is_deadly.store(false, Ordering::Relaxed);
-        assert_eq!(done(&ground, &names).await?, before, "the managed resources stay restored");
+        let before = wait_until_settled(&fixture, &names).await?;
+        kills_enabled.store(false, Ordering::Relaxed);
+        check_no_hot_loop(&fixture, &names).await?;
+        let changes = compare_update_validation(&fixture, &rules, &names, &accepted, workload.changes).await?;
+        kills_enabled.store(true, Ordering::Relaxed);
+        let broken = damage_resources(&fixture, &before, workload.broken, &mut Rng(seed)).await?;
+        kills_enabled.store(false, Ordering::Relaxed);
+        assert_eq!(wait_until_settled(&fixture, &names).await?, before, "the managed resources stay restored");
         Ok::<_, Failure>((changes, broken))
     };
-    let (changes, broken) = ground.with_operator(|| {}, work).await?;
-    let (ends, kills) = (u64::from(ground.ends.get()), kills.load(Ordering::Relaxed));
-    assert!(ends <= kills, "the operator exited {ends} times but was killed only {kills} times");
+    let (changes, broken) = fixture.with_operator(|| {}, work).await?;
+    let (exits, kills) = (u64::from(fixture.exits.get()), kills.load(Ordering::Relaxed));
+    assert!(exits <= kills, "the operator exited {exits} times but was killed only {kills} times");
     eprintln!(
-        "    seed {seed}: same verdict for {} specs and {changes} changes, {refused} specs refused; {} stores, {broken} damaged resources, {ends} kills, {} writes",
-        size.verdicts,
-        size.stores,
-        ground.proxy.writes().len(),
+        "    seed {seed}: same verdict for {} specs and {changes} changes, {refused} specs refused; {} stores, {broken} damaged resources, {exits} kills, {} writes",
+        workload.verdicts,
+        workload.stores,
+        fixture.proxy.writes().len(),
     );
-    ground.leave().await
+    fixture.tear_down().await
 }
 
 /// The schema of the spec from the CRD in the cluster.
 async fn schema(namespace: &Namespace) -> Result<Value, Failure> {
-    let definitions = Api::<CustomResourceDefinition>::all(namespace.cluster.client.clone());
-    let definition = definitions.get(DEFINITION).await.map_err(Failure::kubernetes("reading the CRD"))?;
-    let definition = serde_json::to_value(definition).unwrap_or_default();
-    let schema = definition.pointer("/spec/versions/0/schema/openAPIV3Schema/properties/spec").cloned();
+    let crds = Api::<CustomResourceDefinition>::all(namespace.cluster.client.clone());
+    let crd = crds.get(CRD_NAME).await.map_err(Failure::kubernetes("reading the CRD"))?;
+    let crd = serde_json::to_value(crd).unwrap_or_default();
+    let schema = crd.pointer("/spec/versions/0/schema/openAPIV3Schema/properties/spec").cloned();
     schema.ok_or_else(|| Failure::Unexpected("the CRD has no schema for the spec".into()))
 }
 
@@ -174,25 +174,29 @@ fn rules(schema: &Value) -> BTreeSet<String> {
 
 /// Sends a new spec to the API server and compares its verdict with that of the Rust types. Returns the spec as it
 /// would be stored, or `None` if it is invalid.
-async fn verdict(
-    ground: &Ground,
+async fn compare_create_validation(
+    fixture: &Fixture,
     rules: &BTreeSet<String>,
     spec: &Value,
     is_broken: bool,
 ) -> Result<Option<Value>, Failure> {
     let dry_run = PostParams { dry_run: true, ..PostParams::default() };
-    let theirs = stores(ground).create(&dry_run, &object("probe", spec)).await;
-    let ours = typed(spec).and_then(|store| store.validate_cel().map_err(|errors| format!("{errors:?}")));
-    match theirs {
-        Ok(kept) => {
-            let kept = kept.data["spec"].clone();
-            let of_kept = typed(&kept).and_then(|store| store.validate_cel().map_err(|errors| format!("{errors:?}")));
-            assert_eq!(of_kept, Ok(()), "the Rust types reject {kept}, which the API server would store");
-            assert!(is_broken || ours.is_ok(), "the API server accepts {spec}, but the Rust types return {ours:?}");
-            Ok(Some(kept))
+    let api_result = stores(fixture).create(&dry_run, &object("probe", spec)).await;
+    let rust_result = typed(spec).and_then(|store| store.validate_cel().map_err(|errors| format!("{errors:?}")));
+    match api_result {
+        Ok(stored) => {
+            let stored = stored.data["spec"].clone();
+            let stored_result =
+                typed(&stored).and_then(|store| store.validate_cel().map_err(|errors| format!("{errors:?}")));
+            assert_eq!(stored_result, Ok(()), "the Rust types reject {stored}, which the API server would store");
+            assert!(
+                is_broken || rust_result.is_ok(),
+                "the API server accepts {spec}, but the Rust types return {rust_result:?}"
+            );
+            Ok(Some(stored))
         }
         Err(kube::Error::Api(status)) if matches!(status.code, 400 | 422) => {
-            agree(rules, &status.message, ours, is_broken, spec);
+            assert_same_rules(rules, &status.message, rust_result, is_broken, spec);
             Ok(None)
         }
         Err(error) => Err(Failure::kubernetes(format!("sending {spec} to the API server"))(error)),
@@ -201,65 +205,75 @@ async fn verdict(
 
 /// Checks that the API server and the Rust types reject a spec because of the same rules. The types need not detect
 /// violations of the schema.
-fn agree(rules: &BTreeSet<String>, theirs: &str, ours: Result<(), String>, is_broken: bool, spec: &Value) {
+fn assert_same_rules(
+    rules: &BTreeSet<String>,
+    api_message: &str,
+    rust_result: Result<(), String>,
+    is_broken: bool,
+    spec: &Value,
+) {
     let of = |text: &str| rules.iter().filter(|rule| text.contains(rule.as_str())).cloned().collect::<BTreeSet<_>>();
     if is_broken {
         return;
     }
-    let said = ours.expect_err(&format!("only the API server refuses {spec}: {theirs}"));
-    assert_eq!(of(&said), of(theirs), "the API server refuses {spec} with: {theirs}; the Rust types with: {said}");
+    let rust_errors = rust_result.expect_err(&format!("only the API server refuses {spec}: {api_message}"));
+    assert_eq!(
+        of(&rust_errors),
+        of(api_message),
+        "the API server refuses {spec} with: {api_message}; the Rust types with: {rust_errors}"
+    );
 }
 
 /// Changes existing stores to the specs of others. The Rust types must give the same verdict as the API server.
-async fn changed(
-    ground: &Ground,
+async fn compare_update_validation(
+    fixture: &Fixture,
     rules: &BTreeSet<String>,
     names: &[String],
     specs: &[Value],
     each: usize,
 ) -> Result<usize, Failure> {
     let dry_run = PostParams { dry_run: true, ..PostParams::default() };
-    let mut judged = 0;
+    let mut compared = 0;
     for (number, name) in names.iter().enumerate() {
         for turn in 1..=each {
             let spec = &specs[(number + turn * 7) % specs.len()];
-            let live = stores(ground).get(name).await.map_err(Failure::kubernetes(format!("reading {name}")))?;
+            let live = stores(fixture).get(name).await.map_err(Failure::kubernetes(format!("reading {name}")))?;
             let before = typed(&live.data["spec"]).map_err(Failure::Unexpected)?;
             let mut after = object(name, spec);
             after.metadata.resource_version = live.resource_version();
-            let ours = typed(spec)
+            let rust_result = typed(spec)
                 .and_then(|after| after.validate_cel_update(&before).map_err(|errors| format!("{errors:?}")));
-            match stores(ground).replace(name, &dry_run, &after).await {
+            match stores(fixture).replace(name, &dry_run, &after).await {
                 Ok(_) => assert_eq!(
-                    ours,
+                    rust_result,
                     Ok(()),
                     "only the API server accepts the change from {} to {spec}",
                     live.data["spec"]
                 ),
                 Err(kube::Error::Api(status)) if status.code == 422 => {
-                    agree(rules, &status.message, ours, false, spec);
+                    assert_same_rules(rules, &status.message, rust_result, false, spec);
                 }
                 // The status was written in the meantime.
                 Err(kube::Error::Api(status)) if status.code == 409 => continue,
                 Err(error) => return Err(Failure::kubernetes(format!("changing {name}"))(error)),
             }
-            judged += 1;
+            compared += 1;
         }
     }
-    Ok(judged)
+    Ok(compared)
 }
 
 /// Waits until every store and its objects have reached their final state.
-async fn done(ground: &Ground, names: &[String]) -> Result<Snapshot, Failure> {
+async fn wait_until_settled(fixture: &Fixture, names: &[String]) -> Result<Snapshot, Failure> {
     let mut last = None;
     until("every store is reconciled or has a condition that explains why not", LIMIT, async || {
-        let list = stores(ground).list(&ListParams::default()).await.map_err(Failure::kubernetes("listing stores"))?;
-        let undecided: Vec<String> = list.iter().filter_map(undecided).collect();
-        if list.items.len() != names.len() || !undecided.is_empty() {
-            return Err(NotYet(format!("{} stores; {}", list.items.len(), undecided.join("; "))));
+        let list = stores(fixture).list(&ListParams::default()).await.map_err(Failure::kubernetes("listing stores"))?;
+        let unsettled: Vec<String> = list.iter().filter_map(unsettled).collect();
+        if list.items.len() != names.len() || !unsettled.is_empty() {
+            return Err(NotYet(format!("{} stores; {}", list.items.len(), unsettled.join("; "))));
         }
-        sleep(CALM).await;
-        let now = children(ground.snapshot().await?);
+        sleep(QUIET_PERIOD).await;
+        let now = managed_only(fixture.snapshot().await?);
         let before = last.replace(now.clone());
         if before.as_ref() == Some(&now) { Ok(now) } else { Err(NotYet("managed resources are still changing".into())) }
     })
@@ -268,9 +282,9 @@ async fn done(ground: &Ground, names: &[String]) -> Result<Snapshot, Failure> {
 
 /// The reason why a store has not reached its final state. In the final state, all conditions exist and have a reason.
 /// If nothing blocks the store, its StatefulSet exists.
-fn undecided(store: &DynamicObject) -> Option<String> {
+fn unsettled(store: &DynamicObject) -> Option<String> {
     let name = store.name_any();
-    let found = ["Ready", "Progressing", "Degraded", "SpecAccepted"].map(|word| condition(store, word));
+    let found = ["Ready", "Progressing", "Degraded", "SpecAccepted"].map(|kind| condition(store, kind));
     let is_current = |found: &Value| {
         found["observedGeneration"].as_i64() == store.metadata.generation
             && found["reason"].as_str().is_some_and(|reason| !reason.is_empty())
@@ -280,91 +294,90 @@ fn undecided(store: &DynamicObject) -> Option<String> {
         return Some(format!("{name}: {missing}"));
     }
     let [ready, progressing, degraded, accepted] = found;
-    let says_why = accepted["status"] == "False" || degraded["status"] == "True";
+    let is_explained = accepted["status"] == "False" || degraded["status"] == "True";
     let waits = matches!(progressing["reason"].as_str(), Some("Paused" | "Creating" | "Hibernating" | "Hibernated"));
-    (!says_why && !waits).then(|| format!("{name}: {ready} {progressing}"))
+    (!is_explained && !waits).then(|| format!("{name}: {ready} {progressing}"))
 }
 
 /// A store in its final state must cause no writes. A store that the API server rejects may cause a few.
-async fn nothing_is_hot(ground: &Ground, names: &[String]) -> Told {
-    let before = ground.proxy.asked().len();
-    sleep(WATCHED).await;
-    let asked = ground.proxy.asked().split_off(before);
-    let writes: Vec<_> = asked.into_iter().filter(|asked| asked.is_write() && !asked.is_lease()).collect();
-    let mut tried_again = 0;
+async fn check_no_hot_loop(fixture: &Fixture, names: &[String]) -> TestResult {
+    let before = fixture.proxy.requests().len();
+    sleep(OBSERVATION_PERIOD).await;
+    let request = fixture.proxy.requests().split_off(before);
+    let writes: Vec<_> = request.into_iter().filter(|request| request.is_write() && !request.is_lease()).collect();
+    let mut retried = 0;
     for name in names {
-        let store = stores(ground).get(name).await.map_err(Failure::kubernetes(format!("reading {name}")))?;
-        let is_of = |path: &str| {
+        let store = stores(fixture).get(name).await.map_err(Failure::kubernetes(format!("reading {name}")))?;
+        let is_about_store = |path: &str| {
             path.split(['/', '?']).any(|part| {
                 part.strip_prefix(name.as_str())
                     .is_some_and(|rest| matches!(rest, "" | "-peers" | "-config" | "-server"))
             })
         };
-        let own: Vec<&str> = writes.iter().map(|asked| asked.path.as_str()).filter(|path| is_of(path)).collect();
+        let own: Vec<&str> =
+            writes.iter().map(|request| request.path.as_str()).filter(|path| is_about_store(path)).collect();
         // A change that the API server rejected is retried, because it may be accepted later.
-        let is_tried_again = condition(&store, "SpecAccepted")["reason"] == "RefusedByApiServer"
+        let is_retried = condition(&store, "SpecAccepted")["reason"] == "RefusedByApiServer"
             || condition(&store, "Degraded")["reason"] == "ApplyRefused";
-        let most = if is_tried_again { MOST_WRITES } else { 0 };
+        let most = if is_retried { MAX_WRITES } else { 0 };
         assert!(own.len() <= most, "too many writes for {name} ({}): {own:?}", store.data);
-        tried_again += usize::from(is_tried_again);
+        retried += usize::from(is_retried);
     }
     // The path of an event does not contain the store's name.
-    assert!(
-        writes.len() <= tried_again * 2 * MOST_WRITES,
-        "too many writes for {tried_again} retried stores: {writes:?}"
-    );
+    assert!(writes.len() <= retried * 2 * MAX_WRITES, "too many writes for {retried} retried stores: {writes:?}");
     Ok(())
 }
 
 /// Changes or removes fields of managed resources, or deletes the resources. Waits for each repair before the next
 /// fault.
-async fn break_children(ground: &Ground, before: &Snapshot, count: usize, dice: &mut Dice) -> Result<usize, Failure> {
-    let namespace = &ground.store.namespace;
+async fn damage_resources(fixture: &Fixture, before: &Snapshot, count: usize, rng: &mut Rng) -> Result<usize, Failure> {
+    let namespace = &fixture.store.namespace;
     let mut all = Vec::new();
-    let ours = ListParams::default().labels("app.kubernetes.io/managed-by=kvs-operator");
+    let managed = ListParams::default().labels("app.kubernetes.io/managed-by=kvs-operator");
     // While a user must correct a store or has paused its rollout, the operator does not repair its objects.
-    let list = stores(ground).list(&ListParams::default()).await.map_err(Failure::kubernetes("listing stores"))?;
-    let is_well = |store: &&DynamicObject| {
+    let list = stores(fixture).list(&ListParams::default()).await.map_err(Failure::kubernetes("listing stores"))?;
+    let is_healthy = |store: &&DynamicObject| {
         condition(store, "SpecAccepted")["status"] == "True"
             && condition(store, "Degraded")["status"] == "False"
             && store.data.pointer("/spec/update/rollout").is_none_or(|rollout| rollout != "Paused")
     };
-    let well: Vec<String> = list.iter().filter(is_well).map(kube::ResourceExt::name_any).collect();
-    let is_of_them = |object: &DynamicObject| {
-        object.labels().get("app.kubernetes.io/instance").is_some_and(|store| well.contains(store))
+    let healthy: Vec<String> = list.iter().filter(is_healthy).map(kube::ResourceExt::name_any).collect();
+    let has_healthy_store = |object: &DynamicObject| {
+        object.labels().get("app.kubernetes.io/instance").is_some_and(|store| healthy.contains(store))
     };
-    for kind in child_kinds().into_iter().filter(|kind| !THEIRS.contains(&kind.kind.as_str())) {
+    for kind in managed_kinds().into_iter().filter(|kind| !FOREIGN_KINDS.contains(&kind.kind.as_str())) {
         let api = Api::<DynamicObject>::namespaced_with(namespace.cluster.client.clone(), &namespace.name, &kind);
-        let list = api.list(&ours).await.map_err(Failure::kubernetes(format!("listing {}", kind.plural)))?;
-        all.extend(list.items.into_iter().filter(is_of_them).map(|object| (api.clone(), object.name_any())));
+        let list = api.list(&managed).await.map_err(Failure::kubernetes(format!("listing {}", kind.plural)))?;
+        all.extend(list.items.into_iter().filter(has_healthy_store).map(|object| (api.clone(), object.name_any())));
     }
     assert!(!all.is_empty(), "no store has managed resources");
     let mut broken = 0;
     for _ in 0..count {
-        let (api, name) = dice.of(&all);
+        let (api, name) = rng.choose(&all);
         let Ok(Some(live)) = api.get_opt(name).await else { continue };
         let fields: Vec<String> =
-            mending::owned_fields(&live).into_iter().filter(|field| !mending::is_identity(field)).collect();
-        let (done, what) = if fields.is_empty() || dice.one_in(4) {
+            drift::owned_fields(&live).into_iter().filter(|field| !drift::is_identity(field)).collect();
+        let (is_damaged, description) = if fields.is_empty() || rng.one_in(4) {
             (api.delete(name, &DeleteParams::default()).await.is_ok(), format!("{name} was deleted"))
         } else {
-            let change = if dice.one_in(2) { Change::Altered } else { Change::Removed };
-            let field = &fields[dice.below(fields.len())];
+            let change = if rng.one_in(2) { Change::Altered } else { Change::Removed };
+            let field = &fields[rng.below(fields.len())];
             let value = serde_json::to_value(&live).unwrap_or_default();
-            let Some(edited) = mending::edited(value, field, change) else { continue };
+            let Some(edited) = drift::edited(value, field, change) else { continue };
             // The API server may reject a change.
             let replaced = api.replace(name, &PostParams::default(), &edited).await;
             (replaced.is_ok(), format!("{field} of {name}: {change:?}"))
         };
-        if done {
+        if is_damaged {
             broken += 1;
-            let mark = live.annotations().get(MARK);
-            until(format!("{what}, and the resource is restored"), LIMIT, async || {
-                let now = children(ground.snapshot().await?);
-                let again = api.get_opt(name).await.map_err(Failure::kubernetes(format!("reading {name}")))?;
+            let hash = live.annotations().get(HASH_ANNOTATION);
+            until(format!("{description}, and the resource is restored"), LIMIT, async || {
+                let now = managed_only(fixture.snapshot().await?);
+                let current = api.get_opt(name).await.map_err(Failure::kubernetes(format!("reading {name}")))?;
                 // A snapshot does not contain hashes.
-                let is_marked = again.as_ref().is_some_and(|again| again.annotations().get(MARK) == mark);
-                if now == *before && is_marked { Ok(()) } else { Err(NotYet(now.difference(before))) }
+                let has_hash =
+                    current.as_ref().is_some_and(|current| current.annotations().get(HASH_ANNOTATION) == hash);
+                if now == *before && has_hash { Ok(()) } else { Err(NotYet(now.difference(before))) }
             })
             .await?;
         }
@@ -373,13 +386,14 @@ async fn break_children(ground: &Ground, before: &Snapshot, count: usize, dice: 
 }
 
 /// The managed resources in a snapshot. Conditions and objects of other controllers may differ.
-fn children(snapshot: Snapshot) -> Snapshot {
-    let is_made = |name: &str| name.split(' ').next().is_some_and(|kind| kind != "KvsStore" && !THEIRS.contains(&kind));
-    Snapshot(snapshot.0.into_iter().filter(|(name, _)| is_made(name)).collect())
+fn managed_only(snapshot: Snapshot) -> Snapshot {
+    let is_managed =
+        |name: &str| name.split(' ').next().is_some_and(|kind| kind != "KvsStore" && !FOREIGN_KINDS.contains(&kind));
+    Snapshot(snapshot.0.into_iter().filter(|(name, _)| is_managed(name)).collect())
 }
 
-fn stores(ground: &Ground) -> Api<DynamicObject> {
-    let namespace = &ground.store.namespace;
+fn stores(fixture: &Fixture) -> Api<DynamicObject> {
+    let namespace = &fixture.store.namespace;
     Api::namespaced_with(namespace.cluster.client.clone(), &namespace.name, &kvs_stores())
 }
 

@@ -10,23 +10,23 @@
 //!   cargo test -p kvs-e2e --features cluster --test faults -- crash
 //! ```
 //!
-//! The operator is a local process that manages one namespace, behind a proxy if faults are needed. Most tests only check
-//! the operator's writes, so no pods run there. `nsenter` lets the operator reach the pods of the other tests.
+//! The operator is a local process that manages one namespace, behind a proxy if faults are needed. Most tests only
+//! check the operator's writes, so no pods run there. `nsenter` lets the operator reach the pods of the other tests.
 //!
 //! Invariants: no other operator is running at the same time. After any fault, a store reaches the same state as
 //! without it.
 
-mod beside;
 mod crash;
+mod drift;
+mod faulty_api;
+mod fixture;
+mod foreign_fields;
 mod fuzzed;
-mod ground;
 mod handover;
-mod hostile;
-mod lifetime;
+mod idle;
 mod members;
-mod mending;
 mod scale;
-mod silence;
+mod scenarios;
 mod upgrade;
 
 use std::process::ExitCode;
@@ -35,59 +35,59 @@ use std::time::Duration;
 
 use kvs_e2e::cluster::{Cluster, Helm, OPERATOR_NAMESPACE};
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::{self, Story, Summary};
+use kvs_e2e::runner::{self, Summary, Test};
 use kvs_e2e::{Failure, Settings, is_torture};
 
 /// The maximum number of parallel tests. More would slow each test down without a shorter total duration.
-const SIDE_BY_SIDE: usize = 4;
+const PARALLELISM: usize = 4;
 /// The time limit of a test in the long version, which has hundreds of runs. Each wait has its own time limit.
 const TORTURE_LIMIT: Duration = Duration::from_secs(6 * 3600);
 
 /// The tests that run in parallel. The longest come first, so that none runs alone at the end.
-fn stories() -> Vec<Story> {
+fn parallel_tests() -> Vec<Test> {
     if is_scale() {
         return vec![
-            Story::new("a_thousand_stores_cost_one_operator_little", scale::thousand_stores).within(TORTURE_LIMIT),
+            Test::new("a_thousand_stores_cost_one_operator_little", scale::thousand_stores).with_limit(TORTURE_LIMIT),
         ];
     }
-    let mut stories = vec![
-        Story::new("a_killed_operator_converges_while_members_change", members::come_and_go)
-            .within(TORTURE_LIMIT)
+    let mut tests = vec![
+        Test::new("a_killed_operator_converges_while_members_change", members::scaling_survives_crashes)
+            .with_limit(TORTURE_LIMIT)
             .long(),
-        Story::new("healthy_stores_cost_no_write", silence::nothing_is_written).long(),
-        Story::new("a_hostile_api_server_does_not_change_the_result", hostile::converges).long(),
-        Story::new("a_crashed_operator_converges_after_each_write", crash::after_each_write),
-        Story::new("a_crashed_operator_converges_with_secrets_and_backups", crash::among_secrets_and_backups).long(),
-        Story::new("a_crashed_operator_converges_before_each_second_write", crash::before_each_second).long(),
-        Story::new("a_crashed_operator_converges_after_a_single_crash", crash::at_one_call).long(),
-        Story::new("only_fields_of_the_operator_are_restored", mending::every_field),
-        Story::new("a_field_that_conflicts_with_ours_is_removed", beside::taken_away).long(),
-        Story::new("the_lease_is_handed_over_and_never_held_twice", handover::handed_over),
-        Story::new("a_disconnected_operator_stops_before_its_lease_is_taken", handover::cut_off),
-        Story::new("generated_specs_end_in_a_store_or_a_reason", fuzzed::judged_alike).long(),
+        Test::new("healthy_stores_cost_no_write", idle::nothing_is_written).long(),
+        Test::new("a_hostile_api_server_does_not_change_the_result", faulty_api::converges).long(),
+        Test::new("a_crashed_operator_converges_after_each_write", crash::after_each_write),
+        Test::new("a_crashed_operator_converges_with_secrets_and_backups", crash::with_secrets_and_backups).long(),
+        Test::new("a_crashed_operator_converges_before_each_second_write", crash::before_each_second_write).long(),
+        Test::new("a_crashed_operator_converges_after_a_single_crash", crash::at_a_single_write).long(),
+        Test::new("only_fields_of_the_operator_are_restored", drift::every_field),
+        Test::new("a_field_that_conflicts_with_ours_is_removed", foreign_fields::are_removed).long(),
+        Test::new("the_lease_is_handed_over_and_never_held_twice", handover::handed_over),
+        Test::new("a_disconnected_operator_stops_before_its_lease_is_taken", handover::cut_off),
+        Test::new("generated_specs_end_in_a_store_or_a_reason", fuzzed::validation_agrees_and_stores_converge).long(),
     ];
     if upgrade::previous().is_some() {
-        stories.push(Story::new("the_previous_operator_this_one_and_back_restart_no_pod", upgrade::there_and_back));
+        tests.push(Test::new("the_previous_operator_this_one_and_back_restart_no_pod", upgrade::upgrade_and_downgrade));
     } else {
         eprintln!(
-            "left out: the change from the previous operator to this one and back; tests/bin/previous builds what it needs"
+            "skipped: the upgrade and downgrade test, which needs the previous operator; tests/bin/previous builds it"
         );
     }
-    stories
+    tests
 }
 
 /// The test that must run alone. Only in the long version.
-fn last_stories() -> Vec<Story> {
+fn final_tests() -> Vec<Test> {
     let name = "every_field_of_other_projects_kinds_is_restored";
-    if is_torture() { vec![Story::new(name, mending::every_field_of_others)] } else { Vec::new() }
+    if is_torture() { vec![Test::new(name, drift::every_field_of_optional_kinds)] } else { Vec::new() }
 }
 
 fn main() -> ExitCode {
     // Ignore the flags of cargo's test harness.
-    let words: Vec<String> = std::env::args().skip(1).filter(|argument| !argument.starts_with('-')).collect();
+    let filters: Vec<String> = std::env::args().skip(1).filter(|argument| !argument.starts_with('-')).collect();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let told = runtime.map_err(Failure::io("starting")).and_then(|runtime| runtime.block_on(tell(&words)));
-    match told {
+    let result = runtime.map_err(Failure::io("starting")).and_then(|runtime| runtime.block_on(run(&filters)));
+    match result {
         Ok(summary) => {
             eprintln!("{summary}");
             if summary.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
@@ -100,29 +100,29 @@ fn main() -> ExitCode {
 }
 
 /// Installs the CRDs and roles without an operator, runs the tests, and cleans up.
-async fn tell(words: &[String]) -> Result<Summary, Failure> {
+async fn run(filters: &[String]) -> Result<Summary, Failure> {
     let mut cluster = Cluster::connect(Settings::from_environment()?).await?;
     cluster.prepare().await?;
     let cluster = Rc::new(cluster);
     runner::remember_panics();
     Namespace::create(Rc::clone(&cluster), OPERATOR_NAMESPACE.to_owned()).await?;
     cluster.install_operator_with(Helm::Four, &["--set=replicas=0"]).await?;
-    ground::make_class(&cluster).await?;
+    fixture::create_storage_class(&cluster).await?;
     let mut summary = Summary::default();
-    for (tests, side_by_side) in [(stories(), SIDE_BY_SIDE), (last_stories(), 1)] {
-        let wanted = runner::select(tests, words, &mut summary).into_iter();
-        let wanted = wanted.map(|test| if is_torture() { test.within(TORTURE_LIMIT) } else { test });
-        runner::tell(&cluster, wanted.collect(), side_by_side, &mut summary).await;
+    for (tests, parallelism) in [(parallel_tests(), PARALLELISM), (final_tests(), 1)] {
+        let selected = runner::select(tests, filters, &mut summary).into_iter();
+        let selected = selected.map(|test| if is_torture() { test.with_limit(TORTURE_LIMIT) } else { test });
+        runner::run(&cluster, selected.collect(), parallelism, &mut summary).await;
     }
     // Deleting a thousand stores takes minutes, and `make scale` deletes the whole cluster anyway.
     if !is_scale() && (summary.failed.is_empty() || !cluster.settings.keep_failed) {
         cluster.purge().await?;
-        ground::remove_class(&cluster).await?;
+        fixture::delete_storage_class(&cluster).await?;
     }
     Ok(summary)
 }
 
 /// Whether to run only the test with a thousand stores.
 fn is_scale() -> bool {
-    std::env::var("KVS_TORTURE").is_ok_and(|word| word == "scale")
+    std::env::var("KVS_TORTURE").is_ok_and(|mode| mode == "scale")
 }

@@ -16,26 +16,26 @@ use kvs_e2e::audit::{Position, Write};
 use kvs_e2e::kubelet::{Kubelet, NO_NODE};
 use kvs_e2e::namespace::Namespace;
 use kvs_e2e::operator_process::OperatorProcess;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::{Store, condition};
 use kvs_e2e::{Failure, NotYet, until};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::sleep;
 
-use crate::ground::{Ground, versions};
-use crate::silence::looked_at;
+use crate::fixture::{Fixture, versions};
+use crate::idle::trigger_reconciles;
 
 /// The time limit. Kubernetes' controllers make 20 calls a second, and need about eight for the pod of each store.
 const LIMIT: Duration = Duration::from_secs(1200);
 /// The time limit from the apply to the creation of the last object.
-const CHILDREN_LIMIT: Duration = Duration::from_secs(60);
+const RESOURCES_LIMIT: Duration = Duration::from_secs(60);
 /// The quota that prevents PVCs until all other objects exist.
 const NO_VOLUMES: &str = "no-volumes";
 /// The limit for the 99th percentile of the time from a change to the first write.
 const P99_LIMIT: Duration = Duration::from_millis(100);
 /// The number of reconciles that are triggered before the idle period.
-const LOOKED_AT: usize = 100;
+const TRIGGERED_RECONCILES: usize = 100;
 /// The duration of the idle period.
 const IDLE: Duration = Duration::from_secs(600);
 /// The number of changes for which the time to the first write is measured.
@@ -43,41 +43,41 @@ const CHANGES: usize = 200;
 /// The interval between these changes.
 const PAUSE: Duration = Duration::from_millis(50);
 /// The time without a write after which the operator has finished its work.
-const CALM: Duration = Duration::from_secs(5);
+const QUIET_PERIOD: Duration = Duration::from_secs(5);
 /// The limit for the operator's peak memory with a thousand stores, in KiB.
-pub(crate) const MOST_KIB: u64 = 64 * 1024;
+pub(crate) const MAX_KIB: u64 = 64 * 1024;
 /// The limit for the operator's memory with a thousand idle stores, in KiB. Of this, 15 MiB are the program, 25 MiB the
 /// caches for 9,000 objects, and the rest is memory that the allocator retains.
-const MOST_STEADY_KIB: u64 = 52 * 1024;
+const MAX_STEADY_KIB: u64 = 52 * 1024;
 
 /// Creates the stores, measures the reaction time to changes, checks the memory, and checks that an idle operator
 /// writes nothing.
-pub(super) async fn thousand_stores(namespace: Namespace) -> Told {
+pub(super) async fn thousand_stores(namespace: Namespace) -> TestResult {
     let count: usize = std::env::var("KVS_STORES").ok().and_then(|text| text.parse().ok()).unwrap_or(1000);
-    let ground = Ground::new(&namespace, "scale").await?;
-    let mut operator = ground.operator_without_proxy()?;
+    let fixture = Fixture::new(&namespace, "scale").await?;
+    let mut operator = fixture.operator_without_proxy()?;
     let address = operator.admin_address().await?;
-    let stores = ground.store.namespace.cluster.stores(&ground.store.namespace.name);
+    let stores = fixture.store.namespace.cluster.stores(&fixture.store.namespace.name);
     let begin = namespace.cluster.audit.end()?;
     let no_volumes = ["create", "quota", NO_VOLUMES, "--hard=persistentvolumeclaims=0"];
-    ground.store.namespace.kubectl(no_volumes).succeed().await?;
-    create(&ground, count).await?;
+    fixture.store.namespace.kubectl(no_volumes).succeed().await?;
+    create(&fixture, count).await?;
     // Allow volumes and pods only now: otherwise Kubernetes' controllers, its scheduler and the simulated kubelet would
     // use a third of the machine during the measurement.
-    ground.store.namespace.kubectl(["delete", "quota", NO_VOLUMES]).succeed().await?;
-    ground.allow_pods().await?;
-    let _kubelet = Kubelet::start(namespace.cluster.client.clone(), &ground.store.namespace.name);
+    fixture.store.namespace.kubectl(["delete", "quota", NO_VOLUMES]).succeed().await?;
+    fixture.allow_pods().await?;
+    let _kubelet = Kubelet::start(namespace.cluster.client.clone(), &fixture.store.namespace.name);
     until("every store is Ready", LIMIT, async || {
         let list = stores.list(&ListParams::default()).await.map_err(Failure::kubernetes("listing the stores"))?;
         let ready = list.iter().filter(|store| condition(store, "Ready")["status"] == "True").count();
         if ready == count { Ok(()) } else { Err(NotYet(format!("{ready} of {count}"))) }
     })
     .await?;
-    calm(&ground).await?;
-    let writes = written(&ground, begin)?.len();
+    wait_until_quiet(&fixture).await?;
+    let writes = operator_writes(&fixture, begin)?.len();
     eprintln!("    {writes} writes, {:.1} a store", writes as f64 / count as f64);
 
-    let mut ways = Vec::new();
+    let mut latencies = Vec::new();
     for change in 0..CHANGES.min(count) {
         let store = format!("s{}", change * 7 % count);
         let (before, at) = (namespace.cluster.audit.end()?, Timestamp::now());
@@ -87,16 +87,16 @@ pub(super) async fn thousand_stores(namespace: Namespace) -> Told {
         patched.map_err(Failure::kubernetes("changing a store"))?;
         let first = until(format!("a write for {store}"), LIMIT, async || {
             let end = format!(" {store}");
-            let first = written(&ground, before)?.into_iter().find(|write| write.deed.ends_with(&end));
+            let first = operator_writes(&fixture, before)?.into_iter().find(|write| write.action.ends_with(&end));
             first.map(|first| first.at).ok_or_else(|| NotYet("none".into()))
         });
         let received: Timestamp =
             first.await?.parse().map_err(|error| Failure::Unexpected(format!("invalid timestamp: {error}")))?;
-        ways.push(Duration::try_from(received.duration_since(at)).unwrap_or_default());
+        latencies.push(Duration::try_from(received.duration_since(at)).unwrap_or_default());
         sleep(PAUSE).await;
     }
-    ways.sort();
-    let at = |share: usize| ways[(ways.len() - 1) * share / 100].as_millis();
+    latencies.sort();
+    let at = |percentile: usize| latencies[(latencies.len() - 1) * percentile / 100].as_millis();
     let verdict = met(at(99) <= P99_LIMIT.as_millis());
     eprintln!(
         "    from a change to the first write: p50 {} ms, p99 {} ms, worst {} ms; 100 ms: {verdict}",
@@ -105,15 +105,16 @@ pub(super) async fn thousand_stores(namespace: Namespace) -> Told {
         at(100)
     );
 
-    calm(&ground).await?;
-    let few: Vec<Store> =
-        (0..count.min(LOOKED_AT)).map(|number| ground.store.namespace.store(&format!("s{number}"))).collect();
-    let silence = namespace.cluster.audit.end()?;
-    looked_at(&few, address).await?;
-    let before = (versions(&ground.store.namespace).await?, processor_ticks(&operator)?);
+    wait_until_quiet(&fixture).await?;
+    let few: Vec<Store> = (0..count.min(TRIGGERED_RECONCILES))
+        .map(|number| fixture.store.namespace.store(&format!("s{number}")))
+        .collect();
+    let idle_since = namespace.cluster.audit.end()?;
+    trigger_reconciles(&few, address).await?;
+    let before = (versions(&fixture.store.namespace).await?, cpu_ticks(&operator)?);
     sleep(IDLE).await;
-    let writes = written(&ground, silence)?.len();
-    let ticks = processor_ticks(&operator)?.saturating_sub(before.1);
+    let writes = operator_writes(&fixture, idle_since)?.len();
+    let ticks = cpu_ticks(&operator)?.saturating_sub(before.1);
     let (peak, steady) = (kib(&operator, "VmHWM:")?, kib(&operator, "VmRSS:")?);
     eprintln!(
         "    {} s idle: {writes} writes, {ticks} ticks of 10 ms; memory {:.1} MiB, at its peak {:.1} MiB",
@@ -122,17 +123,17 @@ pub(super) async fn thousand_stores(namespace: Namespace) -> Told {
         peak as f64 / 1024.0
     );
     assert_eq!(writes, 0, "healthy stores cause no writes");
-    assert!(versions(&ground.store.namespace).await? == before.0, "no resourceVersion changes");
-    assert_eq!(operator.ended()?, None, "the operator never exited");
-    assert!(peak <= MOST_KIB, "{peak} KiB for {count} stores");
-    assert!(steady <= MOST_STEADY_KIB, "{steady} KiB for {count} idle stores");
-    ground.leave().await
+    assert!(versions(&fixture.store.namespace).await? == before.0, "no resourceVersion changes");
+    assert_eq!(operator.exit_status()?, None, "the operator never exited");
+    assert!(peak <= MAX_KIB, "{peak} KiB for {count} stores");
+    assert!(steady <= MAX_STEADY_KIB, "{steady} KiB for {count} idle stores");
+    fixture.tear_down().await
 }
 
 /// Creates this number of stores (`s0`, `s1` and so on) with one apply. Waits until all their objects exist, and prints
 /// the duration. Their pods are not scheduled, and no volumes are created.
-pub(crate) async fn create(ground: &Ground, count: usize) -> Told {
-    let namespace = &ground.store.namespace;
+pub(crate) async fn create(fixture: &Fixture, count: usize) -> TestResult {
+    let namespace = &fixture.store.namespace;
     let spec = format!("{{storage: {{size: 64Mi}}, {NO_NODE}}}");
     let manifests: Result<Vec<String>, Failure> =
         (0..count).map(|number| namespace.store(&format!("s{number}")).manifest(&spec)).collect();
@@ -144,21 +145,21 @@ pub(crate) async fn create(ground: &Ground, count: usize) -> Told {
     let (client, name) = (&namespace.cluster.client, &namespace.name);
     until("every store has its managed resources", LIMIT, async || {
         let all = (
-            number::<StatefulSet>(client, name).await?,
-            number::<ConfigMap>(client, name).await?,
-            number::<ServiceAccount>(client, name).await?,
-            number::<Service>(client, name).await?,
+            count_objects::<StatefulSet>(client, name).await?,
+            count_objects::<ConfigMap>(client, name).await?,
+            count_objects::<ServiceAccount>(client, name).await?,
+            count_objects::<Service>(client, name).await?,
         );
         if all == (count, count, count, 2 * count) { Ok(()) } else { Err(NotYet(format!("{all:?}"))) }
     })
     .await?;
-    let children = begin.elapsed();
+    let resources_created = begin.elapsed();
     eprintln!(
         "    {count} stores were created in {:.1} s, their {} managed resources existed after {:.1} s; 60 s: {}",
         created.as_secs_f32(),
         5 * count,
-        children.as_secs_f32(),
-        met(children <= CHILDREN_LIMIT)
+        resources_created.as_secs_f32(),
+        met(resources_created <= RESOURCES_LIMIT)
     );
     Ok(())
 }
@@ -169,24 +170,24 @@ const fn met(is_met: bool) -> &'static str {
 }
 
 /// The operator's writes since this position of the audit log.
-fn written(ground: &Ground, since: Position) -> Result<Vec<Write>, Failure> {
-    let namespace = &ground.store.namespace;
+fn operator_writes(fixture: &Fixture, since: Position) -> Result<Vec<Write>, Failure> {
+    let namespace = &fixture.store.namespace;
     namespace.cluster.audit.writes_of_program("kvs-operator", &namespace.name, since)
 }
 
 /// Waits until there are no further writes.
-async fn calm(ground: &Ground) -> Result<(), Failure> {
+async fn wait_until_quiet(fixture: &Fixture) -> Result<(), Failure> {
     until("the operator stops writing", LIMIT, async || {
-        let before = ground.store.namespace.cluster.audit.end()?;
-        sleep(CALM).await;
-        let news = written(ground, before)?.len();
-        if news == 0 { Ok(()) } else { Err(NotYet(format!("{news} writes"))) }
+        let before = fixture.store.namespace.cluster.audit.end()?;
+        sleep(QUIET_PERIOD).await;
+        let new_writes = operator_writes(fixture, before)?.len();
+        if new_writes == 0 { Ok(()) } else { Err(NotYet(format!("{new_writes} writes"))) }
     })
     .await
 }
 
 /// The number of objects of a kind that the operator created.
-async fn number<K>(client: &kube::Client, namespace: &str) -> Result<usize, NotYet>
+async fn count_objects<K>(client: &kube::Client, namespace: &str) -> Result<usize, NotYet>
 where
     K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
         + Clone
@@ -194,21 +195,21 @@ where
         + DeserializeOwned,
 {
     let api = Api::<K>::namespaced(client.clone(), namespace);
-    let ours = ListParams::default().labels("app.kubernetes.io/managed-by=kvs-operator");
-    let list = api.list_metadata(&ours).await.map_err(Failure::kubernetes("counting managed resources"))?;
+    let managed = ListParams::default().labels("app.kubernetes.io/managed-by=kvs-operator");
+    let list = api.list_metadata(&managed).await.map_err(Failure::kubernetes("counting managed resources"))?;
     Ok(list.items.len())
 }
 
 /// The memory of the process in KiB: `VmRSS:` is the current and `VmHWM:` the peak value.
-pub(crate) fn kib(operator: &OperatorProcess, word: &str) -> Result<u64, Failure> {
+pub(crate) fn kib(operator: &OperatorProcess, field: &str) -> Result<u64, Failure> {
     let status = read(operator, "status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix(word));
+    let line = status.lines().find_map(|line| line.strip_prefix(field));
     let number = line.and_then(|line| line.split_whitespace().next()?.parse().ok());
-    number.ok_or_else(|| Failure::Unexpected(format!("no {word} in {status}")))
+    number.ok_or_else(|| Failure::Unexpected(format!("no {field} in {status}")))
 }
 
 /// The CPU time of the process, in hundredths of a second.
-fn processor_ticks(operator: &OperatorProcess) -> Result<u64, Failure> {
+fn cpu_ticks(operator: &OperatorProcess) -> Result<u64, Failure> {
     let stat = read(operator, "stat")?;
     // The process name can contain any character, but ends with the last parenthesis. User and system time are the
     // fields 14 and 15.

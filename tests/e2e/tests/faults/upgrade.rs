@@ -12,12 +12,12 @@ use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 use kvs_e2e::namespace::Namespace;
 use kvs_e2e::operator_process::{OperatorProcess, Options};
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::{Failure, NotYet, repository, until};
 use rustix::process::Signal;
 use tokio::time::sleep;
 
-use crate::ground::touch;
+use crate::fixture::touch;
 
 /// The environment variable with the path of the previous operator, which tests/bin/previous builds.
 const PREVIOUS: &str = "KVS_OPERATOR_PREVIOUS";
@@ -34,7 +34,7 @@ const STORES: [(&str, &str); 3] = [
 /// The time limit until an operator has created a store's objects.
 const WORK_LIMIT: Duration = Duration::from_secs(120);
 /// The time for which an operator is observed after it has reconciled every store.
-const WATCHED: Duration = Duration::from_secs(5);
+const OBSERVATION_PERIOD: Duration = Duration::from_secs(5);
 
 /// The path of the previous operator, if it was built.
 pub(crate) fn previous() -> Option<PathBuf> {
@@ -42,43 +42,43 @@ pub(crate) fn previous() -> Option<PathBuf> {
 }
 
 /// Runs the previous and the current operator alternately, twice each. The pods must not change.
-pub(crate) async fn there_and_back(namespace: Namespace) -> Told {
+pub(crate) async fn upgrade_and_downgrade(namespace: Namespace) -> TestResult {
     let previous = previous().ok_or_else(|| Failure::Setup(format!("{PREVIOUS} is not set")))?;
     let this = namespace.cluster.settings.kvs_operator.clone();
     let mut before = Vec::new();
-    for (turn, program) in [&previous, &this, &previous, &this].into_iter().enumerate() {
+    for (round, program) in [&previous, &this, &previous, &this].into_iter().enumerate() {
         let mut operator = start(&namespace, program)?;
-        if turn == 0 {
+        if round == 0 {
             for (name, spec) in STORES {
                 namespace.store(name).apply(spec).await?;
             }
         }
         for (name, _) in STORES {
-            touch(&namespace.store(name), &format!("turn-{turn}")).await?;
+            touch(&namespace.store(name), &format!("turn-{round}")).await?;
         }
         // A new store shows that the operator is working and has already processed all older stores.
-        let witness = format!("witness-{turn}");
+        let witness = format!("witness-{round}");
         namespace.store(&witness).apply("{}").await?;
         pod(&namespace, &witness)
             .await
             .map_err(|failure| Failure::Unexpected(format!("{failure}\n{}", operator.log())))?;
-        if turn == 0 {
+        if round == 0 {
             for (name, _) in STORES {
                 pod(&namespace, name).await?;
             }
-            before = lives(&namespace).await?;
+            before = pod_states(&namespace).await?;
             assert_eq!(before.len(), STORES.len(), "{before:?}");
         }
-        sleep(WATCHED).await;
+        sleep(OBSERVATION_PERIOD).await;
         assert_eq!(
-            lives(&namespace).await?,
+            pod_states(&namespace).await?,
             before,
-            "the pods changed in turn {turn}, under {}:\n{}",
+            "the pods changed in turn {round}, under {}:\n{}",
             program.display(),
             operator.log()
         );
         operator.signal(Signal::TERM)?;
-        operator.end(WORK_LIMIT).await?;
+        operator.wait_for_exit(WORK_LIMIT).await?;
     }
     Ok(())
 }
@@ -104,9 +104,9 @@ async fn pod(namespace: &Namespace, store: &str) -> Result<Pod, Failure> {
 }
 
 /// For each store: the uid and the restarts of its pod, and the revision of its pod template.
-async fn lives(namespace: &Namespace) -> Result<Vec<String>, Failure> {
+async fn pod_states(namespace: &Namespace) -> Result<Vec<String>, Failure> {
     let sets = Api::<StatefulSet>::namespaced(namespace.cluster.client.clone(), &namespace.name);
-    let mut lives = Vec::new();
+    let mut pod_states = Vec::new();
     for set in sets.list(&ListParams::default()).await.map_err(Failure::kubernetes("listing StatefulSets"))? {
         let name = set.name_any();
         if STORES.iter().any(|(store, _)| *store == name) {
@@ -114,8 +114,8 @@ async fn lives(namespace: &Namespace) -> Result<Vec<String>, Failure> {
             let containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
             let restarts: i32 = containers.map(|container| container.restart_count).sum();
             let revision = set.status.as_ref().and_then(|status| status.update_revision.clone());
-            lives.push(format!("{name}: {:?}, {restarts} restarts, revision {revision:?}", pod.uid()));
+            pod_states.push(format!("{name}: {:?}, {restarts} restarts, revision {revision:?}", pod.uid()));
         }
     }
-    Ok(lives)
+    Ok(pod_states)
 }

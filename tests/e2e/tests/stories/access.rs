@@ -5,18 +5,18 @@ use std::time::Duration;
 use kube::ResourceExt as _;
 use kvs_e2e::forward::PortForward;
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::{READY_LIMIT, Store, condition};
 use kvs_e2e::{Failure, NotYet, until};
 use kvs_protocol::config::CLIENT_PORT;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use serde_json::json;
 
-use super::mishaps::is_told;
+use super::incidents::wait_until_degraded;
 
 /// The time limit until a server has reloaded a changed Secret. The kubelet updates the mounted files about once a
 /// minute.
-const TAKE_OVER_LIMIT: Duration = Duration::from_secs(180);
+const RELOAD_LIMIT: Duration = Duration::from_secs(180);
 /// The spec of a store with a token and TLS.
 pub(super) const SECURED: &str = "{auth: {mode: Token, tokenSecretRef: {name: orders-token, key: token}}, tls: {mode: Server, secretName: orders-tls}}";
 const MUTUAL: &str = "{auth: {mode: Token, tokenSecretRef: {name: orders-token, key: token}}, tls: {mode: Mutual, secretName: orders-tls}}";
@@ -24,10 +24,10 @@ const MUTUAL: &str = "{auth: {mode: Token, tokenSecretRef: {name: orders-token, 
 /// A store waits for its Secrets and reports this. kvs-client then finds the token and the CA by itself. The running
 /// pod reloads a new token, certificate and log level. A key that does not match its certificate is reported but does
 /// not stop the server. With Mutual, kvs-client presents a client certificate.
-pub(super) async fn token_and_tls(namespace: Namespace) -> Told {
+pub(super) async fn token_and_tls(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     store.apply(SECURED).await?;
-    let message = is_told(&store, "SecretMissing").await?;
+    let message = wait_until_degraded(&store, "SecretMissing").await?;
     assert!(message.contains("orders-token"), "{message}");
     assert_eq!(condition(&store.read().await?, "Ready")["reason"], "SecretMissing");
     let sets = namespace.kubectl(["get", "statefulsets", "--output", "name"]).succeed().await?;
@@ -36,30 +36,30 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> Told {
     secret(&namespace, "orders-token", &[("token", "first-token-of-this-story")]).await?;
     certificate(&namespace, "orders").await?;
     let ready = store.ready().await?;
-    let ends = ready.data["status"]["tls"]["notAfter"].clone();
-    assert!(ends.as_str().is_some_and(|ends| ends.ends_with('Z')), "{ends}");
+    let expiry = ready.data["status"]["tls"]["notAfter"].clone();
+    assert!(expiry.as_str().is_some_and(|expiry| expiry.ends_with('Z')), "{expiry}");
     assert_eq!(condition(&ready, "TLSReady")["reason"], "CertificateValid");
     store.set("order/1", "kept").await?;
     assert_eq!(store.get("order/1").await?, "kept");
-    strangers_are_kept_out(&store).await?;
+    check_unauthenticated_access_fails(&store).await?;
 
     let pod = store.pod().await?.uid().unwrap_or_default();
     secret(&namespace, "orders-token", &[("token", "second-token-of-this-story")]).await?;
     certificate(&namespace, "orders").await?;
     store.apply(&SECURED.replacen('{', "{logging: {level: debug}, ", 1)).await?;
-    until("the server has reloaded the Secrets and the log level", TAKE_OVER_LIMIT, async || {
+    until("the server has reloaded the Secrets and the log level", RELOAD_LIMIT, async || {
         // A change of the pod makes the kubelet update the files at once instead of within two minutes.
         namespace
             .kubectl(["annotate", "pod", "orders-0", "--overwrite", &format!("look={}", nonce())])
             .succeed()
             .await?;
-        let said = store.client(["--timeout", "3", "get", "order/1"]).run().await?;
+        let output = store.client(["--timeout", "3", "get", "order/1"]).run().await?;
         let log = namespace.kubectl(["logs", "orders-0"]).succeed().await?;
         let has_level = log.contains("taken over: log.level from info to debug");
-        if said.stdout == "kept\n" && has_level {
+        if output.stdout == "kept\n" && has_level {
             return Ok(());
         }
-        Err(NotYet(format!("log level reloaded: {has_level}; {}", said.stderr)))
+        Err(NotYet(format!("log level reloaded: {has_level}; {}", output.stderr)))
     })
     .await?;
     assert_eq!(store.pod().await?.uid().as_deref(), Some(pod.as_str()), "no pod was replaced");
@@ -68,19 +68,19 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> Told {
     let (_, other_key) = pair("orders", &namespace.name)?;
     let patch = json!({"stringData": {"tls.key": other_key}}).to_string();
     namespace.kubectl(["patch", "secret", "orders-tls", "--patch", &patch]).succeed().await?;
-    says(&store, "TLSReady", "CertificateMismatch").await?;
+    wait_for_reason(&store, "TLSReady", "CertificateMismatch").await?;
     assert_eq!(store.get("order/1").await?, "kept", "the server keeps the matching pair");
 
     certificate(&namespace, "orders").await?;
     store.apply(MUTUAL).await?;
-    store.other_pod(&pod).await?;
+    store.replacement_pod(&pod).await?;
     store.ready().await?;
     assert_eq!(store.get("order/1").await?, "kept", "the client presents a certificate");
     Ok(())
 }
 
 /// Connections without TLS, or with TLS but without a token, get no data.
-async fn strangers_are_kept_out(store: &Store) -> Told {
+async fn check_unauthenticated_access_fails(store: &Store) -> TestResult {
     // kubectl ends a port forward whose connection the server closed, so each attempt needs a new one.
     let refused = async |arguments: &[&str]| {
         let forward = PortForward::start(&store.namespace, &format!("service/{}", store.name), CLIENT_PORT).await?;
@@ -88,10 +88,9 @@ async fn strangers_are_kept_out(store: &Store) -> Told {
         client.args(["--timeout", "5", "--addr", &forward.address.to_string()]).args(arguments).fail().await
     };
     refused(&["get", "order/1"]).await?;
-    let authority = store.namespace.kubectl(["get", "secret", "orders-tls", "--output", "jsonpath={.data.ca\\.crt}"]);
+    let ca = store.namespace.kubectl(["get", "secret", "orders-tls", "--output", "jsonpath={.data.ca\\.crt}"]);
     let file = tempfile::NamedTempFile::new().map_err(Failure::io("creating a file"))?;
-    std::fs::write(file.path(), decode(&authority.succeed().await?)?)
-        .map_err(Failure::io("writing the CA certificate"))?;
+    std::fs::write(file.path(), decode(&ca.succeed().await?)?).map_err(Failure::io("writing the CA certificate"))?;
     let path = file.path().display().to_string();
     let name = format!("orders.{}.svc", store.namespace.name);
     let refused = refused(&["--tls-ca", &path, "--tls-server-name", &name, "get", "order/1"]).await?;
@@ -101,7 +100,7 @@ async fn strangers_are_kept_out(store: &Store) -> Told {
 
 /// Waits until a condition has this reason. Each poll triggers a reconcile, because the operator does not watch
 /// Secrets.
-pub(super) async fn says(store: &Store, name: &str, reason: &str) -> Told {
+pub(super) async fn wait_for_reason(store: &Store, name: &str, reason: &str) -> TestResult {
     until(format!("{name} has the reason {reason}"), READY_LIMIT, async || {
         let annotation = format!("look={}", nonce());
         store.namespace.kubectl(["annotate", "kvsstore", &store.name, "--overwrite", &annotation]).succeed().await?;
@@ -112,16 +111,16 @@ pub(super) async fn says(store: &Store, name: &str, reason: &str) -> Told {
 }
 
 /// Creates or replaces a Secret with these values.
-pub(super) async fn secret(namespace: &Namespace, name: &str, texts: &[(&str, &str)]) -> Told {
+pub(super) async fn secret(namespace: &Namespace, name: &str, texts: &[(&str, &str)]) -> TestResult {
     let texts: serde_json::Map<_, _> = texts.iter().map(|(key, text)| ((*key).to_owned(), json!(text))).collect();
     let manifest = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": texts});
     namespace.apply(manifest.to_string()).await
 }
 
 /// Creates a new CA, signs a certificate for the store with it, and puts both into the Secret `NAME-tls`.
-pub(super) async fn certificate(namespace: &Namespace, store: &str) -> Told {
-    let (authority, chain, key) = issue(store, &namespace.name)?;
-    let texts = [("tls.crt", chain.as_str()), ("tls.key", key.as_str()), ("ca.crt", authority.as_str())];
+pub(super) async fn certificate(namespace: &Namespace, store: &str) -> TestResult {
+    let (ca, chain, key) = issue(store, &namespace.name)?;
+    let texts = [("tls.crt", chain.as_str()), ("tls.key", key.as_str()), ("ca.crt", ca.as_str())];
     secret(namespace, &format!("{store}-tls"), &texts).await
 }
 
@@ -136,11 +135,11 @@ fn issue(store: &str, namespace: &str) -> Result<(String, String, String), Failu
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     // The CA needs its own name, because OpenSSL treats a certificate that has the name of its issuer as self-signed.
     params.distinguished_name.push(rcgen::DnType::CommonName, "CA of this story");
-    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().map_err(failed)?).map_err(failed)?;
+    let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().map_err(failed)?).map_err(failed)?;
     let key = KeyPair::generate().map_err(failed)?;
     let params = CertificateParams::new(vec![format!("{store}.{namespace}.svc")]).map_err(failed)?;
-    let certificate = params.signed_by(&key, &authority).map_err(failed)?;
-    Ok((authority.pem(), certificate.pem(), key.serialize_pem()))
+    let certificate = params.signed_by(&key, &ca).map_err(failed)?;
+    Ok((ca.pem(), certificate.pem(), key.serialize_pem()))
 }
 
 /// Decodes base64, which kubectl prints for the data of a Secret.

@@ -8,7 +8,7 @@ use kube::api::{DynamicObject, ListParams};
 use kube::{Api, ResourceExt as _};
 use kvs_e2e::cluster::{kvs_backup_schedules, kvs_backups};
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::server_process::ServerProcess;
 use kvs_e2e::store::{READY_LIMIT, Store, condition};
 use kvs_e2e::{Failure, NotYet, until};
@@ -22,9 +22,9 @@ const BACKUP_LIMIT: Duration = Duration::from_secs(120);
 /// The time limit for a schedule's second backup: up to two minutes until its scheduled time, plus its duration.
 const SCHEDULE_LIMIT: Duration = Duration::from_secs(300);
 /// The time without writes at the end of a test.
-const SILENCE: Duration = Duration::from_secs(3);
+const OBSERVATION_PERIOD: Duration = Duration::from_secs(3);
 /// Mounts the backups' volume in the store's pod as well, so that a test can damage a backup.
-const WITH_THE_VOLUME: &str = "podTemplate: {spec: {volumes: [{name: look, persistentVolumeClaim: {claimName: backups}}], \
+const BACKUP_VOLUME_MOUNT: &str = "podTemplate: {spec: {volumes: [{name: look, persistentVolumeClaim: {claimName: backups}}], \
     containers: [{name: kvs-server, volumeMounts: [{name: look, mountPath: /look}]}]}}";
 /// The number of keys in the store.
 const KEYS: u32 = 20;
@@ -33,25 +33,25 @@ const KEYS: u32 = 20;
 /// it and does not need it afterwards. A recreated KvsBackup finds its old backup, and a store can also be restored
 /// from the directory alone. A damaged backup is refused, and the error names the backup and the file. The backup and
 /// the restore are each created once with kubectl-kvs and once with a manifest.
-pub(super) async fn backup_is_restored(namespace: Namespace) -> Told {
+pub(super) async fn backup_is_restored(namespace: Namespace) -> TestResult {
     let orders = namespace.store("orders");
-    order(&namespace, "early", "").await?;
-    says(&namespace, "early", "StoreMissing").await?;
-    claim(&namespace).await?;
-    orders.apply(&format!("{{{WITH_THE_VOLUME}}}")).await?;
+    back_up_orders(&namespace, "early", "").await?;
+    wait_for_backup_reason(&namespace, "early", "StoreMissing").await?;
+    create_backup_pvc(&namespace).await?;
+    orders.apply(&format!("{{{BACKUP_VOLUME_MOUNT}}}")).await?;
     orders.ready().await?;
     for number in 1..=KEYS {
         orders.set(&format!("order/{number}"), &format!("value <{number}>")).await?;
     }
     let backup = plugin(&orders, "backup", &["orders", "--claim", "backups", "--name", "full"]);
-    let said = backup.limit(BACKUP_LIMIT).succeed().await?;
-    assert!(said.contains("/full is complete: "), "{said}");
-    let full = says(&namespace, "full", "Complete").await?;
-    says(&namespace, "early", "Complete").await?;
+    let output = backup.limit(BACKUP_LIMIT).succeed().await?;
+    assert!(output.contains("/full is complete: "), "{output}");
+    let full = wait_for_backup_reason(&namespace, "full", "Complete").await?;
+    wait_for_backup_reason(&namespace, "early", "Complete").await?;
     let status = &full.data["status"];
     assert!(status["sizeBytes"].as_i64().is_some_and(|bytes| bytes > 0), "{status}");
     assert!(status["sequence"].as_i64().is_some_and(|sequence| sequence >= i64::from(KEYS)), "{status}");
-    assert!(status["sha256"].as_str().is_some_and(|sum| sum.len() == 64), "{status}");
+    assert!(status["sha256"].as_str().is_some_and(|checksum| checksum.len() == 64), "{status}");
     orders.set("order/1", "changed since").await?;
 
     let copy = namespace.store("copy");
@@ -71,21 +71,24 @@ pub(super) async fn backup_is_restored(namespace: Namespace) -> Told {
     let pod = copy.pod().await?.uid().unwrap_or_default();
     namespace.kubectl(["delete", "kvsbackup", "full"]).succeed().await?;
     namespace.kubectl(["delete", "pod", &copy.pod_name()]).succeed().await?;
-    copy.other_pod(&pod).await?;
+    copy.replacement_pod(&pod).await?;
     copy.ready().await?;
     assert_eq!(copy.get("order/1").await?, "kept", "writes after the restore are kept");
 
     // The KvsBackup is created again, for example from Git. It must find its old backup instead of backing up the
     // changed store.
-    order(&namespace, "full", "").await?;
-    assert_eq!(says(&namespace, "full", "BackupFound").await?.data["status"]["sha256"], status["sha256"]);
+    back_up_orders(&namespace, "full", "").await?;
+    assert_eq!(
+        wait_for_backup_reason(&namespace, "full", "BackupFound").await?.data["status"]["sha256"],
+        status["sha256"]
+    );
     let direct = namespace.store("direct");
     let directory = json!({"persistentVolumeClaim": {"claimName": "backups", "path": status["path"]}});
     direct.apply(&format!("{{bootstrap: {directory}}}")).await?;
     direct.ready().await?;
     assert_eq!(direct.get("order/1").await?, "value <1>");
 
-    damage(&orders, "early").await?;
+    corrupt_backup(&orders, "early").await?;
     let broken = namespace.store("broken");
     broken.apply("{bootstrap: {backupRef: {name: early}}}").await?;
     until("the condition reports the damaged backup", READY_LIMIT, async || {
@@ -101,15 +104,15 @@ pub(super) async fn backup_is_restored(namespace: Namespace) -> Told {
     let tree = namespace.store("tree");
     tree.apply("{engine: sled}").await?;
     tree.ready().await?;
-    order_of(&namespace, "tree", "of-sled", "").await?;
-    let refused = says(&namespace, "of-sled", "EngineHasNoBackup").await?;
+    create_backup(&namespace, "tree", "of-sled", "").await?;
+    let refused = wait_for_backup_reason(&namespace, "of-sled", "EngineHasNoBackup").await?;
     assert_eq!(condition(&refused, "Failed")["status"], "True");
     Ok(())
 }
 
 /// A store with a token and TLS is backed up and restored with its own Secrets.
-pub(super) async fn secured_store_is_backed_up(namespace: Namespace) -> Told {
-    claim(&namespace).await?;
+pub(super) async fn secured_store_is_backed_up(namespace: Namespace) -> TestResult {
+    create_backup_pvc(&namespace).await?;
     let orders = namespace.store("orders");
     let secured = "auth: {mode: Token, tokenSecretRef: {name: orders-token, key: token}}, tls: {mode: Mutual, secretName: orders-tls}";
     access::secret(&namespace, "orders-token", &[("token", "token-of-this-story")]).await?;
@@ -118,25 +121,25 @@ pub(super) async fn secured_store_is_backed_up(namespace: Namespace) -> Told {
     orders.apply(&format!("{{{secured}, {clients}}}")).await?;
     orders.ready().await?;
     orders.set("order/1", "kept").await?;
-    order(&namespace, "monday", "").await?;
-    says(&namespace, "monday", "Complete").await?;
+    back_up_orders(&namespace, "monday", "").await?;
+    wait_for_backup_reason(&namespace, "monday", "Complete").await?;
 
     let copy = namespace.store("copy");
     copy.apply("{bootstrap: {backupRef: {name: monday}}}").await?;
     copy.ready().await?;
     assert_eq!(copy.get("order/1").await?, "kept");
-    let since = namespace.cluster.audit.at_rest(&namespace.name).await?;
-    tokio::time::sleep(SILENCE).await;
+    let since = namespace.cluster.audit.wait_until_quiet(&namespace.name).await?;
+    tokio::time::sleep(OBSERVATION_PERIOD).await;
     let writes = namespace.cluster.audit.operator_writes(&namespace.name, since)?;
     assert!(writes.is_empty(), "a complete backup causes no writes: {writes:?}");
     Ok(())
 }
 
 /// A schedule creates a backup. The next backup replaces the first, whose data is deleted.
-pub(super) async fn schedule_makes_and_replaces(namespace: Namespace) -> Told {
-    claim(&namespace).await?;
+pub(super) async fn schedule_creates_and_replaces(namespace: Namespace) -> TestResult {
+    create_backup_pvc(&namespace).await?;
     let orders = namespace.store("orders");
-    orders.apply(&format!("{{{WITH_THE_VOLUME}}}")).await?;
+    orders.apply(&format!("{{{BACKUP_VOLUME_MOUNT}}}")).await?;
     orders.ready().await?;
     orders.set("order/1", "kept").await?;
     let schedule = json!({
@@ -168,31 +171,34 @@ pub(super) async fn schedule_makes_and_replaces(namespace: Namespace) -> Told {
     until("the schedule is suspended and has no active backup", READY_LIMIT, async || {
         let schedule = schedules.get("often").await.map_err(Failure::kubernetes("reading the schedule"))?;
         let status = &schedule.data["status"];
-        let rests = condition(&schedule, "Scheduled")["reason"] == "Suspended" && status["active"].is_null();
-        if rests && status["lastSuccessfulTime"].is_string() { Ok(()) } else { Err(NotYet(status.to_string())) }
+        let is_idle = condition(&schedule, "Scheduled")["reason"] == "Suspended" && status["active"].is_null();
+        if is_idle && status["lastSuccessfulTime"].is_string() { Ok(()) } else { Err(NotYet(status.to_string())) }
     })
     .await?;
-    let folders = folders(&orders).await?;
+    let backup_names = backup_names(&orders).await?;
     let first = first.unwrap_or_default();
-    assert!(!folders.is_empty() && !folders.iter().any(|folder| folder.starts_with(&first)), "{first}: {folders:?}");
+    assert!(
+        !backup_names.is_empty() && !backup_names.iter().any(|name| name.starts_with(&first)),
+        "{first}: {backup_names:?}"
+    );
     Ok(())
 }
 
 /// Creates a PVC for backups.
-async fn claim(namespace: &Namespace) -> Told {
-    let claim = json!({
+async fn create_backup_pvc(namespace: &Namespace) -> TestResult {
+    let pvc = json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "128Mi"}}},
     });
-    namespace.apply(claim.to_string()).await
+    namespace.apply(pvc.to_string()).await
 }
 
 /// Creates a KvsBackup of the store `orders`.
-async fn order(namespace: &Namespace, name: &str, more: &str) -> Told {
-    order_of(namespace, "orders", name, more).await
+async fn back_up_orders(namespace: &Namespace, name: &str, more: &str) -> TestResult {
+    create_backup(namespace, "orders", name, more).await
 }
 
-async fn order_of(namespace: &Namespace, store: &str, name: &str, more: &str) -> Told {
+async fn create_backup(namespace: &Namespace, store: &str, name: &str, more: &str) -> TestResult {
     let backup = format!(
         "{{apiVersion: kvs.aryavarth.io/v1alpha1, kind: KvsBackup, metadata: {{name: {name}}}, \
          spec: {{storeRef: {{name: {store}}}, target: {{persistentVolumeClaim: {{claimName: backups}}}}{more}}}}}"
@@ -201,7 +207,7 @@ async fn order_of(namespace: &Namespace, store: &str, name: &str, more: &str) ->
 }
 
 /// Waits until a backup's condition has this reason.
-async fn says(namespace: &Namespace, name: &str, reason: &str) -> Result<DynamicObject, Failure> {
+async fn wait_for_backup_reason(namespace: &Namespace, name: &str, reason: &str) -> Result<DynamicObject, Failure> {
     let backups = objects(namespace, &kvs_backups());
     until(format!("KvsBackup {name} has the reason {reason}"), BACKUP_LIMIT, async || {
         let backup = backups.get(name).await.map_err(Failure::kubernetes(format!("reading KvsBackup {name}")))?;
@@ -216,22 +222,23 @@ fn objects(namespace: &Namespace, kind: &kube::api::ApiResource) -> Api<DynamicO
 }
 
 /// The directory of the store's backups, through the file system of its pod.
-async fn look(store: &Store) -> Result<PathBuf, Failure> {
+async fn backups_directory(store: &Store) -> Result<PathBuf, Failure> {
     Ok(ServerProcess::of(&store.pod().await?)?.root().join("look/orders"))
 }
 
-async fn folders(store: &Store) -> Result<Vec<String>, Failure> {
-    let entries = fs::read_dir(look(store).await?).map_err(Failure::io("listing the backups"))?;
+async fn backup_names(store: &Store) -> Result<Vec<String>, Failure> {
+    let entries = fs::read_dir(backups_directory(store).await?).map_err(Failure::io("listing the backups"))?;
     let names = entries.filter_map(|entry| Some(entry.ok()?.file_name().to_string_lossy().into_owned()));
     Ok(names.collect())
 }
 
 /// Flips a bit in the largest file of a backup.
-async fn damage(store: &Store, backup: &str) -> Told {
-    let folder = look(store).await?;
-    let name = folders(store).await?.into_iter().find(|name| name.starts_with(backup) && !name.ends_with(".sha256"));
+async fn corrupt_backup(store: &Store, backup: &str) -> TestResult {
+    let directory = backups_directory(store).await?;
+    let name =
+        backup_names(store).await?.into_iter().find(|name| name.starts_with(backup) && !name.ends_with(".sha256"));
     let name = name.ok_or_else(|| Failure::Unexpected(format!("found no directory of the backup {backup}")))?;
-    let files = fs::read_dir(folder.join(name)).map_err(Failure::io("listing a backup"))?;
+    let files = fs::read_dir(directory.join(name)).map_err(Failure::io("listing a backup"))?;
     let files = files.filter_map(|file| Some((file.as_ref().ok()?.metadata().ok()?.len(), file.ok()?.path())));
     let (_, file) = files.max().ok_or_else(|| Failure::Unexpected("the backup is empty".into()))?;
     let mut bytes = fs::read(&file).map_err(Failure::io("reading a file of the backup"))?;

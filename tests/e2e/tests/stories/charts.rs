@@ -6,9 +6,9 @@ use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::Api;
 use kvs_e2e::Failure;
-use kvs_e2e::cluster::{DEFINITION, Helm, OPERATOR_NAMESPACE, OPERATOR_RELEASE, chart};
+use kvs_e2e::cluster::{CRD_NAME, Helm, OPERATOR_NAMESPACE, OPERATOR_RELEASE, chart};
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 
 use super::restricted;
 
@@ -17,14 +17,14 @@ const HELM_TEST_LIMIT: Duration = Duration::from_secs(150);
 
 /// The chart can be installed in a namespace that admits only restricted pods. Its containers have a read-only root
 /// file system and no unused token. The CRDs are then established, and the operator is ready.
-pub(super) async fn operator_installs(namespace: Namespace) -> Told {
+pub(super) async fn operator_installs(namespace: Namespace) -> TestResult {
     let cluster = &namespace.cluster;
-    restricted::every_pod_is_judged(&namespace).await?;
+    restricted::install_admission_policy(&namespace).await?;
     cluster.install_operator(Helm::Four).await?;
 
-    let definitions = Api::<CustomResourceDefinition>::all(cluster.client.clone());
-    let definition = definitions.get(DEFINITION).await.map_err(Failure::kubernetes("reading the CRD"))?;
-    let conditions = definition.status.and_then(|status| status.conditions).unwrap_or_default();
+    let crds = Api::<CustomResourceDefinition>::all(cluster.client.clone());
+    let crd = crds.get(CRD_NAME).await.map_err(Failure::kubernetes("reading the CRD"))?;
+    let conditions = crd.status.and_then(|status| status.conditions).unwrap_or_default();
     let established = conditions.iter().find(|condition| condition.type_ == "Established");
     assert!(established.is_some_and(|condition| condition.status == "True"), "{conditions:?}");
 
@@ -37,39 +37,39 @@ pub(super) async fn operator_installs(namespace: Namespace) -> Told {
         let (clusterrole, group) = (format!("--clusterrole={role}"), format!("--group={role}"));
         namespace.kubectl(["create", "rolebinding", role, &clusterrole, &group]).succeed().await?;
     }
-    for (role, deed, answer) in [
+    for (role, action, expected) in [
         ("view", "list kvsstores.kvs.aryavarth.io", "yes"),
         ("view", "create kvsbackups.kvs.aryavarth.io", "no"),
         ("edit", "create kvsbackups.kvs.aryavarth.io", "yes"),
         ("edit", "patch kvsstores.kvs.aryavarth.io --subresource=scale", "yes"),
     ] {
         let group = format!("--as-group={role}");
-        let may = namespace.kubectl(["auth", "can-i", "--as=somebody", &group]).args(deed.split(' ')).run().await?;
-        assert!(may.stdout.starts_with(answer), "{role}, {deed}: {}{}", may.stdout, may.stderr);
+        let can_i = namespace.kubectl(["auth", "can-i", "--as=somebody", &group]).args(action.split(' ')).run().await?;
+        assert!(can_i.stdout.starts_with(expected), "{role}, {action}: {}{}", can_i.stdout, can_i.stderr);
     }
     Ok(())
 }
 
 /// `helm test` of the operator's chart creates a store, waits until it is Ready, and deletes it with its data.
-pub(super) async fn operator_passes_its_test(namespace: Namespace) -> Told {
+pub(super) async fn operator_passes_its_test(namespace: Namespace) -> TestResult {
     let helm = namespace.cluster.helm(Helm::Four, OPERATOR_NAMESPACE);
-    let said = helm.args(["test", OPERATOR_RELEASE, "--timeout", "140s"]).limit(HELM_TEST_LIMIT).succeed().await?;
-    assert!(said.contains("Phase:") && said.contains("Succeeded"), "{said}");
+    let output = helm.args(["test", OPERATOR_RELEASE, "--timeout", "140s"]).limit(HELM_TEST_LIMIT).succeed().await?;
+    assert!(output.contains("Phase:") && output.contains("Succeeded"), "{output}");
     let stores = namespace.cluster.stores(OPERATOR_NAMESPACE).list(&kube::api::ListParams::default()).await;
-    let left = stores.map_err(Failure::kubernetes("listing stores"))?.items;
-    assert!(left.is_empty(), "the test left {left:?}");
+    let remaining = stores.map_err(Failure::kubernetes("listing stores"))?.items;
+    assert!(remaining.is_empty(), "the test left {remaining:?}");
     Ok(())
 }
 
 /// A release of the chart kvs-store creates a store that passes `helm test`. Uninstalling the release keeps the data.
-pub(super) async fn store_passes_its_test(namespace: Namespace) -> Told {
+pub(super) async fn store_passes_its_test(namespace: Namespace) -> TestResult {
     let helm = |arguments: &[&str]| namespace.cluster.helm(Helm::Four, &namespace.name).args(arguments);
     let values = ["--set=engine=sled", "--set=threadPool.strategy=rayon", "--set=storage.size=64Mi"];
     helm(&["install", "orders"]).args([chart("kvs-store")]).args(values).succeed().await?;
     let store = namespace.store("orders");
     store.ready().await?;
-    let said = helm(&["test", "orders", "--timeout", "140s"]).limit(HELM_TEST_LIMIT).succeed().await?;
-    assert!(said.contains("Phase:") && said.contains("Succeeded"), "{said}");
+    let output = helm(&["test", "orders", "--timeout", "140s"]).limit(HELM_TEST_LIMIT).succeed().await?;
+    assert!(output.contains("Phase:") && output.contains("Succeeded"), "{output}");
     let status = store.server_status().await?;
     assert_eq!(
         (&status["engine"], &status["pool"]),
@@ -78,7 +78,7 @@ pub(super) async fn store_passes_its_test(namespace: Namespace) -> Told {
     );
 
     helm(&["uninstall", "orders", "--wait"]).succeed().await?;
-    let claim = store.claim().await?;
-    assert_eq!(claim.metadata.deletion_timestamp, None, "uninstalling the chart keeps the data");
+    let pvc = store.pvc().await?;
+    assert_eq!(pvc.metadata.deletion_timestamp, None, "uninstalling the chart keeps the data");
     Ok(())
 }

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use kvs_e2e::cluster::{Helm, OPERATOR_NAMESPACE};
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::{Failure, repository};
 
-use crate::helm::start_afresh;
+use crate::helm::uninstall_operator_and_crds;
 
 /// The time limit of a command.
 const COMMAND_LIMIT: Duration = Duration::from_secs(180);
@@ -40,41 +40,42 @@ const PARENT: &str = "mkdir FOLDER/charts
 const REGISTRY: &str = " --set global.imageRegistry=registry.example";
 
 /// Installs the operator and prepares a store for production, as the documents describe it.
-pub(super) async fn of_documents(namespace: Namespace) -> Told {
-    start_afresh(&namespace, Helm::Four).await?;
+pub(super) async fn of_documents(namespace: Namespace) -> TestResult {
+    uninstall_operator_and_crds(&namespace, Helm::Four).await?;
     clean_up(&namespace, install_and_prepare(&namespace).await).await
 }
 
 /// Follows the README and the notes of the operator's chart, then those of the store's chart, and finally installs the
 /// parent chart that both READMEs describe.
-pub(super) async fn of_charts(namespace: Namespace) -> Told {
-    start_afresh(&namespace, Helm::Four).await?;
+pub(super) async fn of_charts(namespace: Namespace) -> TestResult {
+    uninstall_operator_and_crds(&namespace, Helm::Four).await?;
     clean_up(&namespace, install_charts(&namespace).await).await?;
-    parent_of_both(&namespace).await
+    install_parent_chart(&namespace).await
 }
 
 /// Cleans up even after a failure, because the documents use their own namespaces.
-async fn clean_up(namespace: &Namespace, told: Told) -> Told {
+async fn clean_up(namespace: &Namespace, result: TestResult) -> TestResult {
     let cleaned = namespace.cluster.shell(CLEAN_UP).limit(COMMAND_LIMIT).succeed().await;
-    told.and(cleaned.map(drop))
+    result.and(cleaned.map(drop))
 }
 
 /// A parent chart with both charts as dependencies installs an operator and a store in the two steps that the READMEs
 /// describe, on a cluster without the CRDs.
-async fn parent_of_both(namespace: &Namespace) -> Told {
+async fn install_parent_chart(namespace: &Namespace) -> TestResult {
     let readme = read("charts/kvs-operator/README.md")?;
     let advice = readme.split("\n\n").find(|part| part.starts_with("**A parent chart")).unwrap_or_default();
-    let flags: Vec<&str> = advice.split('`').filter(|words| words.starts_with("--set ")).collect();
+    let flags: Vec<&str> = advice.split('`').filter(|code| code.starts_with("--set ")).collect();
     let &[first, second] = flags.as_slice() else {
         return Err(Failure::Unexpected(format!("the README does not describe two steps: {advice}")));
     };
-    let folder = tempfile::tempdir().map_err(Failure::io("creating a directory for the chart"))?;
-    let line = PARENT.replace("FOLDER", &folder.path().display().to_string()).replace("NAMESPACE", OPERATOR_NAMESPACE);
+    let directory = tempfile::tempdir().map_err(Failure::io("creating a directory for the chart"))?;
+    let line =
+        PARENT.replace("FOLDER", &directory.path().display().to_string()).replace("NAMESPACE", OPERATOR_NAMESPACE);
     let line = line.replace("FIRST", first).replace("SECOND", second);
     namespace.cluster.shell(&line).limit(COMMAND_LIMIT).succeed().await.map(drop)
 }
 
-async fn install_and_prepare(namespace: &Namespace) -> Told {
+async fn install_and_prepare(namespace: &Namespace) -> TestResult {
     let install = section(&read("docs/install.md")?, "## Kubernetes")?;
     assert!(install.contains(REGISTRY), "{install}");
     run_all(namespace, &blocks(&install.replace(REGISTRY, ""))).await?;
@@ -83,7 +84,7 @@ async fn install_and_prepare(namespace: &Namespace) -> Told {
     Ok(())
 }
 
-async fn install_charts(namespace: &Namespace) -> Told {
+async fn install_charts(namespace: &Namespace) -> TestResult {
     let mut count = run_all(namespace, &blocks(&read("charts/kvs-operator/README.md")?)).await?;
     count += run_all(namespace, &notes(namespace, "kvs-operator", "kvs-system").await?).await?;
     count += run_all(namespace, &blocks(&read("charts/kvs-store/README.md")?)).await?;
@@ -119,7 +120,7 @@ fn blocks(text: &str) -> Vec<String> {
 }
 
 /// The commands in a release's notes.
-async fn notes(namespace: &Namespace, release: &str, of: &str) -> Result<Vec<String>, Failure> {
-    let text = namespace.cluster.helm(Helm::Four, of).args(["get", "notes", release]).succeed().await?;
+async fn notes(namespace: &Namespace, release: &str, release_namespace: &str) -> Result<Vec<String>, Failure> {
+    let text = namespace.cluster.helm(Helm::Four, release_namespace).args(["get", "notes", release]).succeed().await?;
     Ok(text.lines().filter(|line| line.starts_with("  ")).map(str::to_owned).collect())
 }

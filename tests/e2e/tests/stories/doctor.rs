@@ -6,26 +6,27 @@ use std::time::{Duration, Instant};
 
 use kvs_e2e::namespace::Namespace;
 use kvs_e2e::process::Program;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::server_process::ServerProcess;
 use kvs_e2e::store::{READY_LIMIT, Store};
 use kvs_e2e::{Failure, NotYet, until};
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use serde_json::{Value, json};
 
-use crate::{access, damage};
+use crate::{access, corruption};
 
 /// The time limit for each diagnosis, as documented in docs/client.md.
 const PROMISED_LIMIT: Duration = Duration::from_secs(5);
 /// The size of a value in bytes, and the number of values that certainly fills the preallocated space.
 const VALUE_BYTES: usize = 1_000_000;
-const MOST_VALUES: u32 = 100;
+const MAX_VALUES: u32 = 100;
 const TOKEN: &str = "canary-of-a-real-token";
 
 /// Faults that a spec can cause. All stores are created at the same time, and each must get its own diagnosis.
-pub(super) async fn faults_of_specs(namespace: Namespace) -> Told {
-    let ended = expired_certificate(&namespace.name)?;
-    access::secret(&namespace, "ended-tls", &[("tls.crt", ended.0.as_str()), ("tls.key", ended.1.as_str())]).await?;
+pub(super) async fn reports_spec_faults(namespace: Namespace) -> TestResult {
+    let expired = expired_certificate(&namespace.name)?;
+    access::secret(&namespace, "ended-tls", &[("tls.crt", expired.0.as_str()), ("tls.key", expired.1.as_str())])
+        .await?;
     let faults = [
         ("secretless", "{auth: {mode: Token, tokenSecretRef: {name: none, key: token}}}", "SecretMissing"),
         ("classless", "{storage: {size: 64Mi, storageClassName: no-such-class}}", "StorageClassMissing"),
@@ -39,21 +40,21 @@ pub(super) async fn faults_of_specs(namespace: Namespace) -> Told {
         namespace.store(name).apply(spec).await?;
     }
     for (name, _, cause) in faults {
-        named_first(&namespace.store(name), cause).await?;
+        wait_for_first_finding(&namespace.store(name), cause).await?;
     }
     Ok(())
 }
 
 /// Faults of a running store: first its volume is full, then its log is damaged. A Job repairs the damage.
-pub(super) async fn faults_of_volumes(namespace: Namespace) -> Told {
+pub(super) async fn reports_volume_faults(namespace: Namespace) -> TestResult {
     access::secret(&namespace, "orders-token", &[("token", TOKEN)]).await?;
     let store = namespace.store("orders");
     // The repair keeps the damaged directory, so the volume must have space for the data twice.
     let spec = "{storage: {size: 128Mi}, auth: {mode: Token, tokenSecretRef: {name: orders-token, key: token}}}";
     store.apply(spec).await?;
     store.ready().await?;
-    let well = doctor(&store).await?;
-    assert_eq!(well["ok"], true, "{well}");
+    let healthy = doctor(&store).await?;
+    assert_eq!(healthy["ok"], true, "{healthy}");
     for number in 1..=20 {
         store.set(&format!("order/{number}"), &format!("value <{number}>")).await?;
     }
@@ -61,13 +62,13 @@ pub(super) async fn faults_of_volumes(namespace: Namespace) -> Told {
     let process = ServerProcess::of(&store.pod().await?)?;
     let filler = process.root().join("var/lib/kvs/filler");
     fill(&store, &filler).await?;
-    named_first(&store, "VolumeFull").await?;
+    wait_for_first_finding(&store, "VolumeFull").await?;
     fs::remove_file(&filler).map_err(Failure::io("removing the filler"))?;
 
-    let folder = process.root().join(damage::DATA_FOLDER);
-    damage::flip_a_bit(&folder, b"value <3>")?;
+    let directory = process.root().join(corruption::DATA_DIRECTORY);
+    corruption::flip_a_bit(&directory, b"value <3>")?;
     process.kill()?;
-    named_first(&store, "LogCorrupted").await?;
+    wait_for_first_finding(&store, "LogCorrupted").await?;
     let logs = plugin(&store, "logs", &["orders"]).succeed().await?;
     assert!(logs.contains("==> orders-0") && !logs.contains(TOKEN), "{logs}");
     report_without_secrets(&store).await?;
@@ -89,9 +90,9 @@ pub(super) async fn faults_of_volumes(namespace: Namespace) -> Told {
 }
 
 /// The report of a store with a token must not contain the token in any file.
-async fn report_without_secrets(store: &Store) -> Told {
-    let folder = tempfile::tempdir().map_err(Failure::io("creating a directory"))?;
-    let to = folder.path().join("report");
+async fn report_without_secrets(store: &Store) -> TestResult {
+    let directory = tempfile::tempdir().map_err(Failure::io("creating a directory"))?;
+    let to = directory.path().join("report");
     plugin(store, "report", &["orders", "--to", &to.display().to_string()]).succeed().await?;
     let mut names = Vec::new();
     for entry in fs::read_dir(&to).map_err(Failure::io("reading the report"))?.flatten() {
@@ -109,34 +110,34 @@ async fn report_without_secrets(store: &Store) -> Told {
 }
 
 /// Fills a store's volume: first the free space, then the preallocated segments.
-pub(super) async fn fill(store: &Store, filler: &std::path::Path) -> Told {
+pub(super) async fn fill(store: &Store, filler: &std::path::Path) -> TestResult {
     let mut file = fs::File::create(filler).map_err(Failure::io("creating the filler file"))?;
     let block = vec![0x5a; 1024 * 1024];
     while file.write_all(&block).is_ok() {}
     // A few blocks may still be free, so fill them in small steps.
     while file.write_all(&block[..512]).is_ok() {}
     let value = "x".repeat(VALUE_BYTES);
-    for number in 0..MOST_VALUES {
+    for number in 0..MAX_VALUES {
         let set = store.client(["--timeout", "5", "set", &format!("filler/{number}"), "-"]).input(value.clone());
         // On a busy machine, a set may also fail for other reasons.
         if set.run().await?.stderr.contains("no_space") {
             return Ok(());
         }
     }
-    Err(Failure::Unexpected(format!("a full volume accepted {MOST_VALUES} values")))
+    Err(Failure::Unexpected(format!("a full volume accepted {MAX_VALUES} values")))
 }
 
 /// Waits until the doctor reports this cause first, within the documented time and with a command to type.
-pub(super) async fn named_first(store: &Store, cause: &str) -> Told {
+pub(super) async fn wait_for_first_finding(store: &Store, cause: &str) -> TestResult {
     until(format!("the doctor reports for {} the cause {cause}", store.name), READY_LIMIT, async || {
         let begin = Instant::now();
-        let said = doctor(store).await?;
+        let report = doctor(store).await?;
         let took = begin.elapsed();
-        let first = &said["findings"][0];
+        let first = &report["findings"][0];
         // An administrator has all permissions, so the doctor must skip no check. It skips some while a server is
         // starting or stopping.
-        if first["cause"] != cause || said["notLookedAt"] != json!([]) {
-            return Err(NotYet(said.to_string()));
+        if first["cause"] != cause || report["notLookedAt"] != json!([]) {
+            return Err(NotYet(report.to_string()));
         }
         if took > PROMISED_LIMIT {
             return Err(NotYet(format!("the doctor took {took:?}")));
@@ -151,13 +152,13 @@ pub(super) async fn named_first(store: &Store, cause: &str) -> Told {
 /// The doctor's result as JSON.
 async fn doctor(store: &Store) -> Result<Value, Failure> {
     let output = plugin(store, "doctor", &[&store.name, "--output", "json"]).run().await?;
-    let said = serde_json::from_str::<Value>(&output.stdout);
-    let said = said.map_err(|_| {
+    let report = serde_json::from_str::<Value>(&output.stdout);
+    let report = report.map_err(|_| {
         Failure::Unexpected(format!("the doctor's output is not JSON: {}{}", output.stdout, output.stderr))
     })?;
-    let expected = if said["ok"] == true { 0 } else { 8 };
-    assert_eq!(output.status.code(), Some(expected), "{said}");
-    Ok(said)
+    let expected = if report["ok"] == true { 0 } else { 8 };
+    assert_eq!(output.status.code(), Some(expected), "{report}");
+    Ok(report)
 }
 
 /// A command of `kubectl kvs`.
@@ -181,7 +182,7 @@ fn expired_certificate(namespace: &str) -> Result<(String, String), Failure> {
 
 /// Faults that only the doctor can detect: the operator is not running, a new store is not managed, and the CRD lacks a
 /// field. At the end everything is restored.
-pub(super) async fn faults_without_an_operator(namespace: Namespace) -> Told {
+pub(super) async fn reports_operator_faults(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     store.apply("{}").await?;
     store.ready().await?;
@@ -192,26 +193,26 @@ pub(super) async fn faults_without_an_operator(namespace: Namespace) -> Told {
     };
     let deployment = format!("deployment/{}", kvs_e2e::cluster::OPERATOR_RELEASE);
     operator(&["scale", &deployment, "--replicas=0"]).succeed().await?;
-    let definition = kvs_e2e::cluster::DEFINITION;
-    let whole = operator(&["get", "customresourcedefinition", definition, "--output", "json"]).succeed().await?;
-    let patch = |what: &Value| {
-        operator(&["patch", "customresourcedefinition", definition, "--type=json", "--patch", &what.to_string()])
+    let crd = kvs_e2e::cluster::CRD_NAME;
+    let original = operator(&["get", "customresourcedefinition", crd, "--output", "json"]).succeed().await?;
+    let patch = |operations: &Value| {
+        operator(&["patch", "customresourcedefinition", crd, "--type=json", "--patch", &operations.to_string()])
     };
     let path = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/monitoring";
 
     let outcome = async {
-        named_first(&store, "OperatorDown").await?;
+        wait_for_first_finding(&store, "OperatorDown").await?;
         let orphan = namespace.store("orphan");
         orphan.apply("{}").await?;
-        named_first(&orphan, "OperatorDown").await?;
+        wait_for_first_finding(&orphan, "OperatorDown").await?;
 
         patch(&json!([{"op": "remove", "path": path}])).succeed().await?;
-        named_first(&orphan, "DefinitionTooOld").await
+        wait_for_first_finding(&orphan, "DefinitionTooOld").await
     }
     .await;
-    let definition: Value =
-        serde_json::from_str(&whole).map_err(|error| Failure::Unexpected(format!("the CRD is not JSON: {error}")))?;
-    let field = definition.pointer(path).cloned().unwrap_or_default();
+    let crd: Value = serde_json::from_str(&original)
+        .map_err(|error| Failure::Unexpected(format!("the CRD is not JSON: {error}")))?;
+    let field = crd.pointer(path).cloned().unwrap_or_default();
     patch(&json!([{"op": "add", "path": path, "value": field}])).succeed().await?;
     operator(&["scale", &deployment, "--replicas=2"]).succeed().await?;
     operator(&["rollout", "status", &deployment, "--timeout=90s"]).succeed().await?;

@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use kube::ResourceExt as _;
 use kvs_e2e::forward::KvsClient;
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::server_process::ServerProcess;
 use kvs_e2e::store::{READY_LIMIT, Store, is_ready};
 use kvs_e2e::unicode::{self, Character};
@@ -26,20 +26,20 @@ const END_AFTER_LINES: usize = 33_000;
 /// The number of lines that are written to the import at once.
 const LINES_AT_ONCE: usize = 500;
 /// The time limit for a response, because a stream to a dead pod may stay silent.
-const ANSWER_LIMIT: Duration = Duration::from_secs(5);
+const RESPONSE_LIMIT: Duration = Duration::from_secs(5);
 /// The number of keys of a writer. It then overwrites them, so that the volume does not fill up on a slow cluster.
-const KEYS_OF_A_WRITER: u32 = 4_000;
+const KEYS_PER_WRITER: u32 = 4_000;
 /// The number of pipelined requests when everything is read back.
 const PIPELINE: usize = 1_000;
 
 /// The progress of all tasks, which share one thread.
 #[derive(Default)]
-struct Stage {
+struct Progress {
     lines_written: Cell<usize>,
     killed: Cell<bool>,
     deleted: Cell<bool>,
     imported: Cell<bool>,
-    over: Cell<bool>,
+    finished: Cell<bool>,
     acknowledged: Cell<u64>,
     interrupted: Cell<u64>,
 }
@@ -49,18 +49,18 @@ type Acknowledged = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// 35,000 names are imported while other clients write. During the import, the server is killed with SIGKILL, which an
 /// event reports, and later its pod is deleted. Then every acknowledged key must still have its value.
-pub(super) async fn acknowledged_keys_survive(namespace: Namespace) -> Told {
+pub(super) async fn acknowledged_keys_survive(namespace: Namespace) -> TestResult {
     let characters = unicode::characters()?;
     let store = namespace.store("names");
     store.apply("{engine: kvs, threadPool: {strategy: sharedQueue}, storage: {size: 128Mi}}").await?;
     store.ready().await?;
 
-    let stage = Stage::default();
+    let progress = Progress::default();
     let ((), (), first, second) = try_join!(
-        import(&store, &characters, &stage),
-        misfortune(&store, &stage),
-        write(&store, "first", &stage),
-        write(&store, "second", &stage),
+        import(&store, &characters, &progress),
+        inject_faults(&store, &progress),
+        write(&store, "first", &progress),
+        write(&store, "second", &progress),
     )?;
     let names =
         characters.into_iter().map(|character| (character.code_point.into_bytes(), character.name.into_bytes()));
@@ -69,12 +69,12 @@ pub(super) async fn acknowledged_keys_survive(namespace: Namespace) -> Told {
 }
 
 /// The faults during the writes.
-async fn misfortune(store: &Store, stage: &Stage) -> Told {
-    reached("the import is in its first third", || stage.lines_written.get() >= KILL_AFTER_LINES).await?;
-    reached("a write is acknowledged", || stage.acknowledged.get() > 0).await?;
+async fn inject_faults(store: &Store, progress: &Progress) -> TestResult {
+    wait_until("the import is in its first third", || progress.lines_written.get() >= KILL_AFTER_LINES).await?;
+    wait_until("a write is acknowledged", || progress.acknowledged.get() > 0).await?;
     let before = store.pod().await?;
     ServerProcess::of(&before)?.kill()?;
-    stage.killed.set(true);
+    progress.killed.set(true);
     let restarted = until("the kubelet restarts the server", READY_LIMIT, async || {
         let pod = store.pod().await?;
         match server(&pod) {
@@ -87,24 +87,24 @@ async fn misfortune(store: &Store, stage: &Stage) -> Told {
     assert_eq!(end.map(|end| end.exit_code), Some(137), "the server was killed by SIGKILL");
     assert_eq!(restarted.uid(), before.uid());
 
-    reached("the import is in its last third", || stage.lines_written.get() >= DELETE_AFTER_LINES).await?;
-    goes_on(stage).await?;
+    wait_until("the import is in its last third", || progress.lines_written.get() >= DELETE_AFTER_LINES).await?;
+    wait_for_more_acknowledgements(progress).await?;
     store.namespace.kubectl(["delete", "pod", &store.pod_name(), "--wait=false"]).succeed().await?;
-    stage.deleted.set(true);
-    store.other_pod(&before.uid().unwrap_or_default()).await?;
-    reached("the import is done", || stage.imported.get()).await?;
-    goes_on(stage).await?;
-    stage.over.set(true);
+    progress.deleted.set(true);
+    store.replacement_pod(&before.uid().unwrap_or_default()).await?;
+    wait_until("the import is done", || progress.imported.get()).await?;
+    wait_for_more_acknowledgements(progress).await?;
+    progress.finished.set(true);
     Ok(())
 }
 
 /// Waits until the writers have received further acknowledgements.
-async fn goes_on(stage: &Stage) -> Told {
-    let before = stage.acknowledged.get();
-    reached("more writes are acknowledged", || stage.acknowledged.get() > before + 20).await
+async fn wait_for_more_acknowledgements(progress: &Progress) -> TestResult {
+    let before = progress.acknowledged.get();
+    wait_until("more writes are acknowledged", || progress.acknowledged.get() > before + 20).await
 }
 
-async fn reached(what: &str, condition: impl Fn() -> bool) -> Told {
+async fn wait_until(what: &str, condition: impl Fn() -> bool) -> TestResult {
     until(
         what,
         READY_LIMIT,
@@ -118,17 +118,17 @@ fn server(pod: &Pod) -> Option<&ContainerStatus> {
 }
 
 /// Runs `kvs-client import` with all characters through a pipe. The import must survive both faults by itself.
-async fn import(store: &Store, characters: &[Character], stage: &Stage) -> Told {
+async fn import(store: &Store, characters: &[Character], progress: &Progress) -> TestResult {
     let program = store.client(["--timeout", "120", "import", "-"]).limit(READY_LIMIT * 2);
     let mut program = program.start()?;
     let mut pipe = program.input.take().ok_or_else(|| Failure::Unexpected("the import has no input".into()))?;
     for lines in characters.chunks(LINES_AT_ONCE) {
-        let written = stage.lines_written.get();
+        let written = progress.lines_written.get();
         if written >= DELETE_AFTER_LINES {
-            reached("the server was killed", || stage.killed.get()).await?;
+            wait_until("the server was killed", || progress.killed.get()).await?;
         }
         if written >= END_AFTER_LINES {
-            reached("the pod was deleted", || stage.deleted.get()).await?;
+            wait_until("the pod was deleted", || progress.deleted.get()).await?;
         }
         let text: String = lines.iter().map(Character::json_line).collect();
         if let Err(error) = pipe.write_all(text.as_bytes()).await {
@@ -136,23 +136,23 @@ async fn import(store: &Store, characters: &[Character], stage: &Stage) -> Told 
             program.finish().await?;
             return Err(Failure::io("writing to the import")(error));
         }
-        stage.lines_written.set(written + lines.len());
+        progress.lines_written.set(written + lines.len());
     }
     drop(pipe);
-    let said = program.finish().await?;
-    assert!(said.contains(&format!("imported {} keys", characters.len())), "{said}");
-    stage.imported.set(true);
+    let output = program.finish().await?;
+    assert!(output.contains(&format!("imported {} keys", characters.len())), "{output}");
+    progress.imported.set(true);
     Ok(())
 }
 
 /// Sets one key after the other until the end of the test, and retries each until it is acknowledged. Returns the
 /// acknowledged values.
-async fn write(store: &Store, writer: &str, stage: &Stage) -> Result<Acknowledged, Failure> {
+async fn write(store: &Store, writer: &str, progress: &Progress) -> Result<Acknowledged, Failure> {
     let mut acknowledged = Acknowledged::new();
     let mut connection = None;
     let mut number = 0_u32;
-    while !stage.over.get() {
-        let key = format!("{writer}/{}", number % KEYS_OF_A_WRITER).into_bytes();
+    while !progress.finished.get() {
+        let key = format!("{writer}/{}", number % KEYS_PER_WRITER).into_bytes();
         // Binary values that differ each time.
         let value: Vec<u8> = number.to_be_bytes().into_iter().chain(0..=255).collect();
         until(format!("key {number} of the {writer} writer is acknowledged"), READY_LIMIT, async || {
@@ -160,17 +160,17 @@ async fn write(store: &Store, writer: &str, stage: &Stage) -> Result<Acknowledge
                 Some(client) => client,
                 None => connection.insert(store.connect().await?),
             };
-            let answer = timeout(ANSWER_LIMIT, client.set(key.clone(), value.clone())).await;
-            if let Some(cause) = cause_of(answer) {
+            let response = timeout(RESPONSE_LIMIT, client.set(key.clone(), value.clone())).await;
+            if let Some(cause) = cause_of(response) {
                 connection = None;
-                stage.interrupted.set(stage.interrupted.get() + 1);
+                progress.interrupted.set(progress.interrupted.get() + 1);
                 return Err(NotYet(cause));
             }
             Ok(())
         })
         .await?;
         acknowledged.insert(key, value);
-        stage.acknowledged.set(stage.acknowledged.get() + 1);
+        progress.acknowledged.set(progress.acknowledged.get() + 1);
         number += 1;
         // Leave CPU time for the processes that must restart.
         sleep(Duration::from_millis(1)).await;
@@ -179,8 +179,8 @@ async fn write(store: &Store, writer: &str, stage: &Stage) -> Result<Acknowledge
 }
 
 /// The reason why a request was not acknowledged.
-fn cause_of(answer: Result<Result<(), ClientError>, tokio::time::error::Elapsed>) -> Option<String> {
-    match answer {
+fn cause_of(response: Result<Result<(), ClientError>, tokio::time::error::Elapsed>) -> Option<String> {
+    match response {
         Ok(Ok(())) => None,
         Ok(Err(error)) => Some(error.to_string()),
         Err(_elapsed) => Some("no response".to_owned()),
@@ -188,17 +188,21 @@ fn cause_of(answer: Result<Result<(), ClientError>, tokio::time::error::Elapsed>
 }
 
 /// Checks that every key has its value, and that there are no other keys.
-async fn read_back(store: &Store, expected: &Acknowledged) -> Told {
+async fn read_back(store: &Store, expected: &Acknowledged) -> TestResult {
     let mut client: KvsClient = store.connect().await?;
     let pairs: Vec<(&Vec<u8>, &Vec<u8>)> = expected.iter().collect();
     for pairs in pairs.chunks(PIPELINE) {
         let gets: Vec<Request> = pairs.iter().map(|(key, _)| Verb::Get { key: (*key).clone() }.into()).collect();
-        let answers = timeout(READY_LIMIT, client.pipeline(&gets)).await;
-        let answers = answers.map_err(|_elapsed| Failure::Unexpected("no response when reading back".into()))?;
-        let answers = answers.map_err(|error| Failure::Unexpected(format!("reading back: {error}")))?;
-        for ((key, value), answer) in pairs.iter().zip(answers) {
+        let responses = timeout(READY_LIMIT, client.pipeline(&gets)).await;
+        let responses = responses.map_err(|_elapsed| Failure::Unexpected("no response when reading back".into()))?;
+        let responses = responses.map_err(|error| Failure::Unexpected(format!("reading back: {error}")))?;
+        for ((key, value), response) in pairs.iter().zip(responses) {
             let key = String::from_utf8_lossy(key);
-            assert_eq!(answer.body, Ok(Answer::Bytes((*value).clone())), "{key} does not have its acknowledged value");
+            assert_eq!(
+                response.body,
+                Ok(Answer::Bytes((*value).clone())),
+                "{key} does not have its acknowledged value"
+            );
         }
     }
     let keys = store.server_status().await?["keys"].as_u64();

@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use futures::try_join;
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::server_process::ServerProcess;
 use kvs_e2e::store::{READY_LIMIT, Store, condition};
 use kvs_e2e::{Failure, NotYet, until};
@@ -12,12 +12,12 @@ use serde_json::{Value, json};
 
 use super::access::{SECURED, certificate, decode, secret};
 use super::doctor::plugin;
-use super::mishaps::is_told;
+use super::incidents::wait_until_degraded;
 
 /// A store with a token and TLS is scaled to three members. Then its leader is killed, all its pods are replaced, a
 /// volume is deleted, and it is scaled back to one member. No write fails meanwhile, and every acknowledged key exists
 /// at the end.
-pub(super) async fn members_come_and_go(namespace: Namespace) -> Told {
+pub(super) async fn scales_without_failed_writes(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     secret(&namespace, "orders-token", &[("token", "token-of-this-story")]).await?;
     certificate(&namespace, "orders").await?;
@@ -28,10 +28,10 @@ pub(super) async fn members_come_and_go(namespace: Namespace) -> Told {
     apply("{replicas: 3, ").await?;
     store.ready().await?;
 
-    let is_over = Cell::new(false);
+    let is_finished = Cell::new(false);
     let writes = async {
         let mut written = 0_u32;
-        while !is_over.get() {
+        while !is_finished.get() {
             store.set(&format!("new/{written}"), "value").await?;
             written += 1;
         }
@@ -44,7 +44,7 @@ pub(super) async fn members_come_and_go(namespace: Namespace) -> Told {
         lose_volume(&store).await?;
         apply("{threadPool: {strategy: rayon}, ").await?;
         store.ready().await?;
-        is_over.set(true);
+        is_finished.set(true);
         Ok(())
     };
     let (written, ()) = try_join!(writes, changes)?;
@@ -57,10 +57,10 @@ pub(super) async fn members_come_and_go(namespace: Namespace) -> Told {
 }
 
 /// A store has five members, is hibernated, and resumes with three.
-pub(super) async fn hibernates_between_scales(namespace: Namespace) -> Told {
+pub(super) async fn hibernates_between_scales(namespace: Namespace) -> TestResult {
     let store = with_three_members(&namespace).await?;
     namespace.kubectl(["scale", "kvsstore/orders", "--replicas=5"]).succeed().await?;
-    has_voters(&store, 5).await?;
+    wait_for_voters(&store, 5).await?;
     store.apply("{replicas: 3, desiredState: Hibernated}").await?;
     until("the store is hibernated", READY_LIMIT, async || {
         let ready = condition(&store.read().await?, "Ready");
@@ -68,21 +68,21 @@ pub(super) async fn hibernates_between_scales(namespace: Namespace) -> Told {
     })
     .await?;
     store.apply("{replicas: 3}").await?;
-    has_voters(&store, 3).await?;
+    wait_for_voters(&store, 3).await?;
     assert_eq!(store.get("order").await?, "kept");
     Ok(())
 }
 
 /// Rotates the members' secret and expands their volumes, as the documents describe it. No write fails meanwhile.
-pub(super) async fn rotates_and_grows(namespace: Namespace) -> Told {
+pub(super) async fn rotates_secrets_and_expands(namespace: Namespace) -> TestResult {
     let store = with_three_members(&namespace).await?;
     let name = namespace.kubectl(["get", "secret", "--output=name"]).succeed().await?.trim().to_owned();
     let old = decode(&namespace.kubectl(["get", &name, "--output=jsonpath={.data.key}"]).succeed().await?)?;
     let (old, new) = (String::from_utf8_lossy(&old), "another secret of the members of this story");
     store.apply("{replicas: 3, storage: {size: 96Mi}}").await?;
-    let is_over = Cell::new(false);
+    let is_finished = Cell::new(false);
     let writes = async {
-        while !is_over.get() {
+        while !is_finished.get() {
             store.set("order", "new").await?;
         }
         Ok::<_, Failure>(())
@@ -100,9 +100,9 @@ pub(super) async fn rotates_and_grows(namespace: Namespace) -> Told {
                 if uid == before { Err(NotYet(uid)) } else { Ok(()) }
             })
             .await?;
-            has_voters(&store, 3).await?;
+            wait_for_voters(&store, 3).await?;
         }
-        is_over.set(true);
+        is_finished.set(true);
         Ok(())
     };
     try_join!(writes, changes)?;
@@ -112,11 +112,11 @@ pub(super) async fn rotates_and_grows(namespace: Namespace) -> Told {
 }
 
 /// After the loss of all volumes, the store reports the loss instead of serving without data.
-pub(super) async fn loses_all_volumes(namespace: Namespace) -> Told {
+pub(super) async fn loses_all_volumes(namespace: Namespace) -> TestResult {
     let store = with_three_members(&namespace).await?;
     namespace.kubectl(["delete", "pvc", "--all", "--wait=false"]).succeed().await?;
     namespace.kubectl(["delete", "pod", "--all"]).succeed().await?;
-    let message = is_told(&store, "ServerFailed").await?;
+    let message = wait_until_degraded(&store, "ServerFailed").await?;
     assert!(message.contains("lost their data"), "{message}");
     store.client(["--timeout", "3", "get", "order"]).fail().await.map(drop)
 }
@@ -124,13 +124,13 @@ pub(super) async fn loses_all_volumes(namespace: Namespace) -> Told {
 async fn with_three_members(namespace: &Namespace) -> Result<Store, Failure> {
     let store = namespace.store("orders");
     store.apply("{replicas: 3}").await?;
-    has_voters(&store, 3).await?;
+    wait_for_voters(&store, 3).await?;
     store.set("order", "kept").await?;
     Ok(store)
 }
 
 /// Waits until the store is ready with this number of members, and all of them vote.
-async fn has_voters(store: &Store, count: usize) -> Told {
+async fn wait_for_voters(store: &Store, count: usize) -> TestResult {
     until(format!("{count} members vote"), 2 * READY_LIMIT, async || {
         store.ready().await?;
         let members = members(store).await?;
@@ -156,7 +156,7 @@ pub(super) async fn first(store: &Store, role: &str) -> Result<String, Failure> 
 }
 
 /// Kills the leader's server with SIGKILL, and waits until another member is the leader.
-async fn lose_leader(store: &Store) -> Told {
+async fn lose_leader(store: &Store) -> TestResult {
     let leader = first(store, "Leader").await?;
     let pod = store.pods().get(&leader).await.map_err(Failure::kubernetes("reading the leader's pod"))?;
     ServerProcess::of(&pod)?.kill()?;
@@ -169,20 +169,20 @@ async fn lose_leader(store: &Store) -> Told {
 }
 
 /// Deletes a follower's volume, and waits until the member has all data again.
-async fn lose_volume(store: &Store) -> Told {
+async fn lose_volume(store: &Store) -> TestResult {
     let follower = first(store, "Follower").await?;
-    let claim = format!("data-{follower}");
-    let claim_uid = ["get", "pvc", &claim, "--output=jsonpath={.metadata.uid}"];
-    let before = store.namespace.kubectl(claim_uid).succeed().await?;
-    store.namespace.kubectl(["delete", "pvc", &claim, "--wait=false"]).succeed().await?;
+    let pvc = format!("data-{follower}");
+    let pvc_uid = ["get", "pvc", &pvc, "--output=jsonpath={.metadata.uid}"];
+    let before = store.namespace.kubectl(pvc_uid).succeed().await?;
+    store.namespace.kubectl(["delete", "pvc", &pvc, "--wait=false"]).succeed().await?;
     store.namespace.kubectl(["delete", "pod", &follower]).succeed().await?;
     until("the member has a new volume and its data", READY_LIMIT, async || {
-        let claim = store.namespace.kubectl(claim_uid).run().await?.stdout;
+        let pvc = store.namespace.kubectl(pvc_uid).run().await?.stdout;
         let members = members(store).await?;
         let is_back = members.iter().any(|member| {
             member["name"] == follower.as_str() && member["ready"] == true && member["role"] == "Follower"
         });
-        if is_back && !claim.is_empty() && claim != before { Ok(()) } else { Err(NotYet(format!("{members:?}"))) }
+        if is_back && !pvc.is_empty() && pvc != before { Ok(()) } else { Err(NotYet(format!("{members:?}"))) }
     })
     .await
 }

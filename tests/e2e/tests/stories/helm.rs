@@ -7,41 +7,41 @@ use std::time::Duration;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{Api, ResourceExt as _};
-use kvs_e2e::cluster::{DEFINITION, Helm, OPERATOR_NAMESPACE, OPERATOR_RELEASE, chart};
+use kvs_e2e::cluster::{CRD_NAME, Helm, OPERATOR_NAMESPACE, OPERATOR_RELEASE, chart};
 use kvs_e2e::namespace::Namespace;
 use kvs_e2e::process::Program;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::Store;
 use kvs_e2e::{Failure, repository};
 
-use crate::mishaps::is_told;
+use crate::incidents::wait_until_degraded;
 
 /// The time limit of a Helm command, which waits for the operator's pods.
 const HELM_LIMIT: Duration = Duration::from_secs(170);
 /// The time limit for deleting the CRDs with all stores.
-const GONE_LIMIT: Duration = Duration::from_secs(120);
+const DELETION_LIMIT: Duration = Duration::from_secs(120);
 /// The chart before the upgrade.
 const PREVIOUS: &str = "tests/fixtures/previous/kvs-operator-0.1.0.tgz";
 /// Fields of the spec that the previous CRD does not have.
 const NEW_FIELDS: [&str; 3] = ["tls", "auth", "podTemplate"];
 
 /// With Helm 3.
-pub(super) async fn generation_three(namespace: Namespace) -> Told {
+pub(super) async fn with_helm_3(namespace: Namespace) -> TestResult {
     upgraded_rolled_back_and_taken_over(&namespace, Helm::Three).await
 }
 
 /// With Helm 4.
-pub(super) async fn generation_four(namespace: Namespace) -> Told {
+pub(super) async fn with_helm_4(namespace: Namespace) -> TestResult {
     upgraded_rolled_back_and_taken_over(&namespace, Helm::Four).await
 }
 
 /// Upgrades the previous chart to this one, which changes the CRDs, rolls it back and upgrades it again. Then
 /// uninstalls it, which keeps the CRDs, the store, its pod and its volume. Finally installs it over the remaining CRDs,
 /// and over CRDs that kubectl applied.
-async fn upgraded_rolled_back_and_taken_over(namespace: &Namespace, generation: Helm) -> Told {
+async fn upgraded_rolled_back_and_taken_over(namespace: &Namespace, helm_version: Helm) -> TestResult {
     let cluster = &namespace.cluster;
-    let helm = |arguments: &[&str]| cluster.helm(generation, OPERATOR_NAMESPACE).args(arguments).limit(HELM_LIMIT);
-    start_afresh(namespace, generation).await?;
+    let helm = |arguments: &[&str]| cluster.helm(helm_version, OPERATOR_NAMESPACE).args(arguments).limit(HELM_LIMIT);
+    uninstall_operator_and_crds(namespace, helm_version).await?;
 
     // The previous operator is not built here, because tests/faults runs it. So this release uses an image that does
     // not exist.
@@ -60,83 +60,83 @@ async fn upgraded_rolled_back_and_taken_over(namespace: &Namespace, generation: 
 
     helm(&["rollback", OPERATOR_RELEASE, "1"]).succeed().await?;
     assert_eq!(new_fields(namespace).await?, [false; 3], "a rollback restores the previous CRD");
-    is_untouched(&store, pod.as_deref()).await?;
+    check_untouched(&store, pod.as_deref()).await?;
     // Don't use another rollback: the previous chart does not contain all CRDs, so no release keeps the new ones, and
     // Helm 3 can't adopt them in a rollback.
     upgrade(helm(&["upgrade", OPERATOR_RELEASE])).await?;
     assert_eq!(new_fields(namespace).await?, [true; 3], "a second upgrade updates the CRD again");
     store.ready().await?;
-    is_untouched(&store, pod.as_deref()).await?;
+    check_untouched(&store, pod.as_deref()).await?;
 
     // A new default image restarts no pod, and is used from the next restart on. If that image can't be pulled, a
     // corrected default replaces it at once.
     upgrade(helm(&["upgrade", OPERATOR_RELEASE, "--set=serverImage.tag=none"])).await?;
-    is_untouched(&store, pod.as_deref()).await?;
+    check_untouched(&store, pod.as_deref()).await?;
     namespace.kubectl(["rollout", "restart", "statefulset/orders"]).succeed().await?;
-    is_told(&store, "ImagePullFailed").await?;
+    wait_until_degraded(&store, "ImagePullFailed").await?;
     upgrade(helm(&["upgrade", OPERATOR_RELEASE])).await?;
     store.ready().await?;
     let pod = store.pod().await?.uid();
 
     let uninstall = || helm(&["uninstall", OPERATOR_RELEASE, "--wait", "--timeout=120s"]);
     uninstall().succeed().await?;
-    is_untouched(&store, pod.as_deref()).await?;
+    check_untouched(&store, pod.as_deref()).await?;
     // The next installation adopts the remaining CRDs without any flag. This needs no pods.
-    let plainly = helm(&["install", OPERATOR_RELEASE, "--set=replicas=0"]).args([chart("kvs-operator")]);
-    plainly.succeed().await?;
+    let reinstall = helm(&["install", OPERATOR_RELEASE, "--set=replicas=0"]).args([chart("kvs-operator")]);
+    reinstall.succeed().await?;
     uninstall().succeed().await?;
-    is_untouched(&store, pod.as_deref()).await?;
+    check_untouched(&store, pod.as_deref()).await?;
 
     // Remove Helm's metadata from the CRDs, as if kubectl had created them.
     let kubectl = || cluster.kubectl("default");
-    kubectl().args(["annotate", "crd"]).args(OURS).args(OWNER_ANNOTATIONS).succeed().await?;
-    kubectl().args(["label", "crd"]).args(OURS).args(["app.kubernetes.io/managed-by-"]).succeed().await?;
+    kubectl().args(["annotate", "crd"]).args(CRD_SELECTOR).args(OWNER_ANNOTATIONS).succeed().await?;
+    kubectl().args(["label", "crd"]).args(CRD_SELECTOR).args(["app.kubernetes.io/managed-by-"]).succeed().await?;
     let crds = repository().join("deploy/crds.yaml");
     let apply = kubectl().args(["apply", "--server-side", "--force-conflicts", "--filename"]);
     apply.args([&crds]).succeed().await?;
     let refused = helm(&["install", OPERATOR_RELEASE]).args([chart("kvs-operator")]).fail().await?;
     assert!(refused.stderr.contains("invalid ownership metadata"), "{}", refused.stderr);
-    let conflicts = if generation == Helm::Four { "--force-conflicts" } else { "--take-ownership" };
+    let conflicts = if helm_version == Helm::Four { "--force-conflicts" } else { "--take-ownership" };
     let install = helm(&["install", OPERATOR_RELEASE]).args([chart("kvs-operator")]);
     install.args(["--take-ownership", conflicts, "--wait", "--timeout=150s"]).succeed().await?;
     store.ready().await?;
-    is_untouched(&store, pod.as_deref()).await?;
+    check_untouched(&store, pod.as_deref()).await?;
 
     // The new operator manages the store and adopts its objects.
     store.apply("{threadPool: {strategy: rayon}}").await?;
-    store.other_pod(pod.as_deref().unwrap_or_default()).await?;
+    store.replacement_pod(pod.as_deref().unwrap_or_default()).await?;
     store.ready().await?;
     assert_eq!(store.get("order/1").await?, "kept");
     Ok(())
 }
 
 /// Selects our CRDs.
-const OURS: [&str; 2] = ["--selector", "app.kubernetes.io/part-of=aryavarth-kvs"];
+const CRD_SELECTOR: [&str; 2] = ["--selector", "app.kubernetes.io/part-of=aryavarth-kvs"];
 /// The annotations by which Helm identifies its objects.
 const OWNER_ANNOTATIONS: [&str; 3] =
     ["meta.helm.sh/release-name-", "meta.helm.sh/release-namespace-", "helm.sh/resource-policy-"];
 
 /// Upgrades to this chart and waits for the operator.
-async fn upgrade(helm: Program) -> Told {
+async fn upgrade(helm: Program) -> TestResult {
     // The previous release's values contain an image that does not exist.
     helm.args([chart("kvs-operator")]).args(["--reset-values", "--wait", "--timeout=150s"]).succeed().await.map(drop)
 }
 
 /// Deletes the operator and the CRDs, with all stores.
-pub(super) async fn start_afresh(namespace: &Namespace, generation: Helm) -> Told {
+pub(super) async fn uninstall_operator_and_crds(namespace: &Namespace, helm_version: Helm) -> TestResult {
     let cluster = &namespace.cluster;
-    let helm = cluster.helm(generation, OPERATOR_NAMESPACE).limit(HELM_LIMIT);
+    let helm = cluster.helm(helm_version, OPERATOR_NAMESPACE).limit(HELM_LIMIT);
     helm.args(["uninstall", OPERATOR_RELEASE, "--ignore-not-found", "--wait", "--timeout=120s"]).succeed().await?;
     // Waits until the CRDs, and so all stores, are deleted.
-    let delete = cluster.kubectl("default").args(["delete", "crd", "--ignore-not-found"]).args(OURS);
-    delete.limit(GONE_LIMIT).succeed().await.map(drop)
+    let delete = cluster.kubectl("default").args(["delete", "crd", "--ignore-not-found"]).args(CRD_SELECTOR);
+    delete.limit(DELETION_LIMIT).succeed().await.map(drop)
 }
 
 /// Which of the new fields the installed CRD has.
 async fn new_fields(namespace: &Namespace) -> Result<[bool; 3], Failure> {
-    let definitions = Api::<CustomResourceDefinition>::all(namespace.cluster.client.clone());
-    let definition = definitions.get(DEFINITION).await.map_err(Failure::kubernetes("reading the CRD"))?;
-    let schema = definition.spec.versions.first().and_then(|version| version.schema.clone());
+    let crds = Api::<CustomResourceDefinition>::all(namespace.cluster.client.clone());
+    let crd = crds.get(CRD_NAME).await.map_err(Failure::kubernetes("reading the CRD"))?;
+    let schema = crd.spec.versions.first().and_then(|version| version.schema.clone());
     let properties = schema.and_then(|schema| schema.open_api_v3_schema).and_then(|schema| schema.properties);
     let spec = properties.and_then(|mut properties| properties.remove("spec")).and_then(|spec| spec.properties);
     let fields = spec.ok_or_else(|| Failure::Unexpected("the CRD has no spec".into()))?;
@@ -144,13 +144,13 @@ async fn new_fields(namespace: &Namespace) -> Result<[bool; 3], Failure> {
 }
 
 /// Checks that the store's pod was neither replaced nor restarted, and that its data and PVC still exist.
-async fn is_untouched(store: &Store, uid: Option<&str>) -> Told {
+async fn check_untouched(store: &Store, uid: Option<&str>) -> TestResult {
     let pod = store.pod().await?;
     assert_eq!(pod.uid().as_deref(), uid, "the pod was replaced");
     let containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
     let restarts: i32 = containers.map(|container| container.restart_count).sum();
     assert_eq!(restarts, 0, "the pod restarted");
-    assert_eq!(store.claim().await?.metadata.deletion_timestamp, None);
+    assert_eq!(store.pvc().await?.metadata.deletion_timestamp, None);
     assert_eq!(store.get("order/1").await?, "kept");
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! Tests a store with three members while its pods are replaced and its nodes are drained or lost. This affects all pods on
-//! a node, so these tests run alone.
+//! Tests a store with three members while its pods are replaced and its nodes are drained or lost. This affects all
+//! pods on a node, so these tests run alone.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use futures::try_join;
 use kvs_e2e::namespace::Namespace;
 use kvs_e2e::process::Background;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::{READY_LIMIT, Store};
 use kvs_e2e::{Failure, NotYet, until};
 
@@ -17,7 +17,7 @@ use super::group::{first, members};
 const TOKEN: &str = "token-of-this-story";
 
 /// A rolling update and a drain of each node fail no operation of kvs-client or of a Redis client behind the Service.
-pub(super) async fn no_request_fails(namespace: Namespace) -> Told {
+pub(super) async fn no_request_fails(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     secret(&namespace, "orders-token", &[("token", TOKEN)]).await?;
     certificate(&namespace, "orders").await?;
@@ -27,10 +27,10 @@ pub(super) async fn no_request_fails(namespace: Namespace) -> Told {
     let nodes = nodes(&store).await?;
     let redis = steady_redis_client(&store, &nodes[0]).await?;
 
-    let is_over = Cell::new(false);
+    let is_finished = Cell::new(false);
     let commands = async {
         let mut count = 0;
-        while !is_over.get() {
+        while !is_finished.get() {
             store.set("order", "new").await?;
             store.client(["rm", "order"]).succeed().await?;
             count += 2;
@@ -43,7 +43,7 @@ pub(super) async fn no_request_fails(namespace: Namespace) -> Told {
         for node in &nodes {
             drain(&store, node).await?;
         }
-        is_over.set(true);
+        is_finished.set(true);
         Ok(())
     };
     let (count, ()) = try_join!(commands, changes)?;
@@ -51,9 +51,9 @@ pub(super) async fn no_request_fails(namespace: Namespace) -> Told {
     Ok(())
 }
 
-/// When the node of the first member is lost, kvs-client uses another member, although Kubernetes still lists the pod as
-/// ready.
-pub(super) async fn node_is_lost(namespace: Namespace) -> Told {
+/// When the node of the first member is lost, kvs-client uses another member, although Kubernetes still lists the pod
+/// as ready.
+pub(super) async fn node_is_lost(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     store.apply("{replicas: 3}").await?;
     store.ready().await?;
@@ -82,28 +82,28 @@ async fn steady_redis_client(store: &Store, node: &str) -> Result<Background, Fa
     let get = async |kind: &str, name: &str, path: &str| {
         store.namespace.kubectl(["get", kind, name, &format!("--output=jsonpath={{{path}}}")]).succeed().await
     };
-    let authority = decode(&get("secret", "orders-tls", r".data.ca\.crt").await?)?;
+    let ca = decode(&get("secret", "orders-tls", r".data.ca\.crt").await?)?;
     let address = get("service", "orders", ".spec.clusterIP").await?;
     let cluster = &store.namespace.cluster;
     let python = cluster.settings.tools.join("clients/python/bin/python3");
     let network = cluster.network_of(node);
     let line =
         format!("exec nsenter --net={network} {} tests/clients/python/steady.py {address} 4000", python.display());
-    let program = cluster.shell(&line).variable("REDISCLI_AUTH", TOKEN).limit(Duration::from_secs(30));
-    program.variable("KVS_CA", String::from_utf8_lossy(&authority).as_ref()).start()
+    let program = cluster.shell(&line).env_var("REDISCLI_AUTH", TOKEN).limit(Duration::from_secs(30));
+    program.env_var("KVS_CA", String::from_utf8_lossy(&ca).as_ref()).start()
 }
 
 /// Evicts the member from a node, and waits until the member is ready again. Its volume can't move to another node.
-async fn drain(store: &Store, node: &str) -> Told {
+async fn drain(store: &Store, node: &str) -> TestResult {
     let selector = "--pod-selector=app.kubernetes.io/instance=orders";
     let drained =
         store.namespace.kubectl(["drain", node, selector, "--timeout=100s"]).limit(READY_LIMIT).succeed().await;
-    let is_noticed = until("the status shows a member that is not ready", READY_LIMIT, async || {
+    let reported = until("the status shows a member that is not ready", READY_LIMIT, async || {
         let members = members(store).await?;
         if members.iter().any(|member| member["ready"] == false) { Ok(()) } else { Err(NotYet(format!("{members:?}"))) }
     })
     .await;
     store.namespace.kubectl(["uncordon", node]).succeed().await?;
-    drained.and(is_noticed)?;
+    drained.and(reported)?;
     store.ready().await.map(drop)
 }

@@ -5,7 +5,7 @@ use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 use kvs_e2e::cluster::{Cluster, OPERATOR_NAMESPACE};
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::{Failure, admin, forward};
 use kvs_protocol::config::ADMIN_PORT;
 
@@ -13,7 +13,7 @@ use kvs_protocol::config::ADMIN_PORT;
 const MAX_SERIES: usize = 600;
 
 /// The metrics of server and operator are well-formed, promtool reports no problems, and the counters are correct.
-pub(super) async fn promtool_agrees(namespace: Namespace) -> Told {
+pub(super) async fn pass_promtool(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     store.apply("{threadPool: {strategy: sharedQueue, size: 2}}").await?;
     store.ready().await?;
@@ -43,9 +43,9 @@ pub(super) async fn promtool_agrees(namespace: Namespace) -> Told {
 }
 
 /// Checks that promtool reports no problems.
-async fn check(cluster: &Cluster, text: &str) -> Told {
+async fn check(cluster: &Cluster, text: &str) -> TestResult {
     let output = cluster.promtool().args(["check", "metrics"]).input(text).run().await?;
-    if output.status.success() && output.stderr.is_empty() { Ok(()) } else { Err(output.surprise()) }
+    if output.status.success() && output.stderr.is_empty() { Ok(()) } else { Err(output.into_failure()) }
 }
 
 /// The metrics of the operator that is the leader.

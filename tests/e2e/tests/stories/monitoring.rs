@@ -18,7 +18,7 @@ use kube::api::{ListParams, Patch, PatchParams};
 use kvs_e2e::cluster::OPERATOR_NAMESPACE;
 use kvs_e2e::namespace::Namespace;
 use kvs_e2e::process::Program;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::Store;
 use kvs_e2e::{Failure, NotYet, repository, until};
 use kvs_monitoring::ask::{self, Asked};
@@ -29,9 +29,9 @@ use serde_json::json;
 use serde_yaml::Value;
 
 /// The time limit until every query has a result, with a margin for a busy machine.
-const ANSWER_LIMIT: Duration = Duration::from_secs(120);
+const RESULT_LIMIT: Duration = Duration::from_secs(120);
 /// The time limit for the responses in one round of requests.
-const TURN_LIMIT: Duration = Duration::from_secs(20);
+const ROUND_LIMIT: Duration = Duration::from_secs(20);
 /// The file from which Prometheus reads the pods.
 const PODS: &str = "pods.json";
 /// The prefix of the labels from service discovery.
@@ -46,7 +46,7 @@ const VALUE_BYTES: usize = 8_192;
 const SETS: usize = 64;
 
 /// Alerts about all stores and backups together, which may be caused by other tests.
-const OF_OTHER_STORIES: [&str; 4] =
+const CLUSTER_WIDE_ALERTS: [&str; 4] =
     ["KvsStoreNotReady", "KvsBackupFailed", "KvsOperatorReconcileErrors", "KvsOperatorStoresFailing"];
 
 /// The number of members. Some queries have a result only for a replicated store.
@@ -54,7 +54,7 @@ const SERVERS: usize = 3;
 
 /// Under load, every query of the dashboards and every series of the alerts has a result, and the targets have the
 /// labels that the alerts need.
-pub(super) async fn every_query_answers(namespace: Namespace) -> Told {
+pub(super) async fn every_query_has_data(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     let pool = "threadPool: {strategy: sharedQueue, size: 2}";
     let disk = "storage: {size: 256Mi}";
@@ -63,29 +63,29 @@ pub(super) async fn every_query_answers(namespace: Namespace) -> Told {
         .await?;
     store.ready().await?;
 
-    let folder = tempfile::tempdir().map_err(Failure::io("creating a directory for Prometheus"))?;
-    let configuration = prepare(&namespace, folder.path())?;
+    let directory = tempfile::tempdir().map_err(Failure::io("creating a directory for Prometheus"))?;
+    let configuration = prepare(&namespace, directory.path())?;
     let pods = [pods(&namespace, &namespace.name).await?, pods(&namespace, OPERATOR_NAMESPACE).await?].concat();
     let text = serde_json::Value::from(pods).to_string();
-    fs::write(folder.path().join(PODS), text).map_err(Failure::io("writing the pods"))?;
-    let path = folder.path().to_owned();
+    fs::write(directory.path().join(PODS), text).map_err(Failure::io("writing the pods"))?;
+    let path = directory.path().to_owned();
     let prometheus = blocking(move || Prometheus::start_with(&path, &configuration)).await?;
     let api = prometheus.api;
 
-    let mut turn = 0;
-    let asked: Asked = until("every query has a result", ANSWER_LIMIT, async || {
-        turn += 1;
-        work(&store, turn).await?;
-        let asked = blocking(move || ask::everything(&api, 1, RANGE)).await?;
-        if asked.silent.is_empty() { Ok(asked) } else { Err(NotYet(format!("\n{}", asked.silent.join("\n")))) }
+    let mut round = 0;
+    let results: Asked = until("every query has a result", RESULT_LIMIT, async || {
+        round += 1;
+        generate_load(&store, round).await?;
+        let results = blocking(move || ask::everything(&api, 1, RANGE)).await?;
+        if results.silent.is_empty() { Ok(results) } else { Err(NotYet(format!("\n{}", results.silent.join("\n")))) }
     })
     .await?;
-    assert!(asked.questions > 100, "{asked:?}");
+    assert!(results.questions > 100, "{results:?}");
 
     // A late scrape briefly removes a target, and may raise an alert.
     let labels = |series: &Series| ["job", "namespace", "kvsstore", "pod"].map(|name| series.label(name).to_owned());
     let server = ["kvs-server", &namespace.name, "orders", &store.pod_name()].map(str::to_owned);
-    until("the servers and both operators are scraped, and nothing else", ANSWER_LIMIT, async || {
+    until("the servers and both operators are scraped, and nothing else", RESULT_LIMIT, async || {
         let found = blocking(move || api.query("up == 1")).await?;
         let targets: Vec<[String; 4]> = found.iter().map(labels).collect();
         let operators = targets.iter().filter(|[job, of, _, _]| job == "kvs-operator" && of == OPERATOR_NAMESPACE);
@@ -93,15 +93,15 @@ pub(super) async fn every_query_answers(namespace: Namespace) -> Told {
         if are_all { Ok(()) } else { Err(NotYet(format!("{targets:?}"))) }
     })
     .await?;
-    until("exactly one operator is the leader", ANSWER_LIMIT, async || {
+    until("exactly one operator is the leader", RESULT_LIMIT, async || {
         let leaders = blocking(move || api.query("sum(kvs_operator_leader)")).await?;
         let is_one = leaders.iter().flat_map(|series| &series.points).any(|(_, value)| *value == 1.0);
         if is_one { Ok(()) } else { Err(NotYet(format!("{leaders:?}"))) }
     })
     .await?;
-    until("no alert fires without a fault", ANSWER_LIMIT, async || {
+    until("no alert fires without a fault", RESULT_LIMIT, async || {
         let mut firing = blocking(move || api.firing()).await?;
-        firing.retain(|alert| !OF_OTHER_STORIES.contains(&alert.label("alertname")));
+        firing.retain(|alert| !CLUSTER_WIDE_ALERTS.contains(&alert.label("alertname")));
         if firing.is_empty() { Ok(()) } else { Err(NotYet(format!("{firing:?}"))) }
     })
     .await
@@ -110,7 +110,7 @@ pub(super) async fn every_query_answers(namespace: Namespace) -> Told {
 /// The time limit of the script that `make up` runs. It waits up to a minute for the first scrape of a server.
 const SCRIPT_LIMIT: Duration = Duration::from_secs(90);
 /// The maximum number of ports to try.
-const MOST_STARTS: u32 = 3;
+const MAX_STARTS: u32 = 3;
 /// Marks a script as called by another program, not by a user.
 const NESTED: (&str, &str) = ("KVS_NESTED", "1");
 
@@ -134,7 +134,7 @@ impl Monitor {
             starts += 1;
             match monitor.call("start").await {
                 Ok(_) => return Ok((monitor, addr)),
-                Err(failure) if starts < MOST_STARTS && failure.to_string().contains("may be taken") => {}
+                Err(failure) if starts < MAX_STARTS && failure.to_string().contains("may be taken") => {}
                 Err(failure) => return Err(failure),
             }
         }
@@ -145,8 +145,8 @@ impl Monitor {
         let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
         Program::new(&repository().join("tests/bin/monitor"), &home)
             .args([OsStr::new(verb), self.state.as_os_str(), OsStr::new(&self.port)])
-            .variable("KVS_TOOLS", &self.tools)
-            .variable(NESTED.0, NESTED.1)
+            .env_var("KVS_TOOLS", &self.tools)
+            .env_var(NESTED.0, NESTED.1)
             .limit(SCRIPT_LIMIT)
             .succeed()
             .await
@@ -164,72 +164,74 @@ impl Drop for Monitor {
 
 /// Tests the script behind `make up MONITORING=1`: it starts a Prometheus outside of the cluster, which finds the
 /// store's pod, answers the three printed queries, follows changes of the pods, and stops.
-pub(super) async fn make_up_answers(namespace: Namespace) -> Told {
+pub(super) async fn printed_queries_have_data(namespace: Namespace) -> TestResult {
     let store = namespace.store("quickstart");
     store.apply("{}").await?;
     store.ready().await?;
 
-    let folder = tempfile::tempdir().map_err(Failure::io("creating a directory for Prometheus"))?;
+    let directory = tempfile::tempdir().map_err(Failure::io("creating a directory for Prometheus"))?;
     let settings = &namespace.cluster.settings;
-    fs::copy(&settings.kubeconfig, folder.path().join("kubeconfig")).map_err(Failure::io("copying the kubeconfig"))?;
+    fs::copy(&settings.kubeconfig, directory.path().join("kubeconfig"))
+        .map_err(Failure::io("copying the kubeconfig"))?;
     let tools = fs::canonicalize(&settings.tools).map_err(Failure::io("finding the tools"))?;
-    let (monitor, addr) = Monitor::start(tools, folder.path().to_owned()).await?;
+    let (monitor, addr) = Monitor::start(tools, directory.path().to_owned()).await?;
 
     let text = monitor.call("questions").await?;
     assert!(text.contains(&format!("http://{addr} ")), "{text}");
-    let questions: Vec<String> = text
+    let queries: Vec<String> = text
         .lines()
         .filter_map(|line| line.strip_prefix("  ")?.split_once("   "))
         .map(|(query, _)| query.to_owned())
         .collect();
-    assert_eq!(questions.len(), 3, "{text}");
+    assert_eq!(queries.len(), 3, "{text}");
     let api = Api::new(addr);
-    let mut turn = 0;
-    until("the three queries have a result", ANSWER_LIMIT, async || {
-        turn += 1;
-        work(&store, turn).await?;
-        for query in &questions {
-            let asked = query.clone();
-            let answer = blocking(move || api.query(&asked)).await?;
-            if !answer.iter().any(|series| series.points.iter().any(|(_, value)| value.is_finite() && *value > 0.0)) {
-                return Err(NotYet(format!("{query}: {answer:?}")));
+    let mut round = 0;
+    until("the three queries have a result", RESULT_LIMIT, async || {
+        round += 1;
+        generate_load(&store, round).await?;
+        for query in &queries {
+            let owned_query = query.clone();
+            let result = blocking(move || api.query(&owned_query)).await?;
+            if !result.iter().any(|series| series.points.iter().any(|(_, value)| value.is_finite() && *value > 0.0)) {
+                return Err(NotYet(format!("{query}: {result:?}")));
             }
         }
         Ok(())
     })
     .await?;
     let target = format!("up{{namespace=\"{}\",kvsstore=\"quickstart\"}} == 1", namespace.name);
-    until("the store's own pod is scraped", ANSWER_LIMIT, async || {
-        let asked = target.clone();
-        let found = blocking(move || api.query(&asked)).await?;
+    until("the store's own pod is scraped", RESULT_LIMIT, async || {
+        let owned_query = target.clone();
+        let found = blocking(move || api.query(&owned_query)).await?;
         if found.len() == 1 { Ok(()) } else { Err(NotYet(format!("{found:?}"))) }
     })
     .await?;
     // No request has failed, so the rules about failures have no results.
-    until("the shipped rules are evaluated", ANSWER_LIMIT, async || {
+    until("the shipped rules are evaluated", RESULT_LIMIT, async || {
         let recorded = blocking(move || api.query("kvs:requests_slow:ratio_rate5m")).await?;
         if recorded.is_empty() { Err(NotYet("nothing is recorded".to_owned())) } else { Ok(()) }
     })
     .await?;
 
-    let pods = folder.path().join("prometheus").join(PODS);
+    let pods = directory.path().join("prometheus").join(PODS);
     fs::remove_file(&pods).map_err(Failure::io("removing the list of pods"))?;
-    until("the list of pods is recreated", TURN_LIMIT, async || {
+    until("the list of pods is recreated", ROUND_LIMIT, async || {
         if pods.exists() { Ok(()) } else { Err(NotYet(format!("there is no {}", pods.display()))) }
     })
     .await?;
 
     monitor.call("stop").await?;
     assert!(blocking(move || api.query("up")).await.is_err(), "Prometheus still responds");
-    assert!(!folder.path().join("prometheus").exists(), "the directory of Prometheus still exists");
+    assert!(!directory.path().join("prometheus").exists(), "the directory of Prometheus still exists");
     Ok(())
 }
 
 /// Writes the files that Prometheus needs, and returns its configuration: the shipped one, changed to use this
 /// cluster's API server, the pods from a file, and short intervals.
-fn prepare(namespace: &Namespace, folder: &Path) -> Result<String, Failure> {
-    let write =
-        |name: &str, bytes: &[u8]| fs::write(folder.join(name), bytes).map_err(Failure::io(format!("writing {name}")));
+fn prepare(namespace: &Namespace, directory: &Path) -> Result<String, Failure> {
+    let write = |name: &str, bytes: &[u8]| {
+        fs::write(directory.join(name), bytes).map_err(Failure::io(format!("writing {name}")))
+    };
     let yaml = |path: &Path| -> Result<Value, Failure> {
         let text = fs::read_to_string(path).map_err(Failure::io(format!("reading {}", path.display())))?;
         serde_yaml::from_str(&text).map_err(|error| Failure::Unexpected(format!("{}: {error}", path.display())))
@@ -293,7 +295,7 @@ async fn pods(namespace: &Namespace, name: &str) -> Result<Vec<serde_json::Value
 }
 
 /// Reads and overwrites keys, and triggers a reconcile that has nothing to do.
-async fn work(store: &Store, turn: usize) -> Told {
+async fn generate_load(store: &Store, round: usize) -> TestResult {
     let value = vec![b'v'; VALUE_BYTES];
     let requests: Vec<Request> = (0..SETS)
         .flat_map(|number| {
@@ -303,12 +305,12 @@ async fn work(store: &Store, turn: usize) -> Told {
         .map(Request::from)
         .collect();
     let mut client = store.connect().await?;
-    let answers = tokio::time::timeout(TURN_LIMIT, client.pipeline(&requests)).await;
-    let answers = answers.map_err(|_elapsed| Failure::Unexpected("no response to the requests".into()))?;
-    let answers = answers.map_err(|error| Failure::Unexpected(format!("sending requests: {error}")))?;
-    let failed = answers.iter().find(|answer| answer.body.is_err());
+    let responses = tokio::time::timeout(ROUND_LIMIT, client.pipeline(&requests)).await;
+    let responses = responses.map_err(|_elapsed| Failure::Unexpected("no response to the requests".into()))?;
+    let responses = responses.map_err(|error| Failure::Unexpected(format!("sending requests: {error}")))?;
+    let failed = responses.iter().find(|response| response.body.is_err());
     assert!(failed.is_none(), "{failed:?}");
-    let patch = json!({ "metadata": { "annotations": { "kvs.aryavarth.io/turn-of-a-story": turn.to_string() } } });
+    let patch = json!({ "metadata": { "annotations": { "kvs.aryavarth.io/turn-of-a-story": round.to_string() } } });
     let stores = store.namespace.cluster.stores(&store.namespace.name);
     let patched = stores.patch(&store.name, &PatchParams::default(), &Patch::Merge(patch)).await;
     let patched = patched.map_err(Failure::kubernetes("annotating the store"))?;

@@ -13,35 +13,36 @@ use kube::api::ListParams;
 use kvs_e2e::Failure;
 use kvs_e2e::cluster::{Helm, OPERATOR_NAMESPACE, OPERATOR_RELEASE};
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 
 use crate::access;
-use crate::helm::start_afresh;
-use crate::rights::rights;
+use crate::helm::uninstall_operator_and_crds;
+use crate::permissions::permissions;
 
 /// The time for which a store in another namespace is observed.
-const ELSEWHERE_LIMIT: Duration = Duration::from_secs(5);
+const OBSERVATION_PERIOD: Duration = Duration::from_secs(5);
 
 /// A store in the namespace becomes Ready, is changed and is deleted. A store in another namespace is ignored. A spec
 /// can't refer to a Secret in another namespace, and a Secret with the same name there is not read. No request was
 /// refused, and each used permission is granted by the Role.
-pub(super) async fn serves_with_a_role(namespace: Namespace) -> Told {
+pub(super) async fn serves_with_a_role(namespace: Namespace) -> TestResult {
     let cluster = &namespace.cluster;
-    start_afresh(&namespace, Helm::Four).await?;
-    let began = cluster.audit.end()?;
+    uninstall_operator_and_crds(&namespace, Helm::Four).await?;
+    let start_position = cluster.audit.end()?;
     let only = format!("--set=watchNamespace={}", namespace.name);
     cluster.install_operator_with(Helm::Four, &[&only]).await?;
     let client = || cluster.client.clone();
-    let ours = ListParams::default().labels(&format!("app.kubernetes.io/instance={OPERATOR_RELEASE}"));
-    let roles = Api::<ClusterRole>::all(client()).list(&ours).await.map_err(Failure::kubernetes("listing roles"))?;
+    let selector = ListParams::default().labels(&format!("app.kubernetes.io/instance={OPERATOR_RELEASE}"));
+    let roles =
+        Api::<ClusterRole>::all(client()).list(&selector).await.map_err(Failure::kubernetes("listing roles"))?;
     assert!(roles.items.is_empty(), "{:?}", roles.items);
-    let bindings = Api::<ClusterRoleBinding>::all(client()).list(&ours).await;
+    let bindings = Api::<ClusterRoleBinding>::all(client()).list(&selector).await;
     let bindings = bindings.map_err(Failure::kubernetes("listing bindings"))?;
     assert!(bindings.items.is_empty(), "{:?}", bindings.items);
 
-    let elsewhere = Namespace::create(std::rc::Rc::clone(cluster), format!("{}-elsewhere", cluster.run)).await?;
-    elsewhere.store("stranger").apply("{}").await?;
-    access::secret(&elsewhere, "token", &[("token", "a-token-of-another-namespace")]).await?;
+    let other_namespace = Namespace::create(std::rc::Rc::clone(cluster), format!("{}-elsewhere", cluster.run)).await?;
+    other_namespace.store("stranger").apply("{}").await?;
+    access::secret(&other_namespace, "token", &[("token", "a-token-of-another-namespace")]).await?;
 
     let store = namespace.store("orders");
     // The spec has no field for another namespace, and a name can't contain one. The Secret with this name in the other
@@ -51,43 +52,43 @@ pub(super) async fn serves_with_a_role(namespace: Namespace) -> Told {
     let strict = ["apply", "--validate=strict", "--filename", "-"];
     let refused = namespace.kubectl(strict).input(manifest).fail().await?;
     assert!(refused.stderr.contains("tokenSecretRef.namespace"), "{}", refused.stderr);
-    let way = format!("../../{}/secrets/token", elsewhere.name);
+    let relative_path = format!("../../{}/secrets/token", other_namespace.name);
     let manifest =
-        store.manifest(&format!("{{auth: {{mode: Token, tokenSecretRef: {{name: {way}, key: token}}}}}}"))?;
+        store.manifest(&format!("{{auth: {{mode: Token, tokenSecretRef: {{name: {relative_path}, key: token}}}}}}"))?;
     let refused = namespace.kubectl(strict).input(manifest).fail().await?;
     assert!(refused.stderr.contains("tokenSecretRef.name"), "{}", refused.stderr);
     store.apply("{auth: {mode: Token, tokenSecretRef: {name: token, key: token}}}").await?;
-    access::says(&store, "Ready", "SecretMissing").await?;
+    access::wait_for_reason(&store, "Ready", "SecretMissing").await?;
 
     store.apply("{}").await?;
     store.ready().await?;
     store.set("order/1", "kept").await?;
     let pod = store.pod().await?;
     store.apply("{threadPool: {strategy: rayon}}").await?;
-    store.other_pod(&pod.uid().unwrap_or_default()).await?;
+    store.replacement_pod(&pod.uid().unwrap_or_default()).await?;
     store.ready().await?;
     assert_eq!(store.get("order/1").await?, "kept");
 
-    tokio::time::sleep(ELSEWHERE_LIMIT).await;
-    let stranger = elsewhere.store("stranger").read().await?;
-    assert!(stranger.data.get("status").is_none(), "a store of another namespace is ignored");
+    tokio::time::sleep(OBSERVATION_PERIOD).await;
+    let ignored = other_namespace.store("stranger").read().await?;
+    assert!(ignored.data.get("status").is_none(), "a store of another namespace is ignored");
 
-    let requests = cluster.audit.operator_requests(began)?;
+    let requests = cluster.audit.operator_requests(start_position)?;
     let refused: Vec<_> = requests.iter().filter(|request| !request.is_allowed).collect();
     assert!(refused.is_empty(), "the operator's Role lacks permissions: {refused:?}");
-    let abroad: Vec<_> = requests
+    let foreign: Vec<_> = requests
         .iter()
         .filter(|request| ![&namespace.name, OPERATOR_NAMESPACE, ""].contains(&request.namespace.as_str()))
         .collect();
-    assert!(abroad.is_empty(), "the operator sent requests about other namespaces: {abroad:?}");
+    assert!(foreign.is_empty(), "the operator sent requests about other namespaces: {foreign:?}");
     let granted = granted(&namespace).await?;
-    let used: BTreeSet<String> = requests.into_iter().flat_map(|request| request.rights).collect();
-    let beyond: Vec<&String> = used.difference(&granted).collect();
+    let used: BTreeSet<String> = requests.into_iter().flat_map(|request| request.permissions).collect();
+    let ungranted: Vec<&String> = used.difference(&granted).collect();
     assert!(
-        used.len() > 15 && beyond.is_empty(),
-        "the operator used permissions that its Roles do not grant: {beyond:?} of {used:?}"
+        used.len() > 15 && ungranted.is_empty(),
+        "the operator used permissions that its Roles do not grant: {ungranted:?} of {used:?}"
     );
-    elsewhere.delete().await
+    other_namespace.delete().await
 }
 
 /// The permissions of the operator's two Roles.
@@ -100,5 +101,5 @@ async fn granted(namespace: &Namespace) -> Result<BTreeSet<String>, Failure> {
     let lease = roles(OPERATOR_NAMESPACE).get(&format!("{OPERATOR_RELEASE}-lease")).await;
     let lease = lease.map_err(Failure::kubernetes("reading the Lease's Role"))?;
     assert_eq!(role.namespace().as_deref(), Some(namespace.name.as_str()));
-    Ok([role.rules, lease.rules].iter().flatten().flatten().flat_map(rights).collect())
+    Ok([role.rules, lease.rules].iter().flatten().flatten().flat_map(permissions).collect())
 }

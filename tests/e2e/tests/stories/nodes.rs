@@ -4,42 +4,42 @@
 use std::time::Duration;
 
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::{Store, condition};
 use kvs_e2e::{Failure, NotYet, until};
 
-use super::mishaps::{is_told, is_well, with_an_order};
+use super::incidents::{store_with_one_key, wait_until_degraded, wait_until_healthy};
 
 /// The time limit until Kubernetes reports a node as unreachable, which takes 50 s by default.
-const SILENCE_LIMIT: Duration = Duration::from_secs(180);
+const UNREACHABLE_LIMIT: Duration = Duration::from_secs(180);
 
 /// The store does not block the drain. Its member waits for the node of its volume, reports this, and recovers with the
 /// node.
-pub(super) async fn drained(namespace: Namespace) -> Told {
-    let store = with_an_order(&namespace).await?;
+pub(super) async fn drained(namespace: Namespace) -> TestResult {
+    let store = store_with_one_key(&namespace).await?;
     let node = node(&store).await?;
     // The drain affects only the pods with this label, because other pods do not matter here.
     let selector = "--pod-selector=kvs.aryavarth.io/drained=true";
     let label = ["label", "pod", &store.pod_name(), "kvs.aryavarth.io/drained=true"];
     namespace.kubectl(label).succeed().await?;
     let drain = ["drain", &node, selector, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=50s"];
-    let told = async {
+    let result = async {
         namespace.kubectl(drain).succeed().await?;
-        let message = is_told(&store, "Unschedulable").await?;
+        let message = wait_until_degraded(&store, "Unschedulable").await?;
         assert!(message.contains(&store.pod_name()), "{message}");
         Ok(())
     }
     .await;
     namespace.kubectl(["uncordon", &node]).succeed().await?;
-    told?;
+    result?;
     store.ready().await?;
     assert_eq!(store.get("order/1").await?, "kept");
-    is_well(&store).await
+    wait_until_healthy(&store).await
 }
 
 /// The status names a disconnected node, both while Kubernetes waits for the node and after it has evicted the pod. The
 /// member recovers with the node.
-pub(super) async fn cut_off(namespace: Namespace) -> Told {
+pub(super) async fn cut_off(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     let toleration = |key: &str| {
         format!("{{key: node.kubernetes.io/{key}, operator: Exists, effect: NoExecute, tolerationSeconds: 15}}")
@@ -52,9 +52,9 @@ pub(super) async fn cut_off(namespace: Namespace) -> Told {
     let pod = store.pod().await?.metadata.uid.unwrap_or_default();
 
     namespace.cluster.link("cut", &node).succeed().await?;
-    let told = async {
-        named(&store, "NodeSilent", &node).await?;
-        named(&store, "NodeLost", &node).await?;
+    let result = async {
+        wait_for_node_reason(&store, "NodeSilent", &node).await?;
+        wait_for_node_reason(&store, "NodeLost", &node).await?;
         let available = condition(&store.read().await?, "Available");
         assert_eq!(
             available["status"], "False",
@@ -64,11 +64,11 @@ pub(super) async fn cut_off(namespace: Namespace) -> Told {
     }
     .await;
     namespace.cluster.link("heal", &node).succeed().await?;
-    told?;
-    store.other_pod(&pod).await?;
+    result?;
+    store.replacement_pod(&pod).await?;
     store.ready().await?;
     assert_eq!(store.get("order/1").await?, "kept");
-    is_well(&store).await
+    wait_until_healthy(&store).await
 }
 
 async fn node(store: &Store) -> Result<String, Failure> {
@@ -77,12 +77,12 @@ async fn node(store: &Store) -> Result<String, Failure> {
 }
 
 /// Waits until `Degraded` has this reason and names the node. Kubernetes may take long to detect the failure.
-async fn named(store: &Store, reason: &str, node: &str) -> Told {
-    until(format!("Degraded has the reason {reason}"), SILENCE_LIMIT, async || {
+async fn wait_for_node_reason(store: &Store, reason: &str, node: &str) -> TestResult {
+    until(format!("Degraded has the reason {reason}"), UNREACHABLE_LIMIT, async || {
         let degraded = condition(&store.read().await?, "Degraded");
-        let names = degraded["message"].as_str().is_some_and(|message| message.contains(node));
-        if degraded["reason"] == reason && names { Ok(()) } else { Err(NotYet(degraded.to_string())) }
+        let names_node = degraded["message"].as_str().is_some_and(|message| message.contains(node));
+        if degraded["reason"] == reason && names_node { Ok(()) } else { Err(NotYet(degraded.to_string())) }
     })
     .await?;
-    is_told(store, reason).await.map(drop)
+    wait_until_degraded(store, reason).await.map(drop)
 }

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Service};
 use kube::{Api, ResourceExt as _};
 use kvs_e2e::audit::Position;
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::{READY_LIMIT, Store, is_ready};
 use kvs_e2e::{Failure, NotYet, until};
 use tokio::time::sleep;
@@ -15,31 +15,31 @@ use tokio::time::sleep;
 /// The time limit for a repair, which takes milliseconds if the operator is idle.
 const REPAIR_LIMIT: Duration = Duration::from_secs(60);
 /// The time for which a healthy store is observed for writes.
-const SILENCE: Duration = Duration::from_secs(20);
+const OBSERVATION_PERIOD: Duration = Duration::from_secs(20);
 
 /// A deleted Service and changed objects are restored, additions by the user are kept, and a healthy store causes no
 /// writes.
-pub(super) async fn broken_children_are_repaired(namespace: Namespace) -> Told {
+pub(super) async fn managed_resources_are_repaired(namespace: Namespace) -> TestResult {
     let begin = namespace.cluster.audit.end()?;
     let store = namespace.store("orders");
     store.apply("{}").await?;
     store.ready().await?;
     store.set("order/1", "kept").await?;
 
-    deleted_service_is_made_again(&store).await?;
+    deleted_service_is_recreated(&store).await?;
     edited_configuration_is_restored(&store).await?;
     scaled_set_is_restored(&store).await?;
     store.ready().await?;
     renumbered_set_is_restored(&store).await?;
     replaced_image_is_restored(&store).await?;
 
-    pod_is_the_restored_sets(&store).await?;
+    wait_for_restored_revision(&store).await?;
     store.ready().await?;
     assert_eq!(store.get("order/1").await?, "kept");
-    nothing_is_written(&store, begin).await
+    check_no_writes(&store, begin).await
 }
 
-async fn deleted_service_is_made_again(store: &Store) -> Told {
+async fn deleted_service_is_recreated(store: &Store) -> TestResult {
     let services = Api::<Service>::namespaced(store.namespace.cluster.client.clone(), &store.namespace.name);
     let before = services.get("orders").await.map_err(Failure::kubernetes("reading the Service"))?.uid();
     store.namespace.kubectl(["delete", "service", "orders"]).succeed().await?;
@@ -65,7 +65,7 @@ async fn deleted_service_is_made_again(store: &Store) -> Told {
     .await
 }
 
-async fn edited_configuration_is_restored(store: &Store) -> Told {
+async fn edited_configuration_is_restored(store: &Store) -> TestResult {
     let maps = Api::<ConfigMap>::namespaced(store.namespace.cluster.client.clone(), &store.namespace.name);
     let read = async || maps.get("orders-config").await.map_err(Failure::kubernetes("reading the ConfigMap"));
     let before = read().await?.data;
@@ -79,7 +79,7 @@ async fn edited_configuration_is_restored(store: &Store) -> Told {
     .await
 }
 
-async fn scaled_set_is_restored(store: &Store) -> Told {
+async fn scaled_set_is_restored(store: &Store) -> TestResult {
     store.namespace.kubectl(["scale", "statefulset", "orders", "--replicas=0"]).succeed().await?;
     until("the StatefulSet has one replica again", REPAIR_LIMIT, async || {
         let replicas = stateful_set(store).await?.spec.and_then(|spec| spec.replicas);
@@ -89,7 +89,7 @@ async fn scaled_set_is_restored(store: &Store) -> Told {
 }
 
 /// A member with another ordinal would use another volume, which does not contain the data.
-async fn renumbered_set_is_restored(store: &Store) -> Told {
+async fn renumbered_set_is_restored(store: &Store) -> TestResult {
     let patch = r#"{"spec": {"ordinals": {"start": 1}}}"#;
     store.namespace.kubectl(["patch", "statefulset", "orders", "--type=merge", "--patch", patch]).succeed().await?;
     until("the StatefulSet's ordinals start at 0 again", REPAIR_LIMIT, async || {
@@ -101,7 +101,7 @@ async fn renumbered_set_is_restored(store: &Store) -> Told {
     store.ready().await.map(drop)
 }
 
-async fn replaced_image_is_restored(store: &Store) -> Told {
+async fn replaced_image_is_restored(store: &Store) -> TestResult {
     let image = async || -> Result<Option<String>, Failure> {
         let template = stateful_set(store).await?.spec.map(|spec| spec.template);
         let containers = template.and_then(|template| template.spec).map(|pod| pod.containers).unwrap_or_default();
@@ -118,28 +118,28 @@ async fn replaced_image_is_restored(store: &Store) -> Told {
 }
 
 /// The StatefulSet's controller may still be creating a pod from the damaged spec, which is then replaced.
-async fn pod_is_the_restored_sets(store: &Store) -> Told {
+async fn wait_for_restored_revision(store: &Store) -> TestResult {
     until("the pod has the revision of the restored StatefulSet", READY_LIMIT, async || {
         let set = stateful_set(store).await?;
         let pod = store.pod().await?;
         let status = set.status.unwrap_or_default();
-        let is_seen = status.observed_generation == set.metadata.generation;
+        let is_observed = status.observed_generation == set.metadata.generation;
         let is_newest = status.update_revision.as_ref() == pod.labels().get("controller-revision-hash");
-        if is_seen && is_newest && is_ready(&pod) { Ok(()) } else { Err(NotYet(format!("{status:?}"))) }
+        if is_observed && is_newest && is_ready(&pod) { Ok(()) } else { Err(NotYet(format!("{status:?}"))) }
     })
     .await
 }
 
 /// Checks that the operator writes nothing for a while. Its earlier writes prove that the audit log records them.
-async fn nothing_is_written(store: &Store, told_since: Position) -> Told {
+async fn check_no_writes(store: &Store, test_start: Position) -> TestResult {
     let audit = &store.namespace.cluster.audit;
     let writes = |since| audit.operator_writes(&store.namespace.name, since);
-    let begin = audit.at_rest(&store.namespace.name).await?;
-    let earlier = writes(told_since)?;
+    let begin = audit.wait_until_quiet(&store.namespace.name).await?;
+    let earlier = writes(test_start)?;
     for expected in ["patch statefulsets orders", "patch services orders", "patch kvsstores/status orders"] {
         assert!(earlier.iter().any(|write| write == expected), "the log lacks '{expected}': {earlier:?}");
     }
-    sleep(SILENCE).await;
+    sleep(OBSERVATION_PERIOD).await;
     let later = writes(begin)?;
     assert!(later.is_empty(), "a healthy store was written to: {later:?}");
     Ok(())

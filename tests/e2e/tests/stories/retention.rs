@@ -8,37 +8,37 @@ use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 use kvs_e2e::cluster::{Helm, OPERATOR_NAMESPACE, OPERATOR_RELEASE};
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::Store;
 use kvs_e2e::{Failure, NotYet, repository, until};
 
-use super::access::says;
+use super::access::wait_for_reason;
 
 /// The time limit for deleting the objects of a deleted store.
-const GONE_LIMIT: Duration = Duration::from_secs(90);
+const DELETION_LIMIT: Duration = Duration::from_secs(90);
 
 /// Deleting a store deletes its pod and keeps its PVC. A new store with the same name uses the data.
-pub(super) async fn claim_is_adopted(namespace: Namespace) -> Told {
+pub(super) async fn pvc_is_adopted(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     store.apply("{}").await?;
     store.ready().await?;
     store.set("order/1", "kept").await?;
-    let claim = store.claim().await?;
+    let pvc = store.pvc().await?;
     let identity = store.server_status().await?["storeId"].clone();
     assert!(identity.is_string(), "{identity}");
 
     namespace.kubectl(["delete", "kvsstore", "orders"]).succeed().await?;
-    wait_until_gone(&store).await?;
-    let left = store.claim().await?;
-    assert_eq!((left.uid(), &left.metadata.deletion_timestamp), (claim.uid(), &None));
+    wait_until_deleted(&store).await?;
+    let remaining = store.pvc().await?;
+    assert_eq!((remaining.uid(), &remaining.metadata.deletion_timestamp), (pvc.uid(), &None));
 
     store.apply("{threadPool: {strategy: rayon, size: 2}}").await?;
     store.ready().await?;
     assert_eq!(store.get("order/1").await?, "kept");
-    assert_eq!(store.claim().await?.uid(), claim.uid(), "the new store uses the existing PVC");
+    assert_eq!(store.pvc().await?.uid(), pvc.uid(), "the new store uses the existing PVC");
     assert_eq!(store.server_status().await?["storeId"], identity, "the store has the same id");
     let events = Api::<Event>::namespaced(namespace.cluster.client.clone(), &namespace.name);
-    until("an event reports the adopted volume", GONE_LIMIT, async || {
+    until("an event reports the adopted volume", DELETION_LIMIT, async || {
         let events = events.list(&ListParams::default()).await.map_err(Failure::kubernetes("listing events"))?;
         let reasons: Vec<String> = events.into_iter().filter_map(|event| event.reason).collect();
         if reasons.iter().any(|reason| reason == "VolumeAdopted") { Ok(()) } else { Err(NotYet(reasons.join(", "))) }
@@ -48,27 +48,27 @@ pub(super) async fn claim_is_adopted(namespace: Namespace) -> Told {
 
 /// A hibernated store has no pod, and without one Kubernetes does not update the owner of a PVC. The store's retention
 /// policy must apply nevertheless.
-pub(super) async fn sleeping_store_keeps_its_volume(namespace: Namespace) -> Told {
+pub(super) async fn hibernated_store_keeps_its_volume(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
-    let spec = |state: &str, kept: &str| {
-        format!("{{desiredState: {state}, storage: {{size: 64Mi, retentionPolicy: {{whenDeleted: {kept}}}}}}}")
+    let spec = |state: &str, policy: &str| {
+        format!("{{desiredState: {state}, storage: {{size: 64Mi, retentionPolicy: {{whenDeleted: {policy}}}}}}}")
     };
     store.apply(&spec("Running", "Delete")).await?;
     store.ready().await?;
     store.set("order/1", "kept").await?;
     store.apply(&spec("Hibernated", "Delete")).await?;
-    says(&store, "Ready", "Hibernated").await?;
-    for (kept, owners) in [("Retain", 0), ("Delete", 1), ("Retain", 0)] {
-        store.apply(&spec("Hibernated", kept)).await?;
-        until(format!("the PVC has {owners} owners"), GONE_LIMIT, async || {
-            let found = store.claim().await?.owner_references().len();
+    wait_for_reason(&store, "Ready", "Hibernated").await?;
+    for (policy, owners) in [("Retain", 0), ("Delete", 1), ("Retain", 0)] {
+        store.apply(&spec("Hibernated", policy)).await?;
+        until(format!("the PVC has {owners} owners"), DELETION_LIMIT, async || {
+            let found = store.pvc().await?.owner_references().len();
             if found == owners { Ok(()) } else { Err(NotYet(format!("the PVC has {found} owners"))) }
         })
         .await?;
     }
 
     namespace.kubectl(["delete", "kvsstore", "orders"]).succeed().await?;
-    wait_until_gone(&store).await?;
+    wait_until_deleted(&store).await?;
     store.apply("{}").await?;
     store.ready().await?;
     assert_eq!(store.get("order/1").await?, "kept");
@@ -76,7 +76,7 @@ pub(super) async fn sleeping_store_keeps_its_volume(namespace: Namespace) -> Tol
 }
 
 /// `helm uninstall` deletes only the operator. The next installation continues to manage the stores.
-pub(super) async fn stores_outlive_the_operator(namespace: Namespace) -> Told {
+pub(super) async fn stores_outlive_the_operator(namespace: Namespace) -> TestResult {
     let cluster = &namespace.cluster;
     let store = namespace.store("orders");
     store.apply("{threadPool: {strategy: inline}}").await?;
@@ -85,7 +85,10 @@ pub(super) async fn stores_outlive_the_operator(namespace: Namespace) -> Told {
     let pod = store.pod().await?;
 
     let helm = cluster.helm(Helm::Four, OPERATOR_NAMESPACE);
-    helm.args(["uninstall", OPERATOR_RELEASE, "--wait", "--timeout", "120s"]).limit(GONE_LIMIT * 2).succeed().await?;
+    helm.args(["uninstall", OPERATOR_RELEASE, "--wait", "--timeout", "120s"])
+        .limit(DELETION_LIMIT * 2)
+        .succeed()
+        .await?;
     let deployments = Api::<Deployment>::namespaced(cluster.client.clone(), OPERATOR_NAMESPACE);
     let operator = deployments.get_opt(OPERATOR_RELEASE).await.map_err(Failure::kubernetes("reading the operator"))?;
     assert!(operator.is_none(), "the operator is deleted");
@@ -113,7 +116,7 @@ pub(super) async fn stores_outlive_the_operator(namespace: Namespace) -> Told {
     assert_eq!(store.pod().await?.uid(), pod.uid(), "nothing was restarted");
 
     store.apply("{threadPool: {strategy: naive}}").await?;
-    store.other_pod(&pod.uid().unwrap_or_default()).await?;
+    store.replacement_pod(&pod.uid().unwrap_or_default()).await?;
     store.ready().await?;
     assert_eq!(store.server_status().await?["pool"], "naive", "the new operator manages the old store");
     assert_eq!(store.get("order/1").await?, "kept");
@@ -122,15 +125,18 @@ pub(super) async fn stores_outlive_the_operator(namespace: Namespace) -> Told {
 }
 
 /// The manifests of deploy/, for users without Helm, install the same operator. Deleting it keeps the stores.
-pub(super) async fn manifests_serve_without_helm(namespace: Namespace) -> Told {
+pub(super) async fn manifests_serve_without_helm(namespace: Namespace) -> TestResult {
     let cluster = &namespace.cluster;
     let helm = cluster.helm(Helm::Four, OPERATOR_NAMESPACE);
-    helm.args(["uninstall", OPERATOR_RELEASE, "--ignore-not-found", "--wait"]).limit(GONE_LIMIT * 2).succeed().await?;
+    helm.args(["uninstall", OPERATOR_RELEASE, "--ignore-not-found", "--wait"])
+        .limit(DELETION_LIMIT * 2)
+        .succeed()
+        .await?;
 
     let file = |name: &str| repository().join("deploy").join(name).display().to_string();
-    let (definition, operator) = (file("crds.yaml"), file("operator.yaml"));
-    let kubectl = || cluster.kubectl("kvs-system").limit(GONE_LIMIT * 2);
-    kubectl().args(["apply", "--server-side", "--filename", &definition, "--filename", &operator]).succeed().await?;
+    let (crd, operator) = (file("crds.yaml"), file("operator.yaml"));
+    let kubectl = || cluster.kubectl("kvs-system").limit(DELETION_LIMIT * 2);
+    kubectl().args(["apply", "--server-side", "--filename", &crd, "--filename", &operator]).succeed().await?;
     let rollout = ["rollout", "status", "deployment/kvs-operator", "--timeout=90s"];
     kubectl().args(rollout).succeed().await?;
     let store = namespace.store("orders");
@@ -144,9 +150,9 @@ pub(super) async fn manifests_serve_without_helm(namespace: Namespace) -> Told {
     Ok(())
 }
 
-async fn wait_until_gone(store: &Store) -> Told {
+async fn wait_until_deleted(store: &Store) -> TestResult {
     let sets = Api::<StatefulSet>::namespaced(store.namespace.cluster.client.clone(), &store.namespace.name);
-    until("the managed resources of the deleted store are gone", GONE_LIMIT, async || {
+    until("the managed resources of the deleted store are gone", DELETION_LIMIT, async || {
         let set = sets.get_opt(&store.name).await.map_err(Failure::kubernetes("reading the StatefulSet"))?;
         let pod = store.pods().get_opt(&store.pod_name()).await.map_err(Failure::kubernetes("reading the pod"))?;
         match (set, pod) {

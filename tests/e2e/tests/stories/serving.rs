@@ -9,17 +9,17 @@ use kvs_e2e::forward::PortForward;
 use kvs_e2e::namespace::Namespace;
 use kvs_e2e::process::Program;
 use kvs_e2e::repository;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::Store;
 use kvs_protocol::config::CLIENT_PORT;
 use kvs_protocol::names::{EngineName, PoolStrategy};
 use tokio::time::sleep;
 
 /// Much longer than the operator needs for a reconcile of a store that was changed.
-const LOOKED_AT: Duration = Duration::from_secs(3);
+const RECONCILE_DELAY: Duration = Duration::from_secs(3);
 
 /// Each example can be applied unchanged, becomes Ready and serves requests.
-pub(super) async fn every_engine_and_strategy(namespace: Namespace) -> Told {
+pub(super) async fn every_engine_and_strategy(namespace: Namespace) -> TestResult {
     let engines = EngineName::ALL.iter().map(|engine| format!("engine-{}", engine.as_str()));
     let strategies = PoolStrategy::ALL.iter().map(|strategy| format!("strategy-{}", kebab_case(strategy.as_str())));
     let names: Vec<String> = engines.chain(strategies).collect();
@@ -33,15 +33,15 @@ pub(super) async fn every_engine_and_strategy(namespace: Namespace) -> Told {
         "`kubectl get` shows the state of each store:\n{table}"
     );
 
-    let silence = namespace.cluster.audit.at_rest(&namespace.name).await?;
+    let quiet_since = namespace.cluster.audit.wait_until_quiet(&namespace.name).await?;
     namespace.kubectl(["annotate", "kvsstores", "--all", "example.com/touched=once"]).succeed().await?;
-    sleep(LOOKED_AT).await;
-    let writes = namespace.cluster.audit.operator_writes(&namespace.name, silence)?;
+    sleep(RECONCILE_DELAY).await;
+    let writes = namespace.cluster.audit.operator_writes(&namespace.name, quiet_since)?;
     assert!(writes.is_empty(), "healthy stores were written to: {writes:?}");
     Ok(())
 }
 
-async fn serves(namespace: &Namespace, name: &str) -> Told {
+async fn serves(namespace: &Namespace, name: &str) -> TestResult {
     let file = example(name);
     namespace.kubectl(["apply", "--filename", &file.display().to_string()]).succeed().await?;
     let store = namespace.store(name);
@@ -57,18 +57,18 @@ async fn serves(namespace: &Namespace, name: &str) -> Told {
     through_kubectl_port_forward(&store).await
 }
 
-async fn through_its_own_port_forward(store: &Store) -> Told {
-    converse(|arguments| store.client(arguments.iter().copied())).await
+async fn through_its_own_port_forward(store: &Store) -> TestResult {
+    check_commands(|arguments| store.client(arguments.iter().copied())).await
 }
 
-async fn through_kubectl_port_forward(store: &Store) -> Told {
+async fn through_kubectl_port_forward(store: &Store) -> TestResult {
     let forward = PortForward::start(&store.namespace, &format!("service/{}", store.name), CLIENT_PORT).await?;
     let address = forward.address.to_string();
-    converse(|arguments| store.namespace.cluster.kvs_client().args(["--addr", &address]).args(arguments)).await
+    check_commands(|arguments| store.namespace.cluster.kvs_client().args(["--addr", &address]).args(arguments)).await
 }
 
 /// Checks the output and the exit codes of set, get and rm.
-async fn converse(client: impl Fn(&[&str]) -> Program) -> Told {
+async fn check_commands(client: impl Fn(&[&str]) -> Program) -> TestResult {
     assert_eq!(client(&["set", "colour", "blau \u{1f499}"]).succeed().await?, "");
     assert_eq!(client(&["get", "colour"]).succeed().await?, "blau \u{1f499}\n");
     assert_eq!(client(&["set", "colour", "rot"]).succeed().await?, "");
@@ -85,9 +85,9 @@ fn example(name: &str) -> PathBuf {
 }
 
 /// Converts `sharedQueue` to `shared-queue`.
-fn kebab_case(word: &str) -> String {
+fn kebab_case(name: &str) -> String {
     let mut kebab = String::new();
-    for letter in word.chars() {
+    for letter in name.chars() {
         if letter.is_ascii_uppercase() {
             kebab.push('-');
         }

@@ -2,10 +2,10 @@
 
 use kube::ResourceExt as _;
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 
 /// The pod is replaced once, runs the new strategy, and has the old data.
-pub(super) async fn change_keeps_the_data(namespace: Namespace) -> Told {
+pub(super) async fn change_keeps_the_data(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     store.apply("{threadPool: {strategy: naive}}").await?;
     store.ready().await?;
@@ -16,7 +16,7 @@ pub(super) async fn change_keeps_the_data(namespace: Namespace) -> Told {
     assert_eq!(store.server_status().await?["pool"], "naive");
 
     store.apply("{threadPool: {strategy: sharedQueue, size: 3}}").await?;
-    let after = store.other_pod(&before).await?.uid();
+    let after = store.replacement_pod(&before).await?.uid();
     let object = store.ready().await?;
     assert_eq!(object.data["spec"]["threadPool"]["strategy"], "sharedQueue");
     let status = store.server_status().await?;

@@ -6,7 +6,7 @@
 use serde_json::{Map, Value, json};
 
 /// Values for strings that the schema does not restrict.
-const WORDS: [&str; 12] = [
+const STRINGS: [&str; 12] = [
     "a",
     "orders",
     "fast",
@@ -49,20 +49,20 @@ const AFFINITIES: [&str; 5] = [
 /// Generates specs from a schema.
 pub(super) struct Specs<'a> {
     schema: &'a Value,
-    dice: Dice,
+    rng: Rng,
 }
 
 impl<'a> Specs<'a> {
     pub(super) fn new(schema: &'a Value, seed: u64) -> Self {
-        Self { schema, dice: Dice(seed) }
+        Self { schema, rng: Rng(seed) }
     }
 
     /// The next spec, and whether it is invalid on purpose.
     pub(super) fn next(&mut self) -> (Value, bool) {
-        let mut spec = value(self.schema, &mut self.dice, 0);
-        let is_broken = self.dice.one_in(6);
+        let mut spec = value(self.schema, &mut self.rng, 0);
+        let is_broken = self.rng.one_in(6);
         if is_broken {
-            spoil(&mut spec, &mut self.dice);
+            invalidate(&mut spec, &mut self.rng);
         }
         (spec, is_broken)
     }
@@ -70,9 +70,9 @@ impl<'a> Specs<'a> {
 
 /// Pseudorandom numbers from a seed.
 #[derive(Debug, Clone)]
-pub(super) struct Dice(pub(super) u64);
+pub(super) struct Rng(pub(super) u64);
 
-impl Dice {
+impl Rng {
     /// splitmix64 of Steele, Lea and Flood.
     pub(super) fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -92,48 +92,48 @@ impl Dice {
         usize::try_from(self.next() % end).unwrap_or(0)
     }
 
-    pub(super) fn of<'a, T>(&mut self, all: &'a [T]) -> &'a T {
+    pub(super) fn choose<'a, T>(&mut self, all: &'a [T]) -> &'a T {
         &all[self.below(all.len())]
     }
 }
 
-fn value(schema: &Value, dice: &mut Dice, depth: usize) -> Value {
-    if let Some(words) = schema["enum"].as_array() {
-        return dice.of(words).clone();
+fn value(schema: &Value, rng: &mut Rng, depth: usize) -> Value {
+    if let Some(variants) = schema["enum"].as_array() {
+        return rng.choose(variants).clone();
     }
     if schema["x-kubernetes-preserve-unknown-fields"] == true {
-        return open(PODS[dice.below(PODS.len())]);
+        return parse_json(PODS[rng.below(PODS.len())]);
     }
     if schema["x-kubernetes-int-or-string"] == true {
-        return if dice.one_in(4) { json!(dice.below(5)) } else { json!(*dice.of(&REAL_QUANTITIES)) };
+        return if rng.one_in(4) { json!(rng.below(5)) } else { json!(*rng.choose(&REAL_QUANTITIES)) };
     }
     match schema["type"].as_str() {
-        Some("object") => object(schema, dice, depth),
-        Some("array") => array(schema, dice, depth),
-        Some("boolean") => json!(dice.one_in(2)),
-        Some("integer") => integer(schema, dice),
-        _ => json!(text(schema, dice)),
+        Some("object") => object(schema, rng, depth),
+        Some("array") => array(schema, rng, depth),
+        Some("boolean") => json!(rng.one_in(2)),
+        Some("integer") => integer(schema, rng),
+        _ => json!(text(schema, rng)),
     }
 }
 
-fn open(text: &str) -> Value {
+fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_default()
 }
 
-fn object(schema: &Value, dice: &mut Dice, depth: usize) -> Value {
+fn object(schema: &Value, rng: &mut Rng, depth: usize) -> Value {
     let mut fields = Map::new();
     let required = schema["required"].as_array().cloned().unwrap_or_default();
     for (name, field) in schema["properties"].as_object().into_iter().flatten() {
         // The top level of a spec has many fields, so each is set with a lower probability than the fields of a nested
         // object.
-        let is_given = required.contains(&json!(name)) || dice.one_in(if depth == 0 { 4 } else { 2 });
+        let is_given = required.contains(&json!(name)) || rng.one_in(if depth == 0 { 4 } else { 2 });
         if is_given {
             // More than one replica makes any spec invalid, so this field is set rarely.
             let is_number_of_members = depth == 0 && name == "replicas";
             let given = match name.as_str() {
-                "affinity" => open(AFFINITIES[dice.below(AFFINITIES.len())]),
-                _ if is_number_of_members && !dice.one_in(4) => json!(1),
-                _ => value(field, dice, depth + 1),
+                "affinity" => parse_json(AFFINITIES[rng.below(AFFINITIES.len())]),
+                _ if is_number_of_members && !rng.one_in(4) => json!(1),
+                _ => value(field, rng, depth + 1),
             };
             fields.insert(name.clone(), given);
         }
@@ -141,19 +141,19 @@ fn object(schema: &Value, dice: &mut Dice, depth: usize) -> Value {
     let more = &schema["additionalProperties"];
     if more.is_object() {
         let keys = ["cpu", "memory", "app", "example.com/b"];
-        for key in keys.iter().filter(|_| dice.one_in(2)).copied().collect::<Vec<_>>() {
-            fields.insert(key.to_owned(), value(more, dice, depth + 1));
+        for key in keys.iter().filter(|_| rng.one_in(2)).copied().collect::<Vec<_>>() {
+            fields.insert(key.to_owned(), value(more, rng, depth + 1));
         }
     }
     Value::Object(fields)
 }
 
-fn array(schema: &Value, dice: &mut Dice, depth: usize) -> Value {
+fn array(schema: &Value, rng: &mut Rng, depth: usize) -> Value {
     let keys: Vec<&str> =
         schema["x-kubernetes-list-map-keys"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     let mut items: Vec<Value> = Vec::new();
-    for _ in 0..dice.below(3) {
-        let item = value(&schema["items"], dice, depth + 1);
+    for _ in 0..rng.below(3) {
+        let item = value(&schema["items"], rng, depth + 1);
         let is_same = |other: &Value| !keys.is_empty() && keys.iter().all(|key| other[*key] == item[*key]);
         if !items.iter().any(is_same) {
             items.push(item);
@@ -162,15 +162,15 @@ fn array(schema: &Value, dice: &mut Dice, depth: usize) -> Value {
     Value::Array(items)
 }
 
-fn integer(schema: &Value, dice: &mut Dice) -> Value {
-    let least = bound(&schema["minimum"]).unwrap_or(-1);
-    let most = bound(&schema["maximum"]).unwrap_or(3).max(least);
-    match dice.below(4) {
-        0 => json!(least),
-        1 => json!(most),
+fn integer(schema: &Value, rng: &mut Rng) -> Value {
+    let minimum = bound(&schema["minimum"]).unwrap_or(-1);
+    let maximum = bound(&schema["maximum"]).unwrap_or(3).max(minimum);
+    match rng.below(4) {
+        0 => json!(minimum),
+        1 => json!(maximum),
         _ => {
-            let span = usize::try_from(most - least).unwrap_or(0) + 1;
-            json!(least + i64::try_from(dice.below(span)).unwrap_or(0))
+            let span = usize::try_from(maximum - minimum).unwrap_or(0) + 1;
+            json!(minimum + i64::try_from(rng.below(span)).unwrap_or(0))
         }
     }
 }
@@ -182,35 +182,35 @@ fn bound(number: &Value) -> Option<i64> {
 }
 
 /// A string with a valid length and pattern. Every pattern in the schema accepts lower-case letters.
-fn text(schema: &Value, dice: &mut Dice) -> String {
-    let most = usize::try_from(schema["maxLength"].as_u64().unwrap_or(63)).unwrap_or(63);
+fn text(schema: &Value, rng: &mut Rng) -> String {
+    let maximum = usize::try_from(schema["maxLength"].as_u64().unwrap_or(63)).unwrap_or(63);
     if schema.get("pattern").is_some() {
-        return ["a", "orders", "x1", "token"][dice.below(4)].to_owned();
+        return ["a", "orders", "x1", "token"][rng.below(4)].to_owned();
     }
     // Only quantities have such a low maximum length.
-    if most <= 20 {
-        return (*dice.of(&QUANTITIES)).to_owned();
+    if maximum <= 20 {
+        return (*rng.choose(&QUANTITIES)).to_owned();
     }
-    match dice.below(12) {
+    match rng.below(12) {
         0 if schema["minLength"].as_u64().unwrap_or(0) == 0 => String::new(),
-        1 => "x".repeat(most),
-        _ => (*dice.of(&WORDS)).to_owned(),
+        1 => "x".repeat(maximum),
+        _ => (*rng.choose(&STRINGS)).to_owned(),
     }
 }
 
 /// Replaces a field by an invalid value.
-fn spoil(spec: &mut Value, dice: &mut Dice) {
+fn invalidate(spec: &mut Value, rng: &mut Rng) {
     let Some(fields) = spec.as_object_mut().filter(|fields| !fields.is_empty()) else {
         *spec = json!({"engine": 7});
         return;
     };
     let names: Vec<String> = fields.keys().cloned().collect();
-    let name = dice.of(&names).clone();
+    let name = rng.choose(&names).clone();
     let Some(field) = fields.get_mut(&name) else { return };
-    if field.as_object().is_some_and(|below| !below.is_empty()) && !dice.one_in(4) {
-        return spoil(field, dice);
+    if field.as_object().is_some_and(|below| !below.is_empty()) && !rng.one_in(4) {
+        return invalidate(field, rng);
     }
-    *field = match dice.below(8) {
+    *field = match rng.below(8) {
         0 => Value::Null,
         1 => json!("no-such-word"),
         2 => json!(-7),

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use kvs_e2e::kubelet::Kubelet;
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::proxy::Asked;
-use kvs_e2e::runner::Told;
+use kvs_e2e::proxy::RecordedRequest;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::Store;
 use kvs_e2e::{Failure, NotYet, admin, until};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 
-use crate::ground::{Ground, LIFE_LIMIT, touch, versions};
-use crate::scale::{MOST_KIB, create, kib};
+use crate::fixture::{Fixture, OPERATOR_LIFETIME_LIMIT, touch, versions};
+use crate::scale::{MAX_KIB, create, kib};
 
 /// The time limit for the end of all writes, and for all reconciles.
 const LIMIT: Duration = Duration::from_secs(300);
@@ -21,77 +21,77 @@ const LIMIT: Duration = Duration::from_secs(300);
 const STORES: usize = 20;
 /// The maximum number of operators. An operator that can't renew its Lease for 10 s exits, and the test must start
 /// again with a new one.
-const LIVES: u32 = 3;
+const MAX_ATTEMPTS: u32 = 3;
 /// The maximum number of concurrent reconciles, which is much lower than the number of stores.
 const CONCURRENCY: usize = 2;
 /// The number of reconciles to trigger.
-const LOOKS: f64 = 100.0;
+const RECONCILES: f64 = 100.0;
 /// The duration of the idle period in seconds, which includes several renewals of the Lease.
 const IDLE_S: u64 = 120;
 /// The time without a write after which the operator has finished its work.
-const CALM: Duration = Duration::from_secs(2);
+const QUIET_PERIOD: Duration = Duration::from_secs(2);
 
 /// After many reconciles and an idle period, the only writes are renewals of the Lease, and no object has a new
 /// resource version.
-pub(super) async fn nothing_is_written(namespace: Namespace) -> Told {
-    for life in 1..=LIVES {
-        let ground = Ground::new(&namespace, &format!("silence-{life}")).await?;
-        ground.allow_pods().await?;
-        let _kubelet = Kubelet::start(namespace.cluster.client.clone(), &ground.store.namespace.name);
-        let mut operator = ground.operator_with(&[("KVS_CONCURRENCY", CONCURRENCY.to_string().as_str())])?;
+pub(super) async fn nothing_is_written(namespace: Namespace) -> TestResult {
+    for attempt in 1..=MAX_ATTEMPTS {
+        let fixture = Fixture::new(&namespace, &format!("silence-{attempt}")).await?;
+        fixture.allow_pods().await?;
+        let _kubelet = Kubelet::start(namespace.cluster.client.clone(), &fixture.store.namespace.name);
+        let mut operator = fixture.operator_with(&[("KVS_CONCURRENCY", CONCURRENCY.to_string().as_str())])?;
         let address = operator.admin_address().await?;
-        let is_told = tokio::select! {
-            told = of_one_operator(&ground, address) => told.map(|()| true)?,
-            ended = operator.end(LIFE_LIMIT) => ended.map(|_| false)?,
+        let is_complete = tokio::select! {
+            result = run_with_operator(&fixture, address) => result.map(|()| true)?,
+            ended = operator.wait_for_exit(OPERATOR_LIFETIME_LIMIT) => ended.map(|_| false)?,
         };
-        if is_told {
+        if is_complete {
             let peak = kib(&operator, "VmHWM:")?;
-            assert!(peak <= MOST_KIB, "{peak} KiB for {STORES} stores");
-            return ground.leave().await;
+            assert!(peak <= MAX_KIB, "{peak} KiB for {STORES} stores");
+            return fixture.tear_down().await;
         }
-        assert!(operator.lost_its_lease(), "the same operator must run all the time: {}", operator.log());
+        assert!(operator.lost_lease(), "the same operator must run all the time: {}", operator.log());
         eprintln!("    the operator could not renew its Lease: the test starts again");
-        ground.leave().await?;
+        fixture.tear_down().await?;
     }
-    Err(Failure::Unexpected(format!("none of {LIVES} operators could renew its Lease all the time")))
+    Err(Failure::Unexpected(format!("none of {MAX_ATTEMPTS} operators could renew its Lease all the time")))
 }
 
 /// Runs the test with one operator.
-async fn of_one_operator(ground: &Ground, address: SocketAddr) -> Told {
-    let stores: Vec<Store> = (0..STORES).map(|number| ground.store.namespace.store(&format!("s{number}"))).collect();
-    create(ground, STORES).await?;
+async fn run_with_operator(fixture: &Fixture, address: SocketAddr) -> TestResult {
+    let stores: Vec<Store> = (0..STORES).map(|number| fixture.store.namespace.store(&format!("s{number}"))).collect();
+    create(fixture, STORES).await?;
     let mut last = Vec::new();
     for store in &stores {
         store.ready().await?;
     }
     until("the operator stops writing", LIMIT, async || {
-        let before = ground.proxy.writes().len();
-        sleep(CALM).await;
-        let now = versions(&ground.store.namespace).await?;
-        let is_calm = ground.proxy.writes().len() == before && now == last;
+        let before = fixture.proxy.writes().len();
+        sleep(QUIET_PERIOD).await;
+        let now = versions(&fixture.store.namespace).await?;
+        let is_quiet = fixture.proxy.writes().len() == before && now == last;
         last = now;
-        if is_calm { Ok(()) } else { Err(NotYet(format!("{before} writes"))) }
+        if is_quiet { Ok(()) } else { Err(NotYet(format!("{before} writes"))) }
     })
     .await?;
     // A reconcile makes its writes one by one, and nothing else writes.
-    let most = ground.proxy.writes().iter().map(|write| write.under_way).max();
-    assert_eq!(most, Some(CONCURRENCY), "as many concurrent writes as reconciles");
+    let peak_concurrency = fixture.proxy.writes().iter().map(|write| write.in_progress).max();
+    assert_eq!(peak_concurrency, Some(CONCURRENCY), "as many concurrent writes as reconciles");
 
-    let before = ground.proxy.asked().len();
-    let looks = looked_at(&stores, address).await?;
+    let before = fixture.proxy.requests().len();
+    let reconcile_count = trigger_reconciles(&stores, address).await?;
     // Triggering the reconciles changed the stores. From now on, there is no reason for a change.
-    let after = versions(&ground.store.namespace).await?;
+    let after = versions(&fixture.store.namespace).await?;
     let is_as_before = |line: &String| line.starts_with("KvsStore ") || last.contains(line);
     assert!(after.iter().all(is_as_before), "a reconcile changed the version of an object: {after:?} after {last:?}");
     sleep(Duration::from_secs(IDLE_S)).await;
-    let asked = ground.proxy.asked().split_off(before);
-    let (renewals, writes): (Vec<Asked>, Vec<Asked>) =
-        asked.into_iter().filter(Asked::is_write).partition(Asked::is_lease);
+    let recorded = fixture.proxy.requests().split_off(before);
+    let (renewals, writes): (Vec<RecordedRequest>, Vec<RecordedRequest>) =
+        recorded.into_iter().filter(RecordedRequest::is_write).partition(RecordedRequest::is_lease);
     assert!(writes.is_empty(), "healthy stores were written to: {writes:?}");
     assert!(renewals.len() >= 2, "the proxy must record the renewals of the Lease, but has only {}", renewals.len());
-    assert_eq!(versions(&ground.store.namespace).await?, after, "no resourceVersion changes");
+    assert_eq!(versions(&fixture.store.namespace).await?, after, "no resourceVersion changes");
     eprintln!(
-        "    {STORES} stores, {looks} reconciles, {IDLE_S} s idle: 0 writes, {} renewals of the Lease",
+        "    {STORES} stores, {reconcile_count} reconciles, {IDLE_S} s idle: 0 writes, {} renewals of the Lease",
         renewals.len()
     );
     Ok(())
@@ -99,7 +99,7 @@ async fn of_one_operator(ground: &Ground, address: SocketAddr) -> Told {
 
 /// Triggers reconciles of these stores until there were enough, and returns their number. The changes affect no field
 /// of the operator or the user. Several changes at the same time cause only one reconcile.
-pub(crate) async fn looked_at(stores: &[Store], address: SocketAddr) -> Result<f64, Failure> {
+pub(crate) async fn trigger_reconciles(stores: &[Store], address: SocketAddr) -> Result<f64, Failure> {
     let before = reconciles(address).await?;
     let mut turn = 0;
     until("the operator has reconciled the stores often enough", LIMIT, async || {
@@ -107,8 +107,12 @@ pub(crate) async fn looked_at(stores: &[Store], address: SocketAddr) -> Result<f
             touch(store, &turn.to_string()).await?;
         }
         turn += 1;
-        let looks = reconciles(address).await? - before;
-        if looks >= LOOKS { Ok(looks) } else { Err(NotYet(format!("{looks} of {LOOKS} reconciles"))) }
+        let reconcile_count = reconciles(address).await? - before;
+        if reconcile_count >= RECONCILES {
+            Ok(reconcile_count)
+        } else {
+            Err(NotYet(format!("{reconcile_count} of {RECONCILES} reconciles")))
+        }
     })
     .await
 }

@@ -6,12 +6,12 @@ use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, Pat
 use kube::{Api, ResourceExt as _};
 use kvs_e2e::kubelet::{Kubelet, NO_NODE};
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::{Failure, NotYet, until};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::ground::{CLASS, Ground, child_kinds, kind};
+use crate::fixture::{CLASS, Fixture, kind, managed_kinds};
 use crate::is_torture;
 
 /// The time limit for a repair.
@@ -22,35 +22,35 @@ const REPAIR_LIMIT: Duration = Duration::from_secs(2);
 /// The short version tests one in this many fields.
 const SAMPLE: usize = 5;
 /// The polling interval for a repair.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL: Duration = Duration::from_millis(10);
 /// The name of the labels, annotations and so on that another user adds to each object.
-const THEIRS: &str = "example.com/theirs";
+const FOREIGN_KEY: &str = "example.com/theirs";
 
 /// Each field is restored, and additions by another user are kept.
-pub(super) async fn every_field(namespace: Namespace) -> Told {
-    let ground = Ground::new(&namespace, "mending").await?;
+pub(super) async fn every_field(namespace: Namespace) -> TestResult {
+    let fixture = Fixture::new(&namespace, "mending").await?;
     let work = async {
-        ground.store.apply(&format!("{{storage: {{size: 64Mi, storageClassName: {CLASS}}}, service: {{annotations: {{example.com/a: b}}}}, threadPool: {{strategy: rayon, size: 2}}}}")).await?;
+        fixture.store.apply(&format!("{{storage: {{size: 64Mi, storageClassName: {CLASS}}}, service: {{annotations: {{example.com/a: b}}}}, threadPool: {{strategy: rayon, size: 2}}}}")).await?;
         // PVCs and pods belong to the StatefulSet.
         let is_applied = |kind: &ApiResource| !matches!(kind.kind.as_str(), "PersistentVolumeClaim" | "Pod");
-        let kinds: Vec<ApiResource> = child_kinds().into_iter().filter(is_applied).collect();
-        mend(&ground, &kinds, 5).await
+        let kinds: Vec<ApiResource> = managed_kinds().into_iter().filter(is_applied).collect();
+        check_repairs(&fixture, &kinds, 5).await
     };
-    ground.with_operator(|| {}, work).await?;
-    assert_eq!(ground.ends.get(), 0, "the operator never exited");
-    ground.leave().await
+    fixture.with_operator(|| {}, work).await?;
+    assert_eq!(fixture.exits.get(), 0, "the operator never exited");
+    fixture.tear_down().await
 }
 
 /// Like `every_field`, for optional objects whose kinds only some clusters have. This test installs CRDs, which all
 /// operators in the cluster detect, so it must run alone. The CRDs are deleted at the end, with those of the operator.
-pub(super) async fn every_field_of_others(namespace: Namespace) -> Told {
+pub(super) async fn every_field_of_optional_kinds(namespace: Namespace) -> TestResult {
     let kinds = [
         kind("cert-manager.io", "Certificate", "certificates"),
         kind("monitoring.coreos.com", "PodMonitor", "podmonitors"),
     ];
     for ApiResource { group, kind, plural, .. } in &kinds {
         let any = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
-        let definition = json!({
+        let crd = json!({
             "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
             "metadata": {"name": format!("{plural}.{group}"), "labels": {"app.kubernetes.io/part-of": "aryavarth-kvs"}},
             "spec": {
@@ -58,48 +58,48 @@ pub(super) async fn every_field_of_others(namespace: Namespace) -> Told {
                 "versions": [{"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": any}}],
             },
         });
-        namespace.apply(definition.to_string()).await?;
+        namespace.apply(crd.to_string()).await?;
     }
     namespace.kubectl(["wait", "--for=condition=Established", "customresourcedefinitions", "--all"]).succeed().await?;
 
-    let ground = Ground::new(&namespace, "mending-others").await?;
-    ground.allow_pods().await?;
-    let _kubelet = Kubelet::start(namespace.cluster.client.clone(), &ground.store.namespace.name);
+    let fixture = Fixture::new(&namespace, "mending-others").await?;
+    fixture.allow_pods().await?;
+    let _kubelet = Kubelet::start(namespace.cluster.client.clone(), &fixture.store.namespace.name);
     let work = async {
-        ground.store.apply(&format!("{{{NO_NODE}}}")).await?;
+        fixture.store.apply(&format!("{{{NO_NODE}}}")).await?;
         let issued = "{tls: {mode: Server, issuerRef: {name: authority}}, monitoring: {podMonitor: Disabled}}";
-        ground.store.namespace.store("issued").apply(issued).await?;
-        ground.store.ready().await?;
-        mend(&ground, &kinds, 2).await
+        fixture.store.namespace.store("issued").apply(issued).await?;
+        fixture.store.ready().await?;
+        check_repairs(&fixture, &kinds, 2).await
     };
-    ground.with_operator(|| {}, work).await?;
-    assert_eq!(ground.ends.get(), 0, "the operator never exited");
-    ground.leave().await
+    fixture.with_operator(|| {}, work).await?;
+    assert_eq!(fixture.exits.get(), 0, "the operator never exited");
+    fixture.tear_down().await
 }
 
-/// Changes every field of every object of these kinds. There must be at least `least` objects.
-async fn mend(ground: &Ground, kinds: &[ApiResource], least: usize) -> Told {
-    let children = settled_children(ground, kinds, least).await?;
+/// Changes every field of every object of these kinds. There must be at least `minimum` objects.
+async fn check_repairs(fixture: &Fixture, kinds: &[ApiResource], minimum: usize) -> TestResult {
+    let resources = settled_resources(fixture, kinds, minimum).await?;
     let mut times = Vec::new();
     let (mut refused, mut number) = (0, 0);
-    for (kind, name) in &children {
-        let api = api(ground, kind);
-        let added = api.patch(name, &PatchParams::apply("another"), &Patch::Apply(theirs(kind))).await;
+    for (kind, name) in &resources {
+        let api = api(fixture, kind);
+        let added = api.patch(name, &PatchParams::apply("another"), &Patch::Apply(foreign_additions(kind))).await;
         let live = added.map_err(Failure::kubernetes(format!("adding to {name}")))?;
-        let whole = lasting(&live);
+        let expected = stable_fields(&live);
         for field in owned_fields(&live).into_iter().filter(|field| !is_identity(field)) {
             for change in [Change::Altered, Change::Removed] {
                 number += 1;
                 if !is_torture() && number % SAMPLE != 0 {
                     continue;
                 }
-                match restored(&api, &whole, &field, change).await? {
+                match time_repair(&api, &expected, &field, change).await? {
                     Some(time) => times.push((time, format!("{} {name} {field} {change:?}", kind.kind))),
                     None => refused += 1,
                 }
             }
         }
-        times.push((made_again(&api, name).await?, format!("{} {name} deleted", kind.kind)));
+        times.push((time_recreation(&api, name).await?, format!("{} {name} deleted", kind.kind)));
     }
     times.sort();
     let [.., (slowest, which)] = times.as_slice() else {
@@ -109,14 +109,14 @@ async fn mend(ground: &Ground, kinds: &[ApiResource], least: usize) -> Told {
     eprintln!(
         "    {} repairs of {} managed resources: p50 {} ms, p99 {} ms, slowest {} ms ({which}); {refused} changes that the API server refused or that changed nothing",
         times.len(),
-        children.len(),
+        resources.len(),
         times[times.len() / 2].0.as_millis(),
         p99.as_millis(),
         slowest.as_millis(),
     );
     assert!(*slowest <= REPAIR_LIMIT || !is_torture(), "{which} took {slowest:?}");
-    let least = if is_torture() { 15 * children.len() } else { 20 };
-    assert!(times.len() >= least, "too few fields were tried: {times:?}");
+    let minimum = if is_torture() { 15 * resources.len() } else { 20 };
+    assert!(times.len() >= minimum, "too few fields were tried: {times:?}");
     Ok(())
 }
 
@@ -129,86 +129,87 @@ pub(crate) enum Change {
 
 /// The additions of another user: a label and an annotation on each object, a port in a Service, a container in the
 /// StatefulSet.
-fn theirs(kind: &ApiResource) -> Value {
-    let mut theirs = json!({
+fn foreign_additions(kind: &ApiResource) -> Value {
+    let mut additions = json!({
         "apiVersion": kind.api_version, "kind": kind.kind,
-        "metadata": {"labels": {THEIRS: "1"}, "annotations": {THEIRS: "1"}},
+        "metadata": {"labels": {FOREIGN_KEY: "1"}, "annotations": {FOREIGN_KEY: "1"}},
     });
     match kind.kind.as_str() {
-        "Service" => theirs["spec"]["ports"] = json!([{"name": "theirs", "port": 9, "protocol": "TCP"}]),
+        "Service" => additions["spec"]["ports"] = json!([{"name": "theirs", "port": 9, "protocol": "TCP"}]),
         "StatefulSet" => {
-            theirs["spec"]["template"]["spec"]["containers"] =
+            additions["spec"]["template"]["spec"]["containers"] =
                 json!([{"name": "theirs", "image": "localhost/theirs:1"}]);
         }
         _ => {}
     }
-    theirs
+    additions
 }
 
 /// The applied objects, after the operator has finished its work.
-async fn settled_children(
-    ground: &Ground,
+async fn settled_resources(
+    fixture: &Fixture,
     kinds: &[ApiResource],
-    least: usize,
+    minimum: usize,
 ) -> Result<Vec<(ApiResource, String)>, Failure> {
     let mut last = 0;
     until("the store has its managed resources", LIMIT, async || {
         sleep(Duration::from_secs(1)).await;
         let mut found = Vec::new();
         for kind in kinds {
-            let ours = ListParams::default().labels("app.kubernetes.io/managed-by=kvs-operator");
-            let list = api(ground, kind).list(&ours).await.map_err(Failure::kubernetes("listing managed resources"))?;
+            let managed = ListParams::default().labels("app.kubernetes.io/managed-by=kvs-operator");
+            let list =
+                api(fixture, kind).list(&managed).await.map_err(Failure::kubernetes("listing managed resources"))?;
             found.extend(list.iter().map(|object| (kind.clone(), object.name_any())));
         }
-        let before = std::mem::replace(&mut last, ground.proxy.writes().len());
-        if found.len() >= least && before == last {
+        let before = std::mem::replace(&mut last, fixture.proxy.writes().len());
+        if found.len() >= minimum && before == last {
             Ok(found)
         } else {
-            Err(NotYet(format!("{} children", found.len())))
+            Err(NotYet(format!("{} managed resources", found.len())))
         }
     })
     .await
 }
 
-fn api(ground: &Ground, kind: &ApiResource) -> Api<DynamicObject> {
-    let namespace = &ground.store.namespace;
+fn api(fixture: &Fixture, kind: &ApiResource) -> Api<DynamicObject> {
+    let namespace = &fixture.store.namespace;
     Api::namespaced_with(namespace.cluster.client.clone(), &namespace.name, kind)
 }
 
 /// Changes a field and waits until the whole object is restored, including another user's additions. Returns `None` if
 /// the API server rejected the change.
-async fn restored(
+async fn time_repair(
     api: &Api<DynamicObject>,
-    whole: &Value,
+    expected: &Value,
     pointer: &str,
     change: Change,
 ) -> Result<Option<Duration>, Failure> {
-    let name = whole["metadata"]["name"].as_str().unwrap_or_default();
+    let name = expected["metadata"]["name"].as_str().unwrap_or_default();
     let read = async || api.get(name).await.map_err(Failure::kubernetes(format!("reading {name}")));
     let Some(broken) = edited(json(&read().await?), pointer, change) else { return Ok(None) };
     let at = Instant::now();
     let changed = match api.replace(name, &PostParams::default(), &broken).await {
-        Ok(changed) => lasting(&changed),
+        Ok(changed) => stable_fields(&changed),
         // The API server rejected the change, or another controller wrote the object in the meantime. The next attempt
         // reads the object again.
         Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 409 | 422) => return Ok(None),
         Err(error) => return Err(Failure::kubernetes(format!("changing {pointer} of {name}"))(error)),
     };
     // A default replaced the field, or the new value has the same meaning.
-    if changed == *whole {
+    if changed == *expected {
         return Ok(None);
     }
     loop {
-        let now = lasting(&read().await?);
-        if now == *whole {
+        let now = stable_fields(&read().await?);
+        if now == *expected {
             return Ok(Some(at.elapsed()));
         }
         if at.elapsed() > LIMIT {
             return Err(Failure::Unexpected(format!(
-                "{name} was not restored after {pointer} {change:?}: it is {now} and was {whole}"
+                "{name} was not restored after {pointer} {change:?}: it is {now} and was {expected}"
             )));
         }
-        sleep(LOOK).await;
+        sleep(POLL).await;
     }
 }
 
@@ -233,7 +234,7 @@ pub(crate) fn edited(mut object: Value, pointer: &str, change: Change) -> Option
 }
 
 /// Deletes an object and waits until it is recreated.
-async fn made_again(api: &Api<DynamicObject>, name: &str) -> Result<Duration, Failure> {
+async fn time_recreation(api: &Api<DynamicObject>, name: &str) -> Result<Duration, Failure> {
     let uid = api.get(name).await.map_err(Failure::kubernetes(format!("reading {name}")))?.uid();
     let at = Instant::now();
     api.delete(name, &DeleteParams::default()).await.map_err(Failure::kubernetes(format!("deleting {name}")))?;
@@ -253,13 +254,13 @@ fn json(object: &DynamicObject) -> Value {
 }
 
 /// An object without the fields that change by themselves.
-fn lasting(object: &DynamicObject) -> Value {
-    let mut lasting = json(object);
-    lasting["status"] = Value::Null;
+fn stable_fields(object: &DynamicObject) -> Value {
+    let mut stable_fields = json(object);
+    stable_fields["status"] = Value::Null;
     for field in ["resourceVersion", "managedFields", "generation"] {
-        lasting["metadata"][field] = Value::Null;
+        stable_fields["metadata"][field] = Value::Null;
     }
-    lasting
+    stable_fields
 }
 
 /// Whether a field identifies the owner of an object. Kubernetes deletes an object whose owner does not exist.
@@ -282,9 +283,9 @@ fn altered(value: &Value) -> Value {
 pub(crate) fn owned_fields(live: &DynamicObject) -> Vec<String> {
     let object = json(live);
     let entries = object["metadata"]["managedFields"].as_array().cloned().unwrap_or_default();
-    let ours = entries.iter().filter(|entry| entry["manager"] == "kvs-operator" && entry["operation"] == "Apply");
+    let managed = entries.iter().filter(|entry| entry["manager"] == "kvs-operator" && entry["operation"] == "Apply");
     let mut found = Vec::new();
-    for entry in ours {
+    for entry in managed {
         collect(&entry["fieldsV1"], &object, "", &mut found);
     }
     found

@@ -4,18 +4,18 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::{Api, ResourceExt as _};
 use kvs_e2e::cluster::{Helm, chart};
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::{READY_LIMIT, Store, condition};
 use kvs_e2e::{Failure, NotYet, until};
 use tokio::time::{Duration, sleep};
 
-use super::access::{self, says};
+use super::access::{self, wait_for_reason};
 
 /// The time without writes after the operator has finished its work.
-const SILENCE: Duration = Duration::from_secs(2);
+const OBSERVATION_PERIOD: Duration = Duration::from_secs(2);
 /// Values for which the API server adds defaults or changes the notation, so that a pod could look changed at each
 /// reconcile.
-const SHAPE: &str = "scheduling: {nodeSelector: {kubernetes.io/os: linux}, tolerations: [{key: dedicated, operator: Exists}, {key: '', operator: Exists}], \
+const OVERRIDES: &str = "scheduling: {nodeSelector: {kubernetes.io/os: linux}, tolerations: [{key: dedicated, operator: Exists}, {key: '', operator: Exists}], \
     topologySpreadConstraints: [{maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway}]}, \
     service: {port: 4443}, networkPolicy: {clients: [{namespaceSelector: {}, podSelector: {matchLabels: {app: shop}}}, {ipBlock: {cidr: 10.0.0.0/8, except: []}}, {podSelector: {matchLabels: {}}}]}, \
     podTemplate: {metadata: {labels: {team: shop}}, spec: {hostNetwork: false, volumes: [{name: scratch, emptyDir: {medium: '', sizeLimit: 1024Mi}}, \
@@ -25,9 +25,9 @@ const SHAPE: &str = "scheduling: {nodeSelector: {kubernetes.io/os: linux}, toler
 /// The pod matches the spec, and the operator writes nothing more. A paused rollout keeps the pod. With OnDelete, the
 /// status asks the user to delete the pod. The NetworkPolicy is deleted when it is disabled. An override of a field
 /// that the operator sets is rejected with its path, and changes nothing.
-pub(super) async fn taken_kept_and_refused(namespace: Namespace) -> Told {
+pub(super) async fn are_applied_or_rejected(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
-    store.apply(&format!("{{{SHAPE}}}")).await?;
+    store.apply(&format!("{{{OVERRIDES}}}")).await?;
     let ready = store.ready().await?;
     assert_eq!(ready.data["status"]["endpoints"]["client"], format!("orders.{}.svc:4443", namespace.name));
     let pod = store.pod().await?;
@@ -35,22 +35,22 @@ pub(super) async fn taken_kept_and_refused(namespace: Namespace) -> Told {
     let container = &pod.spec.as_ref().map(|spec| spec.containers[0].clone()).unwrap_or_default();
     assert!(container.env.iter().flatten().any(|variable| variable.name == "TZ"), "{container:?}");
     store.set("order/1", "kept").await?;
-    silent(&store).await?;
+    check_no_writes(&store).await?;
 
     let uid = pod.uid().unwrap_or_default();
-    store.apply(&format!("{{{SHAPE}, threadPool: {{strategy: rayon}}, update: {{rollout: Paused}}}}")).await?;
-    says(&store, "Ready", "RolloutPaused").await?;
-    silent(&store).await?;
+    store.apply(&format!("{{{OVERRIDES}, threadPool: {{strategy: rayon}}, update: {{rollout: Paused}}}}")).await?;
+    wait_for_reason(&store, "Ready", "RolloutPaused").await?;
+    check_no_writes(&store).await?;
     assert_eq!(store.pod().await?.uid().as_deref(), Some(uid.as_str()), "a paused rollout keeps the pod");
-    store.apply(&format!("{{{SHAPE}, threadPool: {{strategy: rayon}}}}")).await?;
-    store.other_pod(&uid).await?;
+    store.apply(&format!("{{{OVERRIDES}, threadPool: {{strategy: rayon}}}}")).await?;
+    store.replacement_pod(&uid).await?;
     store.ready().await?;
     assert_eq!(store.server_status().await?["pool"], "rayon");
     assert_eq!(store.get("order/1").await?, "kept");
 
     let uid = store.pod().await?.uid().unwrap_or_default();
-    store.apply(&format!("{{{SHAPE}, threadPool: {{strategy: naive}}, update: {{strategy: OnDelete}}}}")).await?;
-    says(&store, "Ready", "WaitingForDeletion").await?;
+    store.apply(&format!("{{{OVERRIDES}, threadPool: {{strategy: naive}}, update: {{strategy: OnDelete}}}}")).await?;
+    wait_for_reason(&store, "Ready", "WaitingForDeletion").await?;
     let message = condition(&store.read().await?, "Progressing")["message"].to_string();
     assert!(message.contains("delete the other pods"), "{message}");
     assert_eq!(store.pod().await?.uid().as_deref(), Some(uid.as_str()), "with OnDelete, the operator keeps the pod");
@@ -69,7 +69,7 @@ pub(super) async fn taken_kept_and_refused(namespace: Namespace) -> Told {
     .await?;
 
     store.apply("{podTemplate: {spec: {containers: [{name: kvs-server, command: [sh]}]}}}").await?;
-    says(&store, "SpecAccepted", "SpecRefused").await?;
+    wait_for_reason(&store, "SpecAccepted", "SpecRefused").await?;
     let message = condition(&store.read().await?, "SpecAccepted")["message"].to_string();
     assert!(message.contains("spec.podTemplate.spec.containers[kvs-server].command"), "{message}");
     assert_eq!(store.get("order/1").await?, "kept", "the store still serves requests");
@@ -79,74 +79,76 @@ pub(super) async fn taken_kept_and_refused(namespace: Namespace) -> Told {
 /// Installs the CRDs of Prometheus Operator and cert-manager while the operator is running. The PodMonitor is then
 /// created and deleted as the spec requires. A store that names an issuer requests its certificate, and starts when the
 /// certificate exists.
-pub(super) async fn kinds_are_discovered(namespace: Namespace) -> Told {
-    let folder = namespace.cluster.settings.tools.join("definitions");
-    let definitions =
-        |words: &[&str]| namespace.cluster.kubectl("default").args(words).args(["--filename"]).args([&folder]);
+pub(super) async fn kinds_are_discovered(namespace: Namespace) -> TestResult {
+    let directory = namespace.cluster.settings.tools.join("definitions");
+    let crds = |arguments: &[&str]| {
+        namespace.cluster.kubectl("default").args(arguments).args(["--filename"]).args([&directory])
+    };
     let monitored = namespace.store("monitored");
     let issued = namespace.store("issued");
     monitored.apply("{monitoring: {podMonitor: Enabled, labels: {release: prometheus}}}").await?;
     issued.apply("{tls: {mode: Server, issuerRef: {name: authority}}}").await?;
-    says(&monitored, "ConfigurationWarning", "NoPodMonitors").await?;
-    says(&issued, "TLSReady", "CertManagerMissing").await?;
+    wait_for_reason(&monitored, "ConfigurationWarning", "NoPodMonitors").await?;
+    wait_for_reason(&issued, "TLSReady", "CertManagerMissing").await?;
 
     // The label makes it possible to find and delete remaining CRDs.
-    definitions(&["create"]).succeed().await?;
-    definitions(&["label", "app.kubernetes.io/part-of=aryavarth-kvs"]).succeed().await?;
-    charts_monitors_are_taken(&namespace).await?;
-    says(&issued, "TLSReady", "CertificatePending").await?;
-    let order =
+    crds(&["create"]).succeed().await?;
+    crds(&["label", "app.kubernetes.io/part-of=aryavarth-kvs"]).succeed().await?;
+    check_chart_monitors_are_accepted(&namespace).await?;
+    wait_for_reason(&issued, "TLSReady", "CertificatePending").await?;
+    let certificate_object =
         namespace.kubectl(["get", "certificates.cert-manager.io", "issued", "--output", "json"]).succeed().await?;
-    assert!(order.contains("\"secretName\": \"issued-tls\""), "{order}");
+    assert!(certificate_object.contains("\"secretName\": \"issued-tls\""), "{certificate_object}");
     // Create the certificate in place of cert-manager.
     access::certificate(&namespace, "issued").await?;
     issued.ready().await?;
     issued.set("order/1", "kept").await?;
     assert_eq!(issued.get("order/1").await?, "kept", "the client finds the Secret that the operator named");
 
-    says(&monitored, "ConfigurationWarning", "NoWarning").await?;
+    wait_for_reason(&monitored, "ConfigurationWarning", "NoWarning").await?;
     let monitors = ["get", "podmonitors.monitoring.coreos.com", "--selector", "release=prometheus", "--output", "name"];
     assert_eq!(namespace.kubectl(monitors).succeed().await?, "podmonitor.monitoring.coreos.com/monitored\n");
-    silent(&monitored).await?;
+    check_no_writes(&monitored).await?;
     monitored.apply("{monitoring: {podMonitor: Disabled}}").await?;
     until("the PodMonitor is gone", READY_LIMIT, async || {
-        let left = namespace.kubectl(monitors).succeed().await?;
-        if left.is_empty() { Ok(()) } else { Err(NotYet(left)) }
+        let remaining = namespace.kubectl(monitors).succeed().await?;
+        if remaining.is_empty() { Ok(()) } else { Err(NotYet(remaining)) }
     })
     .await?;
     issued.apply("{}").await?;
     until("the Certificate is gone", READY_LIMIT, async || {
-        let left = namespace.kubectl(["get", "certificates.cert-manager.io", "--output", "name"]).succeed().await?;
-        if left.is_empty() { Ok(()) } else { Err(NotYet(left)) }
+        let remaining =
+            namespace.kubectl(["get", "certificates.cert-manager.io", "--output", "name"]).succeed().await?;
+        if remaining.is_empty() { Ok(()) } else { Err(NotYet(remaining)) }
     })
     .await?;
-    definitions(&["delete", "--wait=false"]).succeed().await.map(drop)
+    crds(&["delete", "--wait=false"]).succeed().await.map(drop)
 }
 
 /// Checks with a dry run that the installed CRDs accept the monitoring objects of the operator's chart.
-async fn charts_monitors_are_taken(namespace: &Namespace) -> Told {
+async fn check_chart_monitors_are_accepted(namespace: &Namespace) -> TestResult {
     for monitor in ["podMonitor", "serviceMonitor"] {
         let helm = namespace.cluster.helm(Helm::Four, &namespace.name).args(["template", "kvs-operator"]);
         let helm = helm.args([chart("kvs-operator")]).args(["--show-only=templates/monitoring.yaml"]);
         let helm = helm.args([format!("--set=monitoring.{monitor}.enabled=true,monitoring.rules.enabled=true")]);
         let objects = helm.succeed().await?;
-        let taken = until("the CRDs accept the chart's objects", READY_LIMIT, async || {
+        let accepted = until("the CRDs accept the chart's objects", READY_LIMIT, async || {
             let apply = namespace.kubectl(["apply", "--dry-run=server", "--filename", "-"]).input(objects.clone());
             apply.succeed().await.map_err(NotYet::from)
         })
         .await?;
         for kind in ["prometheusrule", &monitor.to_lowercase()] {
-            assert!(taken.contains(&format!("{kind}.monitoring.coreos.com/")), "{taken}");
+            assert!(accepted.contains(&format!("{kind}.monitoring.coreos.com/")), "{accepted}");
         }
     }
     Ok(())
 }
 
 /// Checks that the operator finishes its work and then writes nothing.
-async fn silent(store: &Store) -> Told {
+async fn check_no_writes(store: &Store) -> TestResult {
     let audit = &store.namespace.cluster.audit;
-    let begin = audit.at_rest(&store.namespace.name).await?;
-    sleep(SILENCE).await;
+    let begin = audit.wait_until_quiet(&store.namespace.name).await?;
+    sleep(OBSERVATION_PERIOD).await;
     // Trigger a reconcile, which must find nothing to do.
     let annotation = format!("look={}", access::nonce());
     store.namespace.kubectl(["annotate", "kvsstore", &store.name, "--overwrite", &annotation]).succeed().await?;

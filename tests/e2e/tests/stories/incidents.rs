@@ -11,28 +11,28 @@ use k8s_openapi::api::events::v1::Event;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt as _};
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::server_process::ServerProcess;
 use kvs_e2e::store::{READY_LIMIT, Store, condition};
 use kvs_e2e::{Failure, NotYet, repository, until};
 use serde_json::json;
 
-use super::access::{self, says};
+use super::access::{self, wait_for_reason};
 use super::doctor;
 
 /// The section of docs/operator.md with the commands that rescue the data of a deleted PVC.
 const RESCUE: &str = "## Rescue the data of a deleted PVC";
 
 /// If a user deletes a PVC, its data can be rescued by following the condition's message and the document.
-pub(super) async fn claim_deleted(namespace: Namespace) -> Told {
-    let store = with_an_order(&namespace).await?;
-    let claim = store.claim().await?;
+pub(super) async fn pvc_deleted(namespace: Namespace) -> TestResult {
+    let store = store_with_one_key(&namespace).await?;
+    let pvc = store.pvc().await?;
     let volume = volume(&store).await?.name_any();
-    let delete = ["delete", "persistentvolumeclaim", &store.claim_name(), "--wait=false"];
+    let delete = ["delete", "persistentvolumeclaim", &store.pvc_name(), "--wait=false"];
     namespace.kubectl(delete).succeed().await?;
 
-    let message = is_told(&store, "VolumeClaimDeleted").await?;
-    assert!(message.contains(&store.claim_name()) && message.contains(&volume), "{message}");
+    let message = wait_until_degraded(&store, "VolumeClaimDeleted").await?;
+    assert!(message.contains(&store.pvc_name()) && message.contains(&volume), "{message}");
     let object = store.read().await?;
     assert_eq!(condition(&object, "Available")["status"], "True", "the store keeps serving");
     assert_eq!(store.get("order/1").await?, "kept");
@@ -53,10 +53,10 @@ pub(super) async fn claim_deleted(namespace: Namespace) -> Told {
     );
     namespace.cluster.shell(&line).limit(READY_LIMIT * 2).succeed().await?;
     store.ready().await?;
-    let now = store.claim().await?;
-    assert!(now.uid() != claim.uid() && now.metadata.deletion_timestamp.is_none(), "the PVC was recreated");
+    let now = store.pvc().await?;
+    assert!(now.uid() != pvc.uid() && now.metadata.deletion_timestamp.is_none(), "the PVC was recreated");
     assert_eq!(store.get("order/1").await?, "kept");
-    is_well(&store).await?;
+    wait_until_healthy(&store).await?;
     // Restore the policy, so that the volume is deleted with this namespace.
     let policy = Patch::Merge(json!({"spec": {"persistentVolumeReclaimPolicy": "Delete"}}));
     let volumes = Api::<PersistentVolume>::all(namespace.cluster.client.clone());
@@ -66,29 +66,29 @@ pub(super) async fn claim_deleted(namespace: Namespace) -> Told {
 
 /// If an image does not exist, the store can't start. After the spec is changed back to the former image, the store
 /// recovers by itself.
-pub(super) async fn image_missing(namespace: Namespace) -> Told {
-    let store = with_an_order(&namespace).await?;
+pub(super) async fn image_missing(namespace: Namespace) -> TestResult {
+    let store = store_with_one_key(&namespace).await?;
     let image = "localhost/aryavarth/kvs-server:no-such-version";
     store.apply(&format!("{{image: '{image}'}}")).await?;
-    let message = is_told(&store, "ImagePullFailed").await?;
+    let message = wait_until_degraded(&store, "ImagePullFailed").await?;
     assert!(message.contains(image) && message.contains("spec.image"), "{message}");
     store.apply("{}").await?;
     store.ready().await?;
     assert_eq!(store.get("order/1").await?, "kept");
-    is_well(&store).await
+    wait_until_healthy(&store).await
 }
 
 /// A server refuses the volume of another store and does not change it.
-pub(super) async fn foreign_volume(namespace: Namespace) -> Told {
-    let store = with_an_order(&namespace).await?;
-    let identity = data_folder(&store).await?.join("identity.json");
+pub(super) async fn foreign_volume(namespace: Namespace) -> TestResult {
+    let store = store_with_one_key(&namespace).await?;
+    let identity = data_directory(&store).await?.join("identity.json");
     let own = fs::read_to_string(&identity).map_err(Failure::io(format!("reading {}", identity.display())))?;
     let foreign = own.replace(&store.full_name(), &format!("{}/other", namespace.name));
     assert_ne!(own, foreign, "the identity names its store");
     let write = |text: &str| fs::write(&identity, text).map_err(Failure::io(format!("writing {}", identity.display())));
     write(&foreign)?;
     ServerProcess::of(&store.pod().await?)?.kill()?;
-    let message = is_told(&store, "ForeignVolume").await?;
+    let message = wait_until_degraded(&store, "ForeignVolume").await?;
     assert!(message.contains(&store.full_name()) && message.contains("/other"), "{message}");
     assert_eq!(
         fs::read_to_string(&identity).unwrap_or_default(),
@@ -100,16 +100,16 @@ pub(super) async fn foreign_volume(namespace: Namespace) -> Told {
     namespace.kubectl(["delete", "pod", &store.pod_name()]).succeed().await?;
     store.ready().await?;
     assert_eq!(store.get("order/1").await?, "kept");
-    is_well(&store).await
+    wait_until_healthy(&store).await
 }
 
 /// If the disk fails, the server exits and reports the cause, which the doctor names too. After the file system is
 /// repaired, the store recovers.
-pub(super) async fn disk_fails(namespace: Namespace) -> Told {
-    let store = with_an_order(&namespace).await?;
-    let content = content(&store).await?;
+pub(super) async fn disk_fails(namespace: Namespace) -> TestResult {
+    let store = store_with_one_key(&namespace).await?;
+    let volume_directory = volume_directory(&store).await?;
     // The content is at DATA/NODE/volumes/VOLUME/content, and the file system's image at DATA/images/VOLUME.img.
-    let mount = content.parent().map(PathBuf::from).unwrap_or_default();
+    let mount = volume_directory.parent().map(PathBuf::from).unwrap_or_default();
     let name = mount.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let data = mount.ancestors().nth(3).map(PathBuf::from).unwrap_or_default();
     let image = data.join("images").join(format!("{name}.img"));
@@ -119,60 +119,60 @@ pub(super) async fn disk_fails(namespace: Namespace) -> Told {
     assert!(!refused.stderr.is_empty());
     // The next server can't open its data directory, and the condition soon reports that error instead. The event keeps
     // the first cause.
-    event(&store, "StorePoisoned: ").await?;
+    wait_for_event(&store, "StorePoisoned: ").await?;
     until("the condition reports the failed server", READY_LIMIT, async || {
         let degraded = condition(&store.read().await?, "Degraded");
         let is_named = matches!(degraded["reason"].as_str(), Some("StorePoisoned" | "ServerFailed"));
         if degraded["status"] == "True" && is_named { Ok(()) } else { Err(NotYet(degraded.to_string())) }
     })
     .await?;
-    doctor::named_first(&store, "StorePoisoned").await?;
+    doctor::wait_for_first_finding(&store, "StorePoisoned").await?;
 
     store.apply("{desiredState: Hibernated}").await?;
-    says(&store, "Ready", "Hibernated").await?;
+    wait_for_reason(&store, "Ready", "Hibernated").await?;
     // A container that is being created briefly has a copy of every mount. The loop device is free only when no mount
     // is left.
-    let again = "umount MOUNT; until [ -z \"$(/usr/sbin/losetup --associated IMAGE)\" ]; do sleep 0.1; done; mount -o loop IMAGE MOUNT";
-    let again = again.replace("MOUNT", &mount.display().to_string()).replace("IMAGE", &image.display().to_string());
-    shell(again).await?;
+    let remount = "umount MOUNT; until [ -z \"$(/usr/sbin/losetup --associated IMAGE)\" ]; do sleep 0.1; done; mount -o loop IMAGE MOUNT";
+    let remount = remount.replace("MOUNT", &mount.display().to_string()).replace("IMAGE", &image.display().to_string());
+    shell(remount).await?;
     store.apply("{desiredState: Running}").await?;
     store.ready().await?;
     assert_eq!(store.get("order/1").await?, "kept");
-    is_well(&store).await
+    wait_until_healthy(&store).await
 }
 
 /// A configuration that was damaged while the operator was paused is reported, and repaired as soon as the operator is
 /// active.
-pub(super) async fn configuration_spoiled(namespace: Namespace) -> Told {
-    let store = with_an_order(&namespace).await?;
+pub(super) async fn configuration_broken(namespace: Namespace) -> TestResult {
+    let store = store_with_one_key(&namespace).await?;
     store.apply("{reconcilePolicy: Paused}").await?;
-    says(&store, "Paused", "ReconcilePolicyPaused").await?;
+    wait_for_reason(&store, "Paused", "ReconcilePolicyPaused").await?;
     let maps = Api::<ConfigMap>::namespaced(namespace.cluster.client.clone(), &namespace.name);
     let name = format!("{}-config", store.name);
     let map = maps.get(&name).await.map_err(Failure::kubernetes("reading the configuration"))?;
-    let spoiled: serde_json::Map<String, serde_json::Value> = map
+    let broken: serde_json::Map<String, serde_json::Value> = map
         .data
         .unwrap_or_default()
         .into_iter()
         .map(|(file, text)| (file, json!(format!("{text}\nnoSuchSetting: 1\n"))))
         .collect();
-    let patch = Patch::Merge(json!({"data": spoiled}));
+    let patch = Patch::Merge(json!({"data": broken}));
     maps.patch(&name, &PatchParams::default(), &patch)
         .await
         .map_err(Failure::kubernetes("damaging the configuration"))?;
     namespace.kubectl(["delete", "pod", &store.pod_name()]).succeed().await?;
-    let message = is_told(&store, "ConfigurationRefused").await?;
+    let message = wait_until_degraded(&store, "ConfigurationRefused").await?;
     assert!(message.contains("noSuchSetting"), "{message}");
 
     store.apply("{reconcilePolicy: Managed}").await?;
     store.ready().await?;
     assert_eq!(store.get("order/1").await?, "kept");
-    is_well(&store).await
+    wait_until_healthy(&store).await
 }
 
 /// A full volume is reported while the server is running, regardless of authentication and network policies. After the
 /// expansion that the message recommends, no data is lost.
-pub(super) async fn volume_full(namespace: Namespace) -> Told {
+pub(super) async fn volume_full(namespace: Namespace) -> TestResult {
     access::secret(&namespace, "orders-token", &[("token", "token-of-this-story")]).await?;
     access::certificate(&namespace, "orders").await?;
     let store = namespace.store("orders");
@@ -189,8 +189,8 @@ pub(super) async fn volume_full(namespace: Namespace) -> Told {
     store.apply(&spec("64Mi", "Paused")).await?;
     doctor::fill(&store, &filler).await?;
 
-    let message = is_told(&store, "VolumeFull").await?;
-    assert!(message.contains(&store.claim_name()) && message.contains("spec.storage.size"), "{message}");
+    let message = wait_until_degraded(&store, "VolumeFull").await?;
+    assert!(message.contains(&store.pvc_name()) && message.contains("spec.storage.size"), "{message}");
     let object = store.read().await?;
     assert_eq!(condition(&object, "Available")["status"], "True", "the store still serves reads");
     assert_eq!(condition(&object, "Ready")["reason"], "VolumeFull");
@@ -208,8 +208,8 @@ pub(super) async fn volume_full(namespace: Namespace) -> Told {
             namespace.kubectl(["delete", "pod", &store.pod_name()]).succeed().await?;
             is_deleted = true;
         }
-        let is_well = degraded["status"] == "False" && resized["status"] == "True";
-        if is_well { Ok(()) } else { Err(NotYet(format!("{degraded} {resized}"))) }
+        let is_healthy = degraded["status"] == "False" && resized["status"] == "True";
+        if is_healthy { Ok(()) } else { Err(NotYet(format!("{degraded} {resized}"))) }
     })
     .await?;
     store.ready().await?;
@@ -219,7 +219,7 @@ pub(super) async fn volume_full(namespace: Namespace) -> Told {
 }
 
 /// A store that is Ready and has acknowledged the key `order/1`.
-pub(super) async fn with_an_order(namespace: &Namespace) -> Result<Store, Failure> {
+pub(super) async fn store_with_one_key(namespace: &Namespace) -> Result<Store, Failure> {
     let store = namespace.store("orders");
     store.apply("{}").await?;
     store.ready().await?;
@@ -228,7 +228,7 @@ pub(super) async fn with_an_order(namespace: &Namespace) -> Result<Store, Failur
 }
 
 /// Waits until `Degraded` has this reason and an event reports it. Returns the message.
-pub(super) async fn is_told(store: &Store, reason: &str) -> Result<String, Failure> {
+pub(super) async fn wait_until_degraded(store: &Store, reason: &str) -> Result<String, Failure> {
     let message = until(format!("Degraded has the reason {reason}"), READY_LIMIT, async || {
         let degraded = condition(&store.read().await?, "Degraded");
         match degraded["message"].as_str() {
@@ -237,12 +237,12 @@ pub(super) async fn is_told(store: &Store, reason: &str) -> Result<String, Failu
         }
     })
     .await?;
-    event(store, &format!("{reason}: ")).await?;
+    wait_for_event(store, &format!("{reason}: ")).await?;
     Ok(message)
 }
 
 /// Waits until the store is not degraded.
-pub(super) async fn is_well(store: &Store) -> Told {
+pub(super) async fn wait_until_healthy(store: &Store) -> TestResult {
     until("the store is not degraded", READY_LIMIT, async || {
         let degraded = condition(&store.read().await?, "Degraded");
         if degraded["status"] == "False" { Ok(()) } else { Err(NotYet(degraded.to_string())) }
@@ -251,32 +251,32 @@ pub(super) async fn is_well(store: &Store) -> Told {
 }
 
 /// Waits for an event of the store that contains this text, in the format `Reason: note`.
-async fn event(store: &Store, words: &str) -> Told {
+async fn wait_for_event(store: &Store, expected: &str) -> TestResult {
     let events = Api::<Event>::namespaced(store.namespace.cluster.client.clone(), &store.namespace.name);
-    until(format!("an event contains '{words}'"), READY_LIMIT, async || {
+    until(format!("an event contains '{expected}'"), READY_LIMIT, async || {
         let list = events.list(&ListParams::default()).await.map_err(Failure::kubernetes("listing events"))?;
         let of_store = list.into_iter().filter(|event| {
             event.regarding.as_ref().is_some_and(|about| {
                 about.kind.as_deref() == Some("KvsStore") && about.name.as_deref() == Some(&store.name)
             })
         });
-        let told =
+        let notes =
             of_store.map(|event| format!("{}: {}", event.reason.unwrap_or_default(), event.note.unwrap_or_default()));
-        let told: Vec<String> = told.collect();
-        if told.iter().any(|text| text.contains(words)) { Ok(()) } else { Err(NotYet(told.join(", "))) }
+        let notes: Vec<String> = notes.collect();
+        if notes.iter().any(|text| text.contains(expected)) { Ok(()) } else { Err(NotYet(notes.join(", "))) }
     })
     .await
 }
 
 /// The PersistentVolume of a store's PVC.
 async fn volume(store: &Store) -> Result<PersistentVolume, Failure> {
-    let name = store.claim().await?.spec.and_then(|spec| spec.volume_name).unwrap_or_default();
+    let name = store.pvc().await?.spec.and_then(|spec| spec.volume_name).unwrap_or_default();
     let volumes = Api::<PersistentVolume>::all(store.namespace.cluster.client.clone());
     volumes.get(&name).await.map_err(Failure::kubernetes(format!("reading volume {name}")))
 }
 
 /// The directory with a store's volume on this machine. The test cluster's volumes are local directories.
-async fn content(store: &Store) -> Result<PathBuf, Failure> {
+async fn volume_directory(store: &Store) -> Result<PathBuf, Failure> {
     let local = volume(store).await?.spec.and_then(|spec| spec.local);
     local
         .map(|local| PathBuf::from(local.path))
@@ -284,6 +284,6 @@ async fn content(store: &Store) -> Result<PathBuf, Failure> {
 }
 
 /// The data directory of a store.
-async fn data_folder(store: &Store) -> Result<PathBuf, Failure> {
-    Ok(content(store).await?.join("data"))
+async fn data_directory(store: &Store) -> Result<PathBuf, Failure> {
+    Ok(volume_directory(store).await?.join("data"))
 }

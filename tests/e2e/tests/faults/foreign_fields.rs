@@ -9,17 +9,17 @@ use std::time::Duration;
 use kube::Api;
 use kube::api::{ApiResource, DynamicObject, Patch, PatchParams, PostParams};
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::condition;
 use kvs_e2e::{Failure, NotYet, until};
 use serde_json::{Value, json};
 
-use crate::ground::{Ground, child_kinds, touch};
+use crate::fixture::{Fixture, managed_kinds, touch};
 
 /// The time limit for a repair.
 const LIMIT: Duration = Duration::from_secs(30);
 /// A spec with many kinds of fields in the pod template.
-const SHAPE: &str = "{update: {strategy: OnDelete}, imagePullSecrets: [{name: registry}], podTemplate: {spec: {\
+const SPEC: &str = "{update: {strategy: OnDelete}, imagePullSecrets: [{name: registry}], podTemplate: {spec: {\
     volumes: [{name: more, emptyDir: {}}], containers: [{name: kvs-server, env: [{name: A, value: b}], volumeMounts: [{name: more, mountPath: /more}]}]}}}";
 
 /// Successive specs, each of which removes what the previous one had set.
@@ -33,16 +33,16 @@ const CHANGES: [&str; 6] = [
 ];
 
 /// The operator removes each added field completely.
-pub(super) async fn taken_away(namespace: Namespace) -> Told {
-    let ground = Ground::new(&namespace, "beside").await?;
-    ground.with_operator(|| {}, interfere(&ground)).await?;
-    assert_eq!(ground.ends.get(), 0, "the operator never exited");
-    ground.leave().await
+pub(super) async fn are_removed(namespace: Namespace) -> TestResult {
+    let fixture = Fixture::new(&namespace, "beside").await?;
+    fixture.with_operator(|| {}, add_foreign_fields(&fixture)).await?;
+    assert_eq!(fixture.exits.get(), 0, "the operator never exited");
+    fixture.tear_down().await
 }
 
-async fn interfere(ground: &Ground) -> Told {
-    ground.store.apply(SHAPE).await?;
-    accepted(ground).await?;
+async fn add_foreign_fields(fixture: &Fixture) -> TestResult {
+    fixture.store.apply(SPEC).await?;
+    wait_until_accepted(fixture).await?;
     let container = "/spec/template/spec/containers/0";
     let changes = [
         ("Service", "/spec/selector/version".to_owned(), json!("2")),
@@ -58,64 +58,65 @@ async fn interfere(ground: &Ground) -> Told {
         ("StatefulSet", "/spec/template/spec/imagePullSecrets/0/name".to_owned(), json!("other")),
         ("StatefulSet", format!("{container}/name"), json!("other")),
     ];
-    for (kind, place, value) in changes {
-        restored(ground, kind, &place, value).await?;
+    for (kind, pointer, value) in changes {
+        change_and_wait_for_repair(fixture, kind, &pointer, value).await?;
     }
 
-    ground.store.apply("{}").await?;
-    accepted(ground).await?;
-    let set = read(&api(ground, "StatefulSet")).await?;
+    fixture.store.apply("{}").await?;
+    wait_until_accepted(fixture).await?;
+    let set = read(&api(fixture, "StatefulSet")).await?;
     let pod = &set["spec"]["template"]["spec"];
     let server = &pod["containers"][0];
-    let left = [&server["env"], &server["volumeMounts"][2], &pod["imagePullSecrets"], &pod["volumes"][1]];
-    assert!(left.iter().all(|left| left.is_null()), "no restored field remains: {left:?}");
-    others_conditions_are_theirs(ground).await?;
+    let remaining = [&server["env"], &server["volumeMounts"][2], &pod["imagePullSecrets"], &pod["volumes"][1]];
+    assert!(remaining.iter().all(|remaining| remaining.is_null()), "no restored field remains: {remaining:?}");
+    check_foreign_condition_is_kept(fixture).await?;
     // The operator's own fields are removed together with the defaults that the API server added.
     for spec in CHANGES {
-        ground.store.apply(spec).await?;
-        accepted(ground).await?;
+        fixture.store.apply(spec).await?;
+        wait_until_accepted(fixture).await?;
     }
 
-    let twice =
+    let duplicate =
         "{podTemplate: {spec: {containers: [{name: kvs-server, env: [{name: A, value: a}, {name: A, value: b}]}]}}}";
-    ground.store.apply(twice).await?;
+    fixture.store.apply(duplicate).await?;
     until("the condition has the API server's error about duplicate entries", LIMIT, async || {
-        let accepted = condition(&ground.store.read().await?, "SpecAccepted");
-        let is_told = accepted["message"].as_str().is_some_and(|message| message.contains("duplicate entries"));
-        if accepted["status"] == "False" && is_told { Ok(()) } else { Err(NotYet(accepted.to_string())) }
+        let accepted = condition(&fixture.store.read().await?, "SpecAccepted");
+        let is_reported = accepted["message"].as_str().is_some_and(|message| message.contains("duplicate entries"));
+        if accepted["status"] == "False" && is_reported { Ok(()) } else { Err(NotYet(accepted.to_string())) }
     })
     .await
 }
 
 /// A condition that another program adds to the status must not be mistaken for a sign of an older CRD.
-async fn others_conditions_are_theirs(ground: &Ground) -> Told {
-    let theirs = json!({"status": {"conditions": [{
+async fn check_foreign_condition_is_kept(fixture: &Fixture) -> TestResult {
+    let foreign = json!({"status": {"conditions": [{
         "type": "Synced", "status": "True", "reason": "Synced", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z",
     }]}, "apiVersion": "kvs.aryavarth.io/v1alpha1", "kind": "KvsStore"});
-    let namespace = &ground.store.namespace;
+    let namespace = &fixture.store.namespace;
     let stores = Api::<DynamicObject>::namespaced_with(
         namespace.cluster.client.clone(),
         &namespace.name,
         &kvs_e2e::cluster::kvs_stores(),
     );
-    let applied = stores.patch_status(&ground.store.name, &PatchParams::apply("another"), &Patch::Apply(&theirs)).await;
+    let applied =
+        stores.patch_status(&fixture.store.name, &PatchParams::apply("another"), &Patch::Apply(&foreign)).await;
     applied.map_err(Failure::kubernetes("adding a condition"))?;
-    touch(&ground.store, "beside").await?;
+    touch(&fixture.store, "beside").await?;
     tokio::time::sleep(Duration::from_secs(1)).await;
-    let store = ground.store.read().await?;
+    let store = fixture.store.read().await?;
     assert_eq!(condition(&store, "Synced")["status"], "True");
     assert_eq!(condition(&store, "ConfigurationWarning")["reason"], "NoWarning");
     Ok(())
 }
 
 /// Sets a field of an object and waits until the whole object is restored.
-async fn restored(ground: &Ground, kind: &str, place: &str, value: Value) -> Told {
-    let api = api(ground, kind);
+async fn change_and_wait_for_repair(fixture: &Fixture, kind: &str, pointer: &str, value: Value) -> TestResult {
+    let api = api(fixture, kind);
     let before = read(&api).await?;
     let mut changed = before.clone();
     // The object's controller may write its status in the meantime.
     changed["metadata"]["resourceVersion"] = Value::Null;
-    let (parent, field) = place.rsplit_once('/').unwrap_or_default();
+    let (parent, field) = pointer.rsplit_once('/').unwrap_or_default();
     match changed.pointer_mut(parent) {
         Some(Value::Array(items)) => items[field.parse::<usize>().unwrap_or_default()] = value,
         Some(parent) => parent[field] = value,
@@ -123,9 +124,9 @@ async fn restored(ground: &Ground, kind: &str, place: &str, value: Value) -> Tol
     }
     let changed: DynamicObject =
         serde_json::from_value(changed).map_err(|error| Failure::Unexpected(error.to_string()))?;
-    let replaced = api.replace(&ground.store.name, &PostParams::default(), &changed).await;
-    replaced.map_err(Failure::kubernetes(format!("changing {place} of the {kind}")))?;
-    until(format!("{place} of the {kind} is restored"), LIMIT, async || {
+    let replaced = api.replace(&fixture.store.name, &PostParams::default(), &changed).await;
+    replaced.map_err(Failure::kubernetes(format!("changing {pointer} of the {kind}")))?;
+    until(format!("{pointer} of the {kind} is restored"), LIMIT, async || {
         let now = read(&api).await?;
         if now["spec"] == before["spec"] { Ok(()) } else { Err(NotYet(now["spec"].to_string())) }
     })
@@ -133,9 +134,9 @@ async fn restored(ground: &Ground, kind: &str, place: &str, value: Value) -> Tol
 }
 
 /// Waits until the operator has created the store's objects and the API server has accepted all of them.
-async fn accepted(ground: &Ground) -> Told {
+async fn wait_until_accepted(fixture: &Fixture) -> TestResult {
     until("the API server accepts every managed resource", LIMIT, async || {
-        let store = ground.store.read().await?;
+        let store = fixture.store.read().await?;
         let accepted = condition(&store, "SpecAccepted");
         let is_current = accepted["observedGeneration"].as_i64() == store.metadata.generation;
         if accepted["status"] == "True" && is_current { Ok(()) } else { Err(NotYet(accepted.to_string())) }
@@ -144,9 +145,9 @@ async fn accepted(ground: &Ground) -> Told {
 }
 
 /// The objects of a kind that have the store's name.
-fn api(ground: &Ground, kind: &str) -> Api<DynamicObject> {
-    let found: Vec<ApiResource> = child_kinds().into_iter().filter(|found| found.kind == kind).collect();
-    let namespace = &ground.store.namespace;
+fn api(fixture: &Fixture, kind: &str) -> Api<DynamicObject> {
+    let found: Vec<ApiResource> = managed_kinds().into_iter().filter(|found| found.kind == kind).collect();
+    let namespace = &fixture.store.namespace;
     Api::namespaced_with(namespace.cluster.client.clone(), &namespace.name, &found[0])
 }
 

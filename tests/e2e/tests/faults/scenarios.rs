@@ -18,227 +18,231 @@ use serde_json::json;
 use tokio::sync::OnceCell;
 use tokio::time::sleep;
 
-use crate::ground::{CLASS, Ground, Snapshot, touch};
+use crate::fixture::{CLASS, Fixture, Snapshot, touch};
 
 /// A step: a change by the user.
 pub(crate) struct Step {
     name: &'static str,
     /// Makes the change. Afterwards the test waits for the expected state.
-    ask: for<'a> fn(&'a Ground) -> LocalBoxFuture<'a, Result<(), Failure>>,
+    act: for<'a> fn(&'a Fixture) -> LocalBoxFuture<'a, Result<(), Failure>>,
     /// Texts that these objects must contain after the step.
-    done: &'static [(&'static str, &'static str)],
+    expected_texts: &'static [(&'static str, &'static str)],
 }
 
 /// A sequence of steps, with the objects that remain after everything was deleted.
-pub(crate) struct Life {
+pub(crate) struct Scenario {
     name: &'static str,
     steps: &'static [Step],
     /// Whether pods are created and simulated by [`Kubelet`].
     has_pods: bool,
-    left: &'static [&'static str],
-    undisturbed: OnceCell<Undisturbed>,
+    remaining: &'static [&'static str],
+    baseline: OnceCell<Baseline>,
 }
 
 /// Changes to a store that runs without pods.
-pub(crate) static SHAPES: Life = Life {
+pub(crate) static SPEC_CHANGES: Scenario = Scenario {
     name: "shapes",
     steps: &[
         Step {
             name: "create",
-            ask: |ground| shape(ground, "64Mi", "").boxed_local(),
-            done: &[(SET, "\"replicas\": 1")],
+            act: |fixture| apply_spec(fixture, "64Mi", "").boxed_local(),
+            expected_texts: &[(STATEFUL_SET, "\"replicas\": 1")],
         },
         Step {
             name: "change",
-            ask: |ground| {
+            act: |fixture| {
                 let more = ", threadPool: {strategy: rayon, size: 2}, service: {annotations: {example.com/a: b}}";
-                shape(ground, "64Mi", more).boxed_local()
+                apply_spec(fixture, "64Mi", more).boxed_local()
             },
-            done: &[("ConfigMap orders-config", "rayon")],
+            expected_texts: &[("ConfigMap orders-config", "rayon")],
         },
         Step {
             name: "roll",
-            ask: |ground| shape(ground, "64Mi", ROLLED).boxed_local(),
-            done: &[(SET, "localhost/other/server:2")],
+            act: |fixture| apply_spec(fixture, "64Mi", NEW_IMAGE).boxed_local(),
+            expected_texts: &[(STATEFUL_SET, "localhost/other/server:2")],
         },
         Step {
             name: "resize",
-            ask: |ground| shape(ground, "96Mi", ROLLED).boxed_local(),
-            done: &[("PersistentVolumeClaim data-orders-0", "\"storage\": \"96Mi\"")],
+            act: |fixture| apply_spec(fixture, "96Mi", NEW_IMAGE).boxed_local(),
+            expected_texts: &[("PersistentVolumeClaim data-orders-0", "\"storage\": \"96Mi\"")],
         },
         Step {
             name: "hibernate",
-            ask: |ground| shape(ground, "96Mi", ", desiredState: Hibernated").boxed_local(),
-            done: &[(SET, "\"replicas\": 0")],
+            act: |fixture| apply_spec(fixture, "96Mi", ", desiredState: Hibernated").boxed_local(),
+            expected_texts: &[(STATEFUL_SET, "\"replicas\": 0")],
         },
         Step {
             name: "resume",
-            ask: |ground| shape(ground, "96Mi", ", logging: {level: debug}").boxed_local(),
-            done: &[(SET, "\"replicas\": 1")],
+            act: |fixture| apply_spec(fixture, "96Mi", ", logging: {level: debug}").boxed_local(),
+            expected_texts: &[(STATEFUL_SET, "\"replicas\": 1")],
         },
     ],
     has_pods: false,
-    left: &["PersistentVolumeClaim data-orders-0"],
-    undisturbed: OnceCell::const_new(),
+    remaining: &["PersistentVolumeClaim data-orders-0"],
+    baseline: OnceCell::const_new(),
 };
 
 /// Changes that protect a store and its data: rotated Secrets, a backup, and another store that is restored from it.
-pub(crate) static SAFETY: Life = Life {
+pub(crate) static SECRETS_AND_BACKUPS: Scenario = Scenario {
     name: "safety",
     steps: &[
         Step {
             name: "secure",
-            ask: |ground| secure(ground).boxed_local(),
+            act: |fixture| create_secured_store(fixture).boxed_local(),
             // On a busy machine, these texts may appear seconds apart.
-            done: &[
+            expected_texts: &[
                 (STORE, "2030-01-01T00:00:00Z"),
                 (STORE, "AllMembersReady"),
                 ("PersistentVolumeClaim data-orders-0", "kvs.aryavarth.io/store"),
             ],
         },
-        Step { name: "rotate", ask: |ground| rotate(ground).boxed_local(), done: &[(STORE, "2031-01-01T00:00:00Z")] },
+        Step {
+            name: "rotate",
+            act: |fixture| rotate(fixture).boxed_local(),
+            expected_texts: &[(STORE, "2031-01-01T00:00:00Z")],
+        },
         Step {
             name: "rotate to other Secrets",
-            ask: |ground| secured(ground, "2").boxed_local(),
-            done: &[(SET, "orders-tls-2"), (STORE, "AllMembersReady")],
+            act: |fixture| apply_secured_spec(fixture, "2").boxed_local(),
+            expected_texts: &[(STATEFUL_SET, "orders-tls-2"), (STORE, "AllMembersReady")],
         },
         Step {
             name: "back up",
-            ask: |ground| back_up(ground).boxed_local(),
-            done: &[("KvsBackup monday", "\"sizeBytes\": 99")],
+            act: |fixture| back_up(fixture).boxed_local(),
+            expected_texts: &[("KvsBackup monday", "\"sizeBytes\": 99")],
         },
         Step {
             name: "restore",
-            ask: |ground| restore(ground).boxed_local(),
-            done: &[("KvsStore copy", "\"restored\": {")],
+            act: |fixture| restore(fixture).boxed_local(),
+            expected_texts: &[("KvsStore copy", "\"restored\": {")],
         },
     ],
     has_pods: true,
-    left: &["PersistentVolumeClaim data-copy-0", "PersistentVolumeClaim data-orders-0"],
-    undisturbed: OnceCell::const_new(),
+    remaining: &["PersistentVolumeClaim data-copy-0", "PersistentVolumeClaim data-orders-0"],
+    baseline: OnceCell::const_new(),
 };
 
 const STORE: &str = "KvsStore orders";
-const SET: &str = "StatefulSet orders";
+const STATEFUL_SET: &str = "StatefulSet orders";
 /// The spec of a store with another image.
-const ROLLED: &str = ", image: 'localhost/other/server:2', threadPool: {strategy: rayon, size: 2}";
+const NEW_IMAGE: &str = ", image: 'localhost/other/server:2', threadPool: {strategy: rayon, size: 2}";
 /// The time without a write after which an undisturbed operator has finished its work.
-const CALM: Duration = Duration::from_millis(800);
+const QUIET_PERIOD: Duration = Duration::from_millis(800);
 /// The time limit of a step. After errors, the operator's back-off is up to 30 s for each watch and up to 300 s for
 /// each store.
 const STEP_LIMIT: Duration = Duration::from_secs(300);
 
 /// The state after each step, and the number of writes, in a run without faults.
-pub(crate) struct Undisturbed {
-    life: &'static Life,
+pub(crate) struct Baseline {
+    scenario: &'static Scenario,
     steps: Vec<Snapshot>,
     end: Snapshot,
     /// The number of the operator's writes in the whole run.
     pub(crate) writes: u64,
 }
 
-impl Life {
+impl Scenario {
     /// The run without faults, with which all others are compared. The first caller executes it.
-    pub(crate) async fn undisturbed(&'static self, parent: &Namespace) -> Result<&'static Undisturbed, Failure> {
-        self.undisturbed.get_or_try_init(|| self.live(parent)).await
+    pub(crate) async fn baseline(&'static self, parent: &Namespace) -> Result<&'static Baseline, Failure> {
+        self.baseline.get_or_try_init(|| self.record_baseline(parent)).await
     }
 
-    async fn live(&'static self, parent: &Namespace) -> Result<Undisturbed, Failure> {
-        let ground = Ground::new(parent, &format!("undisturbed-{}", self.name)).await?;
-        let life = async {
-            let _kubelet = self.prepare(&ground).await?;
+    async fn record_baseline(&'static self, parent: &Namespace) -> Result<Baseline, Failure> {
+        let fixture = Fixture::new(parent, &format!("undisturbed-{}", self.name)).await?;
+        let run = async {
+            let _kubelet = self.prepare(&fixture).await?;
             let mut steps = Vec::new();
             for step in self.steps {
-                (step.ask)(&ground).await?;
-                let snapshot = calm(&ground, step).await?;
+                (step.act)(&fixture).await?;
+                let snapshot = wait_for_step(&fixture, step).await?;
                 assert!(snapshot.0.len() > 5, "{}: the operator created only {:?}", step.name, snapshot.0.keys());
                 assert!(steps.last() != Some(&snapshot), "the step {} changed nothing", step.name);
                 steps.push(snapshot);
             }
-            delete(&ground).await?;
-            let end = self.emptied(&ground).await?;
-            Ok::<_, Failure>(Undisturbed { life: self, steps, end, writes: ground.proxy.writes().len() as u64 })
+            delete(&fixture).await?;
+            let end = self.wait_until_deleted(&fixture).await?;
+            Ok::<_, Failure>(Baseline { scenario: self, steps, end, writes: fixture.proxy.writes().len() as u64 })
         };
-        let undisturbed = ground.with_operator(|| {}, life).await?;
-        eprintln!("    {}: a run of {} steps takes {} writes", self.name, self.steps.len() + 1, undisturbed.writes);
-        ground.leave().await?;
-        Ok(undisturbed)
+        let baseline = fixture.with_operator(|| {}, run).await?;
+        eprintln!("    {}: a run of {} steps takes {} writes", self.name, self.steps.len() + 1, baseline.writes);
+        fixture.tear_down().await?;
+        Ok(baseline)
     }
 
     /// Starts the simulated kubelet, if this sequence has pods.
-    async fn prepare(&self, ground: &Ground) -> Result<Option<Kubelet>, Failure> {
+    async fn prepare(&self, fixture: &Fixture) -> Result<Option<Kubelet>, Failure> {
         if !self.has_pods {
             return Ok(None);
         }
-        ground.allow_pods().await?;
-        let namespace = &ground.store.namespace;
+        fixture.allow_pods().await?;
+        let namespace = &fixture.store.namespace;
         Ok(Some(Kubelet::start(namespace.cluster.client.clone(), &namespace.name)))
     }
 
     /// Waits until only the expected objects remain after the deletion.
-    async fn emptied(&self, ground: &Ground) -> Result<Snapshot, Failure> {
+    async fn wait_until_deleted(&self, fixture: &Fixture) -> Result<Snapshot, Failure> {
         until("only the volumes remain after the deletion", STEP_LIMIT, async || {
-            let now = ground.snapshot().await?;
-            let left: Vec<&String> = now.0.keys().collect();
-            if left == self.left { Ok(now) } else { Err(NotYet(format!("{left:?}"))) }
+            let now = fixture.snapshot().await?;
+            let remaining: Vec<&String> = now.0.keys().collect();
+            if remaining == self.remaining { Ok(now) } else { Err(NotYet(format!("{remaining:?}"))) }
         })
         .await
     }
 }
 
-impl Undisturbed {
+impl Baseline {
     /// Repeats the run while something disturbs the operator, and compares the state after each step.
-    pub(crate) async fn again(&self, ground: &Ground, begins: impl Fn()) -> Result<(), Failure> {
-        let life = async {
-            let _kubelet = self.life.prepare(ground).await?;
-            for (step, expected) in self.life.steps.iter().zip(&self.steps) {
-                (step.ask)(ground).await?;
-                reaches(ground, step.name, expected).await?;
+    pub(crate) async fn replay(&self, fixture: &Fixture, on_start: impl Fn()) -> Result<(), Failure> {
+        let run = async {
+            let _kubelet = self.run.prepare(fixture).await?;
+            for (step, expected) in self.run.steps.iter().zip(&self.steps) {
+                (step.act)(fixture).await?;
+                wait_for_state(fixture, step.name, expected).await?;
             }
-            delete(ground).await?;
-            reaches(ground, "delete", &self.end).await
+            delete(fixture).await?;
+            wait_for_state(fixture, "delete", &self.end).await
         };
-        ground.with_operator(begins, life).await
+        fixture.with_operator(on_start, run).await
     }
 }
 
-async fn shape(ground: &Ground, size: &str, more: &str) -> Result<(), Failure> {
-    ground.store.apply(&format!("{{storage: {{size: {size}, storageClassName: {CLASS}}}{more}}}")).await
+async fn apply_spec(fixture: &Fixture, size: &str, more: &str) -> Result<(), Failure> {
+    fixture.store.apply(&format!("{{storage: {{size: {size}, storageClassName: {CLASS}}}{more}}}")).await
 }
 
 /// Creates a store with a token and TLS, and a PVC for backups.
-async fn secure(ground: &Ground) -> Result<(), Failure> {
-    certificate(ground, "1", 2030).await?;
-    certificate(ground, "2", 2032).await?;
-    claim_for_backups(ground).await?;
-    secured(ground, "1").await
+async fn create_secured_store(fixture: &Fixture) -> Result<(), Failure> {
+    apply_secrets(fixture, "1", 2030).await?;
+    apply_secrets(fixture, "2", 2032).await?;
+    create_backup_pvc(fixture).await?;
+    apply_secured_spec(fixture, "1").await
 }
 
 /// Creates the PVC for backups. It has no volume, so pods that use it are not scheduled.
-async fn claim_for_backups(ground: &Ground) -> Result<(), Failure> {
-    let claim = json!({
+async fn create_backup_pvc(fixture: &Fixture) -> Result<(), Failure> {
+    let pvc = json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"},
         "spec": {"accessModes": ["ReadWriteOnce"], "storageClassName": CLASS, "resources": {"requests": {"storage": "1Gi"}}},
     });
-    ground.store.namespace.apply(claim.to_string()).await
+    fixture.store.namespace.apply(pvc.to_string()).await
 }
 
-async fn secured(ground: &Ground, secrets: &str) -> Result<(), Failure> {
+async fn apply_secured_spec(fixture: &Fixture, secrets: &str) -> Result<(), Failure> {
     let secured = format!(
         "auth: {{mode: Token, tokenSecretRef: {{name: orders-token-{secrets}, key: token}}}}, tls: {{mode: Server, secretName: orders-tls-{secrets}}}"
     );
-    ground.store.apply(&format!("{{storage: {{size: 64Mi, storageClassName: {CLASS}}}, {secured}, {NO_NODE}}}")).await
+    fixture.store.apply(&format!("{{storage: {{size: 64Mi, storageClassName: {CLASS}}}, {secured}, {NO_NODE}}}")).await
 }
 
 /// Replaces the certificate in the Secret. The operator does not watch Secrets, so this also triggers a reconcile.
-async fn rotate(ground: &Ground) -> Result<(), Failure> {
-    certificate(ground, "1", 2031).await?;
-    touch(&ground.store, "rotated").await
+async fn rotate(fixture: &Fixture) -> Result<(), Failure> {
+    apply_secrets(fixture, "1", 2031).await?;
+    touch(&fixture.store, "rotated").await
 }
 
 /// Creates a token, and a certificate that expires at the start of `year`.
-async fn certificate(ground: &Ground, secrets: &str, year: i32) -> Result<(), Failure> {
-    let namespace = &ground.store.namespace;
+async fn apply_secrets(fixture: &Fixture, secrets: &str, year: i32) -> Result<(), Failure> {
+    let namespace = &fixture.store.namespace;
     let failed = |error: rcgen::Error| Failure::Unexpected(format!("creating a certificate: {error}"));
     let key = KeyPair::generate().map_err(failed)?;
     let mut params = CertificateParams::new(vec![format!("orders.{}.svc", namespace.name)]).map_err(failed)?;
@@ -256,23 +260,23 @@ async fn certificate(ground: &Ground, secrets: &str, year: i32) -> Result<(), Fa
 }
 
 /// Backs up the store to the PVC for backups.
-async fn back_up(ground: &Ground) -> Result<(), Failure> {
+async fn back_up(fixture: &Fixture) -> Result<(), Failure> {
     let backup = json!({
         "apiVersion": "kvs.aryavarth.io/v1alpha1", "kind": "KvsBackup", "metadata": {"name": "monday"},
         "spec": {"storeRef": {"name": "orders"}, "target": {"persistentVolumeClaim": {"claimName": "backups"}}},
     });
-    ground.store.namespace.apply(backup.to_string()).await
+    fixture.store.namespace.apply(backup.to_string()).await
 }
 
-async fn restore(ground: &Ground) -> Result<(), Failure> {
-    let copy = ground.store.namespace.store("copy");
-    let begins = "bootstrap: {backupRef: {name: monday}}";
-    copy.apply(&format!("{{storage: {{size: 64Mi, storageClassName: {CLASS}}}, {begins}, {NO_NODE}}}")).await
+async fn restore(fixture: &Fixture) -> Result<(), Failure> {
+    let copy = fixture.store.namespace.store("copy");
+    let bootstrap = "bootstrap: {backupRef: {name: monday}}";
+    copy.apply(&format!("{{storage: {{size: 64Mi, storageClassName: {CLASS}}}, {bootstrap}, {NO_NODE}}}")).await
 }
 
 /// Deletes everything that the steps created.
-async fn delete(ground: &Ground) -> Result<(), Failure> {
-    let namespace = &ground.store.namespace;
+async fn delete(fixture: &Fixture) -> Result<(), Failure> {
+    let namespace = &fixture.store.namespace;
     for kind in [kvs_backups(), kvs_stores()] {
         let objects = objects(namespace, &kind);
         let list =
@@ -290,25 +294,27 @@ fn objects(namespace: &Namespace, kind: &ApiResource) -> Api<DynamicObject> {
 }
 
 /// Waits until a step is complete and nothing changes any more.
-async fn calm(ground: &Ground, step: &Step) -> Result<Snapshot, Failure> {
+async fn wait_for_step(fixture: &Fixture, step: &Step) -> Result<Snapshot, Failure> {
     let mut last = (0, None);
     until(format!("an undisturbed operator completes the step '{}'", step.name), STEP_LIMIT, async || {
-        let before = ground.proxy.writes().len();
-        sleep(CALM).await;
-        let now = (ground.proxy.writes().len(), Some(ground.snapshot().await?));
-        let is_calm = before == now.0 && last == now;
+        let before = fixture.proxy.writes().len();
+        sleep(QUIET_PERIOD).await;
+        let now = (fixture.proxy.writes().len(), Some(fixture.snapshot().await?));
+        let is_quiet = before == now.0 && last == now;
         last = now;
         match &last.1 {
             Some(snapshot)
-                if is_calm
-                    && step.done.iter().all(|(name, words)| holds(snapshot, name, words))
+                if is_quiet
+                    && step.expected_texts.iter().all(|(name, expected)| object_contains(snapshot, name, expected))
                     && !snapshot.0.values().any(|object| object.contains("\"isGoing\": true")) =>
             {
                 Ok(snapshot.clone())
             }
             Some(snapshot) => {
-                let missing = step.done.iter().filter(|(name, words)| !holds(snapshot, name, words));
-                let missing = missing.map(|(name, words)| format!("{words} in {name}: {:?}", snapshot.0.get(*name)));
+                let missing =
+                    step.expected_texts.iter().filter(|(name, expected)| !object_contains(snapshot, name, expected));
+                let missing =
+                    missing.map(|(name, expected)| format!("{expected} in {name}: {:?}", snapshot.0.get(*name)));
                 Err(NotYet(format!("{} writes; {}", last.0, missing.collect::<Vec<_>>().join("; "))))
             }
             None => Err(NotYet("no snapshot was taken".into())),
@@ -317,19 +323,19 @@ async fn calm(ground: &Ground, step: &Step) -> Result<Snapshot, Failure> {
     .await
 }
 
-fn holds(snapshot: &Snapshot, name: &str, words: &str) -> bool {
-    snapshot.0.get(name).is_some_and(|text| text.contains(words))
+fn object_contains(snapshot: &Snapshot, name: &str, expected: &str) -> bool {
+    snapshot.0.get(name).is_some_and(|text| text.contains(expected))
 }
 
 /// Waits until the state equals that of the run without faults.
-async fn reaches(ground: &Ground, step: &str, expected: &Snapshot) -> Result<(), Failure> {
+async fn wait_for_state(fixture: &Fixture, step: &str, expected: &Snapshot) -> Result<(), Failure> {
     until(format!("'{step}' leads to the same state as without faults"), STEP_LIMIT, async || {
-        let now = ground.snapshot().await?;
+        let now = fixture.snapshot().await?;
         if now != *expected {
             return Err(NotYet(now.difference(expected)));
         }
         if step == "delete" {
-            no_revision_is_left(ground).await?;
+            check_no_revisions(fixture).await?;
         }
         Ok(())
     })
@@ -337,8 +343,8 @@ async fn reaches(ground: &Ground, step: &str, expected: &Snapshot) -> Result<(),
 }
 
 /// Waits until the revisions of all deleted StatefulSets are gone.
-async fn no_revision_is_left(ground: &Ground) -> Result<(), NotYet> {
-    let namespace = &ground.store.namespace;
+async fn check_no_revisions(fixture: &Fixture) -> Result<(), NotYet> {
+    let namespace = &fixture.store.namespace;
     let revisions = Api::<ControllerRevision>::namespaced(namespace.cluster.client.clone(), &namespace.name);
     let list = revisions.list(&ListParams::default()).await.map_err(Failure::kubernetes("listing revisions"))?;
     if list.items.is_empty() { Ok(()) } else { Err(NotYet(format!("{} orphaned revisions", list.items.len()))) }

@@ -7,7 +7,7 @@ use kube::Api;
 use kube::api::{ApiResource, DynamicObject, PostParams};
 use kvs_e2e::cluster::{kvs_backup_schedules, kvs_backups, kvs_stores};
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::{Failure, repository};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -35,31 +35,31 @@ fn probe() -> String {
 
 /// The API server accepts and rejects new and changed objects as the cases specify, and kubectl shows the reason to the
 /// user.
-pub(super) async fn refused_in_words(namespace: Namespace) -> Told {
+pub(super) async fn invalid_specs_are_rejected(namespace: Namespace) -> TestResult {
     // Some cases need an existing store, but none needs its pod.
     namespace.kubectl(["create", "quota", "no-pods", "--hard=pods=0"]).succeed().await?;
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     for (file, kind) in [
         ("create.yaml", kvs_stores()),
         ("backup-create.yaml", kvs_backups()),
         ("schedule-create.yaml", kvs_backup_schedules()),
     ] {
         for case in cases(file)? {
-            wrong.extend(disagreement(&case, create(&namespace, &kind, &case).await));
+            mismatches.extend(disagreement(&case, create(&namespace, &kind, &case).await));
         }
     }
     for (file, kind) in [("update.yaml", kvs_stores()), ("backup-update.yaml", kvs_backups())] {
         for (number, case) in cases(file)?.iter().enumerate() {
-            wrong.extend(disagreement(case, change(&namespace, &kind, &format!("probe-{number}"), case).await?));
+            mismatches.extend(disagreement(case, change(&namespace, &kind, &format!("probe-{number}"), case).await?));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    a_person_reads_why(&namespace).await
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
+    check_kubectl_messages(&namespace).await
 }
 
 /// Checks kubectl's error messages for an invalid number of replicas, with `apply` and with `scale`, and for an unknown
 /// field.
-async fn a_person_reads_why(namespace: &Namespace) -> Told {
+async fn check_kubectl_messages(namespace: &Namespace) -> TestResult {
     const REPLICAS: &str = "replicas must be 1, 3 or 5";
     let store = namespace.store("orders");
     let refused =
@@ -93,7 +93,7 @@ fn disagreement(case: &Case, verdict: Result<(), String>) -> Option<String> {
     let Case { title, accept, reject, .. } = case;
     match (verdict, reject) {
         (Ok(()), None) if *accept => None,
-        (Err(message), Some(words)) if message.contains(words.as_str()) => None,
+        (Err(message), Some(expected)) if message.contains(expected.as_str()) => None,
         (verdict, _) => Some(format!("{title}: {verdict:?}")),
     }
 }
@@ -101,7 +101,7 @@ fn disagreement(case: &Case, verdict: Result<(), String>) -> Option<String> {
 /// Creates an object as a dry run.
 async fn create(namespace: &Namespace, kind: &ApiResource, case: &Case) -> Result<(), String> {
     let dry_run = PostParams { dry_run: true, ..PostParams::default() };
-    words(objects(namespace, kind).create(&dry_run, &object(kind, &case.name, &case.spec)).await)
+    rejection_message(objects(namespace, kind).create(&dry_run, &object(kind, &case.name, &case.spec)).await)
 }
 
 /// Changes an existing object as a dry run.
@@ -123,7 +123,7 @@ async fn change(
         match objects.replace(name, &dry_run, &changed).await {
             // The operator wrote the status in the meantime.
             Err(kube::Error::Api(status)) if status.code == 409 => {}
-            verdict => return Ok(words(verdict)),
+            verdict => return Ok(rejection_message(verdict)),
         }
     }
 }
@@ -137,7 +137,7 @@ fn object(kind: &ApiResource, name: &str, spec: &Value) -> DynamicObject {
 }
 
 /// The message of a rejection, as a user reads it.
-fn words<T>(verdict: kube::Result<T>) -> Result<(), String> {
+fn rejection_message<T>(verdict: kube::Result<T>) -> Result<(), String> {
     verdict.map(drop).map_err(|error| match error {
         kube::Error::Api(status) => status.message.clone(),
         error => error.to_string(),

@@ -1,4 +1,4 @@
-//! `Ground`: the environment of a test: a namespace without pods, a volume for the store's PVC, and an operator behind
+//! `Fixture`: the environment of a test: a namespace without pods, a volume for the store's PVC, and an operator behind
 //! a proxy.
 //!
 //! Invariant: everything is deleted with the namespace, including the volume.
@@ -30,21 +30,21 @@ const BACKUP_LABEL: &str = "kvs.aryavarth.io/backup";
 /// The number of characters of a backup's uid in the name of its directory.
 const UID_PART: usize = 8;
 /// The maximum lifetime of an operator. In the long version, an operator may live through a whole test.
-pub(crate) const LIFE_LIMIT: Duration = Duration::from_secs(3600);
+pub(crate) const OPERATOR_LIFETIME_LIMIT: Duration = Duration::from_secs(3600);
 
 /// The environment of a store.
-pub(crate) struct Ground {
+pub(crate) struct Fixture {
     pub(crate) store: Store,
     pub(crate) proxy: Proxy,
     namespace: Namespace,
-    folder: TempDir,
+    directory: TempDir,
     kubeconfig: std::path::PathBuf,
     /// The number of operators that exited, except for those that could not renew their Lease.
-    pub(crate) ends: Cell<u32>,
+    pub(crate) exits: Cell<u32>,
 }
 
 /// Creates the storage class.
-pub(crate) async fn make_class(cluster: &Cluster) -> Result<(), Failure> {
+pub(crate) async fn create_storage_class(cluster: &Cluster) -> Result<(), Failure> {
     let class = json!({
         "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": CLASS},
         "provisioner": "kubernetes.io/no-provisioner", "allowVolumeExpansion": true, "volumeBindingMode": "Immediate",
@@ -54,7 +54,7 @@ pub(crate) async fn make_class(cluster: &Cluster) -> Result<(), Failure> {
 }
 
 /// Deletes the storage class and all its volumes.
-pub(crate) async fn remove_class(cluster: &Cluster) -> Result<(), Failure> {
+pub(crate) async fn delete_storage_class(cluster: &Cluster) -> Result<(), Failure> {
     let volumes = Api::<PersistentVolume>::all(cluster.client.clone());
     let list = volumes.list(&ListParams::default()).await.map_err(Failure::kubernetes("listing volumes"))?;
     for volume in list
@@ -69,7 +69,7 @@ pub(crate) async fn remove_class(cluster: &Cluster) -> Result<(), Failure> {
     deleted.map(drop).map_err(Failure::kubernetes("deleting the storage class"))
 }
 
-impl Ground {
+impl Fixture {
     /// Creates the environment in its own namespace, which belongs to the same run as `parent`.
     pub(crate) async fn new(parent: &Namespace, name: &str) -> Result<Self, Failure> {
         let cluster = std::rc::Rc::clone(&parent.cluster);
@@ -87,9 +87,9 @@ impl Ground {
         });
         namespace.apply(volume.to_string()).await?;
         let proxy = Proxy::start(&namespace.cluster.settings.kubeconfig).await?;
-        let folder = tempfile::tempdir().map_err(Failure::io("creating a directory"))?;
-        let kubeconfig = proxy.write_kubeconfig(folder.path(), &namespace.name)?;
-        Ok(Self { store: namespace.store("orders"), proxy, namespace, folder, kubeconfig, ends: Cell::new(0) })
+        let directory = tempfile::tempdir().map_err(Failure::io("creating a directory"))?;
+        let kubeconfig = proxy.write_kubeconfig(directory.path(), &namespace.name)?;
+        Ok(Self { store: namespace.store("orders"), proxy, namespace, directory, kubeconfig, exits: Cell::new(0) })
     }
 
     /// Allows the creation of pods. Use a spec that prevents a store's pods from being scheduled.
@@ -123,16 +123,16 @@ impl Ground {
         })
     }
 
-    /// Runs `work` while an operator is running. The operator is restarted whenever it exits, and `begins` is called at
-    /// each start.
+    /// Runs `work` while an operator is running. The operator is restarted whenever it exits, and `on_start` is called
+    /// at each start.
     pub(crate) async fn with_operator<T>(
         &self,
-        begins: impl Fn(),
+        on_start: impl Fn(),
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
         let log = RefCell::new(String::new());
         let result = tokio::select! {
-            ended = self.supervise(begins, &log) => ended.map(|never| match never {}),
+            ended = self.supervise(on_start, &log) => ended.map(|never| match never {}),
             done = work => done,
         };
         result.map_err(|failure| {
@@ -141,33 +141,33 @@ impl Ground {
     }
 
     /// Starts an operator, and restarts it whenever it exits.
-    async fn supervise(&self, begins: impl Fn(), log: &RefCell<String>) -> Result<Infallible, Failure> {
+    async fn supervise(&self, on_start: impl Fn(), log: &RefCell<String>) -> Result<Infallible, Failure> {
         loop {
-            begins();
+            on_start();
             let mut operator = self.operator()?;
-            self.proxy.kills(operator.killer());
-            operator.end(LIFE_LIMIT).await?;
+            self.proxy.set_killer(operator.killer());
+            operator.wait_for_exit(OPERATOR_LIFETIME_LIMIT).await?;
             log.replace(operator.log());
-            self.ends.set(self.ends.get() + u32::from(!operator.lost_its_lease()));
+            self.exits.set(self.exits.get() + u32::from(!operator.lost_lease()));
         }
     }
 
     /// Deletes the environment.
-    pub(crate) async fn leave(self) -> Result<(), Failure> {
-        let Self { namespace, folder, .. } = self;
-        drop(folder);
+    pub(crate) async fn tear_down(self) -> Result<(), Failure> {
+        let Self { namespace, directory, .. } = self;
+        drop(directory);
         namespace.delete().await
     }
 
     /// The state of all managed objects in the namespace, without values that differ between runs.
     pub(crate) async fn snapshot(&self) -> Result<Snapshot, Failure> {
         let client = &self.namespace.cluster.client;
-        let ours = ListParams::default().labels("app.kubernetes.io/managed-by=kvs-operator");
-        let children = child_kinds().into_iter().map(|kind| (kind, ours.clone()));
+        let selector = ListParams::default().labels("app.kubernetes.io/managed-by=kvs-operator");
+        let managed = managed_kinds().into_iter().map(|kind| (kind, selector.clone()));
         let owners = [kvs_stores(), kvs_backups()].map(|kind| (kind, ListParams::default()));
-        let lists = children.chain(owners).map(|(kind, wanted)| async move {
+        let lists = managed.chain(owners).map(|(kind, params)| async move {
             let objects = Api::<DynamicObject>::namespaced_with(client.clone(), &self.namespace.name, &kind);
-            let list = objects.list(&wanted).await.map_err(Failure::kubernetes(format!("listing {}", kind.plural)))?;
+            let list = objects.list(&params).await.map_err(Failure::kubernetes(format!("listing {}", kind.plural)))?;
             Ok::<_, Failure>(list.items.into_iter().map(move |object| (kind.kind.clone(), object)))
         });
         let found = futures::future::try_join_all(lists).await?.into_iter().flatten();
@@ -178,77 +178,77 @@ impl Ground {
         for (kind, object) in &found {
             let uid = object.uid().unwrap_or_default();
             // The name of a backup's directory contains the start of its uid.
-            let beginning = uid.get(..UID_PART).unwrap_or_default().to_owned();
+            let prefix = uid.get(..UID_PART).unwrap_or_default().to_owned();
             let name = object.name_any();
             uids.push((uid, format!("UID of {kind} {name}")));
             if kind == "KvsBackup" {
-                uids.push((beginning, "UID".to_owned()));
+                uids.push((prefix, "UID".to_owned()));
             }
         }
-        let plain = found.into_iter().map(|(kind, object)| {
+        let normalized = found.into_iter().map(|(kind, object)| {
             let name = format!("{kind} {}", object.name_any());
-            let mut text = self.plain(&kind, object)?;
-            for (uid, word) in &uids {
-                text = text.replace(uid, word);
+            let mut text = self.normalized(&kind, object)?;
+            for (uid, replacement) in &uids {
+                text = text.replace(uid, replacement);
             }
             Ok((name, text))
         });
-        Ok(Snapshot(plain.collect::<Result<_, Failure>>()?))
+        Ok(Snapshot(normalized.collect::<Result<_, Failure>>()?))
     }
 
     /// An object without values that differ between runs.
-    fn plain(&self, kind: &str, object: DynamicObject) -> Result<String, Failure> {
+    fn normalized(&self, kind: &str, object: DynamicObject) -> Result<String, Failure> {
         let unreadable = |error| Failure::Unexpected(format!("an object has no JSON form: {error}"));
         let live = serde_json::to_value(object).map_err(unreadable)?;
         let metadata = &live["metadata"];
         // These fields contain the state of other controllers.
-        let is_theirs = matches!(kind, "PersistentVolumeClaim" | "Pod" | "Job");
+        let is_foreign = matches!(kind, "PersistentVolumeClaim" | "Pod" | "Job");
         let is_own_kind = matches!(kind, "KvsStore" | "KvsBackup");
-        let mut plain = json!({
+        let mut normalized = json!({
             "labels": metadata["labels"],
-            "annotations": if is_theirs || is_own_kind { Value::Null } else { metadata["annotations"].clone() },
+            "annotations": if is_foreign || is_own_kind { Value::Null } else { metadata["annotations"].clone() },
             "owners": metadata["ownerReferences"],
-            "finalizers": if is_theirs { Value::Null } else { metadata["finalizers"].clone() },
+            "finalizers": if is_foreign { Value::Null } else { metadata["finalizers"].clone() },
             "isGoing": !metadata["deletionTimestamp"].is_null(),
             "spec": live["spec"],
             "data": live["data"],
         });
-        if let Some(spec) = plain["spec"].as_object_mut() {
+        if let Some(spec) = normalized["spec"].as_object_mut() {
             for field in ["clusterIP", "clusterIPs", "volumeName", "healthCheckNodePort"] {
                 spec.remove(field);
             }
         }
-        for port in plain["spec"]["ports"].as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut) {
+        for port in normalized["spec"]["ports"].as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut) {
             port.remove("nodePort");
         }
         if is_own_kind {
-            plain["status"] = live["status"].clone();
+            normalized["status"] = live["status"].clone();
             for field in ["startedAt", "completedAt"] {
-                if plain["status"].get(field).is_some() {
-                    plain["status"][field] = Value::from("SOME TIME");
+                if normalized["status"].get(field).is_some() {
+                    normalized["status"][field] = Value::from("SOME TIME");
                 }
             }
-            for condition in plain["status"]["conditions"].as_array_mut().into_iter().flatten() {
+            for condition in normalized["status"]["conditions"].as_array_mut().into_iter().flatten() {
                 condition["lastTransitionTime"] = Value::Null;
             }
         }
-        without_hashes(&mut plain);
-        let text = serde_json::to_string_pretty(&plain).map_err(unreadable)?;
+        mask_hashes(&mut normalized);
+        let text = serde_json::to_string_pretty(&normalized).map_err(unreadable)?;
         Ok(text.replace(&self.namespace.name, "NAMESPACE"))
     }
 }
 
 /// Removes hashes, because the hashed texts contain the name of the namespace.
-fn without_hashes(value: &mut Value) {
+fn mask_hashes(value: &mut Value) {
     match value {
         Value::Object(fields) => fields.iter_mut().for_each(|(name, field)| {
             if name.ends_with("-hash") {
                 *field = Value::from("HASH");
             } else {
-                without_hashes(field);
+                mask_hashes(field);
             }
         }),
-        Value::Array(items) => items.iter_mut().for_each(without_hashes),
+        Value::Array(items) => items.iter_mut().for_each(mask_hashes),
         _ => {}
     }
 }
@@ -278,7 +278,7 @@ impl Snapshot {
 }
 
 /// All kinds of managed resources, and the kinds that other controllers create from them.
-pub(crate) fn child_kinds() -> Vec<ApiResource> {
+pub(crate) fn managed_kinds() -> Vec<ApiResource> {
     vec![
         kind("", "ServiceAccount", "serviceaccounts"),
         kind("", "ConfigMap", "configmaps"),
@@ -304,13 +304,13 @@ pub(crate) fn kind(group: &str, kind: &str, plural: &str) -> ApiResource {
 }
 
 /// Triggers a reconcile of the store by a change that affects no field of the operator or the user.
-pub(crate) async fn touch(store: &Store, word: &str) -> Result<(), Failure> {
+pub(crate) async fn touch(store: &Store, value: &str) -> Result<(), Failure> {
     let stores = Api::<DynamicObject>::namespaced_with(
         store.namespace.cluster.client.clone(),
         &store.namespace.name,
         &kvs_stores(),
     );
-    let patch = kube::api::Patch::Merge(json!({"metadata": {"annotations": {"example.com/touched": word}}}));
+    let patch = kube::api::Patch::Merge(json!({"metadata": {"annotations": {"example.com/touched": value}}}));
     let touched = stores.patch(&store.name, &kube::api::PatchParams::default(), &patch).await;
     touched.map(drop).map_err(Failure::kubernetes("touching the store"))
 }
@@ -318,12 +318,12 @@ pub(crate) async fn touch(store: &Store, word: &str) -> Result<(), Failure> {
 /// The resource versions of all stores in a namespace and of their objects, one a line. Pods are excluded, because the
 /// scheduler updates an unschedulable pod at each attempt.
 pub(crate) async fn versions(namespace: &Namespace) -> Result<Vec<String>, Failure> {
-    let ours = ListParams::default().labels("app.kubernetes.io/managed-by=kvs-operator");
-    let children = child_kinds().into_iter().filter(|kind| kind.kind != "Pod").map(|kind| (kind, ours.clone()));
+    let selector = ListParams::default().labels("app.kubernetes.io/managed-by=kvs-operator");
+    let managed = managed_kinds().into_iter().filter(|kind| kind.kind != "Pod").map(|kind| (kind, selector.clone()));
     let mut lines = Vec::new();
-    for (kind, wanted) in children.chain([(kvs_stores(), ListParams::default())]) {
+    for (kind, params) in managed.chain([(kvs_stores(), ListParams::default())]) {
         let objects = Api::<DynamicObject>::namespaced_with(namespace.cluster.client.clone(), &namespace.name, &kind);
-        let list = objects.list(&wanted).await.map_err(Failure::kubernetes(format!("listing {}", kind.plural)))?;
+        let list = objects.list(&params).await.map_err(Failure::kubernetes(format!("listing {}", kind.plural)))?;
         lines.extend(list.iter().map(|object| {
             format!("{} {} {}", kind.kind, object.name_any(), object.resource_version().unwrap_or_default())
         }));

@@ -7,20 +7,20 @@ use kube::Api;
 use kvs_e2e::Failure;
 use kvs_e2e::cluster::{OPERATOR_NAMESPACE, OPERATOR_RELEASE};
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 
 /// The API server never refused a request of the operator. This test runs before the operator is uninstalled, because a
 /// role that is deleted shortly before the pod would cause refusals.
-pub(super) async fn suffice(namespace: Namespace) -> Told {
+pub(super) async fn are_sufficient(namespace: Namespace) -> TestResult {
     let cluster = &namespace.cluster;
-    let requests = cluster.audit.operator_requests(cluster.began)?;
+    let requests = cluster.audit.operator_requests(cluster.start_position)?;
     assert!(requests.iter().any(|request| request.is_write), "the audit log has the operator's writes");
     let refused: Vec<_> = requests.iter().filter(|request| !request.is_allowed).collect();
     assert!(refused.is_empty(), "the operator's role lacks permissions: {refused:?}");
-    let mut secrets = requests.iter().filter(|request| request.deed.contains(" secrets"));
-    let is_by_name = |deed: &str| deed.starts_with("get secrets ") || deed.starts_with("create secrets");
+    let mut secrets = requests.iter().filter(|request| request.action.contains(" secrets"));
+    let is_by_name = |action: &str| action.starts_with("get secrets ") || action.starts_with("create secrets");
     assert!(
-        secrets.all(|request| is_by_name(&request.deed)),
+        secrets.all(|request| is_by_name(&request.action)),
         "the operator only gets Secrets by name and creates them"
     );
     Ok(())
@@ -28,7 +28,7 @@ pub(super) async fn suffice(namespace: Namespace) -> Told {
 
 /// The operator has used every permission that its roles grant, so that none is superfluous. This is valid only after
 /// all other tests.
-pub(super) async fn are_all_used(namespace: Namespace) -> Told {
+pub(super) async fn are_all_used(namespace: Namespace) -> TestResult {
     let cluster = &namespace.cluster;
     let client = || cluster.client.clone();
     let role = Api::<ClusterRole>::all(client()).get(OPERATOR_RELEASE).await;
@@ -37,19 +37,23 @@ pub(super) async fn are_all_used(namespace: Namespace) -> Told {
         role.map_err(Failure::kubernetes("reading the operator's role"))?.rules,
         lease.map_err(Failure::kubernetes("reading the Lease's role"))?.rules,
     ];
-    let granted: BTreeSet<String> = rules.iter().flatten().flatten().flat_map(rights).collect();
-    assert!(granted.len() > 20 && granted.iter().all(|right| !right.contains('*')), "{granted:?}");
-    let used: BTreeSet<String> =
-        cluster.audit.operator_requests(cluster.began)?.into_iter().flat_map(|request| request.rights).collect();
-    let idle: Vec<&String> = granted.difference(&used).collect();
-    assert!(idle.is_empty(), "these permissions were never used (did all tests run?): {idle:?}");
-    let beyond: Vec<&String> = used.difference(&granted).collect();
-    assert!(beyond.is_empty(), "the operator used permissions that its roles do not grant: {beyond:?}");
+    let granted: BTreeSet<String> = rules.iter().flatten().flatten().flat_map(permissions).collect();
+    assert!(granted.len() > 20 && granted.iter().all(|permission| !permission.contains('*')), "{granted:?}");
+    let used: BTreeSet<String> = cluster
+        .audit
+        .operator_requests(cluster.start_position)?
+        .into_iter()
+        .flat_map(|request| request.permissions)
+        .collect();
+    let unused: Vec<&String> = granted.difference(&used).collect();
+    assert!(unused.is_empty(), "these permissions were never used (did all tests run?): {unused:?}");
+    let ungranted: Vec<&String> = used.difference(&granted).collect();
+    assert!(ungranted.is_empty(), "the operator used permissions that its roles do not grant: {ungranted:?}");
     Ok(())
 }
 
 /// The individual permissions of a rule.
-pub(super) fn rights(rule: &PolicyRule) -> Vec<String> {
+pub(super) fn permissions(rule: &PolicyRule) -> Vec<String> {
     let groups = rule.api_groups.iter().flatten();
     groups
         .flat_map(|group| rule.resources.iter().flatten().map(move |resource| (group, resource)))

@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::Service;
 use kube::api::DynamicObject;
 use kube::{Api, ResourceExt as _};
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::{READY_LIMIT, Store, condition};
 use kvs_e2e::{Failure, NotYet, until};
 
@@ -13,18 +13,18 @@ use super::doctor::plugin;
 
 /// Hibernation deletes the pod and keeps the volume, Services and configuration. After the change back to Running, the
 /// store has the same data.
-pub(super) async fn store_sleeps_and_wakes(namespace: Namespace) -> Told {
+pub(super) async fn store_resumes_with_its_data(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     store.apply("{}").await?;
     store.ready().await?;
     store.set("order/1", "kept").await?;
-    let (claim, identity) = (store.claim().await?.uid(), store.server_status().await?["storeId"].clone());
+    let (pvc, identity) = (store.pvc().await?.uid(), store.server_status().await?["storeId"].clone());
 
     store.apply("{desiredState: Hibernated}").await?;
-    reads(&store, "Ready", "False", "Hibernated").await?;
+    wait_for_condition(&store, "Ready", "False", "Hibernated").await?;
     let pod = store.pods().get_opt("orders-0").await.map_err(Failure::kubernetes("reading the pod"))?;
     assert!(pod.is_none(), "no pod is left");
-    assert_eq!(store.claim().await?.uid(), claim, "the PVC is kept");
+    assert_eq!(store.pvc().await?.uid(), pvc, "the PVC is kept");
     let services = Api::<Service>::namespaced(namespace.cluster.client.clone(), &namespace.name);
     services.get("orders").await.map_err(Failure::kubernetes("reading the Service of a hibernated store"))?;
     let object = store.read().await?;
@@ -40,14 +40,14 @@ pub(super) async fn store_sleeps_and_wakes(namespace: Namespace) -> Told {
 }
 
 /// The operator writes nothing to a paused store and reports the pending changes. With Managed, it applies all of them.
-pub(super) async fn paused_store_is_looked_at(namespace: Namespace) -> Told {
+pub(super) async fn paused_store_is_only_observed(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     store.apply("{}").await?;
     store.ready().await?;
     plugin(&store, "pause", &["orders"]).limit(READY_LIMIT).succeed().await?;
-    reads(&store, "Paused", "True", "ReconcilePolicyPaused").await?;
+    wait_for_condition(&store, "Paused", "True", "ReconcilePolicyPaused").await?;
     let audit = &namespace.cluster.audit;
-    let begin = audit.at_rest(&namespace.name).await?;
+    let begin = audit.wait_until_quiet(&namespace.name).await?;
 
     let sets = Api::<StatefulSet>::namespaced(namespace.cluster.client.clone(), &namespace.name);
     namespace.kubectl(["delete", "service", "orders"]).succeed().await?;
@@ -63,7 +63,7 @@ pub(super) async fn paused_store_is_looked_at(namespace: Namespace) -> Told {
         if expected.iter().all(|part| message.contains(part)) { Ok(()) } else { Err(NotYet(paused.to_string())) }
     })
     .await?;
-    audit.at_rest(&namespace.name).await?;
+    audit.wait_until_quiet(&namespace.name).await?;
     let writes = audit.operator_writes(&namespace.name, begin)?;
     let others: Vec<&String> = writes.iter().filter(|write| !is_status_or_event(write)).collect();
     assert!(others.is_empty(), "a paused operator wrote {others:?}");
@@ -73,7 +73,7 @@ pub(super) async fn paused_store_is_looked_at(namespace: Namespace) -> Told {
 
     let before = store.pod().await?.uid().unwrap_or_default();
     plugin(&store, "unpause", &["orders"]).limit(READY_LIMIT).succeed().await?;
-    store.other_pod(&before).await?;
+    store.replacement_pod(&before).await?;
     store.ready().await?;
     assert_eq!(store.server_status().await?["pool"], "rayon");
     let set = sets.get("orders").await.map_err(Failure::kubernetes("reading the StatefulSet"))?;
@@ -86,7 +86,7 @@ fn is_status_or_event(write: &str) -> bool {
 }
 
 /// Waits until a condition has this status and reason for the current spec.
-async fn reads(store: &Store, name: &str, status: &str, reason: &str) -> Result<DynamicObject, Failure> {
+async fn wait_for_condition(store: &Store, name: &str, status: &str, reason: &str) -> Result<DynamicObject, Failure> {
     until(format!("{name} is {status} because of {reason}"), READY_LIMIT, async || {
         let object = store.read().await?;
         let found = condition(&object, name);

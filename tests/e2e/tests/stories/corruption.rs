@@ -6,17 +6,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::server_process::ServerProcess;
 use kvs_e2e::store::{Store, condition};
 use kvs_e2e::{Failure, NotYet, until};
 
-use super::mishaps::is_told;
+use super::incidents::wait_until_degraded;
 
 /// The data directory in the server's file system.
-pub(super) const DATA_FOLDER: &str = "var/lib/kvs/data";
+pub(super) const DATA_DIRECTORY: &str = "var/lib/kvs/data";
 /// Limits for the search: the number of files, and the size of each. A store with few keys is smaller.
-const MOST_FILES: usize = 64;
+const MAX_FILES: usize = 64;
 /// The number of keys. Records follow the damaged one, so that the log can detect that it was durable.
 const KEYS: u32 = 20;
 /// The time limit for a restart, which follows one of the kubelet's first back-off pauses of 10 s and 20 s.
@@ -24,7 +24,7 @@ const RESTART_LIMIT: Duration = Duration::from_secs(120);
 
 /// After a bit flip in an acknowledged record, the server serves no data. The conditions name the file, byte and
 /// sequence number, and do not change while the node keeps restarting the server.
-pub(super) async fn damage_is_told(namespace: Namespace) -> Told {
+pub(super) async fn is_reported(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     store.apply("{}").await?;
     store.ready().await?;
@@ -32,17 +32,17 @@ pub(super) async fn damage_is_told(namespace: Namespace) -> Told {
         store.set(&format!("order/{number}"), &format!("value <{number}>")).await?;
     }
     let process = ServerProcess::of(&store.pod().await?)?;
-    let file = flip_a_bit(&process.root().join(DATA_FOLDER), b"value <3>")?;
+    let file = flip_a_bit(&process.root().join(DATA_DIRECTORY), b"value <3>")?;
     process.kill()?;
 
-    let message = is_told(&store, "LogCorrupted").await?;
+    let message = wait_until_degraded(&store, "LogCorrupted").await?;
     assert!(message.contains(&file) && message.contains("byte") && message.contains("sequence"), "{message}");
     assert_eq!(condition(&store.read().await?, "Ready")["reason"], "LogCorrupted");
     let refused = store.client(["--timeout", "10", "get", "order/1"]).fail().await?;
     assert!(refused.stderr.contains("LogCorrupted"), "the client reports the reason: {}", refused.stderr);
 
     let audit = &namespace.cluster.audit;
-    let told = audit.at_rest(&namespace.name).await?;
+    let quiet_since = audit.wait_until_quiet(&namespace.name).await?;
     let restarts = restarts(&store).await?;
     until("the node has restarted the server again", RESTART_LIMIT, async || {
         let now = self::restarts(&store).await?;
@@ -50,7 +50,7 @@ pub(super) async fn damage_is_told(namespace: Namespace) -> Told {
     })
     .await?;
     assert_eq!(condition(&store.read().await?, "Degraded")["message"], message.as_str());
-    let writes = audit.operator_writes(&namespace.name, told)?;
+    let writes = audit.operator_writes(&namespace.name, quiet_since)?;
     assert!(writes.is_empty(), "further restarts cause no writes: {writes:?}");
     Ok(())
 }
@@ -61,24 +61,24 @@ async fn restarts(store: &Store) -> Result<i32, Failure> {
 }
 
 /// Flips a bit in the only place in a directory's files that contains these bytes. Returns the file's name.
-pub(super) fn flip_a_bit(folder: &Path, bytes: &[u8]) -> Result<String, Failure> {
-    for path in files(folder)? {
+pub(super) fn flip_a_bit(directory: &Path, bytes: &[u8]) -> Result<String, Failure> {
+    for path in files(directory)? {
         let content = fs::read(&path).map_err(Failure::io(format!("reading {}", path.display())))?;
-        let Some(place) = content.windows(bytes.len()).position(|window| window == bytes) else { continue };
+        let Some(offset) = content.windows(bytes.len()).position(|window| window == bytes) else { continue };
         let damage = || -> std::io::Result<()> {
             let file = OpenOptions::new().write(true).open(&path)?;
-            file.write_all_at(&[content[place] ^ 1], u64::try_from(place).expect("an offset fits 64 bits"))?;
+            file.write_all_at(&[content[offset] ^ 1], u64::try_from(offset).expect("an offset fits 64 bits"))?;
             file.sync_all()
         };
         damage().map_err(Failure::io(format!("damaging {}", path.display())))?;
         return Ok(path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default());
     }
-    Err(Failure::Unexpected(format!("no file in {} contains the value", folder.display())))
+    Err(Failure::Unexpected(format!("no file in {} contains the value", directory.display())))
 }
 
-fn files(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
-    let entries = fs::read_dir(folder).map_err(Failure::io(format!("listing {}", folder.display())))?;
+fn files(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let entries = fs::read_dir(directory).map_err(Failure::io(format!("listing {}", directory.display())))?;
     let files: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).filter(|path| path.is_file()).collect();
-    assert!(files.len() <= MOST_FILES, "{} contains too many files: {}", folder.display(), files.len());
+    assert!(files.len() <= MAX_FILES, "{} contains too many files: {}", directory.display(), files.len());
     Ok(files)
 }

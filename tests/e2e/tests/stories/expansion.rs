@@ -6,7 +6,7 @@ use kube::Api;
 use kube::ResourceExt as _;
 use kube::api::DynamicObject;
 use kvs_e2e::namespace::Namespace;
-use kvs_e2e::runner::Told;
+use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::{READY_LIMIT, Store, condition};
 use kvs_e2e::{Failure, NotYet, until};
 
@@ -21,7 +21,7 @@ enum Next {
 
 /// The volume is expanded, either while the server is running or after the step that the KvsStore recommends. The data
 /// is kept.
-pub(super) async fn volume_grows(namespace: Namespace) -> Told {
+pub(super) async fn volume_is_expanded(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     store.apply("{storage: {size: 64Mi}}").await?;
     store.ready().await?;
@@ -32,7 +32,7 @@ pub(super) async fn volume_grows(namespace: Namespace) -> Told {
     store.apply("{storage: {size: 96Mi}}").await?;
     let next = until("the volume has its new size, or the condition says what to do", READY_LIMIT, async || {
         let object = store.read().await?;
-        if is_grown(&object) {
+        if is_expanded(&object) {
             return Ok(Next::Nothing);
         }
         let resized = condition(&object, "StorageResized");
@@ -47,10 +47,10 @@ pub(super) async fn volume_grows(namespace: Namespace) -> Told {
         Next::DeleteThePod => {
             assert_eq!(condition(&store.read().await?, "Available")["status"], "True", "the store stays available");
             namespace.kubectl(["delete", "pod", &store.pod_name()]).succeed().await?;
-            store.other_pod(&before).await?;
+            store.replacement_pod(&before).await?;
         }
     }
-    let capacity = grown_capacity(&store).await?;
+    let capacity = expanded_capacity(&store).await?;
     assert_eq!(capacity.as_deref(), Some("96Mi"), "the PVC has the new capacity");
     assert_eq!(store.get("order/1").await?, "kept");
     assert_eq!(stateful_set(&store).await?.uid(), set, "the StatefulSet is not recreated");
@@ -58,24 +58,25 @@ pub(super) async fn volume_grows(namespace: Namespace) -> Told {
 }
 
 /// If the storage class does not allow expansion, the store keeps serving, and the KvsStore says what to change.
-pub(super) async fn class_that_cannot_grow(namespace: Namespace) -> Told {
+pub(super) async fn unsupported_by_storage_class(namespace: Namespace) -> TestResult {
     let classes = Api::<StorageClass>::all(namespace.cluster.client.clone());
-    let usual = classes.get("local").await.map_err(Failure::kubernetes("reading the cluster's storage class"))?;
+    let default_class =
+        classes.get("local").await.map_err(Failure::kubernetes("reading the cluster's storage class"))?;
     let name = format!("fixed-{}", namespace.name);
     let manifest = serde_json::json!({
         "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": name},
-        "provisioner": usual.provisioner, "volumeBindingMode": "WaitForFirstConsumer", "reclaimPolicy": "Delete",
+        "provisioner": default_class.provisioner, "volumeBindingMode": "WaitForFirstConsumer", "reclaimPolicy": "Delete",
     });
     namespace.apply(manifest.to_string()).await?;
-    let told = cannot_grow(&namespace.store("orders"), &name).await;
+    let result = check_expansion_is_refused(&namespace.store("orders"), &name).await;
     classes
         .delete(&name, &kube::api::DeleteParams::default())
         .await
         .map_err(Failure::kubernetes("deleting the storage class"))?;
-    told
+    result
 }
 
-async fn cannot_grow(store: &Store, class: &str) -> Told {
+async fn check_expansion_is_refused(store: &Store, class: &str) -> TestResult {
     store.apply(&format!("{{storage: {{size: 64Mi, storageClassName: {class}}}}}")).await?;
     store.ready().await?;
     let (pod, set) = (store.pod().await?.uid(), stateful_set(store).await?.uid());
@@ -101,17 +102,17 @@ async fn stateful_set(store: &Store) -> Result<StatefulSet, Failure> {
     sets.get(&store.name).await.map_err(Failure::kubernetes("reading the StatefulSet"))
 }
 
-async fn grown_capacity(store: &Store) -> Result<Option<String>, Failure> {
+async fn expanded_capacity(store: &Store) -> Result<Option<String>, Failure> {
     until("the KvsStore reports the new size", READY_LIMIT, async || {
         let object = store.read().await?;
-        if is_grown(&object) { Ok(()) } else { Err(NotYet(condition(&object, "StorageResized").to_string())) }
+        if is_expanded(&object) { Ok(()) } else { Err(NotYet(condition(&object, "StorageResized").to_string())) }
     })
     .await?;
-    let capacity = store.claim().await?.status.and_then(|status| status.capacity).unwrap_or_default();
+    let capacity = store.pvc().await?.status.and_then(|status| status.capacity).unwrap_or_default();
     Ok(capacity.get("storage").map(|quantity| quantity.0.clone()))
 }
 
-fn is_grown(store: &DynamicObject) -> bool {
+fn is_expanded(store: &DynamicObject) -> bool {
     let capacity = store.data.pointer("/status/storage/capacity");
     condition(store, "StorageResized")["status"] == "True" && capacity.is_some_and(|capacity| capacity == "96Mi")
 }
