@@ -1,43 +1,43 @@
-# A menu. What each entry does stands in the script that it names.
+# Each target runs a script in tests/bin. The comment at the top of the script describes it.
 .PHONY: help run up down test test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-metrics dashboards
-help: ## this list
+help: ## lists the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/ --/'
 run: ## builds and starts a store on this machine, without Kubernetes and without root
 	@tests/bin/run
-up: ## a real Kubernetes with a KvsStore that answers; MONITORING=1 starts a Prometheus beside it
+up: ## starts a local Kubernetes cluster with a KvsStore; MONITORING=1 also starts Prometheus
 	@MONITORING=$(MONITORING) tests/bin/up
-down: ## takes away everything that `up` made
+down: ## deletes everything that `up` created
 	@tests/bin/down
-test: ## verify, then every test, the real cluster included
+test: ## runs `verify` and the tests, including those on a local Kubernetes cluster
 	@tests/bin/test
-test-long: ## the same with the shipped images and without skipping what is unchanged
+test-long: ## like `test`, but adds the slow tests, uses the release images and skips no step
 	@tests/bin/test long
-torture: torture-engine torture-server torture-alerts torture-operator ## all of the following, one after the other
-torture-engine: ## the engine's safety tests in their long versions
+torture: torture-engine torture-server torture-alerts torture-operator ## runs the stress tests of the engine, server, alerts and operator
+torture-engine: ## runs the long versions of the engine's safety tests
 	@tests/bin/torture-engine
-torture-operator: ## the operator killed at every call, lied to and contradicted, on a real Kubernetes
+torture-operator: ## tests the operator on Kubernetes with kills, API server faults and conflicting changes
 	@tests/bin/torture-operator
-torture-server: ## the server among thousands of clients that mean no good
+torture-server: ## tests the server with thousands of misbehaving clients
 	@tests/bin/torture-server
-torture-fuzz: ## hostile files for 30 minutes
+torture-fuzz: ## fuzzes the file formats for 30 minutes and the protocol for 10
 	@tests/bin/tools torture && KVS_TORTURE=full tests/bin/fuzz
-torture-zoo: ## planted bugs, each caught by the test that is for it
+torture-zoo: ## runs the mutation tests: each injected bug must make its test fail
 	@tests/bin/zoo all
-scale: ## a thousand stores at once, and what one operator needs for them
+scale: ## measures the latency and memory of one operator with a thousand stores
 	@tests/bin/scale
-torture-alerts: ## faults of real servers, each of which must raise its alert in a real Prometheus
+torture-alerts: ## injects faults into real servers and checks that Prometheus raises the expected alerts
 	@tests/bin/torture-alerts
-verify: ## format, lints, docs, dependency rules, generated files; writes nothing
+verify: ## checks formatting, lints, docs, dependency rules and generated files; changes no files
 	@tests/bin/verify
-fix: ## rewrites what verify would complain about
+fix: ## fixes formatting and simple lints, and updates generated files
 	@tests/bin/fix
-bench-engine: ## our engine measured beside sled, fjall, redb, heed and rocksdb; flags in FLAGS="--quick"
+bench-engine: ## compares the engine with sled, fjall, redb, heed and RocksDB; pass flags as FLAGS="--quick"
 	@tests/bin/bench-engine $(FLAGS)
-bench-server: ## our server measured beside Redis and Valkey; flags in FLAGS="--quick"
+bench-server: ## compares the server with Redis and Valkey; pass flags as FLAGS="--quick"
 	@tests/bin/bench-server $(FLAGS)
-bench-replication: ## three members measured beside three etcd servers
+bench-replication: ## compares a store of three members with three etcd servers
 	@tests/bin/bench-replication
-bench-metrics: ## what metrics cost: throughput with and without scrapes, and how long a scrape takes
+bench-metrics: ## measures the throughput with and without scrapes, and the duration of a scrape
 	@tests/bin/bench-metrics $(FLAGS)
-dashboards: ## draws the pictures of the dashboards anew
+dashboards: ## regenerates the pictures of the dashboards
 	@tests/bin/dashboards
