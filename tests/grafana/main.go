@@ -1,5 +1,5 @@
-// The dashboards against Grafana's published schema: check FILE.... Every field must be one that Grafana knows, of the
-// type that it expects, in the dashboard itself and in the options and queries of its panels. Prints what is not.
+// Program grafana-check validates the dashboard files in its arguments against Grafana's published schema. It prints
+// each unknown field and each field of the wrong type, including those in the options and queries of panels.
 package main
 
 import (
@@ -16,23 +16,23 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/timeseries"
 )
 
-// What a part of a dashboard is read into.
+// strict is a schema type that rejects unknown fields.
 type strict interface{ UnmarshalJSONStrict([]byte) error }
 
-// What a kind of panels reads: its options, and what it adds to how fields are shown.
+// kind contains the schema types of a panel type: its options, and its custom field configuration, if it has one.
 type kind struct {
 	options func() strict
 	fields  func() strict
 }
 
-// The kinds of panels that we make; another one is an error until it stands here.
+// kinds lists the panel types of our dashboards. Any other type is an error.
 var kinds = map[string]kind{
 	"heatmap":    {func() strict { return &heatmap.Options{} }, func() strict { return &heatmap.FieldConfig{} }},
 	"stat":       {func() strict { return &stat.Options{} }, nil},
 	"timeseries": {func() strict { return &timeseries.Options{} }, func() strict { return &timeseries.FieldConfig{} }},
 }
 
-// The parts of a panel that its schema leaves to its kind, or reads without strictness.
+// panel contains the parts of a panel that the dashboard schema does not check strictly.
 type panel struct {
 	Title       string
 	Type        string
@@ -41,21 +41,21 @@ type panel struct {
 	Targets     []json.RawMessage
 }
 
-// What a panel's kind adds to its fields.
+// custom returns the field configuration that is specific to the panel's type.
 func (panel panel) custom() json.RawMessage {
 	var config struct {
 		Defaults struct{ Custom json.RawMessage }
 	}
-	// Another type in its place is an error that the strict reading reports.
+	// Ignore a type error here, because the strict check reports it.
 	_ = json.Unmarshal(panel.FieldConfig, &config)
 	return config.Defaults.Custom
 }
 
-// What is wrong with a file, with its place.
+// problems returns the schema violations in a dashboard, each with its location.
 func problems(text []byte) []error {
 	var found []error
 	note := func(place string, err error) {
-		// Some of the schema's readers give an empty list of errors where there is none.
+		// Some of the SDK's parsers return an empty error list instead of nil.
 		if list := (cog.BuildErrors{}); errors.As(err, &list) && len(list) == 0 {
 			return
 		}
@@ -75,13 +75,13 @@ func problems(text []byte) []error {
 		place := "panel " + panel.Title
 		kind, known := kinds[panel.Type]
 		if !known {
-			note(place, fmt.Errorf("%s is a kind that this check does not know", panel.Type))
+			note(place, fmt.Errorf("unsupported panel type %s", panel.Type))
 			continue
 		}
 		note(place+", options", kind.options().UnmarshalJSONStrict(panel.Options))
 		note(place+", fields", new(dashboard.FieldConfigSource).UnmarshalJSONStrict(panel.FieldConfig))
 		if custom := panel.custom(); custom != nil && kind.fields == nil {
-			note(place+", fields", fmt.Errorf("%s adds nothing to them, and here is something", panel.Type))
+			note(place+", fields", fmt.Errorf("panel type %s does not accept a custom field configuration", panel.Type))
 		} else if custom != nil {
 			note(place+", fields", kind.fields().UnmarshalJSONStrict(custom))
 		}

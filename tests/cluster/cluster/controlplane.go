@@ -36,8 +36,8 @@ func startControlPlane(l *Layout) error {
 		"--listen-peer-urls=http://127.0.0.1:2380"); err != nil {
 		return err
 	}
-	// Delete the log of earlier clusters. Readers search it by time, and if it reached its maximum size during a test,
-	// it would look as if no further requests had been made.
+	// Delete the log of earlier clusters. If the log reached its maximum size during a test, the API server would
+	// rotate it, and the test would miss later requests.
 	if err := os.RemoveAll(l.AuditLog()); err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func apiReady(l *Layout) error {
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
 		body, _ := io.ReadAll(io.LimitReader(response.Body, 1024))
-		return fmt.Errorf("readyz answers %s: %s", response.Status, body)
+		return fmt.Errorf("readyz returned %s: %s", response.Status, body)
 	}
 	return nil
 }

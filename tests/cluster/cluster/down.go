@@ -29,7 +29,7 @@ func down(l *Layout) error {
 	for _, socket := range sockets {
 		_ = os.Remove(socket)
 	}
-	steps := []func(*Layout) error{unmountAll, removeNetwork, removeCgroups, removeNetworkCache, removeFolders}
+	steps := []func(*Layout) error{unmountAll, removeNetwork, removeCgroups, removeNetworkCache, removeDirectories}
 	for _, step := range steps {
 		// The kernel releases the resources of a process shortly after its end.
 		if err := waitFor("deleting the cluster", 10*time.Second, func() error { return step(l) }); err != nil {
@@ -79,7 +79,7 @@ func unmountAll(l *Layout) error {
 	}
 }
 
-func mountsBelow(folders ...string) ([]string, error) {
+func mountsBelow(directories ...string) ([]string, error) {
 	content, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		return nil, err
@@ -89,8 +89,8 @@ func mountsBelow(folders ...string) ([]string, error) {
 	for lines.Scan() {
 		words := strings.Fields(lines.Text())
 		path := strings.ReplaceAll(words[4], `\040`, " ")
-		for _, folder := range folders {
-			if path == folder || strings.HasPrefix(path, folder+"/") {
+		for _, directory := range directories {
+			if path == directory || strings.HasPrefix(path, directory+"/") {
 				found = append(found, path)
 			}
 		}
@@ -117,7 +117,7 @@ func removeNetworkCache(l *Layout) error {
 	return nil
 }
 
-func removeFolders(l *Layout) error {
+func removeDirectories(l *Layout) error {
 	for _, path := range []string{l.Run(), l.Data(), l.Kubeconfig()} {
 		if err := os.RemoveAll(path); err != nil {
 			return err

@@ -53,7 +53,7 @@ func loadOne(node Node, path, digest string) error {
 		}
 		return nil
 	}
-	if err := waitFor("containerd answers", 30*time.Second, importArchive); err != nil {
+	if err := waitFor("containerd imports the image", 30*time.Second, importArchive); err != nil {
 		return err
 	}
 	return os.WriteFile(mark, nil, 0o644)

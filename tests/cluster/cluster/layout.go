@@ -15,7 +15,7 @@ const (
 	runRoot = "/run/kvs-cluster"
 	// dataRoot is the directory for images, volumes and etcd's data.
 	dataRoot = "/var/lib/kvs-cluster"
-	// nodeCount is the number of nodes: three, to test the spreading of pods, drains and, later, a quorum.
+	// nodeCount is the number of nodes: three, to test the spreading of pods, drains and a quorum.
 	nodeCount = 3
 	// podNetwork contains the addresses of all pods; node N has 10.244.N.0/24. It exists only inside of the namespaces.
 	podNetwork = "10.244.0.0/16"
@@ -44,7 +44,7 @@ func newLayout(name, state, tools string) (*Layout, error) {
 		return nil, fmt.Errorf("--name %q: use at most 8 lower-case letters and digits", name)
 	}
 	if state == "" {
-		return nil, errors.New("--state: name a folder")
+		return nil, errors.New("--state: a directory is required")
 	}
 	state, err := filepath.Abs(state)
 	if err != nil {
@@ -144,14 +144,14 @@ func (n Node) Socket() string { return filepath.Join(n.NodeRun(), "containerd.so
 // Cgroup is the path of the cgroup for the node's pods, relative to the root of each hierarchy.
 func (n Node) Cgroup() string { return "/" + n.NodeNetns() }
 
-func makeFolders(l *Layout) error {
-	folders := []string{l.State, l.Logs(), l.Run(), l.PKI(), filepath.Join(l.Data(), "images")}
+func makeDirectories(l *Layout) error {
+	directories := []string{l.State, l.Logs(), l.Run(), l.PKI(), filepath.Join(l.Data(), "images")}
 	for _, node := range l.Nodes() {
-		folders = append(folders, node.NodeRun(),
+		directories = append(directories, node.NodeRun(),
 			filepath.Join(node.NodeData(), "volumes"), filepath.Join(node.NodeData(), "cni"), filepath.Join(node.NodeData(), "loaded"))
 	}
-	for _, folder := range folders {
-		if err := os.MkdirAll(folder, 0o755); err != nil {
+	for _, directory := range directories {
+		if err := os.MkdirAll(directory, 0o755); err != nil {
 			return err
 		}
 	}

@@ -14,13 +14,13 @@ import (
 	"syscall"
 )
 
-const usage = `cluster: a real Kubernetes on one machine
-  cluster up     --name NAME --state DIR --tools DIR           start it; three Ready nodes
-  cluster down   --name NAME --state DIR                       take it all away
-  cluster status --name NAME --state DIR                       exit 0 when it is up and healthy
+const usage = `cluster: runs a real Kubernetes cluster on one machine
+  cluster up     --name NAME --state DIR --tools DIR           start the cluster and wait for three Ready nodes
+  cluster down   --name NAME --state DIR                       delete the cluster and its data
+  cluster status --name NAME --state DIR                       exit with 0 if the cluster is healthy
   cluster load   --name NAME --state DIR --tools DIR FILE...   import image archives into every node
-  cluster cut    --name NAME --state DIR NODE                  take a node's network link down
-  cluster heal   --name NAME --state DIR NODE                  and up again
+  cluster cut    --name NAME --state DIR NODE                  disconnect a node from the network
+  cluster heal   --name NAME --state DIR NODE                  reconnect a node
 `
 
 func main() {
@@ -33,7 +33,7 @@ func main() {
 func run(args []string) error {
 	if len(args) == 0 {
 		fmt.Fprint(os.Stderr, usage)
-		return errors.New("name a verb")
+		return errors.New("missing command")
 	}
 	flags := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	name := flags.String("name", "up", "name of the cluster")
@@ -60,14 +60,14 @@ func run(args []string) error {
 		return locked(layout, func() error { return load(layout, flags.Args()) })
 	case "cut", "heal":
 		if flags.NArg() != 1 {
-			return fmt.Errorf("%s: name one node", args[0])
+			return fmt.Errorf("%s: expected exactly one node name", args[0])
 		}
 		return setLink(layout, flags.Arg(0), args[0] == "heal")
 	case "provision":
 		return provision(layout)
 	default:
 		fmt.Fprint(os.Stderr, usage)
-		return fmt.Errorf("unknown verb %q", args[0])
+		return fmt.Errorf("unknown command %q", args[0])
 	}
 }
 
@@ -84,7 +84,7 @@ func up(l *Layout) error {
 		title string
 		run   func(*Layout) error
 	}{
-		{"folders", makeFolders},
+		{"directories", makeDirectories},
 		{"certificates", writeCertificates},
 		{"network", makeNetwork},
 		{"cgroups", makeCgroups},

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// pluginFolder is the directory in which Debian's package installs the container network plugins.
-const pluginFolder = "/usr/lib/cni"
+// pluginDirectory is the directory in which Debian's package installs the container network plugins.
+const pluginDirectory = "/usr/lib/cni"
 
 // pauseImage is the image of every pod's first container. It is imported into every node, because there is no registry.
 const pauseImage = "localhost/pause:1"
@@ -70,7 +70,7 @@ root = %[1]q
 state = %[2]q
 [grpc]
 address = %[3]q
-# Its socket has one place on the whole machine: of containerds that start together, the later ones would find it taken.
+# Disable NRI: its socket path is the same for the whole machine, so the nodes' containerd processes would conflict.
 [plugins.'io.containerd.nri.v1.nri']
 disable = true
 [plugins.'io.containerd.cri.v1.images']
@@ -78,7 +78,7 @@ snapshotter = "overlayfs"
 [plugins.'io.containerd.cri.v1.images'.pinned_images]
 sandbox = %[4]q
 [plugins.'io.containerd.cri.v1.runtime']
-# The machine may not let a process lower its own score for the out-of-memory killer.
+# The machine may forbid a process to lower its own OOM score.
 restrict_oom_score_adj = true
 # Use the cluster's own directory, so that the machine does not see the pods' network namespaces.
 netns_mounts_under_state_dir = true
@@ -91,7 +91,7 @@ runtime_type = "io.containerd.runc.v2"
 SystemdCgroup = false
 BinaryName = %[7]q
 `, filepath.Join(node.NodeData(), "containerd"), filepath.Join(node.NodeRun(), "containerd"), node.Socket(),
-		pauseImage, pluginFolder, filepath.Join(node.NodeData(), "net.d"), node.Tool("runc"))
+		pauseImage, pluginDirectory, filepath.Join(node.NodeData(), "net.d"), node.Tool("runc"))
 	if err := os.WriteFile(config, []byte(content), 0o644); err != nil {
 		return err
 	}
@@ -100,8 +100,8 @@ BinaryName = %[7]q
 
 // writeNetworkConfig configures a bridge for the node's pods, with addresses from the node's own range.
 func writeNetworkConfig(node Node) error {
-	folder := filepath.Join(node.NodeData(), "net.d")
-	if err := os.MkdirAll(folder, 0o755); err != nil {
+	directory := filepath.Join(node.NodeData(), "net.d")
+	if err := os.MkdirAll(directory, 0o755); err != nil {
 		return err
 	}
 	content := fmt.Sprintf(`{"cniVersion": "1.0.0", "name": "pods", "plugins": [
@@ -110,7 +110,7 @@ func writeNetworkConfig(node Node) error {
   {"type": "portmap", "capabilities": {"portMappings": true}}
 ]}
 `, filepath.Join(node.NodeData(), "cni"), node.PodCIDR())
-	return os.WriteFile(filepath.Join(folder, "10-pods.conflist"), []byte(content), 0o644)
+	return os.WriteFile(filepath.Join(directory, "10-pods.conflist"), []byte(content), 0o644)
 }
 
 func startKubelet(node Node) error {

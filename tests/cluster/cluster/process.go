@@ -77,7 +77,7 @@ func endProcesses(list func() []int) error {
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("processes %v do not exit", pids)
+			return fmt.Errorf("processes %v did not exit", pids)
 		}
 		for _, pid := range pids {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
@@ -95,7 +95,7 @@ func waitFor(what string, limit time.Duration, condition func() error) error {
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("%s not after %s: %w", what, limit, err)
+			return fmt.Errorf("%s: timed out after %s: %w", what, limit, err)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}

@@ -156,7 +156,7 @@ func create(ctx context.Context, l *Layout, client kubernetes.Interface, claim *
 	if err != nil && !apierrors.IsAlreadyExists(err) {
 		return err
 	}
-	slog.Info("made a volume", "volume", name, "claim", claim.Namespace+"/"+claim.Name, "node", node, "size", size.String())
+	slog.Info("created a volume", "volume", name, "claim", claim.Namespace+"/"+claim.Name, "node", node, "size", size.String())
 	return nil
 }
 
@@ -193,7 +193,7 @@ func grow(ctx context.Context, l *Layout, client kubernetes.Interface, claim *co
 		if inUse(mounted, volume.Name, mount) {
 			cause := growMounted(image)
 			if cause == nil {
-				return grown(ctx, client, claim, volume, size)
+				return recordCapacity(ctx, client, claim, volume, size)
 			}
 			if err := resizeLater(ctx, client, claim, cause); err != nil {
 				return err
@@ -217,7 +217,7 @@ func grow(ctx context.Context, l *Layout, client kubernetes.Interface, claim *co
 	if err := errors.Join(shell("e2fsck -f -p "+image), shell("resize2fs "+image), mountVolume(image, mount)); err != nil {
 		return err
 	}
-	return grown(ctx, client, claim, volume, size)
+	return recordCapacity(ctx, client, claim, volume, size)
 }
 
 // growMounted expands a mounted file system to the size of its file.
@@ -238,8 +238,8 @@ func loopDevice(image string) (string, error) {
 	return strings.TrimSpace(string(output)), err
 }
 
-// grown updates the PersistentVolume and the PVC after the expansion of the file system.
-func grown(ctx context.Context, client kubernetes.Interface, claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume, size resource.Quantity) error {
+// recordCapacity updates the PersistentVolume and the PVC after the expansion of the file system.
+func recordCapacity(ctx context.Context, client kubernetes.Interface, claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume, size resource.Quantity) error {
 	capacity := map[string]any{"capacity": map[string]any{"storage": size.String()}}
 	if err := patch(map[string]any{"spec": capacity}, func(body []byte) error {
 		_, err := client.CoreV1().PersistentVolumes().Patch(ctx, volume.Name, types.MergePatchType, body, metav1.PatchOptions{})
@@ -271,7 +271,7 @@ func resizeLater(ctx context.Context, client kubernetes.Interface, claim *corev1
 			return nil
 		}
 	}
-	slog.Warn("the file system grows when no pod uses it", "claim", claim.Namespace+"/"+claim.Name, "error", cause)
+	slog.Warn("online expansion failed; the file system will be expanded when no pod uses it", "claim", claim.Namespace+"/"+claim.Name, "error", cause)
 	conditions := []any{map[string]any{"type": string(corev1.PersistentVolumeClaimFileSystemResizePending), "status": "True",
 		"lastTransitionTime": metav1.Now().UTC().Format(time.RFC3339),
 		"message":            "waiting for the pod to be deleted before the file system is expanded"}}
@@ -289,7 +289,7 @@ func patch(content map[string]any, send func([]byte) error) error {
 	return send(body)
 }
 
-// remove deletes a released volume, and the object last.
+// remove deletes the files of a released volume, and then its PersistentVolume.
 func remove(ctx context.Context, l *Layout, client kubernetes.Interface, volume *corev1.PersistentVolume) error {
 	mount := filepath.Dir(volume.Spec.Local.Path)
 	if mounted, err := mountsBelow(filepath.Dir(mount)); err == nil && contains(mounted, mount) {

@@ -17,7 +17,7 @@ import (
 
 // A pod keeps its volume while the expansion is pending. Its successor gets the volume only after the expansion, with
 // all data. If the machine can expand a mounted file system, the result is the same without the wait.
-func TestASuccessorGetsAVolumeThatHasGrownAndNoneBefore(t *testing.T) {
+func TestNextPodMountsVolumeOnlyAfterExpansion(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Fatal("this test mounts file systems, which needs root")
 	}
@@ -66,7 +66,7 @@ func TestASuccessorGetsAVolumeThatHasGrownAndNoneBefore(t *testing.T) {
 	try(os.WriteFile(file, []byte("kept"), 0o600))
 
 	wanted := resource.MustParse("32Mi")
-	look := func() bool {
+	poll := func() bool {
 		t.Helper()
 		claim, err := claims.Get(ctx, "data", metav1.GetOptions{})
 		try(err)
@@ -75,13 +75,13 @@ func TestASuccessorGetsAVolumeThatHasGrownAndNoneBefore(t *testing.T) {
 		try(err)
 		return wanted.Equal(claim.Status.Capacity[corev1.ResourceStorage])
 	}
-	if look() {
+	if poll() {
 		t.Log("this machine can expand a mounted file system")
 		kept()
 		return
 	}
 	kept()
-	if look() {
+	if poll() {
 		t.Fatal("the file system was expanded under the pod at the second poll")
 	}
 	try(syscall.Unmount(place, 0))
@@ -89,9 +89,9 @@ func TestASuccessorGetsAVolumeThatHasGrownAndNoneBefore(t *testing.T) {
 		t.Fatal("a successor got the volume before the expansion")
 	}
 	// The kernel releases a loop device shortly after the last unmount.
-	for looks := 0; !look(); looks++ {
-		if looks == 50 {
-			t.Fatal("nobody has the volume, and it did not grow")
+	for polls := 0; !poll(); polls++ {
+		if polls == 50 {
+			t.Fatal("the volume is unused but was not expanded")
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
