@@ -67,7 +67,7 @@ finish() {
   set +e
   for group in $running $companion; do end_group "$group"; wait "$group" 2>/dev/null; done
   for command in "${exit_commands[@]}"; do eval "$command"; done
-  [ $status != 0 ] || outcome="all well"
+  [ $status != 0 ] || outcome=ok
   [ -n "${KVS_NESTED:-}" ] || printf '%s: %s, %s\n' "$script" "$outcome" "$(clock $SECONDS)"
   [ -z "$final" ] || say "$final"
   exit $status
@@ -91,7 +91,7 @@ end_group() {
 }
 
 say() { printf '%s\n' "$*"; }
-stop() { # message, then what to do
+stop() { # message, suggested command
   printf '\n%s: %s\n' "$script" "$1" >&2
   if [ -n "${2:-}" ]; then printf '\n    %s\n\n' "$2" >&2; fi
   exit 1
@@ -162,7 +162,7 @@ join() {
 }
 
 # Prints the progress of a step: the last line of its log, or the state of a compiler.
-sign_of_life() { # log
+progress_line() { # log
   local line
   line=$(tail -c 400 "$1" | tr '\r' '\n' | grep -v '^ *$' | tail -n 1 | tr -d '\033\t') || true
   case $line in
@@ -190,13 +190,13 @@ step() {
   while kill -0 "$running" 2>/dev/null; do
     if [ -t 1 ]; then
       mark=$(((mark + 1) % 4))
-      line=$(sign_of_life "$log")
+      line=$(progress_line "$log")
       text="${marks:$mark:1} $title ($(clock $((SECONDS - began)))) $line"
       # A line that wraps could not be redrawn.
       printf '\r\033[K%s' "${text:0:$((width - 1))}"
     elif [ $((SECONDS - began)) -ge $beat ]; then
       beat=$((beat + 10))
-      printf '    %s: %s\n' "$(clock $((SECONDS - began)))" "$(sign_of_life "$log" | cut -c 1-120)"
+      printf '    %s: %s\n' "$(clock $((SECONDS - began)))" "$(progress_line "$log" | cut -c 1-120)"
     fi
     sleep 0.2
   done
@@ -228,7 +228,7 @@ step() {
 # name is a hash of its title and that content.
 passed_file() { # paths, title
   local content
-  # shellcheck disable=SC2086 # paths are words
+  # shellcheck disable=SC2086 # $1 contains several paths
   content=$(git ls-files --cached --others --exclude-standard -- $1 Cargo.toml Cargo.lock "$self" | xargs --delimiter '\n' sha256sum)
   echo "$(dirname "$TOOLS")/passed/$( (echo "$2 $content"; rustc --version) | sha256sum | cut -d' ' -f1)"
 }
