@@ -12,6 +12,8 @@ use tokio::runtime::Runtime;
 
 use crate::access::{Access, Credentials, Session};
 use crate::connection::Connection;
+use crate::connection::client::Client;
+use crate::connection::transport::Transport;
 use crate::handler::Handler;
 use crate::handler::server_info::ServerInfo;
 use crate::limits::Limits;
@@ -79,8 +81,8 @@ pub fn converse(guard: Guard, bytes: &[u8], piece_bytes: usize) -> Vec<u8> {
     engine.clear().expect("memory can be cleared");
     runtime.block_on(async {
         let (client, server) = tokio::io::duplex(PIPE_BYTES);
-        let session = Session::new(Arc::clone(access), None);
-        let connection = Connection::new(server, Arc::clone(shared), shared.new_responses(), session);
+        let context = Client::new(0, Arc::clone(shared), Session::new(Arc::clone(access), None));
+        let connection = Connection::new(Transport::new(server, |_| None), context, shared.new_responses());
         let serving = tokio::spawn(connection.serve());
         let (mut reader, mut writer) = tokio::io::split(client);
         let sending = async {

@@ -82,12 +82,7 @@ impl Handler {
     /// Lets the engine load data for the next requests in advance, for all of them at once. Does nothing for a single
     /// request, because that would only add work.
     pub(crate) fn prefetch<'a>(&self, requests: impl Iterator<Item = &'a Verb>) {
-        let mut keys = [&[][..]; PREFETCHED_REQUESTS];
-        let mut count = 0;
-        for (place, key) in keys.iter_mut().zip(requests.filter_map(key_of)) {
-            *place = key;
-            count += 1;
-        }
+        let (keys, count) = key_batch(requests.filter_map(key_of));
         if count > 1 {
             self.store.prefetch(&keys[..count]);
         }
@@ -290,6 +285,16 @@ impl Handler {
         }
         Reply::Direct(Answer::Info(info))
     }
+}
+
+/// Collects up to [`PREFETCHED_REQUESTS`] keys without an allocation. Returns the keys and their number.
+pub(crate) fn key_batch<'a>(keys: impl Iterator<Item = &'a [u8]>) -> ([&'a [u8]; PREFETCHED_REQUESTS], usize) {
+    let (mut batch, mut count) = ([&[][..]; PREFETCHED_REQUESTS], 0);
+    for (slot, key) in batch.iter_mut().zip(keys) {
+        *slot = key;
+        count += 1;
+    }
+    (batch, count)
 }
 
 /// The key of a request that has exactly one.

@@ -196,6 +196,11 @@ pub const ADMIN_HEAD_BYTES: usize = 8 * 1024;
 /// Maximum duration of an admin connection, from its acceptance until the client has read the only response.
 pub const ADMIN_DEADLINE: Duration = Duration::from_secs(10);
 
+/// The time that a request or a response of this size gets in addition to its deadline.
+pub(crate) const fn transfer_time(bytes: usize) -> Duration {
+    Duration::from_secs((bytes / SLOWEST_RATE_BYTES) as u64)
+}
+
 /// The configured limits of one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {

@@ -8,13 +8,14 @@ mod connections;
 
 use std::sync::Arc;
 
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::access::{Access, Session};
 use crate::connection::Connection;
+use crate::connection::client::Client;
 use crate::connection::close_reason::CloseReason;
+use crate::connection::transport::Transport;
 use crate::limits::{ACCEPT_RETRY_FIRST, ACCEPT_RETRY_LAST, PLACE_RETRY};
 use crate::metrics::ListenerMetrics;
 use crate::responses::ResponseQueue;
@@ -26,10 +27,10 @@ use crate::tls::{Secured, Tls};
 pub(crate) use connections::Connections;
 
 /// The checks between accepting a client and serving it.
+#[derive(Clone)]
 pub(crate) struct Gate {
     pub(crate) tls: Option<Arc<Tls>>,
     pub(crate) access: Arc<Access>,
-    pub(crate) max_connections: usize,
 }
 
 /// Accepts clients until the server shuts down.
@@ -40,7 +41,7 @@ pub(crate) async fn accept_clients(
     connections: Arc<Connections>,
     stop: Stop,
 ) {
-    let slots = Arc::new(Semaphore::new(connections_allowed(gate.max_connections)));
+    let slots = Arc::new(Semaphore::new(connections_allowed(shared.limits().connections)));
     loop {
         let next = async {
             let stream = accept(&listener, &shared.metrics.clients).await;
@@ -55,15 +56,14 @@ pub(crate) async fn accept_clients(
         let _ = stream.set_nodelay(true);
         let responses = shared.new_responses();
         let number = connections.add(&responses);
-        let client = Client {
+        let client = Accepted {
             number,
             connections: Arc::clone(&connections),
             shared: Arc::clone(&shared),
             close_reason: CloseReason::Error,
             _slot: slot,
         };
-        let (tls, access) = (gate.tls.clone(), Arc::clone(&gate.access));
-        let task = tokio::spawn(client.serve(stream, responses, tls, access, stop.clone()));
+        let task = tokio::spawn(client.serve(stream, responses, gate.clone(), stop.clone()));
         connections.is_served_by(number, task.abort_handle());
     }
 }
@@ -82,7 +82,7 @@ async fn place(slots: &Arc<Semaphore>, connections: &Connections) -> OwnedSemaph
 
 /// One client since its acceptance. However the connection ends, even by a panic, it is counted and its place is
 /// released.
-struct Client {
+struct Accepted {
     number: u64,
     connections: Arc<Connections>,
     shared: Arc<Shared>,
@@ -91,19 +91,15 @@ struct Client {
     _slot: OwnedSemaphorePermit,
 }
 
-impl Client {
-    async fn serve(
-        mut self,
-        stream: TcpStream,
-        responses: Arc<ResponseQueue>,
-        tls: Option<Arc<Tls>>,
-        access: Arc<Access>,
-        stop: Stop,
-    ) {
-        self.close_reason = match tls {
-            None => self.connection(stream, |stream| Some(stream), responses, Session::new(access, None)).serve().await,
+impl Accepted {
+    async fn serve(mut self, stream: TcpStream, responses: Arc<ResponseQueue>, gate: Gate, stop: Stop) {
+        self.close_reason = match gate.tls {
+            None => {
+                let client = Client::new(self.number, Arc::clone(&self.shared), Session::new(gate.access, None));
+                Connection::new(Transport::new(stream, |stream| Some(stream)), client, responses).serve().await
+            }
             // Boxed, because the state of a handshake is large, and clients without TLS would need memory for it too.
-            Some(tls) => Box::pin(self.serve_securely(stream, responses, &tls, access, &stop)).await,
+            Some(tls) => Box::pin(self.serve_securely(stream, responses, &tls, gate.access, &stop)).await,
         };
     }
 
@@ -129,22 +125,12 @@ impl Client {
             () = stop.requested(Urgency::Drain) => None,
         };
         let Some(Secured { stream, certificate_names }) = secured else { return CloseReason::Tls };
-        let session = Session::new(access, certificate_names);
-        self.connection(stream, |stream| Some(stream.socket()), responses, session).serve().await
-    }
-
-    fn connection<S: AsyncRead + AsyncWrite + Unpin>(
-        &self,
-        stream: S,
-        socket: fn(&S) -> Option<&TcpStream>,
-        responses: Arc<ResponseQueue>,
-        session: Arc<Session>,
-    ) -> Connection<S> {
-        Connection::new(stream, Arc::clone(&self.shared), responses, session).of_client(self.number, socket)
+        let client = Client::new(self.number, Arc::clone(&self.shared), Session::new(access, certificate_names));
+        Connection::new(Transport::new(stream, |stream| Some(stream.socket())), client, responses).serve().await
     }
 }
 
-impl Drop for Client {
+impl Drop for Accepted {
     fn drop(&mut self) {
         let made_room = self.connections.remove(self.number);
         let reason = if made_room { CloseReason::Timeout } else { self.close_reason };

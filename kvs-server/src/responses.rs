@@ -30,7 +30,7 @@ use crate::memory::{MemoryPool, MemoryReservation, too_many_bytes};
 use activity::ClientActivity;
 use commit_groups::{CommitGroup, CommitGroups};
 use pending::{PendingRequest, Progress, Times};
-use reply::Reply;
+use reply::{Reply, internal_error};
 use watched::Watched;
 
 /// A request that a job has begun, with its number.
@@ -269,12 +269,12 @@ impl ResponseQueue {
     }
 
     /// Called before the connection goes idle. It must check for work once more after this call.
-    pub(crate) fn connection_sleeps(&self, waker: &Waker) {
+    pub(crate) fn register_waker(&self, waker: &Waker) {
         self.connection.register(waker);
     }
 
     /// Called when the connection is running, because waking it would only cost a turn.
-    pub(crate) fn connection_is_awake(&self) {
+    pub(crate) fn clear_waker(&self) {
         self.connection.take();
     }
 
@@ -299,7 +299,7 @@ impl State {
 impl Complete for ResponseQueue {
     fn complete(&self, number: u64, result: Result<Outcome, Error>) {
         // If a panic drops the completion, the engine's error says that the store is closing, which is wrong.
-        let reply = if std::thread::panicking() { Reply::fault() } else { Reply::Engine(result) };
+        let reply = if std::thread::panicking() { Reply::Refused(internal_error()) } else { Reply::Engine(result) };
         self.finish_after(number, reply, self.commit_groups.current());
     }
 }

@@ -1,80 +1,152 @@
-//! `Deadlines`: the deadlines of a connection, and the one timer that wakes it.
+//! `Deadlines`: the timeouts of a connection, and the one timer that wakes the connection for all of them.
+//!
+//! Invariant: every wait for the client has a deadline. The client has no deadline while it waits for the server.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use kvs_protocol::{ErrorCode, WireError};
+use tokio::net::TcpStream;
 use tokio::time::Sleep;
 
-use crate::limits::{IN_FLIGHT_RETRY, SLOWEST_RATE_BYTES};
+use super::buffers::Buffers;
+use super::client::Client;
+use super::close_reason::CloseReason;
+use super::intake::Intake;
+use super::stalled_reader;
+use crate::limits::{IN_FLIGHT_DEADLINE, IN_FLIGHT_RETRY, UNTAKEN_RETRY, transfer_time};
 
 /// Idle time after which a connection frees the spare memory of a burst.
 const TRIM_AFTER: Duration = Duration::from_secs(1);
 
 /// The deadlines of one connection.
 pub(super) struct Deadlines {
-    alarm: Pin<Box<Sleep>>,
+    client: Arc<Client>,
+    timer: Pin<Box<Sleep>>,
     /// When the client last sent or read something.
-    pub(super) last_progress: Instant,
-    /// When the current incomplete request began to arrive. Set only while the client can send the rest.
-    pub(super) request_began: Option<Instant>,
-    /// Since when the client has had to authenticate.
-    pub(super) unauthenticated_since: Option<Instant>,
-    /// Since when there has been no memory for the client's large request.
-    pub(super) starved_since: Option<Instant>,
-    /// Since when the pool's queue has been full, and when to try again.
-    pub(super) queue_backoff: Option<(Instant, Instant)>,
+    last_progress: Instant,
+    /// When the client must have authenticated; `None` while it is authenticated.
+    authenticate_by: Option<Instant>,
 }
 
 impl Deadlines {
-    pub(super) fn new(now: Instant, first_look: Instant) -> Self {
-        Self {
-            alarm: Box::pin(tokio::time::sleep_until(first_look.into())),
-            last_progress: now,
-            request_began: None,
-            unauthenticated_since: None,
-            starved_since: None,
-            queue_backoff: None,
+    pub(super) fn new(client: Arc<Client>, now: Instant) -> Self {
+        let timer = Box::pin(tokio::time::sleep_until((now + client.limits.idle_time()).into()));
+        Self { client, timer, last_progress: now, authenticate_by: None }
+    }
+
+    /// Records that the client has sent or read something.
+    pub(super) fn record_progress(&mut self, now: Instant) {
+        self.last_progress = now;
+    }
+
+    /// Starts or cancels the deadline for authentication. Returns `true` if it has expired.
+    pub(super) fn check_authentication(&mut self) -> bool {
+        if !self.client.session.is_unauthenticated() {
+            self.authenticate_by = None;
+            return false;
+        }
+        let now = Instant::now();
+        now >= *self.authenticate_by.get_or_insert(now + self.client.limits.auth_deadline)
+    }
+
+    /// Whether the client has authenticated, or its token was revoked, since the last check.
+    pub(super) fn has_authentication_changed(&self) -> bool {
+        self.client.session.is_unauthenticated() != self.authenticate_by.is_some()
+    }
+
+    /// Waits until [`check`](Self::check) is due, or until `retry_job_at`.
+    pub(super) fn poll_timer(
+        &mut self,
+        context: &mut Context<'_>,
+        intake: &Intake,
+        buffers: &Buffers,
+        retry_job_at: Option<Instant>,
+    ) -> Poll<()> {
+        let is_unread = !buffers.writer.output.is_empty();
+        // Usually the engine is working, and the client has no deadline.
+        let has_deadline = is_unread || !buffers.owes_responses() || self.authenticate_by.is_some();
+        let deadline = has_deadline.then(|| self.next(intake, buffers).0);
+        // Other connections can release memory, or need the memory of this one, without waking this connection.
+        let depends_on_pool = is_unread && (buffers.memory.is_beyond_allowance() || buffers.is_memory_short());
+        let check_pool_at = depends_on_pool.then(|| Instant::now() + UNTAKEN_RETRY);
+        let retry_read_at = intake.starved_since().map(|_| Instant::now() + IN_FLIGHT_RETRY);
+        // Only an earlier time resets the timer: a reset for each request costs more than an occasional early wake-up.
+        if let Some(earliest) = [deadline, check_pool_at, retry_read_at, retry_job_at].into_iter().flatten().min()
+            && earliest < self.timer.deadline().into_std()
+        {
+            self.timer.as_mut().reset(earliest.into());
+        }
+        self.timer.as_mut().poll(context)
+    }
+
+    /// The deadline for the client's next action, and the reason to close the connection after it.
+    fn next(&self, intake: &Intake, buffers: &Buffers) -> (Instant, CloseReason) {
+        let limits = &self.client.limits;
+        let read_by = buffers.writer.output.deadline(stalled_reader::write_deadline(&self.client, buffers));
+        let (deadline, reason) = if let Some(deadline) = read_by {
+            (deadline, CloseReason::Unread)
+        } else if buffers.owes_responses() {
+            (Instant::now() + limits.idle_time(), CloseReason::Timeout)
+        } else if let Some(began) = intake.request_began() {
+            (began + limits.frame_deadline + transfer_time(buffers.reader.pending_bytes()), CloseReason::Timeout)
+        } else {
+            let idle_time = if buffers.has_spare_memory() { TRIM_AFTER } else { limits.idle_time() };
+            (self.last_progress + idle_time, CloseReason::Timeout)
+        };
+        match self.authenticate_by {
+            Some(authenticate_by) if authenticate_by <= deadline => (authenticate_by, CloseReason::Unauthenticated),
+            _ => (deadline, reason),
         }
     }
 
-    /// When an idle client is disconnected, or its spare memory is freed.
-    pub(super) fn idle_deadline(&self, idle_time: Duration, has_spare_memory: bool) -> Instant {
-        self.last_progress + if has_spare_memory { TRIM_AFTER } else { idle_time }
-    }
-
-    /// When to retry requests for which memory or the queue had no room.
-    pub(super) fn next_retry(&self) -> Option<Instant> {
-        let memory = self.starved_since.map(|_| Instant::now() + IN_FLIGHT_RETRY);
-        let queue = self.queue_backoff.map(|(_, retry_at)| retry_at);
-        [memory, queue].into_iter().flatten().min()
-    }
-
-    /// Sets the timer, unless it fires earlier anyway. Resetting it for each request would cost more than an occasional
-    /// unnecessary wake-up.
-    pub(super) fn look_at(&mut self, deadline: Instant) {
-        if deadline < self.alarm.deadline().into_std() {
-            self.alarm.as_mut().reset(deadline.into());
+    /// Handles expired deadlines and restarts the timer. Returns the reason if the connection must be closed at once.
+    pub(super) fn check(
+        &mut self,
+        intake: &mut Intake,
+        buffers: &mut Buffers,
+        socket: Option<&TcpStream>,
+        now: Instant,
+    ) -> Option<CloseReason> {
+        let (deadline, reason) = self.next(intake, buffers);
+        self.timer.as_mut().reset(deadline.max(now + IN_FLIGHT_RETRY).into());
+        let client = &*self.client;
+        if let Some(since) = intake.starved_since() {
+            if now.duration_since(since) > IN_FLIGHT_DEADLINE {
+                let message = "too many bytes in flight for a line of this length; the connection is closed";
+                intake.fail(buffers, CloseReason::Busy, WireError::new(ErrorCode::Busy, message), now);
+            }
+            return None;
         }
+        if intake.close_reason().is_none() && stalled_reader::has_overflowed(client, buffers, now) {
+            intake.fail(buffers, CloseReason::Unread, stalled_reader::report_overflow(client, socket), now);
+            return None;
+        }
+        if now < deadline {
+            return None;
+        }
+        match reason {
+            CloseReason::Unread => {
+                stalled_reader::abandon_responses(client, buffers, socket);
+                return Some(reason);
+            }
+            CloseReason::Unauthenticated => return Some(reason),
+            _ if intake.request_began().is_some() => {
+                let limit = format_duration(client.limits.frame_deadline);
+                let message = format!("a line must end within {limit}; the connection is closed");
+                intake.fail(buffers, reason, WireError::new(ErrorCode::Timeout, message), now);
+            }
+            _ if self.last_progress + client.limits.idle_time() <= now => return Some(reason),
+            _ => buffers.trim(),
+        }
+        None
     }
-
-    /// Sets the timer again after it fired.
-    pub(super) fn reset(&mut self, deadline: Instant, now: Instant) {
-        self.alarm.as_mut().reset(deadline.max(now + IN_FLIGHT_RETRY).into());
-    }
-
-    pub(super) fn poll_alarm(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        self.alarm.as_mut().poll(context)
-    }
-}
-
-/// The additional time for a request or a response of this size.
-pub(super) const fn time_for(bytes: usize) -> Duration {
-    Duration::from_secs((bytes / SLOWEST_RATE_BYTES) as u64)
 }
 
 /// Formats a time in seconds, or in milliseconds if it has a fraction.
-pub(super) fn in_words(time: Duration) -> String {
+fn format_duration(time: Duration) -> String {
     match time.subsec_millis() {
         0 => format!("{} s", time.as_secs()),
         _ => format!("{} ms", time.as_millis()),

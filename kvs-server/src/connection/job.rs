@@ -9,26 +9,33 @@ use std::time::Instant;
 
 use kvs_protocol::{ErrorCode, Verb, WireError};
 
+use super::client::Client;
 use crate::access::Session;
 use crate::handler::{Handler, PREFETCHED_REQUESTS};
 use crate::limits::TURN_TIME;
-use crate::responses::reply::Reply;
+use crate::responses::reply::{Reply, internal_error};
 use crate::responses::{BegunRequest, ResponseQueue};
 
 /// The work on one connection's requests.
 pub(super) struct Job {
-    pub(super) handler: Arc<Handler>,
-    pub(super) session: Arc<Session>,
-    pub(super) responses: Arc<ResponseQueue>,
+    handler: Arc<Handler>,
+    session: Arc<Session>,
+    responses: Arc<ResponseQueue>,
     /// The job runs on a thread that serves sockets. Writes are committed when that thread has nothing else to do.
-    pub(super) is_inline: bool,
+    is_inline: bool,
     /// Requests that the job has begun and not completed.
-    pub(super) begun: VecDeque<BegunRequest>,
+    begun: VecDeque<BegunRequest>,
     /// The number of the request that is running.
-    pub(super) current: Option<u64>,
+    current: Option<u64>,
 }
 
 impl Job {
+    pub(super) fn new(client: &Client, responses: Arc<ResponseQueue>) -> Self {
+        let (handler, session) = (Arc::clone(&client.shared.handler), Arc::clone(&client.session));
+        let is_inline = client.shared.pool.is_inline();
+        Self { handler, session, responses, is_inline, begun: VecDeque::new(), current: None }
+    }
+
     /// Runs requests while the connection has room for their values, but not so long that other connections must wait.
     pub(super) fn run(mut self) {
         let began = Instant::now();
@@ -78,8 +85,8 @@ impl Job {
 impl Drop for Job {
     fn drop(&mut self) {
         if let Some(number) = self.current {
-            let refused = || Reply::Refused(WireError::new(ErrorCode::Busy, QUEUE_IS_FULL));
-            self.responses.finish(number, if std::thread::panicking() { Reply::fault() } else { refused() });
+            let error = if std::thread::panicking() { internal_error() } else { queue_is_full() };
+            self.responses.finish(number, Reply::Refused(error));
         }
         if !self.is_inline {
             self.handler.commit();
@@ -89,4 +96,6 @@ impl Drop for Job {
 }
 
 /// The error of a request for which the pool has no room.
-pub(super) const QUEUE_IS_FULL: &str = "the pool's queue is full; try again later";
+pub(super) fn queue_is_full() -> WireError {
+    WireError::new(ErrorCode::Busy, "the pool's queue is full; try again later")
+}

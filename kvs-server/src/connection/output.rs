@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::deadlines::time_for;
+use crate::limits::transfer_time;
 
 /// Maximum spare capacity between responses, in bytes. Only a large response needs more.
 const KEPT_BYTES: usize = 64 * 1024;
@@ -22,7 +22,7 @@ const SMALL_BYTES: usize = 8 * 1024;
 pub(super) struct Output {
     bytes: Vec<u8>,
     /// Bytes at the front that the client has read.
-    taken: usize,
+    consumed: usize,
     clock: Option<Clock>,
 }
 
@@ -31,7 +31,7 @@ pub(super) struct Output {
 struct Clock {
     since: Instant,
     /// When the client last read something, or the clock started.
-    taken_at: Instant,
+    read_at: Instant,
     /// Bytes that were unread at the start and still are.
     rest: usize,
     /// Bytes that were unread at the start.
@@ -40,13 +40,13 @@ struct Clock {
 
 impl Output {
     /// The bytes that the client has not read yet.
-    pub(super) fn untaken(&self) -> &[u8] {
-        &self.bytes[self.taken..]
+    pub(super) fn unread(&self) -> &[u8] {
+        &self.bytes[self.consumed..]
     }
 
     /// Whether the client has read everything.
     pub(super) fn is_empty(&self) -> bool {
-        self.untaken().is_empty()
+        self.unread().is_empty()
     }
 
     /// The memory that the output takes, in bytes.
@@ -56,10 +56,10 @@ impl Output {
 
     /// The buffer to which the next response is appended.
     pub(super) fn tail(&mut self) -> &mut Vec<u8> {
-        if self.taken > self.bytes.len() / 2 {
-            self.bytes.drain(..self.taken);
-            self.taken = 0;
-            self.give_back(KEPT_BYTES);
+        if self.consumed > self.bytes.len() / 2 {
+            self.bytes.drain(..self.consumed);
+            self.consumed = 0;
+            self.shrink_above(KEPT_BYTES);
         }
         if self.bytes.len() >= LONG_BYTES && self.bytes.capacity() - self.bytes.len() < LONG_BYTES {
             self.bytes.reserve_exact(2 * LONG_BYTES);
@@ -68,51 +68,51 @@ impl Output {
     }
 
     /// Removes this many bytes, which the client has read.
-    pub(super) fn take(&mut self, count: usize, now: Instant) {
-        self.taken += count;
+    pub(super) fn consume(&mut self, count: usize, now: Instant) {
+        self.consumed += count;
         if self.is_empty() {
             self.bytes.clear();
-            self.taken = 0;
+            self.consumed = 0;
             self.clock = None;
-            self.give_back(KEPT_BYTES);
+            self.shrink_above(KEPT_BYTES);
         } else if let Some(clock) = &mut self.clock {
-            clock.taken_at = now;
+            clock.read_at = now;
             clock.rest = clock.rest.saturating_sub(count);
             if clock.rest == 0 {
                 self.clock = None;
-                self.is_blocked(now);
+                self.start_clock(now);
             }
         }
     }
 
     /// Frees all spare memory, though the next response may need it.
-    pub(super) fn give_all_back(&mut self) {
-        self.give_back(SMALL_BYTES);
+    pub(super) fn shrink(&mut self) {
+        self.shrink_above(SMALL_BYTES);
     }
 
-    /// Frees memory that a large response needed, if the capacity is above `most_bytes`.
-    fn give_back(&mut self, most_bytes: usize) {
-        if self.bytes.capacity() > most_bytes && self.bytes.len() < self.bytes.capacity() / 4 {
+    /// Frees memory that a large response needed, if the capacity is above `max_bytes`.
+    fn shrink_above(&mut self, max_bytes: usize) {
+        if self.bytes.capacity() > max_bytes && self.bytes.len() < self.bytes.capacity() / 4 {
             self.bytes.shrink_to((2 * self.bytes.len()).max(SMALL_BYTES));
         }
     }
 
     /// Starts the clock, if there are unread bytes, because the client reads nothing now.
-    pub(super) fn is_blocked(&mut self, now: Instant) {
+    pub(super) fn start_clock(&mut self, now: Instant) {
         if self.clock.is_none() && !self.is_empty() {
-            let total = self.untaken().len();
-            self.clock = Some(Clock { since: now, taken_at: now, rest: total, total });
+            let total = self.unread().len();
+            self.clock = Some(Clock { since: now, read_at: now, rest: total, total });
         }
     }
 
     /// The deadline for reading the bytes that were unread when the client stopped reading.
     pub(super) fn deadline(&self, write_deadline: Duration) -> Option<Instant> {
-        self.clock.as_ref().map(|clock| clock.since + write_deadline + time_for(clock.total))
+        self.clock.as_ref().map(|clock| clock.since + write_deadline + transfer_time(clock.total))
     }
 
     /// Since when the client has read nothing.
     pub(super) fn unread_since(&self) -> Option<Instant> {
-        self.clock.as_ref().map(|clock| clock.taken_at)
+        self.clock.as_ref().map(|clock| clock.read_at)
     }
 
     /// Frees the memory of an empty output.
@@ -134,8 +134,8 @@ mod tests {
         output.tail().extend_from_slice(&[0; 1000]);
         for _ in 0..10_000 {
             output.tail().extend_from_slice(&[0; 1000]);
-            output.take(1000, Instant::now());
-            assert_eq!(output.untaken().len(), 1000);
+            output.consume(1000, Instant::now());
+            assert_eq!(output.unread().len(), 1000);
         }
         assert!(output.capacity_bytes() < 10_000, "{}", output.capacity_bytes());
     }
@@ -144,16 +144,16 @@ mod tests {
     fn a_large_answer_that_was_taken_leaves_no_memory_behind() {
         let mut output = Output::default();
         output.tail().extend_from_slice(&[0; 1_000_000]);
-        output.take(999_900, Instant::now());
+        output.consume(999_900, Instant::now());
         output.tail().extend_from_slice(&[0; 100]);
         assert!(output.capacity_bytes() <= SMALL_BYTES, "{} bytes although some are unread", output.capacity_bytes());
         output.tail().extend_from_slice(&[0; 1_000_000]);
-        output.take(output.untaken().len(), Instant::now());
+        output.consume(output.unread().len(), Instant::now());
         assert!(output.capacity_bytes() <= SMALL_BYTES, "{} bytes", output.capacity_bytes());
         output.tail().extend_from_slice(&[0; 30_000]);
-        output.take(30_000, Instant::now());
+        output.consume(30_000, Instant::now());
         assert!(output.capacity_bytes() >= 30_000, "the next response may be as long");
-        output.give_all_back();
+        output.shrink();
         assert!(
             output.capacity_bytes() <= SMALL_BYTES,
             "{} bytes although other connections need them",
@@ -168,22 +168,22 @@ mod tests {
         let mut output = Output::default();
         assert_eq!(output.deadline(WRITE_DEADLINE), None);
         output.tail().extend_from_slice(&[0; 100]);
-        output.is_blocked(began);
+        output.start_clock(began);
         output.tail().extend_from_slice(&[0; 100]);
-        output.take(99, at(5));
-        output.is_blocked(at(5));
+        output.consume(99, at(5));
+        output.start_clock(at(5));
         assert_eq!(
             output.deadline(WRITE_DEADLINE),
             Some(began + WRITE_DEADLINE),
             "a byte of the first hundred is left"
         );
-        output.take(1, at(6));
+        output.consume(1, at(6));
         assert_eq!(
             output.deadline(WRITE_DEADLINE),
             Some(at(6) + WRITE_DEADLINE),
             "the second hundred has its own time"
         );
-        output.take(100, at(7));
+        output.consume(100, at(7));
         assert_eq!(output.deadline(WRITE_DEADLINE), None);
     }
 }

@@ -29,19 +29,18 @@ pub(super) struct Pipeline {
     bytes: usize,
     /// The number of the last request.
     last: u64,
-    /// The last request is a backup, which runs on a thread of its own. Later requests would overtake it.
-    pub(super) ends_with_backup: bool,
+    last_is_backup: bool,
 }
 
 impl Pipeline {
     pub(super) fn new(responses: Arc<ResponseQueue>) -> Self {
-        Self { new: VecDeque::new(), responses, queued: 0, bytes: 0, last: 0, ends_with_backup: false }
+        Self { new: VecDeque::new(), responses, queued: 0, bytes: 0, last: 0, last_is_backup: false }
     }
 
     /// Adds a request.
     pub(super) fn push(&mut self, verb: Verb, format: ResponseFormat, now: Instant) {
         let operation = OperationName::of(&verb);
-        self.ends_with_backup = operation == OperationName::Backup;
+        self.last_is_backup = operation == OperationName::Backup;
         let bytes = payload_bytes(&verb) + format.held_bytes();
         self.add(operation, format, bytes, Progress::Waiting(verb), now);
     }
@@ -84,7 +83,7 @@ impl Pipeline {
     }
 
     /// Frees the memory of a request whose response is written.
-    pub(super) fn has_response(&mut self, request: &PendingRequest) {
+    pub(super) fn release(&mut self, request: &PendingRequest) {
         self.bytes -= request.bytes;
     }
 
@@ -103,6 +102,12 @@ impl Pipeline {
     /// Whether no request is in the queue, so that a new one may run at once.
     pub(super) fn has_only_new(&self) -> bool {
         self.queued == 0
+    }
+
+    /// Whether the last pending request is a backup. A backup runs on its own thread, so later requests would overtake
+    /// it.
+    pub(super) fn ends_with_backup(&self) -> bool {
+        self.last_is_backup && !self.is_empty()
     }
 
     pub(super) fn len(&self) -> usize {

@@ -39,7 +39,7 @@ impl Protocol {
     }
 
     /// Whether the server supports the protocol.
-    pub(crate) const fn is_spoken(self) -> bool {
+    pub(crate) const fn is_supported(self) -> bool {
         matches!(self, Self::JsonLines | Self::Resp)
     }
 

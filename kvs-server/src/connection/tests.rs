@@ -18,6 +18,8 @@ use kvs_protocol::names::{EngineName, PoolStrategy, SyncMode};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::Connection;
+use super::client::Client;
+use super::transport::Transport;
 use crate::access::{Access, Credentials, Session};
 use crate::handler::Handler;
 use crate::handler::server_info::ServerInfo;
@@ -147,5 +149,6 @@ fn server_of(engine: impl KvsEngine, limits: Limits, grants: Option<Credentials>
 }
 
 fn connection_of<S: AsyncRead + AsyncWrite + Unpin>((shared, access): &Server, stream: S) -> Connection<S> {
-    Connection::new(stream, Arc::clone(shared), shared.new_responses(), Session::new(Arc::clone(access), None))
+    let client = Client::new(0, Arc::clone(shared), Session::new(Arc::clone(access), None));
+    Connection::new(Transport::new(stream, |_| None), client, shared.new_responses())
 }

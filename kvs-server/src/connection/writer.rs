@@ -1,62 +1,108 @@
-//! `ResponseWriter`: encodes responses in the protocol of their requests, for the client.
+//! `ResponseWriter`: encodes the responses to completed requests into the output, in order and in the client's
+//! protocol.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
 use kvs_protocol::resp::Replies;
-use kvs_protocol::{Answer, ErrorCode, Response, WireError};
+use kvs_protocol::{Answer, BackupPart, ErrorCode, Response, VerbName, WireError};
 
+use super::client::Client;
 use super::output::Output;
+use super::pipeline::Pipeline;
+use crate::limits::{STREAM_OUTPUT_BYTES, TURN_BYTES};
 use crate::responses::pending::{PendingRequest, ResponseFormat, Times};
-use crate::responses::reply::BackupParts;
+use crate::responses::reply::{BackupParts, Reply, internal_error};
 
-/// What a connection sends.
+/// The sending side of a connection.
 pub(super) struct ResponseWriter {
+    client: Arc<Client>,
     pub(super) output: Output,
     /// The state of a RESP connection.
-    pub(super) resp: Replies,
+    resp: Replies,
     /// The backup that is being sent. No request is accepted meanwhile.
-    pub(super) backup: Option<BackupResponse>,
-    /// Whether the connection must end, because the outcome of a write is unknown.
-    pub(super) is_cut: bool,
+    backup: Option<BackupResponse>,
+    has_unknown_outcome: bool,
     /// Requests whose responses are being written. Empty between turns, and kept to reuse its memory.
     pub(super) done: VecDeque<PendingRequest>,
-    /// Bytes of values since other connections had a turn.
-    pub(super) turn_bytes: usize,
-    /// The last time at which requests had to wait because the client did not read responses.
-    pub(super) held_up_until: Instant,
+    /// Bytes of values that were written in this turn.
+    turn_bytes: usize,
+    stalled_until: Instant,
 }
 
 /// A response with many parts.
-pub(super) struct BackupResponse {
-    pub(super) parts: BackupParts,
-    pub(super) request: PendingRequest,
-    pub(super) times: Times,
+struct BackupResponse {
+    parts: BackupParts,
+    request: PendingRequest,
+    times: Times,
 }
 
 impl ResponseWriter {
-    pub(super) fn new(now: Instant) -> Self {
+    pub(super) fn new(client: Arc<Client>, now: Instant) -> Self {
         Self {
+            client,
             output: Output::default(),
             resp: Replies::default(),
             backup: None,
-            is_cut: false,
+            has_unknown_outcome: false,
             done: VecDeque::new(),
             turn_bytes: 0,
-            held_up_until: now,
+            stalled_until: now,
         }
     }
 
-    /// Writes a response. Redis has no error for a write with an unknown outcome: a client learns it when its connection
-    /// ends before the response, and many then try again. So nothing is written from that response on.
-    pub(super) fn write(&mut self, format: ResponseFormat, body: Result<Answer, WireError>) {
-        match format {
-            ResponseFormat::Resp(_) if self.is_cut => {}
-            ResponseFormat::Resp(_) if body.as_ref().is_err_and(|error| error.code == ErrorCode::OutcomeUnknown) => {
-                self.is_cut = true;
+    pub(super) fn use_resp(&mut self, resp: Replies) {
+        self.resp = resp;
+    }
+
+    /// Writes the responses to the completed requests at the front of the pipeline, until their values exceed
+    /// `room_bytes`. Calls `now` only if a request is completed.
+    pub(super) fn write_completed(
+        &mut self,
+        pipeline: &mut Pipeline,
+        room_bytes: usize,
+        now: impl FnOnce() -> Instant,
+    ) {
+        pipeline.take_done(room_bytes, &mut self.done);
+        if self.done.is_empty() {
+            return;
+        }
+        let now = now();
+        while let Some(mut request) = self.done.pop_front() {
+            let (reply, times) = request.take_reply().expect("take_done returns only completed requests");
+            if matches!(&reply, Reply::Engine(Err(error)) if error.is_fatal()) {
+                self.client.shared.fatal_error.notify_one();
             }
+            self.turn_bytes += reply.value_bytes();
+            match reply.into_body() {
+                Ok(body) => self.finish(pipeline, request, times, body, now),
+                Err(parts) => self.backup = Some(BackupResponse { parts, request, times }),
+            }
+        }
+    }
+
+    /// Writes and records the response to a request, or the last part of the response.
+    fn finish(
+        &mut self,
+        pipeline: &mut Pipeline,
+        request: PendingRequest,
+        times: Times,
+        body: Result<Answer, WireError>,
+        now: Instant,
+    ) {
+        pipeline.release(&request);
+        let body = request.format.without_expected_error(body);
+        self.client.record_response(&request, times, &body, self.stalled_until, now);
+        match request.format {
             ResponseFormat::Json(id) => Response { body, id }.encode(self.output.tail()),
-            ResponseFormat::Resp(reply) => self.resp.encode(reply, body, self.output.tail()),
+            ResponseFormat::Resp(reply) => {
+                self.has_unknown_outcome |= body.as_ref().is_err_and(|error| error.code == ErrorCode::OutcomeUnknown);
+                if !self.has_unknown_outcome {
+                    self.resp.encode(reply, body, self.output.tail());
+                }
+            }
         }
     }
 
@@ -69,9 +115,53 @@ impl ResponseWriter {
         }
     }
 
-    /// Whether the client has read everything, and no backup is being sent.
-    pub(super) fn is_idle(&self) -> bool {
-        self.output.is_empty() && self.backup.is_none()
+    /// Writes the next part of a backup, when the part is ready and the output has room. Each part is authorized,
+    /// because a backup can take hours, and the token can be revoked meanwhile.
+    pub(super) fn poll_backup(&mut self, context: &mut Context<'_>, pipeline: &mut Pipeline) -> Poll<()> {
+        let has_room = self.output.unread().len() < STREAM_OUTPUT_BYTES;
+        let Some(backup) = self.backup.as_mut().filter(|_| has_room) else { return Poll::Pending };
+        let part = ready!(backup.parts.poll_recv(context)).unwrap_or_else(|| Err(internal_error()));
+        let part = part.and_then(|part| self.client.session.authorize(VerbName::Backup).map(|()| part));
+        if let Ok(part @ (BackupPart::File(_) | BackupPart::Data(_))) = part {
+            Response { body: Ok(Answer::Part(part)), id: backup.request.format.id() }.encode(self.output.tail());
+        } else if let Some(BackupResponse { request, times, .. }) = self.backup.take() {
+            self.finish(pipeline, request, times, part.map(Answer::Part), Instant::now());
+        }
+        Poll::Ready(())
+    }
+
+    pub(super) fn is_sending_backup(&self) -> bool {
+        self.backup.is_some()
+    }
+
+    /// Removes `count` bytes, which the stream has accepted, from the output.
+    pub(super) fn record_sent(&mut self, count: usize, now: Instant) {
+        self.client.shared.metrics.sent_bytes.inc_by(count as u64);
+        if self.output.unread().len() >= self.client.limits.output_bytes {
+            self.stalled_until = now;
+        }
+        self.output.consume(count, now);
+    }
+
+    /// The last time at which requests had to wait because the client did not read responses.
+    pub(super) fn stalled_until(&self) -> Instant {
+        self.stalled_until
+    }
+
+    /// Whether the connection must be closed because a write of a Redis client has an unknown outcome. Redis has no
+    /// error for this case: its clients expect the connection to end before the response, and many then retry. So that
+    /// response and all later ones are not written.
+    pub(super) fn has_unknown_outcome(&self) -> bool {
+        self.has_unknown_outcome
+    }
+
+    /// Whether the connection has written so many values that it must yield to other connections.
+    pub(super) fn is_turn_over(&self) -> bool {
+        self.turn_bytes >= TURN_BYTES
+    }
+
+    pub(super) fn begin_turn(&mut self) {
+        self.turn_bytes = 0;
     }
 
     /// Frees spare memory.

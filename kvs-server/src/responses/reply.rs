@@ -46,11 +46,6 @@ impl Reply {
         }
     }
 
-    /// The reply to a request that a server fault interrupted, such as a panic.
-    pub(crate) fn fault() -> Self {
-        Self::Refused(WireError::new(ErrorCode::Internal, "a fault of the server; its log says more"))
-    }
-
     /// Drops what the client does not need: a value of which the operation returns only the existence or length, and the
     /// result of a condition that the request does not have.
     pub(crate) fn without_unused_value(self, operation: OperationName) -> Self {
@@ -78,6 +73,11 @@ impl Reply {
             Self::Backup(parts) => return Err(parts),
         })
     }
+}
+
+/// The error of a request that a bug in the server interrupted, such as a panic.
+pub(crate) fn internal_error() -> WireError {
+    WireError::new(ErrorCode::Internal, "a fault of the server; its log says more")
 }
 
 /// The size of the values in a result, in bytes.

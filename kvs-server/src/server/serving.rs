@@ -15,10 +15,11 @@ use kvs_protocol::version::commit;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::Signal;
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 use super::health::State;
-use super::shared::{Fatal, Shared};
+use super::shared::Shared;
 use super::stop::{Stop, Urgency};
 use crate::access::Access;
 use crate::admin::{Admin, AdminState};
@@ -96,11 +97,7 @@ impl Serving {
         tell_that_it_serves(&server);
 
         let Bound { settings, runtime, listener, state, access, tls, tokens, reloads, admin, .. } = server;
-        let gate = Gate {
-            tls: tls.as_ref().map(|(tls, _)| Arc::clone(tls)),
-            access: Arc::clone(&access),
-            max_connections: settings.limits.connections,
-        };
+        let gate = Gate { tls: tls.as_ref().map(|(tls, _)| Arc::clone(tls)), access: Arc::clone(&access) };
         let clients = accept_clients(listener, gate, Arc::clone(&shared), Arc::clone(&connections), stop.clone());
         let accepting = runtime.spawn(clients);
         let Reloads { source, hangup } = reloads;
@@ -127,7 +124,7 @@ impl Serving {
         let failure = self.runtime.block_on(async {
             tokio::select! {
                 () = stop.requested(Urgency::Drain) => None,
-                error = engine_failure(&*self.store, &self.shared.fatal) => Some(error),
+                error = engine_failure(&*self.store, &self.shared.fatal_error) => Some(error),
             }
         });
         self.state.health.advance(if failure.is_none() { State::Draining } else { State::Failed });
@@ -281,12 +278,11 @@ fn show_figures(state: &AdminState, shared: &Arc<Shared>, store: &Arc<dyn Store>
 }
 
 /// Waits until the engine reports that it has failed. Checks after suspicious errors and periodically.
-async fn engine_failure(store: &dyn Store, fatal: &Fatal) -> Error {
+async fn engine_failure(store: &dyn Store, fatal_error: &Notify) -> Error {
     loop {
         if let Some(error) = store.fatal() {
             return error;
         }
-        // Checks again after either result.
-        let _ = tokio::time::timeout(FATAL_CHECK, fatal.suspected()).await;
+        let _ = tokio::time::timeout(FATAL_CHECK, fatal_error.notified()).await;
     }
 }

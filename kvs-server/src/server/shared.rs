@@ -1,5 +1,4 @@
-//! `Shared`: the state that all connections of a server use; and `Fatal`, which reports that the engine may have
-//! failed.
+//! `Shared`: the state that all connections of a server use.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -26,7 +25,8 @@ pub(crate) struct Shared {
     pub(crate) memory: Arc<MemoryPool>,
     commit_groups: Arc<CommitGroups>,
     pub(crate) metrics: Arc<Metrics>,
-    pub(crate) fatal: Fatal,
+    /// Notified when a request gets a fatal error, so that the server checks at once whether the engine has failed.
+    pub(crate) fatal_error: Notify,
     pub(crate) failed_requests: FailedRequests,
     pub(crate) unsupported: UnsupportedCommands,
     /// Connections that were closed because their clients did not read responses in time.
@@ -50,7 +50,7 @@ impl Shared {
             commit_groups,
             limits: RwLock::new(Arc::new(limits)),
             metrics,
-            fatal: Fatal::default(),
+            fatal_error: Notify::new(),
             failed_requests: FailedRequests::default(),
             unsupported: UnsupportedCommands::default(),
             unread_closed: Repeated::default(),
@@ -72,21 +72,5 @@ impl Shared {
     pub(crate) fn set_limits(&self, limits: Limits) {
         self.memory.set_limit(limits.in_flight_bytes);
         *self.limits.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(limits);
-    }
-}
-
-/// Lets the server check whether the engine has failed.
-#[derive(Default)]
-pub(crate) struct Fatal(Notify);
-
-impl Fatal {
-    /// Reports an error that suggests a failure of the engine.
-    pub(crate) fn suspect(&self) {
-        self.0.notify_one();
-    }
-
-    /// Waits for such an error.
-    pub(crate) async fn suspected(&self) {
-        self.0.notified().await;
     }
 }

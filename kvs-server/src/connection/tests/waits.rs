@@ -75,7 +75,7 @@ fn connection_over<S: AsyncRead + AsyncWrite + Unpin>(stream: S, write_deadline:
 async fn a_client_that_has_begun_a_request_stays_connected() {
     let (mut client, stream) = tokio::io::duplex(1024);
     let connection = connection_over(stream, Duration::from_secs(1));
-    let responses = Arc::clone(&connection.pipeline.responses);
+    let responses = Arc::clone(&connection.buffers.pipeline.responses);
     tokio::spawn(connection.serve());
     for said in [false, true] {
         for _ in 0..100 {
@@ -120,19 +120,19 @@ async fn each_line_has_a_time_of_its_own_and_a_long_one_has_more() {
     let mut connection = connection_of(&server, TakesNothing::default());
     let long = format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{}", "v".repeat(1_000_000));
     let mut arriving = long.as_bytes();
-    while connection.reader.buffer().fill_from(&mut arriving).await.unwrap() > 0 {}
+    while connection.buffers.reader.buffer().fill_from(&mut arriving).await.unwrap() > 0 {}
     // This is past the deadline of a short line.
     let now = Instant::now();
-    connection.read_requests(now - connection.limits.frame_deadline);
+    connection.intake.accept_requests(&mut connection.buffers, None, now - connection.client.limits.frame_deadline);
     assert_eq!(
-        (connection.check_deadlines(now), connection.close_reason),
+        (connection.check_deadlines(now), connection.intake.close_reason()),
         (None, None),
         "the deadline has not expired"
     );
     let mut arriving = &b"\"}}\n{\"ping\""[..];
-    while connection.reader.buffer().fill_from(&mut arriving).await.unwrap() > 0 {}
-    connection.read_requests(now);
-    assert_eq!(connection.deadlines.request_began, Some(now), "the next request begins now");
+    while connection.buffers.reader.buffer().fill_from(&mut arriving).await.unwrap() > 0 {}
+    connection.intake.accept_requests(&mut connection.buffers, None, now);
+    assert_eq!(connection.intake.request_began(), Some(now), "the next request begins now");
 }
 
 /// Connection pools keep idle connections, and fail when they use a closed one.
@@ -140,11 +140,11 @@ async fn each_line_has_a_time_of_its_own_and_a_long_one_has_more() {
 async fn idle_clients_stay_connected_unless_a_limit_is_set() {
     const DAY: Duration = Duration::from_secs(24 * 3600);
     let mut connection = connection_over(TakesNothing::default(), Duration::from_secs(1));
-    connection.deadlines.last_progress -= 30 * DAY;
+    connection.deadlines.record_progress(Instant::now() - 30 * DAY);
     assert_eq!(connection.check_deadlines(Instant::now()), None);
     let limits = Limits { idle_deadline: DAY, ..Limits::for_values(1024) };
     let mut connection = connection_of(&server_with(limits, None), TakesNothing::default());
-    connection.deadlines.last_progress -= DAY;
+    connection.deadlines.record_progress(Instant::now() - DAY);
     assert_eq!(connection.check_deadlines(Instant::now()), Some(CloseReason::Timeout));
 }
 
@@ -174,9 +174,9 @@ async fn a_stream_that_never_closes_is_let_go_of() {
 #[tokio::test]
 async fn a_long_pipeline_leaves_no_memory_behind() {
     let mut connection = connection_over(TakesNothing::default(), Duration::from_secs(1));
-    connection.pipeline.new.reserve(MAX_PIPELINE_REQUESTS);
-    connection.writer.done.reserve(MAX_PIPELINE_REQUESTS);
-    connection.deadlines.last_progress -= Duration::from_secs(2);
+    connection.buffers.pipeline.new.reserve(MAX_PIPELINE_REQUESTS);
+    connection.buffers.writer.done.reserve(MAX_PIPELINE_REQUESTS);
+    connection.deadlines.record_progress(Instant::now() - Duration::from_secs(2));
     assert_eq!(connection.check_deadlines(Instant::now()), None);
-    assert_eq!((connection.pipeline.new.capacity(), connection.writer.done.capacity()), (0, 0));
+    assert_eq!((connection.buffers.pipeline.new.capacity(), connection.buffers.writer.done.capacity()), (0, 0));
 }

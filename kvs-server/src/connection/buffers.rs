@@ -1,0 +1,116 @@
+//! `Buffers`: the input, pending requests and output of a connection, and the limits on their memory (backpressure).
+//!
+//! Invariants:
+//! * the memory of a connection is bounded, and so is the memory of all connections together;
+//! * while a client has `limits.outputBytes` of unread responses, its requests wait;
+//! * if the client then sends more than [`READ_AHEAD_BYTES`](crate::limits::READ_AHEAD_BYTES) of requests, they run
+//!   until the unread responses take a quarter of `limits.inFlightBytes`.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use super::client::Client;
+use super::pipeline::Pipeline;
+use super::reader::RequestReader;
+use super::writer::ResponseWriter;
+use crate::limits::CONNECTION_ALLOWANCE_BYTES;
+use crate::memory::MemoryReservation;
+use crate::responses::ResponseQueue;
+
+/// The three stages that a request passes, and the reservation for their memory.
+pub(super) struct Buffers {
+    client: Arc<Client>,
+    pub(super) reader: RequestReader,
+    pub(super) pipeline: Pipeline,
+    pub(super) writer: ResponseWriter,
+    pub(super) memory: MemoryReservation,
+}
+
+impl Buffers {
+    pub(super) fn new(client: Arc<Client>, responses: Arc<ResponseQueue>, now: Instant) -> Self {
+        Self {
+            reader: RequestReader::new(client.limits.frame_bytes),
+            pipeline: Pipeline::new(responses),
+            writer: ResponseWriter::new(Arc::clone(&client), now),
+            memory: MemoryReservation::new(Arc::clone(&client.shared.memory)),
+            client,
+        }
+    }
+
+    /// Whether a response, or a part of one, is still to be sent.
+    pub(super) fn owes_responses(&self) -> bool {
+        !self.pipeline.is_empty() || !self.writer.output.is_empty() || self.writer.is_sending_backup()
+    }
+
+    /// The memory that the connection uses, in bytes. Excludes values in the response queue, which has its own
+    /// reservation.
+    pub(super) fn used_bytes(&self) -> usize {
+        let transaction = self.reader.queued_bytes + self.pipeline.responses.watched.bytes();
+        self.reader.capacity_bytes() + self.pipeline.bytes() + self.writer.output.capacity_bytes() + transaction
+    }
+
+    /// Sets the reservation to the memory in use.
+    pub(super) fn record_memory(&mut self) {
+        self.memory.set(self.used_bytes());
+    }
+
+    /// Whether the memory pool of all connections is nearly used up.
+    pub(super) fn is_memory_short(&self) -> bool {
+        self.memory.pool().is_short()
+    }
+
+    /// Maximum size of unread responses, in bytes. The maximum is higher for a client that sends all requests before it
+    /// reads: otherwise client and server would wait for each other.
+    pub(super) fn max_output_bytes(&self) -> usize {
+        let is_still_sending = self.reader.is_full() && !self.is_memory_short();
+        if is_still_sending { self.client.limits.unread_bytes() } else { self.client.limits.output_bytes }
+    }
+
+    pub(super) fn output_room_bytes(&self) -> usize {
+        self.max_output_bytes().saturating_sub(self.writer.output.unread().len())
+    }
+
+    /// Whether another request may be accepted. A client that has not authenticated must read each response before its
+    /// next request is accepted. The same rule applies to all clients while the memory pool is full.
+    pub(super) fn may_accept_request(&self) -> bool {
+        let is_limited = self.client.session.is_unauthenticated() || self.memory.pool().is_full();
+        let max_requests = if is_limited { 1 } else { self.client.limits.pipeline_requests };
+        let must_read = is_limited && !self.writer.output.is_empty();
+        let follows_backup = self.writer.is_sending_backup() || self.pipeline.ends_with_backup();
+        !must_read
+            && !follows_backup
+            && self.pipeline.len() < max_requests
+            && self.pipeline.bytes() < self.client.limits.pipeline_bytes
+    }
+
+    /// Reserves the memory by which the next read grows the input buffer. Returns `false` if the pool has no room.
+    pub(super) fn reserve_input(&mut self) -> bool {
+        let (held_bytes, needed_bytes) = (self.reader.capacity_bytes(), self.reader.buffer().capacity_needed_bytes());
+        let used_bytes = self.used_bytes() - held_bytes + needed_bytes;
+        needed_bytes <= held_bytes || self.memory.try_set(used_bytes, used_bytes)
+    }
+
+    /// Frees spare buffers and a large queued transaction, if other connections need the memory.
+    pub(super) fn shrink_if_memory_is_short(&mut self) {
+        if self.is_memory_short() {
+            self.reader.buffer().give_all_back();
+            self.reader.abandon_large_transaction();
+            self.writer.output.shrink();
+        }
+    }
+
+    /// Whether a burst of requests has left memory that [`trim`](Self::trim) may free.
+    pub(super) fn has_spare_memory(&self) -> bool {
+        self.used_bytes() > CONNECTION_ALLOWANCE_BYTES || self.pipeline.has_spare_memory()
+    }
+
+    /// Frees the spare memory of an idle connection.
+    pub(super) fn trim(&mut self) {
+        self.reader.buffer().give_all_back();
+        if self.is_memory_short() {
+            self.reader.abandon_large_transaction();
+        }
+        self.writer.trim();
+        self.pipeline.trim();
+    }
+}

@@ -1,0 +1,64 @@
+//! `Client`: the data of a connection that never changes, and the records of its completed requests in the metrics and
+//! the logs.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use kvs_protocol::{Answer, ErrorCode, WireError};
+
+use crate::access::Session;
+use crate::limits::Limits;
+use crate::responses::pending::{PendingRequest, Times};
+use crate::server::shared::Shared;
+use crate::watching::failed_requests::RequestName;
+use crate::watching::slowlog::SlowRequest;
+
+/// The data that all parts of one connection share.
+pub(crate) struct Client {
+    /// The number of the connection since the start of the server, for the log.
+    pub(super) number: u64,
+    pub(super) shared: Arc<Shared>,
+    /// The limits at the time when the client connected.
+    pub(super) limits: Arc<Limits>,
+    pub(super) session: Arc<Session>,
+}
+
+impl Client {
+    pub(crate) fn new(number: u64, shared: Arc<Shared>, session: Arc<Session>) -> Arc<Self> {
+        Arc::new(Self { number, limits: shared.limits(), shared, session })
+    }
+
+    /// Records a response in the metrics and the logs. The duration in the metrics excludes the time before
+    /// `stalled_until`, in which the client did not read.
+    pub(super) fn record_response(
+        &self,
+        request: &PendingRequest,
+        times: Times,
+        body: &Result<Answer, WireError>,
+        stalled_until: Instant,
+        now: Instant,
+    ) {
+        let took = now.duration_since(request.received);
+        let server_time = if stalled_until > request.received { now.duration_since(stalled_until) } else { took };
+        self.shared.metrics.requests.answered(request.operation, body, server_time);
+        if let Err(error) = body {
+            self.shared.failed_requests.note(request.operation, error, || self.name_of(request));
+        }
+        if took >= self.limits.slow_request {
+            self.log_slow(request, times, body.as_ref().err().map(|error| error.code), now);
+        }
+    }
+
+    /// Adds a request to the slow log.
+    pub(super) fn log_slow(&self, request: &PendingRequest, times: Times, error: Option<ErrorCode>, now: Instant) {
+        self.shared.metrics.requests.was_slow();
+        let took = now.duration_since(request.received);
+        let parts = request.parts(times, now).within(took);
+        let name = self.name_of(request);
+        self.shared.handler.slow_log().note(SlowRequest { operation: request.operation, error, name, took, parts });
+    }
+
+    fn name_of(&self, request: &PendingRequest) -> RequestName {
+        RequestName { connection: self.number, request: request.number, id: request.format.id() }
+    }
+}

@@ -1,0 +1,61 @@
+//! `Dispatcher`: passes the new requests of a connection to the thread pool as a job, and retries while the pool's
+//! queue is full.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use super::buffers::Buffers;
+use super::client::Client;
+use super::fast_path;
+use super::job::{Job, queue_is_full};
+use crate::limits::{QUEUE_DEADLINE, QUEUE_RETRY};
+
+/// Starts the jobs of one connection.
+pub(super) struct Dispatcher {
+    client: Arc<Client>,
+    /// Since when the pool's queue has been full, and when to retry.
+    backoff: Option<(Instant, Instant)>,
+}
+
+impl Dispatcher {
+    pub(super) fn new(client: Arc<Client>) -> Self {
+        Self { client, backoff: None }
+    }
+
+    /// When to retry a job that the pool has refused.
+    pub(super) fn retry_at(&self) -> Option<Instant> {
+        self.backoff.map(|(_, retry_at)| retry_at)
+    }
+
+    pub(super) fn may_start_job(&self) -> bool {
+        self.retry_at().is_none_or(|retry_at| Instant::now() >= retry_at)
+    }
+
+    /// Runs the new requests: on the fast path if possible, else in a job. Returns `true` if requests may have run
+    /// during the call.
+    pub(super) fn run_requests(&mut self, buffers: &mut Buffers, now: Instant) -> bool {
+        if !fast_path::answer_gets(&self.client, buffers, now) {
+            return true;
+        }
+        let (shared, pipeline) = (&self.client.shared, &mut buffers.pipeline);
+        pipeline.submit();
+        if pipeline.is_empty() || !self.may_start_job() || !pipeline.responses.start_job() {
+            return false;
+        }
+        let job = Job::new(&self.client, Arc::clone(&pipeline.responses));
+        if shared.pool.spawn(move || job.run()).is_ok() {
+            self.backoff = None;
+            return true;
+        }
+        // The error is delayed: after an immediate error, clients retry at once, which costs as much as their requests.
+        let now = Instant::now();
+        let since = self.backoff.map_or(now, |(since, _)| since);
+        let gives_up = now >= since + QUEUE_DEADLINE;
+        self.backoff = (!gives_up).then_some((since, now + QUEUE_RETRY));
+        if gives_up {
+            shared.metrics.pool.refused();
+            pipeline.responses.refuse_waiting(&queue_is_full());
+        }
+        false
+    }
+}

@@ -1,0 +1,71 @@
+//! The fast path for gets with the pool `inline`: copies durable values from the engine directly into the output,
+//! without a job or the response queue.
+//!
+//! Invariant: a get takes the fast path only if no earlier request is pending, so responses stay in order.
+
+use std::time::Instant;
+
+use super::buffers::Buffers;
+use super::client::Client;
+use crate::handler::{PREFETCHED_REQUESTS, key_batch};
+use crate::limits::TURN_TIME;
+use crate::responses::pending::Times;
+
+/// Answers the gets at the front of the new requests. All other requests, and gets that fail, are left to a job.
+/// Returns `false` if the connection's turn is over.
+pub(super) fn answer_gets(client: &Client, buffers: &mut Buffers, now: Instant) -> bool {
+    let may_begin = client.shared.pool.is_inline()
+        && buffers.pipeline.has_only_new()
+        && buffers.output_room_bytes() > 0
+        && !buffers.is_memory_short();
+    if !may_begin || buffers.pipeline.plain_gets(0).next().is_none() {
+        return true;
+    }
+    let max_output_bytes = buffers.max_output_bytes();
+    let other_bytes = buffers.used_bytes() - buffers.writer.output.capacity_bytes();
+    let Buffers { pipeline, writer, memory, .. } = buffers;
+    let (mut done, mut hits, mut has_room) = (0, 0, true);
+    client.shared.pool.run_here(|| {
+        loop {
+            let (keys, count) = key_batch(pipeline.plain_gets(done));
+            let wanted = done + count;
+            client.shared.handler.show_values(&keys[..count], &client.session, &mut |value| {
+                let bytes = value.map_or(0, <[u8]>::len);
+                let used_bytes = other_bytes + writer.output.capacity_bytes() + bytes;
+                if bytes > 0 && !memory.try_set(used_bytes, bytes) {
+                    return false;
+                }
+                writer.write_value(&pipeline.new[done].format, value);
+                hits += u64::from(value.is_some());
+                done += 1;
+                // The value that exceeds a limit is still written.
+                has_room = !writer.is_turn_over() && writer.output.unread().len() < max_output_bytes;
+                has_room
+            });
+            // The byte limit is not enough, because even short values can come from the disk.
+            has_room &= count < PREFETCHED_REQUESTS || now.elapsed() < TURN_TIME;
+            if count < PREFETCHED_REQUESTS || done < wanted || !has_room {
+                break;
+            }
+        }
+    });
+    if done > 0 {
+        complete_gets(client, buffers, done, hits, now);
+    }
+    has_room
+}
+
+/// Removes the first `count` new requests, which began to run at `began`, and records them as completed.
+fn complete_gets(client: &Client, buffers: &mut Buffers, count: usize, hits: u64, began: Instant) {
+    let now = Instant::now();
+    let (pipeline, stalled_until) = (&mut buffers.pipeline, buffers.writer.stalled_until());
+    let times = pipeline.new.range(..count).map(|get| now.duration_since(get.received.max(stalled_until)));
+    client.shared.metrics.requests.gets_answered(hits, times);
+    for _ in 0..count {
+        let request = pipeline.new.pop_front().expect("each value belongs to a new request");
+        pipeline.release(&request);
+        if now.duration_since(request.received) >= client.limits.slow_request {
+            client.log_slow(&request, Times { began, ended: now, sync: None }, None, now);
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! `Intake`: decides whether a connection reads more input, and moves decoded requests into the pipeline.
+//!
+//! Invariants: requests enter the pipeline in the order in which they were read; a request that can't be decoded gets
+//! an error response, and no later request is accepted.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use kvs_protocol::resp::{Decoder, Replies};
+use kvs_protocol::{ErrorCode, WireError};
+use tokio::net::TcpStream;
+
+use super::buffers::Buffers;
+use super::client::Client;
+use super::close_reason::CloseReason;
+use super::reader::Received;
+use crate::operation::OperationName;
+use crate::responses::pending::ResponseFormat;
+
+/// Received bytes above which this thread commits its writes before it decodes requests: decoding more takes longer
+/// than a write may wait for its commit.
+const COMMIT_FIRST_BYTES: usize = 256 * 1024;
+
+/// What a connection does with new input.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Input {
+    /// Reads it into the request buffer.
+    Buffer,
+    /// Reads and discards it.
+    Discard,
+    /// Leaves it in the socket.
+    Pause,
+}
+
+/// The state of accepting one client's requests.
+pub(super) struct Intake {
+    client: Arc<Client>,
+    /// Set when no further input is accepted. The connection closes after the remaining responses.
+    close_reason: Option<CloseReason>,
+    /// When the current incomplete request began to arrive. Set only while the client can send the rest.
+    request_began: Option<Instant>,
+    /// Since when the memory pool has had no room for the client's large request.
+    starved_since: Option<Instant>,
+}
+
+impl Intake {
+    pub(super) fn new(client: Arc<Client>) -> Self {
+        Self { client, close_reason: None, request_began: None, starved_since: None }
+    }
+
+    pub(super) fn close_reason(&self) -> Option<CloseReason> {
+        self.close_reason
+    }
+
+    pub(super) fn request_began(&self) -> Option<Instant> {
+        self.request_began
+    }
+
+    pub(super) fn starved_since(&self) -> Option<Instant> {
+        self.starved_since
+    }
+
+    /// Stops reading input. An earlier reason takes precedence.
+    pub(super) fn stop(&mut self, reason: CloseReason) {
+        self.close_reason.get_or_insert(reason);
+    }
+
+    /// Queues an error that belongs to no request as the last response, and discards the remaining input.
+    pub(super) fn fail(&mut self, buffers: &mut Buffers, reason: CloseReason, error: WireError, now: Instant) {
+        let format = buffers.reader.plain_format();
+        self.starved_since = None;
+        self.end_with(buffers, reason, error, format, now);
+    }
+
+    fn end_with(
+        &mut self,
+        buffers: &mut Buffers,
+        reason: CloseReason,
+        error: WireError,
+        format: ResponseFormat,
+        now: Instant,
+    ) {
+        self.close_reason = Some(reason);
+        self.request_began = None;
+        buffers.reader.discard();
+        buffers.pipeline.push_refused(error, format, now);
+    }
+
+    /// Decides what happens to the next input, and reserves the memory for a long request. `is_backing_off` means that
+    /// the thread pool has refused the pending requests.
+    pub(super) fn plan_read(&mut self, buffers: &mut Buffers, is_backing_off: bool) -> Input {
+        if self.close_reason == Some(CloseReason::Unread) && !buffers.reader.has_ended {
+            // The client may send all its requests before it reads the error.
+            return Input::Discard;
+        }
+        let may_read = self.close_reason.is_none() && !is_backing_off;
+        let accepts_requests = may_read
+            && buffers.may_accept_request()
+            && buffers.output_room_bytes() > 0
+            && (buffers.pipeline.has_only_new() || buffers.pipeline.responses.has_room());
+        if !accepts_requests {
+            self.starved_since = None;
+            // While requests are not read, the client can't complete one.
+            self.request_began = None;
+            let reads_ahead = may_read
+                && !buffers.writer.output.is_empty()
+                && !self.client.session.is_unauthenticated()
+                && !buffers.reader.is_full()
+                && !buffers.is_memory_short();
+            if !reads_ahead {
+                return Input::Pause;
+            }
+            buffers.reader.read_ahead();
+        }
+        if buffers.reserve_input() {
+            self.starved_since = None;
+            return Input::Buffer;
+        }
+        if accepts_requests {
+            self.starved_since.get_or_insert_with(Instant::now);
+        }
+        Input::Pause
+    }
+
+    /// Decodes requests from the received input, as far as the limits allow. Returns `true` if a limit was reached and
+    /// more input is waiting.
+    pub(super) fn accept_requests(&mut self, buffers: &mut Buffers, socket: Option<&TcpStream>, now: Instant) -> bool {
+        let decoder = || {
+            let addresses = socket.and_then(|socket| socket.peer_addr().ok().zip(socket.local_addr().ok()));
+            let resp_client = self.client.shared.resp_clients.add(addresses);
+            buffers.writer.use_resp(Replies::of_client(Arc::clone(&resp_client)));
+            Decoder::of_client(resp_client)
+        };
+        let Some(protocol) = buffers.reader.choose_protocol(decoder) else {
+            // The first byte does not identify the protocol yet, so it is the beginning of a request.
+            self.await_rest_of_request(buffers, now);
+            return false;
+        };
+        if !protocol.is_supported() {
+            if self.close_reason != Some(CloseReason::Protocol) {
+                buffers.writer.output.tail().extend_from_slice(&protocol.refusal());
+                let code = Some(ErrorCode::WrongProtocol);
+                self.client.shared.metrics.requests.ended(OperationName::Invalid, code, Duration::ZERO);
+                self.close_reason = Some(CloseReason::Protocol);
+            }
+            return false;
+        }
+        buffers.shrink_if_memory_is_short();
+        self.client.shared.handler.commit_if_due(|| now);
+        let has_more = self.decode(buffers, now);
+        buffers.reader.buffer().give_back();
+        let received = std::mem::take(&mut buffers.reader.received);
+        if received > 0 {
+            self.client.shared.metrics.requests.received(protocol, received);
+        }
+        has_more
+    }
+
+    fn decode(&mut self, buffers: &mut Buffers, now: Instant) -> bool {
+        // Requests that arrived before the client closed its side, or before the server shuts down, still run.
+        while matches!(self.close_reason, None | Some(CloseReason::Client | CloseReason::Drain)) {
+            if !buffers.may_accept_request() {
+                self.request_began = None;
+                return buffers.reader.pending_bytes() > 0;
+            }
+            if buffers.reader.pending_bytes() > COMMIT_FIRST_BYTES {
+                self.client.shared.handler.commit();
+            }
+            let is_authenticated = !self.client.session.is_unauthenticated();
+            let Some(received) = buffers.reader.next(is_authenticated) else {
+                self.await_rest_of_request(buffers, now);
+                return false;
+            };
+            match received {
+                Received::Nothing => {}
+                Received::Request(verb, format) => buffers.pipeline.push(verb, format, now),
+                Received::LastRequest(verb, format) => {
+                    buffers.pipeline.push(verb, format, now);
+                    self.close_reason = Some(CloseReason::Quit);
+                }
+                Received::Refused(error, format) => buffers.pipeline.push_refused(error, format, now),
+                Received::Unsupported(missing, error) => {
+                    if is_authenticated {
+                        self.client.shared.unsupported.note(missing, &buffers.reader.library(), self.client.number);
+                    }
+                    buffers.pipeline.push_refused(error, buffers.reader.plain_format(), now);
+                }
+                Received::Unreadable(error, format) => {
+                    self.end_with(buffers, CloseReason::Protocol, error, format, now)
+                }
+            }
+            buffers.record_memory();
+            self.request_began = None;
+        }
+        false
+    }
+
+    /// Starts the deadline of an incomplete request, if a part of one has arrived.
+    fn await_rest_of_request(&mut self, buffers: &Buffers, now: Instant) {
+        self.request_began = (buffers.reader.pending_bytes() > 0).then(|| self.request_began.unwrap_or(now));
+    }
+}

@@ -1,0 +1,63 @@
+//! The rules for a client that does not read its responses: how long it may stall, and how it is disconnected.
+
+use std::time::{Duration, Instant};
+
+use kvs_protocol::{ErrorCode, WireError};
+use tokio::net::TcpStream;
+
+use super::buffers::Buffers;
+use super::client::Client;
+use crate::limits::UNTAKEN_DEADLINE;
+
+/// How long the client may take to read responses. The time is shorter while other clients need the memory.
+pub(super) fn write_deadline(client: &Client, buffers: &Buffers) -> Duration {
+    let blocks_others = buffers.memory.is_beyond_allowance() && buffers.is_memory_short();
+    if blocks_others { client.limits.write_deadline.min(UNTAKEN_DEADLINE) } else { client.limits.write_deadline }
+}
+
+/// Whether the client has filled its input and output buffers, and has read nothing for [`UNTAKEN_DEADLINE`]. A client
+/// that reads slowly is only slowed down.
+pub(super) fn has_overflowed(client: &Client, buffers: &Buffers, now: Instant) -> bool {
+    let output = &buffers.writer.output;
+    buffers.reader.is_full()
+        && output.unread().len() >= client.limits.unread_bytes()
+        && output.unread_since().is_some_and(|since| now.duration_since(since) >= UNTAKEN_DEADLINE)
+}
+
+/// Logs an [overflow](has_overflowed), and returns the error for the client.
+pub(super) fn report_overflow(client: &Client, socket: Option<&TcpStream>) -> WireError {
+    let bytes = client.limits.unread_bytes();
+    tracing::warn!(
+        client = address(socket),
+        connection = client.number,
+        bytes,
+        "a client sends requests without reading responses, beyond a quarter of limits.inFlightBytes; the connection \
+         is closed after an error"
+    );
+    let message = format!(
+        "more than {bytes} bytes of responses were not read, a quarter of limits.inFlightBytes; read responses while \
+         sending requests, or raise the setting; the connection is closed"
+    );
+    WireError::new(ErrorCode::TooLarge, message)
+}
+
+/// Makes the socket discard its unsent responses when it is closed, and logs that the write deadline has expired.
+pub(super) fn abandon_responses(client: &Client, buffers: &Buffers, socket: Option<&TcpStream>) {
+    // Otherwise the kernel would retransmit the responses for minutes. If this call fails, the socket has already
+    // failed and has no buffer.
+    let _ = socket.map(TcpStream::set_zero_linger);
+    let Some(times) = client.shared.unread_closed.count() else { return };
+    let is_shortened = write_deadline(client, buffers) < client.limits.write_deadline;
+    let setting = if is_shortened { "limits.inFlightBytes" } else { "limits.writeDeadlineMs" };
+    tracing::warn!(
+        times,
+        client = address(socket),
+        connection = client.number,
+        setting,
+        "closed connections whose clients did not read their responses in time; this is the latest"
+    );
+}
+
+fn address(socket: Option<&TcpStream>) -> Option<String> {
+    socket?.peer_addr().ok().map(|addr| addr.to_string())
+}
