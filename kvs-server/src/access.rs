@@ -16,13 +16,14 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use kvs_protocol::names::Role;
 use kvs_protocol::{ErrorCode, Token, Verb, VerbName, WireError};
-use prometheus::IntCounter;
 use tokio::runtime::Handle;
 
 use crate::digest::{Digest, digest};
 use crate::limits::{FAILED_AUTH_DELAY, MAX_FAILED_AUTHS};
+use crate::metrics::Metrics;
 
 pub(crate) use credentials::Credentials;
+use credentials::{rank, role_of_rank};
 
 /// The error of a client that has failed to authenticate too often.
 const LOCKED_OUT: &str = "the server knows no such token; the connection is closed";
@@ -49,26 +50,19 @@ pub(crate) struct Access {
     grants: RwLock<Arc<Credentials>>,
     /// Incremented at each replacement, so that sessions determine their role again only after a change.
     generation: AtomicU64,
-    failures: IntCounter,
-    refusals: IntCounter,
+    metrics: Arc<Metrics>,
     /// Runs the delayed responses to failed attempts.
     runtime: Handle,
 }
 
 impl Access {
     /// Without credentials, every client may use every verb.
-    pub(crate) fn new(
-        grants: Option<Credentials>,
-        failures: IntCounter,
-        refusals: IntCounter,
-        runtime: Handle,
-    ) -> Arc<Self> {
+    pub(crate) fn new(grants: Option<Credentials>, metrics: Arc<Metrics>, runtime: Handle) -> Arc<Self> {
         Arc::new(Self {
             is_required: grants.is_some(),
             grants: RwLock::new(Arc::new(grants.unwrap_or_default())),
             generation: AtomicU64::new(1),
-            failures,
-            refusals,
+            metrics,
             runtime,
         })
     }
@@ -92,7 +86,7 @@ pub(crate) struct Session {
     /// The digest of the token that the client sent. Locked while the role is determined, so that a role determined
     /// without the token is never kept.
     token: Mutex<Option<Digest>>,
-    /// The role as a number, see [`Session::role`]; valid while `decided` equals the generation of the access rules.
+    /// The [`rank`] of the role; valid while `decided` equals the generation of the access rules.
     role: AtomicU8,
     /// The generation for which `role` was decided; 0 before the first time.
     decided: AtomicU64,
@@ -122,7 +116,7 @@ impl Session {
     /// # Errors
     /// [`ErrorCode::Unauthenticated`] and [`ErrorCode::Forbidden`].
     pub(crate) fn authorize(&self, verb: VerbName) -> Result<(), WireError> {
-        self.check(verb).inspect_err(|_| self.access.refusals.inc())
+        self.check(verb).inspect_err(|_| self.access.metrics.auth_refusals.inc())
     }
 
     /// Like [`authorize`](Self::authorize), for each part of a request.
@@ -175,12 +169,9 @@ impl Session {
             drop(token);
             return answer(Ok(()));
         }
-        self.access.failures.inc();
+        self.access.metrics.auth_failures.inc();
         self.failed.fetch_add(1, Ordering::SeqCst);
-        let message = match self.is_locked_out() {
-            false => "the server knows no such token",
-            true => LOCKED_OUT,
-        };
+        let message = if self.is_locked_out() { LOCKED_OUT } else { "the server knows no such token" };
         self.access.runtime.spawn(async move {
             tokio::time::sleep(FAILED_AUTH_DELAY).await;
             answer(Err(WireError::new(ErrorCode::Unauthenticated, message)));
@@ -205,21 +196,12 @@ impl Session {
             let grants = self.access.grants();
             let by_token = token.and_then(|digest| grants.of_token(&digest));
             let by_certificate = self.certificate_names.as_ref().and_then(|names| grants.of_certificate(names));
-            let role = match (by_token, by_certificate) {
-                (Some(Role::Write), _) | (_, Some(Role::Write)) => 2,
-                (Some(Role::Read), _) | (_, Some(Role::Read)) => 1,
-                (None, None) => 0,
-            };
             // The role is stored first: a concurrent call between the two lines determines it again and never uses an
             // old role.
-            self.role.store(role, Ordering::SeqCst);
+            self.role.store(rank(by_token).max(rank(by_certificate)), Ordering::SeqCst);
             self.decided.store(generation, Ordering::SeqCst);
             drop(token);
         }
-        match self.role.load(Ordering::SeqCst) {
-            2 => Some(Role::Write),
-            1 => Some(Role::Read),
-            _ => None,
-        }
+        role_of_rank(self.role.load(Ordering::SeqCst))
     }
 }

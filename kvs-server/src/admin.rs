@@ -5,8 +5,10 @@
 //! oldest. Otherwise clients that send nothing would make the probes fail, and Kubernetes would restart a healthy
 //! server.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::convert::Infallible;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
@@ -24,33 +26,34 @@ use serde_json::{Map, Value};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::AbortHandle;
 
+use crate::connection::close_reason::CloseReason;
 use crate::data_folder::identity::Identity;
 use crate::data_folder::volume::{MISSING, Volume};
 use crate::error::ServerError;
 use crate::limits::{ADMIN_DEADLINE, ADMIN_HEAD_BYTES, MAX_ADMIN_CONNECTIONS};
-use crate::listener::accept;
-use crate::metrics::{ADMIN_ENDINGS, Figures, Labels, Metrics};
+use crate::metrics::{Figures, Labels, Metrics};
 use crate::server::health::{Health, State};
 use crate::server::stop::{Stop, Urgency};
+use crate::socket::{accept, listen};
 
-/// Returns the figures of engine and pool, and the number of connections. Available when the store is open.
-pub(crate) type Source = Box<dyn Fn() -> (Figures, usize) + Send + Sync>;
+/// Returns the current figures of the engine, the pool and the connections.
+pub(crate) type FigureSource = Box<dyn Fn() -> Figures + Send + Sync>;
 
 /// The data that the admin port serves.
 pub(crate) struct AdminState {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) health: Health,
     pub(crate) labels: Labels,
-    pub(crate) addr: String,
+    pub(crate) addr: SocketAddr,
     pub(crate) threads: u32,
-    pub(crate) data_dir: String,
+    pub(crate) data_dir: PathBuf,
     pub(crate) started: Instant,
     /// Set when the store is open.
     pub(crate) identity: OnceLock<Identity>,
     /// Set when the store is open.
     pub(crate) volume: OnceLock<Arc<Volume>>,
     /// Set when the store is open.
-    pub(crate) source: OnceLock<Source>,
+    pub(crate) source: OnceLock<FigureSource>,
     /// Set when the store is open, if it is replicated.
     pub(crate) replication: OnceLock<ReplicationSource>,
 }
@@ -73,17 +76,16 @@ struct Status<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     commit: Option<&'static str>,
     state: &'static str,
-    addr: &'a str,
+    addr: SocketAddr,
     engine: &'static str,
     pool: &'static str,
     threads: u32,
     sync: &'static str,
-    data_dir: &'a str,
-    store: Option<&'a str>,
-    store_id: Option<&'a str>,
-    node_id: Option<&'a str>,
+    data_dir: Cow<'a, str>,
+    #[serde(flatten)]
+    identity: StatusIdentity<'a>,
     uptime_seconds: u64,
-    connections: usize,
+    connections: i64,
     #[serde(skip_serializing_if = "Option::is_none")]
     replication: Option<Value>,
     /// The figures of the engine.
@@ -91,11 +93,19 @@ struct Status<'a> {
     figures: Map<String, Value>,
 }
 
+/// The fields of `/status` that are null until the store is open.
+#[derive(Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct StatusIdentity<'a> {
+    store: Option<&'a str>,
+    store_id: Option<&'a str>,
+    node_id: Option<&'a str>,
+}
+
 impl AdminState {
-    fn figures(&self) -> (Figures, usize) {
-        let (figures, connections) = self.source.get().map_or_else(Default::default, |source| source());
-        let replication = self.replication.get().map(|source| source().status);
-        (Figures { replication, ..figures }, connections)
+    fn figures(&self) -> Figures {
+        let figures = self.source.get().map_or_else(Figures::default, |source| source());
+        Figures { replication: self.replication.get().map(|source| source().status), ..figures }
     }
 
     /// A missing file without which the next start fails. `None` unless the server is ready in all other respects.
@@ -104,31 +114,41 @@ impl AdminState {
         volume.missing().into_iter().next()
     }
 
-    /// Whether clients should use other members: this one does not have all data yet, or leaves the group.
-    fn is_outside_group(&self) -> bool {
-        self.replication.get().is_some_and(|source| !source().is_ready)
+    /// Why the server is not ready; `None` if it is ready.
+    fn not_ready_reason(&self) -> Option<String> {
+        let state = self.health.state();
+        if let Some(file) = self.missing_file() {
+            return Some(format!("missing_files: {}: {MISSING}", file.display()));
+        }
+        if state != State::Ready {
+            return Some(state.as_str().to_owned());
+        }
+        // A member is not ready while it is catching up or leaving its group.
+        self.replication.get().filter(|source| !source().is_ready).map(|_| "not in the group".to_owned())
     }
 
     fn status(&self) -> String {
-        let (mut figures, connections) = self.figures();
+        let mut figures = self.figures();
         // Before the store is open, the number of keys is unknown. A zero would look as if all data were lost.
         figures.engine.is_partial |= self.source.get().is_none();
-        let (identity, missing) = (self.identity.get(), self.missing_file());
+        let identity = self.identity.get().map(|Identity { store, store_id, node_id, .. }| StatusIdentity {
+            store: store.as_deref(),
+            store_id: Some(store_id),
+            node_id: Some(node_id),
+        });
         let status = Status {
             version: env!("CARGO_PKG_VERSION"),
             commit: commit(),
-            state: if missing.is_none() { self.health.state().as_str() } else { "missing_files" },
-            addr: &self.addr,
+            state: if self.missing_file().is_none() { self.health.state().as_str() } else { "missing_files" },
+            addr: self.addr,
             engine: self.labels.engine.as_str(),
             pool: self.labels.pool.as_str(),
             threads: self.threads,
             sync: self.labels.sync.as_str(),
-            data_dir: &self.data_dir,
-            store: identity.and_then(|identity| identity.store.as_deref()),
-            store_id: identity.map(|identity| identity.store_id.as_str()),
-            node_id: identity.map(|identity| identity.node_id.as_str()),
+            data_dir: self.data_dir.to_string_lossy(),
+            identity: identity.unwrap_or_default(),
             uptime_seconds: self.started.elapsed().as_secs(),
-            connections,
+            connections: self.metrics.clients.open.get(),
             replication: figures.replication,
             figures: figures.engine.figures(),
         };
@@ -136,7 +156,7 @@ impl AdminState {
     }
 
     /// The response to one request.
-    fn answer(&self, request: &Request<Incoming>) -> Response<Full<Bytes>> {
+    fn respond(&self, request: &Request<Incoming>) -> Response<Full<Bytes>> {
         const TEXT: &str = "text/plain; charset=utf-8";
         const JSON: &str = "application/json";
         if request.method() != Method::GET && request.method() != Method::HEAD {
@@ -147,23 +167,12 @@ impl AdminState {
         match request.uri().path() {
             // Reports only that the process responds, because a restart fixes neither a full disk nor a long recovery.
             "/livez" => response(StatusCode::OK, TEXT, "ok\n".to_owned()),
-            "/readyz" => {
-                let state = self.health.state();
-                match self.missing_file() {
-                    Some(file) => {
-                        let reason = format!("missing_files: {}: {MISSING}\n", file.display());
-                        response(StatusCode::SERVICE_UNAVAILABLE, TEXT, reason)
-                    }
-                    None if state == State::Ready && self.is_outside_group() => {
-                        response(StatusCode::SERVICE_UNAVAILABLE, TEXT, "not in the group\n".to_owned())
-                    }
-                    None if state == State::Ready => response(StatusCode::OK, TEXT, "ready\n".to_owned()),
-                    None => response(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{}\n", state.as_str())),
-                }
-            }
+            "/readyz" => match self.not_ready_reason() {
+                None => response(StatusCode::OK, TEXT, "ready\n".to_owned()),
+                Some(reason) => response(StatusCode::SERVICE_UNAVAILABLE, TEXT, reason + "\n"),
+            },
             "/metrics" => {
-                let text = self.metrics.text(&self.figures().0, &self.health);
-                response(StatusCode::OK, prometheus::TEXT_FORMAT, text)
+                response(StatusCode::OK, prometheus::TEXT_FORMAT, self.metrics.text(&self.figures(), &self.health))
             }
             "/status" => response(StatusCode::OK, JSON, self.status()),
             "/version" => {
@@ -188,33 +197,31 @@ fn response(code: StatusCode, content_type: &'static str, text: String) -> Respo
 
 /// The running admin port, which stops when this is dropped.
 pub(crate) struct Admin {
+    pub(crate) addr: SocketAddr,
     stop: Stop,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Admin {
-    /// Serves this listener on a new thread.
-    pub(crate) fn start(listener: std::net::TcpListener, state: Arc<AdminState>) -> Result<Self, ServerError> {
+    /// Listens on this address, and serves it on a new thread.
+    pub(crate) fn start(addr: SocketAddr, state: Arc<AdminState>) -> Result<Self, ServerError> {
         let failed = |source| ServerError::io("cannot start the admin port", source);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
-        let listener = {
-            let _inside = runtime.enter();
-            TcpListener::from_std(listener).map_err(failed)?
-        };
+        let (listener, addr) = listen(&runtime, addr, "--admin-addr")?;
         let stop = Stop::default();
-        let asked = stop.clone();
+        let stopping = stop.clone();
         let thread = thread::Builder::new()
             .name("kvs-admin".to_owned())
             .spawn(move || {
                 runtime.block_on(async {
                     tokio::select! {
                         () = serve(listener, state) => {}
-                        () = asked.requested(Urgency::Drain) => {}
+                        () = stopping.requested(Urgency::Drain) => {}
                     }
                 });
             })
             .map_err(failed)?;
-        Ok(Self { stop, thread: Some(thread) })
+        Ok(Self { addr, stop, thread: Some(thread) })
     }
 }
 
@@ -241,7 +248,7 @@ async fn serve(listener: TcpListener, state: Arc<AdminState>) {
             oldest.abort();
         }
         state.metrics.admin.opened();
-        let client = Client { state: Arc::clone(&state), ending: ADMIN_ENDINGS[1] };
+        let client = Client { state: Arc::clone(&state), close_reason: CloseReason::Timeout };
         clients.push_back(tokio::spawn(client.serve(stream)).abort_handle());
         // Lets the new connection run before others are accepted, so that it gets its response however many others
         // arrive.
@@ -253,31 +260,27 @@ async fn serve(listener: TcpListener, state: Arc<AdminState>) {
 struct Client {
     state: Arc<AdminState>,
     /// `timeout` until the connection ends by itself, because an aborted connection had to make room for another.
-    ending: &'static str,
+    close_reason: CloseReason,
 }
 
 impl Client {
+    /// Serves the only request of the connection.
     async fn serve(mut self, stream: TcpStream) {
-        self.ending = converse(stream, &self.state).await;
+        let state = &*self.state;
+        let service =
+            service_fn(|request: Request<Incoming>| async move { Ok::<_, Infallible>(state.respond(&request)) });
+        let connection = hyper::server::conn::http1::Builder::new()
+            .keep_alive(false)
+            .max_buf_size(ADMIN_HEAD_BYTES)
+            .serve_connection(TokioIo::new(stream), service);
+        if let Ok(result) = tokio::time::timeout(ADMIN_DEADLINE, connection).await {
+            self.close_reason = if result.is_ok() { CloseReason::Client } else { CloseReason::Error };
+        }
     }
 }
 
 impl Drop for Client {
     fn drop(&mut self) {
-        self.state.metrics.admin.closed(self.ending);
-    }
-}
-
-/// Serves the only request of a connection. Returns why the connection ended.
-async fn converse(stream: TcpStream, state: &AdminState) -> &'static str {
-    let service = service_fn(|request: Request<Incoming>| async move { Ok::<_, Infallible>(state.answer(&request)) });
-    let connection = hyper::server::conn::http1::Builder::new()
-        .keep_alive(false)
-        .max_buf_size(ADMIN_HEAD_BYTES)
-        .serve_connection(TokioIo::new(stream), service);
-    match tokio::time::timeout(ADMIN_DEADLINE, connection).await {
-        Ok(Ok(())) => ADMIN_ENDINGS[0],
-        Err(_) => ADMIN_ENDINGS[1],
-        Ok(Err(_)) => ADMIN_ENDINGS[2],
+        self.state.metrics.admin.closed(self.close_reason);
     }
 }

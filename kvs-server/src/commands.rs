@@ -82,11 +82,11 @@ impl Verb {
             #[cfg(feature = "replication")]
             Self::Recover(verb) => verb.run(out),
             Self::Dump(verb) => verb.run(out),
-            Self::Scan(verb) => verb.run(out),
+            Self::Scan(verb) => verb.folder.clone().open(verb, out),
             Self::Batch(verb) => verb.run(out),
-            Self::Stats(verb) => verb.run(out),
+            Self::Stats(verb) => verb.folder.clone().open(verb, out),
             Self::Config(verb) => verb.run(out),
-            Self::Flush(verb) => verb.run(out),
+            Self::Flush(verb) => verb.folder.clone().open(verb, out),
         }
     }
 }

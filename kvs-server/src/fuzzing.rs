@@ -57,14 +57,13 @@ impl Bench {
         let labels = Labels { engine: EngineName::Kvs, pool, sync: SyncMode::Always };
         let metrics = Arc::new(Metrics::new(labels, 1));
         let limits = Limits::for_values(MAX_VALUE_BYTES);
-        let about = ServerInfo::new(labels, Instant::now(), Arc::clone(&metrics), 1);
-        let handler = Handler::new(Arc::new(engine.clone()), about).expect("the system can start threads");
+        let about = ServerInfo::new(labels, Instant::now(), Arc::clone(&metrics), 1, None);
+        let handler = Handler::new(Arc::new(engine.clone()), about, false).expect("the system can start threads");
         let pool = ChosenPool::open(pool, PoolOptions::new(1)).expect("one thread is within the limits");
         let shared = Shared::new(handler, pool, limits, metrics, Arc::default());
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().expect("the system can start a runtime");
-        let counters = (shared.metrics.auth_failures.clone(), shared.metrics.auth_refusals.clone());
-        let access = Access::new(grants, counters.0, counters.1, runtime.handle().clone());
+        let access = Access::new(grants, Arc::clone(&shared.metrics), runtime.handle().clone());
         Self { runtime, engine, shared, access }
     }
 }

@@ -59,7 +59,7 @@ impl Handler {
     ///
     /// # Errors
     /// Every [`PoolError`].
-    pub(crate) fn new(store: Arc<dyn Store>, server_info: ServerInfo) -> Result<Self, PoolError> {
+    pub(crate) fn new(store: Arc<dyn Store>, server_info: ServerInfo, is_replicated: bool) -> Result<Self, PoolError> {
         let options = PoolOptions { queue_jobs: SLOW_QUEUE_JOBS, ..PoolOptions::new(SLOW_THREADS) };
         let slow = SharedQueuePool::with_options(options)?;
         Ok(Self {
@@ -70,7 +70,7 @@ impl Handler {
             clear_lock: ClearLock::default(),
             slow_log: SlowLog::default(),
             slow,
-            is_replicated: false,
+            is_replicated,
         })
     }
 
@@ -102,11 +102,6 @@ impl Handler {
             self.commit_if_due(Instant::now);
             goes_on
         });
-    }
-
-    /// The same handler for a store that is replicated, or is not.
-    pub(crate) fn replicated(self, is_replicated: bool) -> Self {
-        Self { is_replicated, ..self }
     }
 
     /// Whether a request may wait for the disk or for other members, or take long.

@@ -37,6 +37,7 @@ pub mod pool;
 mod responses;
 mod server;
 mod settings;
+mod socket;
 mod store;
 mod tls;
 mod watching;

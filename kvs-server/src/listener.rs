@@ -16,12 +16,12 @@ use crate::connection::Connection;
 use crate::connection::client::Client;
 use crate::connection::close_reason::CloseReason;
 use crate::connection::transport::Transport;
-use crate::limits::{ACCEPT_RETRY_FIRST, ACCEPT_RETRY_LAST, PLACE_RETRY};
-use crate::metrics::ListenerMetrics;
+use crate::limits::PLACE_RETRY;
 use crate::responses::ResponseQueue;
 use crate::server::descriptors::connections_allowed;
 use crate::server::shared::Shared;
 use crate::server::stop::{Stop, Urgency};
+use crate::socket::accept;
 use crate::tls::{Secured, Tls};
 
 pub(crate) use connections::Connections;
@@ -134,24 +134,6 @@ impl Drop for Accepted {
     fn drop(&mut self) {
         let made_room = self.connections.remove(self.number);
         let reason = if made_room { CloseReason::Timeout } else { self.close_reason };
-        self.shared.metrics.clients.closed(reason.as_str());
-    }
-}
-
-/// Accepts the next client. Retries with increasing delays if that fails.
-pub(crate) async fn accept(listener: &TcpListener, metrics: &ListenerMetrics) -> TcpStream {
-    let mut retry = ACCEPT_RETRY_FIRST;
-    loop {
-        match listener.accept().await {
-            Ok((stream, _)) => return stream,
-            Err(error) => {
-                metrics.accept_errors.inc();
-                if let Some(failed) = metrics.failed.count() {
-                    tracing::warn!(%error, failed, "cannot accept a connection; trying again");
-                }
-                tokio::time::sleep(retry).await;
-                retry = (retry * 2).min(ACCEPT_RETRY_LAST);
-            }
-        }
+        self.shared.metrics.clients.closed(reason);
     }
 }

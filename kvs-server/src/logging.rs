@@ -5,13 +5,13 @@ mod backlog;
 use std::io::{self, IsTerminal as _, Write};
 use std::sync::OnceLock;
 
+use kvs_engine::Repeated;
 use kvs_protocol::config::LogConfig;
 use kvs_protocol::names::LogFormat;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
 use crate::error::ServerError;
-use kvs_engine::Repeated;
 
 pub(crate) use backlog::lost_lines;
 pub use backlog::{WrittenLog, last_word};

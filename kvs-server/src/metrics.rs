@@ -17,28 +17,26 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use kvs_engine::Stats;
+use kvs_engine::{Repeated, Stats};
 use kvs_protocol::names::{EngineName, PoolStrategy, SyncMode};
 use prometheus::{Gauge, Histogram, IntCounter, IntCounterVec, IntGauge, TextEncoder};
 use serde_json::Value;
 
 use crate::connection::close_reason::CloseReason;
+use crate::data_folder::volume::Room;
 use crate::limits::MAX_ADMIN_CONNECTIONS;
 use crate::logging::lost_lines;
 use crate::pool::PoolFigures;
 use crate::server::health::{Health, State};
-use kvs_engine::Repeated;
 use registry::Builder;
 
 pub(crate) use engine::EngineMetrics;
+pub(crate) use load::load_section;
 pub(crate) use pool::PoolMetrics;
 pub(crate) use reload::ReloadMetrics;
 pub(crate) use replication::ReplicationMetrics;
 pub(crate) use requests::{RequestMetrics, is_failure};
 pub(crate) use tls::TlsMetrics;
-
-/// Why an admin connection ended: closed normally, too slow, or invalid HTTP.
-pub(crate) const ADMIN_ENDINGS: [&str; 3] = ["client", "timeout", "error"];
 
 /// Returns one value of a scrape.
 type Figure = fn(&Figures) -> u64;
@@ -100,8 +98,7 @@ pub(crate) struct Figures {
     pub(crate) in_flight_bytes: usize,
     pub(crate) in_flight_limit_bytes: usize,
     /// Size and free space of the file system that holds the data.
-    pub(crate) disk_capacity_bytes: u64,
-    pub(crate) disk_available_bytes: u64,
+    pub(crate) disk: Room,
     /// Age of the oldest pending request.
     pub(crate) longest_wait: Duration,
     /// Number of missing files that the next start needs.
@@ -131,9 +128,9 @@ impl ListenerMetrics {
     }
 
     /// Records that a connection was closed, for one of the declared reasons.
-    pub(crate) fn closed(&self, reason: &'static str) {
+    pub(crate) fn closed(&self, reason: CloseReason) {
         self.open.dec();
-        self.closed.with_label_values(&[self.name, reason]).inc();
+        self.closed.with_label_values(&[self.name, reason.as_str()]).inc();
     }
 }
 
@@ -144,10 +141,10 @@ impl Metrics {
         let accepted = builder.counters(&catalogue::CONNECTIONS_ACCEPTED);
         let accept_errors = builder.counters(&catalogue::ACCEPT_ERRORS);
         let closed = builder.counters(&catalogue::CONNECTIONS_CLOSED);
-        let listener = |name: &'static str, most: usize, endings: &[&'static str]| {
+        let listener = |name: &'static str, max: usize, reasons: &[CloseReason]| {
             // Created before the first event, so that a rate includes it.
-            endings.iter().for_each(|ending| drop(closed.with_label_values(&[name, ending])));
-            limit.with_label_values(&[name]).set(int(most));
+            reasons.iter().for_each(|reason| drop(closed.with_label_values(&[name, reason.as_str()])));
+            limit.with_label_values(&[name]).set(int(max));
             ListenerMetrics {
                 open: open.with_label_values(&[name]),
                 accepted: accepted.with_label_values(&[name]),
@@ -157,19 +154,17 @@ impl Metrics {
                 name,
             }
         };
-        let clients = listener(
-            "client",
-            max_connections,
-            &CloseReason::ALL.iter().map(|reason| reason.as_str()).collect::<Vec<_>>(),
-        );
-        let admin = listener("admin", MAX_ADMIN_CONNECTIONS, &ADMIN_ENDINGS);
         builder.gauges(&catalogue::BUILD_INFO).with_label_values(&[env!("CARGO_PKG_VERSION")]).set(1);
         let running_on = [labels.engine.as_str(), labels.pool.as_str(), labels.sync.as_str()];
         builder.gauges(&catalogue::SERVER_INFO).with_label_values(&running_on).set(1);
         Self {
             requests: RequestMetrics::new(&builder),
-            clients,
-            admin,
+            clients: listener("client", max_connections, CloseReason::ALL),
+            admin: listener(
+                "admin",
+                MAX_ADMIN_CONNECTIONS,
+                &[CloseReason::Client, CloseReason::Timeout, CloseReason::Error],
+            ),
             received_bytes: builder.counters(&catalogue::RECEIVED_BYTES).with_label_values(&["client"]),
             sent_bytes: builder.counters(&catalogue::SENT_BYTES).with_label_values(&["client"]),
             pool: PoolMetrics::new(&builder, labels.pool),
@@ -183,8 +178,8 @@ impl Metrics {
             figures: vec![
                 (builder.gauge(&catalogue::IN_FLIGHT_BYTES), |figures| figures.in_flight_bytes as u64),
                 (builder.gauge(&catalogue::IN_FLIGHT_LIMIT), |figures| figures.in_flight_limit_bytes as u64),
-                (builder.gauge(&catalogue::ENGINE_DISK_CAPACITY_BYTES), |figures| figures.disk_capacity_bytes),
-                (builder.gauge(&catalogue::ENGINE_DISK_AVAILABLE_BYTES), |figures| figures.disk_available_bytes),
+                (builder.gauge(&catalogue::ENGINE_DISK_CAPACITY_BYTES), |figures| figures.disk.capacity_bytes),
+                (builder.gauge(&catalogue::ENGINE_DISK_AVAILABLE_BYTES), |figures| figures.disk.available_bytes),
                 (builder.gauge(&catalogue::ENGINE_MISSING_FILES), |figures| figures.missing_files as u64),
                 (builder.gauge(&catalogue::ENGINE_POISONED), |figures| figures.is_poisoned.into()),
             ],

@@ -15,15 +15,12 @@ pub(crate) mod shared;
 pub(crate) mod stop;
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use kvs_engine::{KvStore, KvsEngine, Observer};
 use kvs_protocol::names::EngineName;
-use socket2::{SockRef, TcpKeepalive};
-use tokio::net::{TcpListener, TcpSocket};
-use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::access::{Access, Credentials};
@@ -35,21 +32,18 @@ use crate::data_folder::identity::Identity;
 use crate::data_folder::last_failure::LastFailure;
 use crate::error::ServerError;
 use crate::handler::write_coalescer::WriteCoalescer;
-use crate::limits::{
-    KEEPALIVE_IDLE, KEEPALIVE_INTERVAL, KEEPALIVE_PROBES, LISTEN_BACKLOG, RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES,
-    UNSENT_BYTES,
-};
 use crate::metrics::{Labels, Metrics};
 use crate::responses::commit_groups::EngineObserver;
 use crate::settings::Settings;
 use crate::settings::files::WatchedFiles;
 use crate::settings::reload::Source;
-use crate::tls::{Tls, TlsFiles};
+use crate::socket::listen;
+use crate::tls::Tls;
 
 use descriptors::connections_allowed;
 use health::Health;
 use opening::open_or_end;
-use serving::{Bound, Reloads, Serving};
+use serving::{Bound, Serving};
 use stop::Stop;
 
 /// A server that listens but does not serve yet.
@@ -130,36 +124,25 @@ impl Server {
         let (listener, addr) = listen(&runtime, settings.addr, "--addr")?;
         let labels = Labels { engine, pool: settings.pool, sync: settings.sync };
         let metrics = Arc::new(Metrics::new(labels, connections_allowed(settings.limits.connections)));
-        let (access, tokens) = access_of(&settings, &metrics, &runtime)?;
-        let tls = match &settings.tls {
-            None => None,
-            Some(files) => {
-                // Watched before they are read, so that no change in between is missed.
-                let watched = WatchedFiles::new(TlsFiles::of(files).paths());
-                Some((Tls::load(files, metrics.tls.clone())?, watched))
-            }
-        };
+        // The files are watched before they are read, so that no change in between is missed.
+        let tokens = settings.auth_tokens.clone().map(|path| (path.clone(), WatchedFiles::new(vec![path])));
+        let tls_files = settings.tls.as_ref().map(|tls| WatchedFiles::new(tls.paths()));
+        let access = Access::new(read_credentials(&settings)?, Arc::clone(&metrics), runtime.handle().clone());
+        let tls = settings.tls.clone().map(|tls| Tls::load(tls, metrics.tls.clone())).transpose()?.zip(tls_files);
         let state = Arc::new(AdminState {
             metrics,
             health: Health::default(),
             labels,
-            addr: addr.to_string(),
+            addr,
             threads: settings.threads,
-            data_dir: data_dir.display().to_string(),
+            data_dir: data_dir.to_owned(),
             started: Instant::now(),
             identity: OnceLock::new(),
             volume: OnceLock::new(),
             source: OnceLock::new(),
             replication: OnceLock::new(),
         });
-        let (mut admin, mut admin_addr) = (None, None);
-        if let Some(wanted) = settings.admin_addr {
-            let (listener, addr) = listen(&runtime, wanted, "--admin-addr")?;
-            let listener =
-                listener.into_std().map_err(|source| ServerError::io("cannot start the admin port", source))?;
-            admin = Some(Admin::start(listener, Arc::clone(&state))?);
-            admin_addr = Some(addr);
-        }
+        let admin = settings.admin_addr.map(|addr| Admin::start(addr, Arc::clone(&state))).transpose()?;
         Ok(Self(Bound {
             settings,
             runtime,
@@ -170,23 +153,22 @@ impl Server {
             access,
             tls,
             tokens,
-            reloads: Reloads::default(),
+            source: None,
+            hangup: None,
             admin,
-            addr,
-            admin_addr,
         }))
     }
 
     /// The address for clients.
     #[must_use]
     pub fn addr(&self) -> SocketAddr {
-        self.0.addr
+        self.0.state.addr
     }
 
     /// The address for health checks and metrics.
     #[must_use]
     pub fn admin_addr(&self) -> Option<SocketAddr> {
-        self.0.admin_addr
+        self.0.admin.as_ref().map(|admin| admin.addr)
     }
 
     /// Passes events of the engine to the metrics, and wakes connections. Set it in the options with which the engine
@@ -205,8 +187,8 @@ impl Server {
         let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
         let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
         // Registered now, so that a signal while the store is being opened does not end the process.
-        let hangup = signal(SignalKind::hangup()).map_err(failed)?;
-        self.0.reloads = Reloads { source: Some(source), hangup: Some(hangup) };
+        self.0.hangup = Some(signal(SignalKind::hangup()).map_err(failed)?);
+        self.0.source = Some(source);
         let stop = stop.clone();
         self.0.runtime.spawn(async move {
             loop {
@@ -251,47 +233,14 @@ impl Server {
     }
 }
 
-/// The access rules, and the token file if there is one.
-type Guarded = (Arc<Access>, Option<(PathBuf, WatchedFiles)>);
-
-fn access_of(settings: &Settings, metrics: &Metrics, runtime: &Runtime) -> Result<Guarded, ServerError> {
-    let mut watched = None;
-    let grants = match &settings.auth_tokens {
-        Some(path) => {
-            // Watched before it is read, so that no change in between is missed.
-            watched = Some((path.clone(), WatchedFiles::new(vec![path.clone()])));
-            Some(Credentials::read(path)?)
-        }
-        None => settings.needs_authentication().then(Credentials::of_any_certificate),
+/// The accepted tokens and certificates; `None` if clients need no authentication.
+fn read_credentials(settings: &Settings) -> Result<Option<Credentials>, ServerError> {
+    let Some(path) = &settings.auth_tokens else {
+        return Ok(settings.needs_authentication().then(Credentials::of_any_certificate));
     };
-    if let Some(short @ 1..) = grants.as_ref().map(|grants| grants.short_tokens) {
+    let credentials = Credentials::read(path)?;
+    if let short @ 1.. = credentials.short_tokens {
         tracing::warn!(short, "some tokens are short enough to be guessed; openssl rand -hex 32 makes good ones");
     }
-    let (failures, refusals) = (metrics.auth_failures.clone(), metrics.auth_refusals.clone());
-    Ok((Access::new(grants, failures, refusals, runtime.handle().clone()), watched))
-}
-
-/// Listens on an address. Returns the actual address, because port 0 selects a free port.
-fn listen(runtime: &Runtime, addr: SocketAddr, flag: &'static str) -> Result<(TcpListener, SocketAddr), ServerError> {
-    let _inside = runtime.enter();
-    let listen = || {
-        let socket = if addr.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-        // Allows a restart while the system still keeps connections of the previous process.
-        socket.set_reuseaddr(true)?;
-        socket.bind(addr)?;
-        // Accepted connections inherit these options.
-        socket.set_send_buffer_size(SEND_BUFFER_BYTES)?;
-        socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES)?;
-        let keepalive = TcpKeepalive::new()
-            .with_time(KEEPALIVE_IDLE)
-            .with_interval(KEEPALIVE_INTERVAL)
-            .with_retries(KEEPALIVE_PROBES);
-        SockRef::from(&socket).set_tcp_keepalive(&keepalive)?;
-        // If the system does not support the option, it buffers somewhat more.
-        let _ = SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES);
-        let listener = socket.listen(LISTEN_BACKLOG)?;
-        let addr = listener.local_addr()?;
-        Ok((listener, addr))
-    };
-    listen().map_err(|source| ServerError::Listen { addr, flag, source })
+    Ok(Some(credentials))
 }

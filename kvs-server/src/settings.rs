@@ -89,57 +89,35 @@ impl Settings {
     /// [`ServerError::Configuration`] names the field, its bounds and what was given.
     pub fn from_config(config: ServerConfig) -> Result<Self, ServerError> {
         fields::check_bounds(&config)?;
-        // Without `..`, so that the compiler reports a forgotten new field.
-        let ServerConfig {
-            addr,
-            admin_addr,
-            engine,
-            data_dir,
-            pool,
-            threads,
-            sync,
-            sync_interval_ms,
-            compaction_threshold_bytes,
-            compaction_dead_percent,
-            sled_cache_bytes,
-            max_value_bytes,
-            store,
-            termination_log,
-            allow_unauthenticated,
-            auth_tokens,
-            tls,
-            replication,
-            limits,
-            log,
-        } = config;
         let cores = std::thread::available_parallelism().map_or(1, |cores| u32::try_from(cores.get()).unwrap_or(1));
         let max_value_bytes =
-            max_value_bytes.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(DEFAULT_MAX_VALUE_BYTES);
+            config.max_value_bytes.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(DEFAULT_MAX_VALUE_BYTES);
         let settings = Self {
-            addr: addr.unwrap_or_else(|| (Ipv4Addr::LOCALHOST, CLIENT_PORT).into()),
-            admin_addr,
-            engine,
-            data_dir,
-            pool: pool.unwrap_or_default(),
-            threads: threads.unwrap_or(cores.min(MAX_THREADS)),
-            sync: sync.unwrap_or_default(),
-            sync_interval_ms: sync_interval_ms.unwrap_or(DEFAULT_SYNC_INTERVAL_MS),
-            compaction_threshold_bytes,
-            compaction_dead_percent: compaction_dead_percent
+            addr: config.addr.unwrap_or_else(|| (Ipv4Addr::LOCALHOST, CLIENT_PORT).into()),
+            admin_addr: config.admin_addr,
+            engine: config.engine,
+            data_dir: config.data_dir,
+            pool: config.pool.unwrap_or_default(),
+            threads: config.threads.unwrap_or(cores.min(MAX_THREADS)),
+            sync: config.sync.unwrap_or_default(),
+            sync_interval_ms: config.sync_interval_ms.unwrap_or(DEFAULT_SYNC_INTERVAL_MS),
+            compaction_threshold_bytes: config.compaction_threshold_bytes,
+            compaction_dead_percent: config
+                .compaction_dead_percent
                 .and_then(|percent| u8::try_from(percent).ok())
                 .unwrap_or(DEFAULT_COMPACTION_DEAD_PERCENT),
-            sled_cache_bytes,
+            sled_cache_bytes: config.sled_cache_bytes,
             max_value_bytes,
             // Pods listen on a public address, and the operator restricts access to it. The operator does not write
             // this setting, because older servers refuse unknown settings.
-            allow_unauthenticated: allow_unauthenticated.unwrap_or(store.is_some()),
-            store,
-            termination_log,
-            auth_tokens,
-            tls: tls_settings(tls.unwrap_or_default())?,
-            replication: replication::group(replication.unwrap_or_default())?,
-            limits: limit_settings(&limits.unwrap_or_default(), max_value_bytes)?,
-            log: log.unwrap_or_default(),
+            allow_unauthenticated: config.allow_unauthenticated.unwrap_or(config.store.is_some()),
+            store: config.store,
+            termination_log: config.termination_log,
+            auth_tokens: config.auth_tokens,
+            tls: tls_settings(config.tls.unwrap_or_default())?,
+            replication: replication::group(config.replication.unwrap_or_default())?,
+            limits: limit_settings(&config.limits.unwrap_or_default(), max_value_bytes)?,
+            log: config.log.unwrap_or_default(),
         };
         if let Some(store) = &settings.store
             && !is_store_name(store)
@@ -186,22 +164,7 @@ impl Settings {
     /// characters.
     #[must_use]
     pub fn to_config(&self) -> ServerConfig {
-        let Limits {
-            connections,
-            frame_bytes: _,
-            pipeline_requests,
-            pipeline_bytes,
-            output_bytes,
-            in_flight_bytes,
-            queue_jobs,
-            frame_deadline,
-            write_deadline,
-            idle_deadline,
-            auth_deadline,
-            handshake_deadline,
-            drain_deadline,
-            slow_request,
-        } = self.limits;
+        let limits = &self.limits;
         let count = |count: usize| Some(count as u64);
         let time_ms = |time: Duration| Some(u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
         let name = |path: &PathBuf| PathBuf::from(path.to_string_lossy().into_owned());
@@ -239,19 +202,19 @@ impl Settings {
                 },
             ),
             limits: Some(LimitsConfig {
-                connections: count(connections),
-                pipeline_requests: count(pipeline_requests),
-                pipeline_bytes: count(pipeline_bytes),
-                output_bytes: count(output_bytes),
-                in_flight_bytes: count(in_flight_bytes),
-                queue_jobs: count(queue_jobs),
-                frame_deadline_ms: time_ms(frame_deadline),
-                write_deadline_ms: time_ms(write_deadline),
-                idle_deadline_ms: time_ms(idle_deadline),
-                auth_deadline_ms: time_ms(auth_deadline),
-                handshake_deadline_ms: time_ms(handshake_deadline),
-                drain_deadline_ms: time_ms(drain_deadline),
-                slow_request_ms: time_ms(slow_request),
+                connections: count(limits.connections),
+                pipeline_requests: count(limits.pipeline_requests),
+                pipeline_bytes: count(limits.pipeline_bytes),
+                output_bytes: count(limits.output_bytes),
+                in_flight_bytes: count(limits.in_flight_bytes),
+                queue_jobs: count(limits.queue_jobs),
+                frame_deadline_ms: time_ms(limits.frame_deadline),
+                write_deadline_ms: time_ms(limits.write_deadline),
+                idle_deadline_ms: time_ms(limits.idle_deadline),
+                auth_deadline_ms: time_ms(limits.auth_deadline),
+                handshake_deadline_ms: time_ms(limits.handshake_deadline),
+                drain_deadline_ms: time_ms(limits.drain_deadline),
+                slow_request_ms: time_ms(limits.slow_request),
             }),
             log: Some(LogConfig {
                 level: Some(self.log.level.clone().unwrap_or_else(|| DEFAULT_LOG_LEVEL.to_owned())),
@@ -271,12 +234,9 @@ impl Settings {
             SyncMode::Os => SyncPolicy::Os,
         };
         options.compaction_dead_percent = self.compaction_dead_percent;
-        if let Some(bytes) = self.compaction_threshold_bytes {
-            options.compaction_threshold_bytes = bytes;
-        }
-        if let Some(bytes) = self.sled_cache_bytes {
-            options.sled_cache_bytes = bytes;
-        }
+        options.compaction_threshold_bytes =
+            self.compaction_threshold_bytes.unwrap_or(options.compaction_threshold_bytes);
+        options.sled_cache_bytes = self.sled_cache_bytes.unwrap_or(options.sled_cache_bytes);
         options
     }
 }

@@ -11,26 +11,24 @@ use std::io;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use kvs_engine::Repeated;
 use rustls::ServerConfig;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
+use crate::connection::protocol::TLS_HANDSHAKE;
 use crate::error::ServerError;
 use crate::limits::TLS_BUFFER_BYTES;
 use crate::metrics::TlsMetrics;
 use crate::settings::TlsSettings;
-use kvs_engine::Repeated;
 
 use bounded::{Bounded, SecureStream};
 
-pub(crate) use files::TlsFiles;
-
-/// The first byte of a TLS handshake record.
-const HANDSHAKE_RECORD: u8 = 0x16;
+pub(crate) use files::load_files;
 
 /// TLS for clients.
 pub(crate) struct Tls {
-    files: TlsFiles,
+    settings: TlsSettings,
     /// Replaced as a whole when the files change. Locked only to clone or swap.
     config: RwLock<Arc<ServerConfig>>,
     metrics: TlsMetrics,
@@ -50,11 +48,10 @@ impl Tls {
     ///
     /// # Errors
     /// [`ServerError::Configuration`] names the file and what is wrong with it.
-    pub(crate) fn load(settings: &TlsSettings, metrics: TlsMetrics) -> Result<Arc<Self>, ServerError> {
-        let files = TlsFiles::of(settings);
-        let loaded = files.load()?;
+    pub(crate) fn load(settings: TlsSettings, metrics: TlsMetrics) -> Result<Arc<Self>, ServerError> {
+        let loaded = load_files(&settings)?;
         metrics.serves(loaded.validity);
-        Ok(Arc::new(Self { files, config: RwLock::new(loaded.config), metrics, failed: Repeated::default() }))
+        Ok(Arc::new(Self { settings, config: RwLock::new(loaded.config), metrics, failed: Repeated::default() }))
     }
 
     /// Reads the files again. New connections use the new files; open connections continue.
@@ -62,7 +59,7 @@ impl Tls {
     /// # Errors
     /// As [`load`](Self::load); the current files then stay in use.
     pub(crate) fn reload(&self) -> Result<(), ServerError> {
-        let loaded = self.files.load()?;
+        let loaded = load_files(&self.settings)?;
         self.metrics.serves(loaded.validity);
         *self.config.write().unwrap_or_else(PoisonError::into_inner) = loaded.config;
         Ok(())
@@ -71,15 +68,16 @@ impl Tls {
     /// Performs the handshake with a client. Returns `None` if it fails or takes too long, which is counted and logged
     /// here. A client that disconnects without sending anything is not counted: load balancers check the port this way.
     pub(crate) async fn handshake(&self, stream: TcpStream, deadline: Duration) -> Option<Secured> {
-        match tokio::time::timeout(deadline, self.shake(stream)).await {
-            Ok(Ok(Some(secured))) => {
-                self.metrics.succeeded.inc();
-                Some(secured)
-            }
-            Ok(Ok(None)) => None,
-            Ok(Err(cause)) => self.has_failed(&cause),
-            Err(_) => self.has_failed(&io::Error::other("it did not finish the handshake in time")),
+        let result = tokio::time::timeout(deadline, self.shake(stream)).await;
+        let error = match result.unwrap_or_else(|_| Err(io::Error::other("it did not finish the handshake in time"))) {
+            Ok(secured) => return secured.inspect(|_| self.metrics.succeeded.inc()),
+            Err(error) => error,
+        };
+        self.metrics.failed.inc();
+        if let Some(failed) = self.failed.count() {
+            tracing::warn!(%error, failed, "a client was disconnected on the TLS port: {error}");
         }
+        None
     }
 
     async fn shake(&self, stream: TcpStream) -> io::Result<Option<Secured>> {
@@ -91,25 +89,14 @@ impl Tls {
         if said == 0 {
             return Ok(None);
         }
-        if first[0] != HANDSHAKE_RECORD {
+        if first[0] != TLS_HANDSHAKE {
             return Err(io::Error::other("it does not use TLS; start the client with --tls-ca"));
         }
         let config = Arc::clone(&self.config.read().unwrap_or_else(PoisonError::into_inner));
         let limited = |session: &mut rustls::ServerConnection| session.set_buffer_limit(Some(TLS_BUFFER_BYTES));
         let stream = TlsAcceptor::from(config).accept_with(Bounded::new(stream), limited).await?;
-        let certificate_names = match stream.get_ref().1.peer_certificates() {
-            Some([certificate, ..]) => Some(names_of(certificate)),
-            Some([]) | None => None,
-        };
+        let certificate_names = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).map(names_of);
         Ok(Some(Secured { stream: SecureStream::new(stream), certificate_names }))
-    }
-
-    fn has_failed(&self, error: &io::Error) -> Option<Secured> {
-        self.metrics.failed.inc();
-        if let Some(failed) = self.failed.count() {
-            tracing::warn!(%error, failed, "a client was disconnected on the TLS port: {error}");
-        }
-        None
     }
 }
 

@@ -179,38 +179,36 @@ impl Credentials {
     pub(crate) fn of_token(&self, digest: &Digest) -> Option<Role> {
         let mut found = 0_u8;
         for grant in &self.tokens {
-            let number = match grant.role {
-                Role::Read => 1,
-                Role::Write => 2,
-            };
-            found.conditional_assign(&number, grant.digest.ct_eq(digest));
+            found.conditional_assign(&rank(Some(grant.role)), grant.digest.ct_eq(digest));
         }
-        match found {
-            0 => None,
-            1 => Some(Role::Read),
-            _ => Some(Role::Write),
-        }
+        role_of_rank(found)
     }
 
     /// The role of a verified certificate with these names: the highest role that one of them has.
     pub(crate) fn of_certificate(&self, names: &[String]) -> Option<Role> {
-        let granted = |role: Role| {
-            self.certificates
-                .iter()
-                .any(|grant| grant.role == role && names.iter().any(|name| name.eq_ignore_ascii_case(&grant.name)))
-        };
-        match self.any_certificate {
-            Some(role) => Some(role),
-            None if granted(Role::Write) => Some(Role::Write),
-            None if granted(Role::Read) => Some(Role::Read),
-            None => None,
-        }
+        let matches = |grant: &&CertificateGrant| names.iter().any(|name| name.eq_ignore_ascii_case(&grant.name));
+        let roles = self.certificates.iter().filter(matches).map(|grant| grant.role);
+        self.any_certificate.or_else(|| roles.max_by_key(|role| rank(Some(*role))))
     }
 
     /// The number of tokens and of certificate names.
     pub(crate) fn counts(&self) -> (usize, usize) {
         (self.tokens.len(), self.certificates.len())
     }
+}
+
+/// A role as a number, for atomic variables and constant-time selection. A higher rank has more permissions.
+pub(super) const fn rank(role: Option<Role>) -> u8 {
+    match role {
+        None => 0,
+        Some(Role::Read) => 1,
+        Some(Role::Write) => 2,
+    }
+}
+
+/// The inverse of [`rank`].
+pub(super) fn role_of_rank(rank: u8) -> Option<Role> {
+    [None, Some(Role::Read), Some(Role::Write)][usize::from(rank)]
 }
 
 /// Whether a word is empty YAML, which templates without values produce. As a token, it would be easy to guess.

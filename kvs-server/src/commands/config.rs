@@ -15,7 +15,7 @@ use crate::settings::arguments::Arguments;
 use crate::settings::config::ConfigFile;
 use crate::settings::fields::{FIELDS, flat};
 use crate::settings::files::SaidOnce;
-use crate::tls::TlsFiles;
+use crate::tls;
 
 /// `kvs-server config`.
 #[derive(Debug, Args)]
@@ -59,8 +59,8 @@ impl Config {
 fn check(path: &Path) -> Result<(), ServerError> {
     let file = ConfigFile::read(path, &SaidOnce::default())?;
     let settings = Settings::from_config(file.config.clone()).map_err(|error| file.blame(error))?;
-    if let Some(tls) = &settings.tls {
-        TlsFiles::of(tls).load()?;
+    if let Some(files) = &settings.tls {
+        tls::load_files(files)?;
     }
     if let Some(tokens) = &settings.auth_tokens {
         Credentials::read(tokens)?;

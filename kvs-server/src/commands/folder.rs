@@ -99,13 +99,9 @@ impl Folder {
 
 /// Like [`not_free`], for a command that writes to a store of the engine `kvs`.
 fn not_writable(error: kvs_engine::Error, command: Option<&'static str>) -> ServerError {
-    let is_closed_to_writers = match &error {
-        kvs_engine::Error::Io { source, .. } => {
-            matches!(source.kind(), ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem)
-        }
-        _ => false,
-    };
-    if is_closed_to_writers { ServerError::NotWritable(error) } else { not_free(error, command) }
+    let is_denied = matches!(&error, kvs_engine::Error::Io { source, .. }
+        if matches!(source.kind(), ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem));
+    if is_denied { ServerError::NotWritable(error) } else { not_free(error, command) }
 }
 
 /// The reason why a command can't open a store. If a server has the store open, the error suggests the equivalent

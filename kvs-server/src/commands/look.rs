@@ -50,7 +50,7 @@ impl Show for Dump {
 #[derive(Debug, Args)]
 pub struct Scan {
     #[command(flatten)]
-    folder: Folder,
+    pub(super) folder: Folder,
 
     /// Print only the keys that begin with this prefix
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
@@ -63,12 +63,6 @@ pub struct Scan {
     /// Print the values, too
     #[arg(long)]
     values: bool,
-}
-
-impl Scan {
-    pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        self.folder.clone().open(self, out)
-    }
 }
 
 impl Show for Scan {
@@ -88,17 +82,11 @@ impl Show for Scan {
 #[derive(Debug, Args)]
 pub struct Stats {
     #[command(flatten)]
-    folder: Folder,
+    pub(super) folder: Folder,
 
     /// Print the statistics as one JSON object
     #[arg(long)]
     json: bool,
-}
-
-impl Stats {
-    pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        self.folder.clone().open(self, out)
-    }
 }
 
 impl Show for Stats {
@@ -121,13 +109,7 @@ impl Show for Stats {
 #[derive(Debug, Args)]
 pub struct Flush {
     #[command(flatten)]
-    folder: Folder,
-}
-
-impl Flush {
-    pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        self.folder.clone().open(self, out)
-    }
+    pub(super) folder: Folder,
 }
 
 impl Show for Flush {

@@ -136,9 +136,9 @@ impl Intake {
             self.await_rest_of_request(buffers, now);
             return false;
         };
-        if !protocol.is_supported() {
+        if let Some(refusal) = protocol.refusal() {
             if self.close_reason != Some(CloseReason::Protocol) {
-                buffers.writer.output.tail().extend_from_slice(&protocol.refusal());
+                buffers.writer.output.tail().extend_from_slice(&refusal);
                 let code = Some(ErrorCode::WrongProtocol);
                 self.client.shared.metrics.requests.ended(OperationName::Invalid, code, Duration::ZERO);
                 self.close_reason = Some(CloseReason::Protocol);

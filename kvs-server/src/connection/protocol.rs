@@ -21,7 +21,7 @@ pub(crate) enum Protocol {
 }
 
 /// The first byte of a TLS handshake record.
-const TLS_HANDSHAKE: u8 = 0x16;
+pub(crate) const TLS_HANDSHAKE: u8 = 0x16;
 
 impl Protocol {
     /// The protocol of a connection that begins with these bytes; `None` while several are possible.
@@ -38,15 +38,10 @@ impl Protocol {
         }
     }
 
-    /// Whether the server supports the protocol.
-    pub(crate) const fn is_supported(self) -> bool {
-        matches!(self, Self::JsonLines | Self::Resp)
-    }
-
-    /// The one line that a client of an unsupported protocol gets.
-    pub(crate) fn refusal(self) -> Vec<u8> {
+    /// The one line that a client of an unsupported protocol gets; `None` if the protocol is supported.
+    pub(crate) fn refusal(self) -> Option<Vec<u8>> {
         let cause = match self {
-            Self::JsonLines | Self::Resp => "this protocol is supported",
+            Self::JsonLines | Self::Resp => return None,
             Self::Tls => "this port speaks JSON lines and RESP2, without TLS",
             Self::Text => {
                 "this port speaks JSON lines and RESP2, neither HTTP nor commands in plain text; health and metrics are on the \
@@ -59,6 +54,6 @@ impl Protocol {
         let mut line = Vec::new();
         let message = format!("{cause}; the connection is closed");
         Response::from(WireError::new(ErrorCode::WrongProtocol, message)).encode(&mut line);
-        line
+        Some(line)
     }
 }

@@ -135,14 +135,9 @@ pub(crate) fn server_with(limits: Limits, grants: Option<Credentials>) -> Server
 fn server_of(engine: impl KvsEngine, limits: Limits, grants: Option<Credentials>) -> Server {
     let labels = Labels { engine: EngineName::Kvs, pool: PoolStrategy::Inline, sync: SyncMode::Always };
     let metrics = Arc::new(Metrics::new(labels, 1));
-    let about = ServerInfo::new(labels, Instant::now(), Arc::clone(&metrics), 1);
-    let access = Access::new(
-        grants,
-        metrics.auth_failures.clone(),
-        metrics.auth_refusals.clone(),
-        tokio::runtime::Handle::current(),
-    );
-    let handler = Handler::new(Arc::new(engine), about).unwrap();
+    let about = ServerInfo::new(labels, Instant::now(), Arc::clone(&metrics), 1, None);
+    let access = Access::new(grants, Arc::clone(&metrics), tokio::runtime::Handle::current());
+    let handler = Handler::new(Arc::new(engine), about, false).unwrap();
     let pool = ChosenPool::open(PoolStrategy::Inline, PoolOptions::new(1)).unwrap();
     let shared = Shared::new(handler, pool, limits, metrics, Arc::default());
     (shared, access)

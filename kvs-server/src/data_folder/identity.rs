@@ -13,6 +13,7 @@ use std::io::{self, Read as _};
 use std::path::Path;
 
 use kvs_engine::storage::write_file;
+use kvs_protocol::backup_record::to_hex;
 use kvs_protocol::names::EngineName;
 use serde::{Deserialize, Serialize};
 
@@ -138,7 +139,7 @@ impl Identity {
 fn random_id() -> io::Result<String> {
     let mut bytes = [0; ID_BYTES];
     File::open("/dev/urandom")?.read_exact(&mut bytes)?;
-    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(to_hex(&bytes))
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 
 use std::fs::{File, Metadata};
 use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Weak;
@@ -40,7 +41,7 @@ impl WatchedFolder {
         identity: Option<Identity>,
         store: Weak<dyn Store>,
         engine: EngineName,
-        addr: &str,
+        addr: SocketAddr,
     ) -> Self {
         let verb = match engine {
             EngineName::Kvs => "backup DIR",
@@ -54,13 +55,10 @@ impl WatchedFolder {
     /// Checks the directory once, and logs changes.
     pub(crate) fn look(&mut self) -> Seen {
         let Some(opened) = &self.opened else { return Seen::default() };
-        let room = fstatvfs(opened).map_or_else(
-            |_| Room::default(),
-            |disk| Room {
-                capacity_bytes: disk.f_blocks * disk.f_frsize,
-                available_bytes: disk.f_bavail * disk.f_frsize,
-            },
-        );
+        let room = fstatvfs(opened).map_or(Room::default(), |disk| Room {
+            capacity_bytes: disk.f_blocks * disk.f_frsize,
+            available_bytes: disk.f_bavail * disk.f_frsize,
+        });
         self.was_away = is_away(&self.path, opened, self.was_away);
         // A store that is closed or has failed reports nothing, so the previous list is kept.
         if let Some(Ok(mut missing)) = self.store.upgrade().map(|store| store.missing_files()) {

@@ -46,14 +46,11 @@ impl Backups {
         let slot = Arc::clone(&self.slots).try_acquire_owned().map_err(|_| refusal(&**store))?;
         let (sender, parts) = channel(STREAM_PARTS);
         let store = Arc::clone(store);
-        let started = thread::Builder::new().name("kvs-backup".to_owned()).spawn(move || run(&*store, sender, slot));
-        match started {
-            Ok(_) => Ok(parts),
-            Err(error) => {
-                tracing::error!(%error, "cannot start the thread of a backup");
-                Err(WireError::new(ErrorCode::Busy, "cannot start a thread for the backup; try again later"))
-            }
-        }
+        let thread = thread::Builder::new().name("kvs-backup".to_owned());
+        thread.spawn(move || run(&*store, sender, slot)).map(|_| parts).map_err(|error| {
+            tracing::error!(%error, "cannot start the thread of a backup");
+            WireError::new(ErrorCode::Busy, "cannot start a thread for the backup; try again later")
+        })
     }
 }
 
@@ -70,7 +67,8 @@ fn refusal(store: &dyn Store) -> WireError {
 }
 
 fn run(store: &dyn Store, sender: Sender<Part>, slot: OwnedSemaphorePermit) {
-    let target = StreamStorage { stream: Arc::new(Mutex::new(Stream::new(sender.clone()))) };
+    let stream = Stream { sender: sender.clone(), staged: HashMap::new(), files: 0, bytes: 0, crc32c: 0 };
+    let target = StreamStorage { stream: Arc::new(Mutex::new(stream)) };
     let last = match store.backup_into(&target, &[IDENTITY_NAME]) {
         Ok(backup) => {
             let Stream { files, bytes, crc32c, .. } = *target.stream.lock().unwrap_or_else(PoisonError::into_inner);
@@ -109,10 +107,6 @@ struct StreamFile {
 const STAGED_SUFFIX: &str = ".new";
 
 impl Stream {
-    fn new(sender: Sender<Part>) -> Self {
-        Self { sender, staged: HashMap::new(), files: 0, bytes: 0, crc32c: 0 }
-    }
-
     fn send(&mut self, part: BackupPart) -> io::Result<()> {
         self.sender.blocking_send(Ok(part)).map_err(|_| io::ErrorKind::BrokenPipe.into())
     }

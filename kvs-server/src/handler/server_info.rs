@@ -11,7 +11,7 @@ use kvs_protocol::Info;
 use kvs_protocol::version::commit;
 use serde_json::{Value, json};
 
-use crate::metrics::{Labels, Metrics};
+use crate::metrics::{Labels, Metrics, load_section};
 
 /// The constant values of the response, and the metrics for the others.
 pub(crate) struct ServerInfo {
@@ -25,14 +25,14 @@ pub(crate) struct ServerInfo {
 }
 
 impl ServerInfo {
-    pub(crate) fn new(labels: Labels, started: Instant, metrics: Arc<Metrics>, threads: u32) -> Self {
-        Self { labels, started, metrics, threads, store_id: None }
-    }
-
-    /// Sets the id of the store.
-    #[must_use]
-    pub(crate) fn of_store(self, store_id: Option<String>) -> Self {
-        Self { store_id, ..self }
+    pub(crate) fn new(
+        labels: Labels,
+        started: Instant,
+        metrics: Arc<Metrics>,
+        threads: u32,
+        store_id: Option<String>,
+    ) -> Self {
+        Self { labels, started, metrics, threads, store_id }
     }
 
     /// The sections `server`, `clients`, and `store`, which has the figures of the engine.
@@ -57,9 +57,7 @@ impl ServerInfo {
 
     /// The section `load`: counters from which a client computes rates, and the state of the pool.
     pub(crate) fn load(&self) -> Value {
-        let mut load = self.metrics.load();
-        load["threads"] = self.threads.into();
-        load
+        load_section(&self.metrics, self.threads)
     }
 
     /// A response with a single section.

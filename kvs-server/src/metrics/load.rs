@@ -9,24 +9,23 @@ use serde_json::{Value, json};
 
 use super::Metrics;
 
-impl Metrics {
-    /// The section.
-    pub(crate) fn load(&self) -> Value {
-        let [done, refused, failed] = self.requests.totals();
-        let (busy_seconds, jobs, waits) = self.pool.totals();
-        json!({
-            "done": done,
-            "refused": refused,
-            "failed": failed,
-            "secondsBuckets": added(self.requests.durations()),
-            "poolBusySeconds": busy_seconds,
-            "poolJobs": jobs,
-            "poolWaitSecondsBuckets": added([waits]),
-            "syncSecondsBuckets": added([self.engine.syncs()]),
-            "receivedBytes": self.received_bytes.get(),
-            "sentBytes": self.sent_bytes.get(),
-        })
-    }
+/// The fields of the section.
+pub(crate) fn load_section(metrics: &Metrics, threads: u32) -> Value {
+    let [done, refused, failed] = metrics.requests.totals();
+    let (busy_seconds, jobs, waits) = metrics.pool.totals();
+    json!({
+        "done": done,
+        "refused": refused,
+        "failed": failed,
+        "secondsBuckets": added(metrics.requests.durations()),
+        "poolBusySeconds": busy_seconds,
+        "poolJobs": jobs,
+        "poolWaitSecondsBuckets": added([waits]),
+        "syncSecondsBuckets": added([metrics.engine.syncs()]),
+        "receivedBytes": metrics.received_bytes.get(),
+        "sentBytes": metrics.sent_bytes.get(),
+        "threads": threads,
+    })
 }
 
 /// Adds up histograms with the same buckets. Returns upper bounds, each with the number of observations below it; the

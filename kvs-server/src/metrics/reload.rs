@@ -8,7 +8,6 @@ use super::registry::Builder;
 use super::{catalogue, int};
 
 /// The metrics of reloads.
-#[derive(Clone)]
 pub(crate) struct ReloadMetrics {
     successful: IntGauge,
     succeeded_at: IntGauge,

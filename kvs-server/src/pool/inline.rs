@@ -15,7 +15,7 @@ impl InlinePool {
     /// Like [`Pool::spawn`], but the job may borrow, because it has ended when this returns.
     pub(super) fn run(&self, job: impl FnOnce()) -> Result<(), Busy> {
         let admitted = self.running.admit()?;
-        self.running.run_at_once(admitted, job);
+        self.running.run_since(admitted, admitted, job);
         Ok(())
     }
 }

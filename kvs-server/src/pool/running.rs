@@ -74,12 +74,8 @@ impl Running {
         self.run_since(admitted, Instant::now(), job);
     }
 
-    /// Like [`run`](Self::run), for a job that did not wait: it begins when it is admitted.
-    pub(super) fn run_at_once(&self, admitted: Instant, job: impl FnOnce()) {
-        self.run_since(admitted, admitted, job);
-    }
-
-    fn run_since(&self, admitted: Instant, began: Instant, job: impl FnOnce()) {
+    /// Like [`run`](Self::run), with a start time that the caller already has.
+    pub(super) fn run_since(&self, admitted: Instant, began: Instant, job: impl FnOnce()) {
         self.queued.fetch_sub(1, Ordering::SeqCst);
         self.observer.began(began.duration_since(admitted));
         // Unwind safety: a job owns its data, or borrows it from a caller whose data is consistent between two replies.

@@ -40,16 +40,8 @@ impl Queue {
 
     /// Waits for the next job. Returns `None` after the queue is closed and empty.
     fn next(&self) -> Option<(Instant, Job)> {
-        let mut jobs = self.lock();
-        loop {
-            if let Some(job) = jobs.waiting.pop_front() {
-                return Some(job);
-            }
-            if jobs.closed {
-                return None;
-            }
-            jobs = self.arrived.wait(jobs).unwrap_or_else(PoisonError::into_inner);
-        }
+        let jobs = self.arrived.wait_while(self.lock(), |jobs| jobs.waiting.is_empty() && !jobs.closed);
+        jobs.unwrap_or_else(PoisonError::into_inner).waiting.pop_front()
     }
 
     fn close(&self) {

@@ -5,10 +5,8 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use kvs_engine::Error;
 use kvs_protocol::version::commit;
@@ -24,7 +22,7 @@ use super::stop::{Stop, Urgency};
 use crate::access::Access;
 use crate::admin::{Admin, AdminState};
 use crate::data_folder::last_failure::LastFailure;
-use crate::data_folder::volume::{MISSING, Room, Volume};
+use crate::data_folder::volume::{MISSING, Volume};
 use crate::data_folder::watched::WatchedFolder;
 use crate::error::ServerError;
 use crate::handler::Handler;
@@ -54,18 +52,11 @@ pub(super) struct Bound {
     pub(super) access: Arc<Access>,
     pub(super) tls: Option<(Arc<Tls>, WatchedFiles)>,
     pub(super) tokens: Option<(PathBuf, WatchedFiles)>,
-    pub(super) reloads: Reloads,
-    /// Stops last, so that it reports the state until the end.
-    pub(super) admin: Option<Admin>,
-    pub(super) addr: SocketAddr,
-    pub(super) admin_addr: Option<SocketAddr>,
-}
-
-/// The source and the signal for reloading the settings.
-#[derive(Default)]
-pub(super) struct Reloads {
+    /// The source and the signal for reloading the settings; `None` unless [`run`](super::run) started the server.
     pub(super) source: Option<Source>,
     pub(super) hangup: Option<Signal>,
+    /// Stops last, so that it reports the state until the end.
+    pub(super) admin: Option<Admin>,
 }
 
 /// A server that accepts requests.
@@ -96,16 +87,14 @@ impl Serving {
         server.state.health.advance(State::Ready);
         tell_that_it_serves(&server);
 
-        let Bound { settings, runtime, listener, state, access, tls, tokens, reloads, admin, .. } = server;
+        let Bound { settings, runtime, listener, state, access, tls, tokens, source, hangup, admin, .. } = server;
         let gate = Gate { tls: tls.as_ref().map(|(tls, _)| Arc::clone(tls)), access: Arc::clone(&access) };
         let clients = accept_clients(listener, gate, Arc::clone(&shared), Arc::clone(&connections), stop.clone());
         let accepting = runtime.spawn(clients);
-        let Reloads { source, hangup } = reloads;
         let reloader = Reloader {
             source,
             settings,
             shared: Arc::clone(&shared),
-            metrics: state.metrics.reload.clone(),
             failed: BTreeSet::new(),
             tls,
             tokens,
@@ -167,7 +156,7 @@ impl Serving {
         if let Some(error) = failure {
             // A job may be blocked in the engine, and dropping the pool would wait for it. So the process exits without
             // either.
-            LastFailure::write(Path::new(&state.data_dir), &error.to_string());
+            LastFailure::write(&state.data_dir, &error.to_string());
             std::mem::forget(shared);
             if let Some(volume) = volume.clone() {
                 // The file system may be blocked as well.
@@ -181,7 +170,7 @@ impl Serving {
         if let Err(error) = &closed
             && error.is_fatal()
         {
-            LastFailure::write(Path::new(&state.data_dir), &error.to_string());
+            LastFailure::write(&state.data_dir, &error.to_string());
         }
         runtime.shutdown_timeout(RUNTIME_END_DEADLINE);
         drop(admin);
@@ -214,26 +203,27 @@ fn share(server: &Bound, store: &Arc<dyn Store>) -> Result<Arc<Shared>, ServerEr
     let observer = Arc::new(state.metrics.pool.clone());
     let options = PoolOptions { threads: settings.threads, queue_jobs: limits.queue_jobs, observer };
     let store_id = state.identity.get().map(|identity| identity.store_id.clone());
-    let about =
-        ServerInfo::new(state.labels, state.started, Arc::clone(&state.metrics), settings.threads).of_store(store_id);
-    let handler = Handler::new(Arc::clone(store), about)?.replicated(settings.replication.is_some());
+    let server_info =
+        ServerInfo::new(state.labels, state.started, Arc::clone(&state.metrics), settings.threads, store_id);
+    let handler = Handler::new(Arc::clone(store), server_info, settings.replication.is_some())?;
     let pool = ChosenPool::open(settings.pool, options)?;
     Ok(Shared::new(handler, pool, limits, Arc::clone(&state.metrics), Arc::clone(&server.commit_groups)))
 }
 
 /// Logs the configuration of the server, and warns if every client may read and write.
 fn tell_that_it_serves(server: &Bound) {
-    let Bound { settings, state, tls, addr, admin_addr, .. } = server;
+    let Bound { settings, state, tls, admin, .. } = server;
+    let addr = state.addr;
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
         commit = commit(),
         engine = %state.labels.engine,
         %addr,
-        admin_addr = admin_addr.map(tracing::field::display),
+        admin_addr = admin.as_ref().map(|admin| tracing::field::display(admin.addr)),
         pool = %settings.pool,
         threads = settings.threads,
         sync = %settings.sync,
-        data_dir = state.data_dir,
+        data_dir = &*state.data_dir.to_string_lossy(),
         tls = tls.is_some(),
         authentication = settings.needs_authentication(),
         "kvs-server {} is listening on {addr} with the {} engine",
@@ -249,29 +239,23 @@ fn tell_that_it_serves(server: &Bound) {
 fn show_figures(state: &AdminState, shared: &Arc<Shared>, store: &Arc<dyn Store>, connections: &Arc<Connections>) {
     let (shared, store, connections) = (Arc::downgrade(shared), Arc::downgrade(store), Arc::downgrade(connections));
     let (identity, engine) = (state.identity.get().cloned(), state.labels.engine);
-    let mut folder = WatchedFolder::new(PathBuf::from(&state.data_dir), identity, store.clone(), engine, &state.addr);
+    let mut folder = WatchedFolder::new(state.data_dir.clone(), identity, store.clone(), engine, state.addr);
     let volume = Volume::watch(move || folder.look());
     // Never fails, because this is the only place that sets it.
     let _ = state.volume.set(Arc::clone(&volume));
     let source = move || {
-        let (Some(shared), Some(store)) = (shared.upgrade(), store.upgrade()) else { return Default::default() };
-        let Room { capacity_bytes: disk_capacity_bytes, available_bytes: disk_available_bytes } = volume.room();
-        let (longest_wait, count) = connections
-            .upgrade()
-            .map_or((Duration::ZERO, 0), |connections| (connections.longest_wait(), connections.count()));
-        let figures = Figures {
-            disk_capacity_bytes,
-            disk_available_bytes,
+        let (Some(shared), Some(store)) = (shared.upgrade(), store.upgrade()) else { return Figures::default() };
+        Figures {
+            disk: volume.room(),
             missing_files: volume.missing().len(),
             is_poisoned: store.fatal().is_some(),
             engine: store.stats(),
             pool: shared.pool.figures(),
             in_flight_bytes: shared.memory.used_bytes(),
             in_flight_limit_bytes: shared.memory.limit_bytes(),
-            longest_wait,
+            longest_wait: connections.upgrade().map(|connections| connections.longest_wait()).unwrap_or_default(),
             replication: None, // The admin port adds it.
-        };
-        (figures, count)
+        }
     };
     // Never fails, because this is the only place that sets it.
     let _ = state.source.set(Box::new(source));

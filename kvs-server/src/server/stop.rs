@@ -3,9 +3,10 @@
 use tokio::sync::watch;
 
 /// How urgently a server must stop.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Urgency {
     /// Continue.
+    #[default]
     None,
     /// Complete pending requests, then exit.
     Drain,
@@ -14,15 +15,9 @@ pub(crate) enum Urgency {
 }
 
 /// Asks a running server to shut down. Clones belong to the same server.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Stop {
     urgency: watch::Sender<Urgency>,
-}
-
-impl Default for Stop {
-    fn default() -> Self {
-        Self { urgency: watch::Sender::new(Urgency::None) }
-    }
 }
 
 impl Stop {

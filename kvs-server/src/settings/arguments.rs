@@ -107,10 +107,7 @@ impl Arguments {
     /// # Errors
     /// [`ServerError::Configuration`] if the file can't be read or is invalid.
     pub(crate) fn read_file(&self) -> Result<ConfigFile, ServerError> {
-        match &self.config {
-            None => Ok(ConfigFile::default()),
-            Some(path) => ConfigFile::read(path, &self.said),
-        }
+        self.file().map_or_else(|| Ok(ConfigFile::default()), |path| ConfigFile::read(path, &self.said))
     }
 
     /// The settings of the server. Reads the file each time.
@@ -185,12 +182,8 @@ fn value_of(field: &Field, text: &str) -> Result<Value, serde_yaml::Error> {
 /// Puts a value into a configuration, at a path such as `limits.queueJobs`.
 fn put(config: &mut Value, path: &str, value: Value) {
     match path.split_once('.') {
-        Some((group, name)) => {
-            if config.get(group).is_none() {
-                config[group] = Value::Mapping(Mapping::new());
-            }
-            config[group][name] = value;
-        }
+        // Indexing creates a missing group.
+        Some((group, name)) => config[group][name] = value,
         None => config[path] = value,
     }
 }

@@ -76,15 +76,18 @@ impl SaidOnce {
     }
 }
 
+/// For each file, the digest of its content, or the reason why it can't be read.
+type Fingerprint = Vec<Result<Digest, io::ErrorKind>>;
+
 /// Files that are polled for changes.
 #[derive(Debug)]
 pub(crate) struct WatchedFiles {
     /// Empty if one of the files can be read only once.
     paths: Vec<PathBuf>,
     /// The state that was last applied or refused.
-    judged: Digest,
-    /// The state at the last poll, if it was different.
-    seen: Option<Digest>,
+    judged: Fingerprint,
+    /// The state at the last poll.
+    seen: Option<Fingerprint>,
 }
 
 impl WatchedFiles {
@@ -94,7 +97,7 @@ impl WatchedFiles {
         if paths.iter().any(|path| says_it_once(path)) {
             paths.clear();
         }
-        let judged = Self::look(&paths);
+        let judged = Self::fingerprint(&paths);
         Self { paths, judged, seen: None }
     }
 
@@ -103,15 +106,13 @@ impl WatchedFiles {
         if self.paths.is_empty() {
             return false;
         }
-        let now = Self::look(&self.paths);
-        let has_settled = at_once || self.seen == Some(now);
-        self.seen = Some(now);
-        if now == self.judged && !at_once || !has_settled {
-            return false;
+        let now = Self::fingerprint(&self.paths);
+        let is_due = at_once || self.seen.as_ref() == Some(&now) && now != self.judged;
+        if is_due {
+            self.judged.clone_from(&now);
         }
-        self.judged = now;
-        self.seen = None;
-        true
+        self.seen = Some(now);
+        is_due
     }
 
     /// Refuses a reload if one of the paths is no longer a regular file, because reading a pipe would block.
@@ -124,22 +125,8 @@ impl WatchedFiles {
         })
     }
 
-    /// One digest of all files, including missing ones.
-    fn look(paths: &[PathBuf]) -> Digest {
-        let mut all = Vec::new();
-        for path in paths {
-            match read_again(path) {
-                Ok(bytes) => {
-                    all.push(1);
-                    all.extend_from_slice(&digest(&bytes));
-                }
-                Err(error) => {
-                    all.push(0);
-                    all.extend_from_slice(error.kind().to_string().as_bytes());
-                }
-            }
-        }
-        digest(&all)
+    fn fingerprint(paths: &[PathBuf]) -> Fingerprint {
+        paths.iter().map(|path| read_again(path).map(|bytes| digest(&bytes)).map_err(|error| error.kind())).collect()
     }
 }
 

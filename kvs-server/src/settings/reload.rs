@@ -20,7 +20,6 @@ use crate::error::ServerError;
 use crate::limits::{FILE_CHECK, Limits};
 use crate::listener::Connections;
 use crate::logging;
-use crate::metrics::ReloadMetrics;
 use crate::server::shared::Shared;
 use crate::tls::Tls;
 
@@ -68,7 +67,6 @@ pub(crate) struct Reloader {
     /// The current settings of the server.
     pub(crate) settings: Settings,
     pub(crate) shared: Arc<Shared>,
-    pub(crate) metrics: ReloadMetrics,
     /// The parts whose last reload failed. Empty at the start, because a server refuses to start with a mistake.
     pub(crate) failed: BTreeSet<Part>,
     pub(crate) tls: Option<(Arc<Tls>, WatchedFiles)>,
@@ -136,7 +134,7 @@ impl Reloader {
                 self.failed.insert(*part);
             }
         }
-        self.metrics.ended(self.failed.is_empty());
+        self.shared.metrics.reload.ended(self.failed.is_empty());
         for (_, outcome) in outcomes {
             match outcome {
                 Ok(what) => tracing::info!("reloaded and taken over: {what}"),
@@ -220,7 +218,6 @@ mod tests {
         let mut reloader = Reloader {
             source: Some(source),
             settings,
-            metrics: shared.metrics.reload.clone(),
             shared,
             failed: BTreeSet::new(),
             tls: None,

@@ -20,6 +20,13 @@ pub struct TlsSettings {
     pub clients: Option<(PathBuf, ClientCertificates)>,
 }
 
+impl TlsSettings {
+    /// The paths of all files.
+    pub(crate) fn paths(&self) -> Vec<PathBuf> {
+        [&self.cert, &self.key].into_iter().chain(self.clients.as_ref().map(|(ca, _)| ca)).cloned().collect()
+    }
+}
+
 /// Converts and checks the TLS settings.
 pub(super) fn tls_settings(config: TlsConfig) -> Result<Option<TlsSettings>, ServerError> {
     let TlsConfig { cert, key, client_ca, client_certificates } = config;

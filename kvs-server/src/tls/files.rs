@@ -1,8 +1,8 @@
-//! `TlsFiles`: reads certificate, key and CA certificates from their files for rustls.
+//! Reads the certificate, the key and the CA certificates, and builds the configuration of rustls.
 //!
 //! Invariant: an error names the file and the mistake, and never contains a part of a key.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use kvs_protocol::certificate::{Validity, validity};
@@ -17,12 +17,6 @@ use crate::error::ServerError;
 use crate::settings::TlsSettings;
 use crate::settings::files::read_bounded;
 
-/// The paths of the files.
-#[derive(Debug, Clone)]
-pub(crate) struct TlsFiles {
-    settings: TlsSettings,
-}
-
 /// The content of the files.
 pub(crate) struct Loaded {
     pub(crate) config: Arc<ServerConfig>,
@@ -31,61 +25,48 @@ pub(crate) struct Loaded {
     pub(crate) validity: Option<Validity>,
 }
 
-impl TlsFiles {
-    pub(crate) fn of(settings: &TlsSettings) -> Self {
-        Self { settings: settings.clone() }
-    }
-
-    /// The paths of all files, to watch them.
-    pub(crate) fn paths(&self) -> Vec<PathBuf> {
-        let TlsSettings { cert, key, clients } = &self.settings;
-        let authorities = clients.as_ref().map(|(authorities, _)| authorities.clone());
-        [cert.clone(), key.clone()].into_iter().chain(authorities).collect()
-    }
-
-    /// Reads the files and checks that they match.
-    ///
-    /// # Errors
-    /// [`ServerError::Configuration`].
-    pub(crate) fn load(&self) -> Result<Loaded, ServerError> {
-        let TlsSettings { cert, key, clients } = &self.settings;
-        let chain = certificates("tls-cert", cert)?;
-        let private = PrivateKeyDer::from_pem_slice(&read("tls-key", key)?)
-            .map_err(|_| wrong("tls-key", key, "holds no private key as PEM"))?;
-        let validity =
-            chain.iter().filter_map(|certificate| validity(certificate)).min_by_key(|validity| validity.not_after_s);
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
-            .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
-            .expect("ring has suites for both versions");
-        let builder = match clients {
-            None => builder.with_no_client_auth(),
-            Some((path, mode)) => {
-                let mut roots = RootCertStore::empty();
-                for authority in certificates("tls-client-ca", path)? {
-                    roots.add(authority).map_err(|error| wrong("tls-client-ca", path, &error.to_string()))?;
-                }
-                let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
-                let verifier = match mode {
-                    ClientCertificates::Optional => verifier.allow_unauthenticated(),
-                    ClientCertificates::Required => verifier,
-                };
-                let verifier = verifier.build().map_err(|error| wrong("tls-client-ca", path, &error.to_string()))?;
-                builder.with_client_cert_verifier(verifier)
+/// Reads the files and checks that they match.
+///
+/// # Errors
+/// [`ServerError::Configuration`].
+pub(crate) fn load_files(settings: &TlsSettings) -> Result<Loaded, ServerError> {
+    let TlsSettings { cert, key, clients } = settings;
+    let chain = certificates("tls-cert", cert)?;
+    let private = PrivateKeyDer::from_pem_slice(&read("tls-key", key)?)
+        .map_err(|_| wrong("tls-key", key, "holds no private key as PEM"))?;
+    let validity =
+        chain.iter().filter_map(|certificate| validity(certificate)).min_by_key(|validity| validity.not_after_s);
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
+        .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
+        .expect("ring has suites for both versions");
+    let builder = match clients {
+        None => builder.with_no_client_auth(),
+        Some((path, mode)) => {
+            let mut roots = RootCertStore::empty();
+            for authority in certificates("tls-client-ca", path)? {
+                roots.add(authority).map_err(|error| wrong("tls-client-ca", path, &error.to_string()))?;
             }
-        };
-        let mut config = builder.with_single_cert(chain, private).map_err(|error| match error {
-            rustls::Error::InconsistentKeys(_) => {
-                wrong("tls-key", key, &format!("does not belong to the certificate in {}", cert.display()))
-            }
-            other => wrong("tls-cert", cert, &other.to_string()),
-        })?;
-        if clients.is_some() {
-            // A resumed session keeps the certificate of the first handshake, which would not be checked again.
-            config.session_storage = Arc::new(NoServerSessionStorage {});
+            let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
+            let verifier = match mode {
+                ClientCertificates::Optional => verifier.allow_unauthenticated(),
+                ClientCertificates::Required => verifier,
+            };
+            let verifier = verifier.build().map_err(|error| wrong("tls-client-ca", path, &error.to_string()))?;
+            builder.with_client_cert_verifier(verifier)
         }
-        Ok(Loaded { config: Arc::new(config), validity })
+    };
+    let mut config = builder.with_single_cert(chain, private).map_err(|error| match error {
+        rustls::Error::InconsistentKeys(_) => {
+            wrong("tls-key", key, &format!("does not belong to the certificate in {}", cert.display()))
+        }
+        other => wrong("tls-cert", cert, &other.to_string()),
+    })?;
+    if clients.is_some() {
+        // A resumed session keeps the certificate of the first handshake, which would not be checked again.
+        config.session_storage = Arc::new(NoServerSessionStorage {});
     }
+    Ok(Loaded { config: Arc::new(config), validity })
 }
 
 fn certificates(flag: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, ServerError> {

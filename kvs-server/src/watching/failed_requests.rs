@@ -20,15 +20,9 @@ pub(crate) struct RequestName {
     pub(crate) id: Option<RequestId>,
 }
 
-/// Limits the log lines for each error code.
-#[derive(Debug)]
-pub(crate) struct FailedRequests(Vec<(ErrorCode, Repeated)>);
-
-impl Default for FailedRequests {
-    fn default() -> Self {
-        Self(ErrorCode::ALL.iter().map(|code| (*code, Repeated::default())).collect())
-    }
-}
+/// Limits the log lines for each error code, in the order of [`ErrorCode::ALL`].
+#[derive(Debug, Default)]
+pub(crate) struct FailedRequests([Repeated; ErrorCode::ALL.len()]);
 
 impl FailedRequests {
     /// Logs a failed request, if the server caused the failure and is not shutting down. Most repetitions are only
@@ -37,8 +31,7 @@ impl FailedRequests {
         if !is_failure(error.code) || error.code == ErrorCode::ShuttingDown {
             return;
         }
-        let repeated = self.0.iter().find(|(code, _)| *code == error.code);
-        let Some(failed) = repeated.and_then(|(_, repeated)| repeated.count()) else { return };
+        let Some(failed) = self.0.get(error.code as usize).and_then(Repeated::count) else { return };
         let RequestName { connection, request, id } = name();
         let (op, code, id) = (operation.as_str(), error.code.as_str(), id.as_ref().map(tracing::field::display));
         // These errors end when the load decreases or space is freed.
