@@ -47,7 +47,7 @@ pub(crate) struct Access {
     /// Whether clients must authenticate at all. Never changes while the server runs.
     is_required: bool,
     /// Replaced as a whole when the token file changes. Locked only to clone or swap the `Arc`.
-    grants: RwLock<Arc<Credentials>>,
+    credentials: RwLock<Arc<Credentials>>,
     /// Incremented at each replacement, so that sessions determine their role again only after a change.
     generation: AtomicU64,
     metrics: Arc<Metrics>,
@@ -57,10 +57,10 @@ pub(crate) struct Access {
 
 impl Access {
     /// Without credentials, every client may use every verb.
-    pub(crate) fn new(grants: Option<Credentials>, metrics: Arc<Metrics>, runtime: Handle) -> Arc<Self> {
+    pub(crate) fn new(credentials: Option<Credentials>, metrics: Arc<Metrics>, runtime: Handle) -> Arc<Self> {
         Arc::new(Self {
-            is_required: grants.is_some(),
-            grants: RwLock::new(Arc::new(grants.unwrap_or_default())),
+            is_required: credentials.is_some(),
+            credentials: RwLock::new(Arc::new(credentials.unwrap_or_default())),
             generation: AtomicU64::new(1),
             metrics,
             runtime,
@@ -68,13 +68,13 @@ impl Access {
     }
 
     /// Replaces the credentials, also for open sessions.
-    pub(crate) fn replace(&self, grants: Credentials) {
-        *self.grants.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(grants);
+    pub(crate) fn replace(&self, credentials: Credentials) {
+        *self.credentials.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(credentials);
         self.generation.fetch_add(1, Ordering::SeqCst);
     }
 
-    fn grants(&self) -> Arc<Credentials> {
-        Arc::clone(&self.grants.read().unwrap_or_else(PoisonError::into_inner))
+    fn credentials(&self) -> Arc<Credentials> {
+        Arc::clone(&self.credentials.read().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
@@ -162,7 +162,7 @@ impl Session {
             return answer(Err(WireError::new(ErrorCode::InvalidRequest, message)));
         }
         let digest = digest(token.as_bytes());
-        if self.access.grants().of_token(&digest).is_some() {
+        if self.access.credentials().of_token(&digest).is_some() {
             let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
             *token = Some(digest);
             self.decided.store(0, Ordering::SeqCst);
@@ -193,9 +193,9 @@ impl Session {
         let generation = self.access.generation.load(Ordering::SeqCst);
         if self.decided.load(Ordering::SeqCst) != generation {
             let token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
-            let grants = self.access.grants();
-            let by_token = token.and_then(|digest| grants.of_token(&digest));
-            let by_certificate = self.certificate_names.as_ref().and_then(|names| grants.of_certificate(names));
+            let credentials = self.access.credentials();
+            let by_token = token.and_then(|digest| credentials.of_token(&digest));
+            let by_certificate = self.certificate_names.as_ref().and_then(|names| credentials.of_certificate(names));
             // The role is stored first: a concurrent call between the two lines determines it again and never uses an
             // old role.
             self.role.store(rank(by_token).max(rank(by_certificate)), Ordering::SeqCst);

@@ -40,8 +40,8 @@ impl CommandLine {
     fn matches() -> Result<ArgMatches, clap::Error> {
         // Commands ignore the environment variables of server settings. kvs-client uses some of them too, with other
         // values: its `KVS_ADDR` can be a host name.
-        let of_verbs = Self::command().mut_args(|argument| argument.env(None::<&str>));
-        match without_empty_variables(of_verbs).try_get_matches() {
+        let for_commands = Self::command().mut_args(|argument| argument.env(None::<&str>));
+        match without_empty_variables(for_commands).try_get_matches() {
             Ok(matches) if matches.subcommand_name().is_some() => Ok(matches),
             _ => without_empty_variables(Self::command()).try_get_matches(),
         }
@@ -60,7 +60,7 @@ fn without_empty_variables(command: Command) -> Command {
 /// Reduces clap's message to one line: the cause, a suggestion, and a pointer to the help. For a wrong value, clap
 /// names the flag even if the value comes from the environment variable, so the variable is named instead.
 #[must_use]
-pub fn one_line(error: &clap::Error, words: impl IntoIterator<Item = OsString>) -> String {
+pub fn one_line(error: &clap::Error, arguments: impl IntoIterator<Item = OsString>) -> String {
     // Otherwise clap prints the whole help of `config`, the only command with subcommands.
     if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
         let command = CommandLine::command();
@@ -70,17 +70,17 @@ pub fn one_line(error: &clap::Error, words: impl IntoIterator<Item = OsString>) 
     }
     let text = error.to_string();
     let paragraphs = text.split("\n\n").map(|paragraph| paragraph.split_whitespace().collect::<Vec<_>>().join(" "));
-    let said = paragraphs.enumerate().filter(|(place, paragraph)| *place == 0 || paragraph.starts_with("tip:"));
-    let said = said.map(|(_, paragraph)| paragraph).collect::<Vec<_>>().join("; ");
-    let mut said = said.strip_prefix("error: ").unwrap_or(&said).to_owned();
+    let message = paragraphs.enumerate().filter(|(place, paragraph)| *place == 0 || paragraph.starts_with("tip:"));
+    let message = message.map(|(_, paragraph)| paragraph).collect::<Vec<_>>().join("; ");
+    let mut message = message.strip_prefix("error: ").unwrap_or(&message).to_owned();
     if let Some(ContextValue::String(argument)) = error.get(ContextKind::InvalidArg)
         && let Some(flag) = argument.split(' ').next().and_then(|flag| flag.strip_prefix("--"))
     {
         let is_flag = |word: &str| word.strip_prefix("--").and_then(|word| word.split('=').next()) == Some(flag);
-        if !words.into_iter().any(|word| word.to_str().is_some_and(is_flag)) {
+        if !arguments.into_iter().any(|word| word.to_str().is_some_and(is_flag)) {
             let variable = format!(" in KVS_{}", flag.replace('-', "_").to_uppercase());
-            said = said.replace(&format!(" for '{argument}'"), &variable);
+            message = message.replace(&format!(" for '{argument}'"), &variable);
         }
     }
-    format!("{said}; see kvs-server --help")
+    format!("{message}; see kvs-server --help")
 }

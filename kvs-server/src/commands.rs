@@ -7,7 +7,7 @@ mod backup;
 mod batch;
 mod config;
 mod folder;
-mod look;
+mod inspect;
 #[cfg(feature = "replication")]
 mod recover;
 mod repair;
@@ -52,20 +52,20 @@ pub enum Verb {
     #[cfg(feature = "replication")]
     Recover(recover::Recover),
     /// Print all entries as JSON lines, which `kvs-client import` reads
-    Dump(look::Dump),
+    Dump(inspect::Dump),
     /// Print keys as JSON lines, in no particular order
-    Scan(look::Scan),
+    Scan(inspect::Scan),
     /// Apply the changes from standard input atomically: after a crash, all of them or none
     ///
     /// Each line is one change, in the same format as for `kvs-client batch`: {"set":{"key":"k","value":"v"}} or
     /// {"rm":{"key":"k"}}. Exit code 2: a line is invalid, and the store is unchanged.
     Batch(batch::Batch),
     /// Print statistics of a store
-    Stats(look::Stats),
+    Stats(inspect::Stats),
     /// Check a configuration file, or print the effective settings
     Config(config::Config),
     /// Recover a store after a crash: open it, make all data durable, and close it
-    Flush(look::Flush),
+    Flush(inspect::Flush),
 }
 
 impl Verb {
@@ -75,18 +75,18 @@ impl Verb {
     /// Every [`ServerError`] except [`ServerError::Listen`].
     pub fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         match self {
-            Self::Verify(verb) => verb.run(out),
-            Self::Repair(verb) => verb.run(out),
-            Self::Backup(verb) => verb.run(out),
-            Self::Restore(verb) => verb.run(out),
+            Self::Verify(command) => command.run(out),
+            Self::Repair(command) => command.run(out),
+            Self::Backup(command) => command.run(out),
+            Self::Restore(command) => command.run(out),
             #[cfg(feature = "replication")]
-            Self::Recover(verb) => verb.run(out),
-            Self::Dump(verb) => verb.run(out),
-            Self::Scan(verb) => verb.folder.clone().open(verb, out),
-            Self::Batch(verb) => verb.run(out),
-            Self::Stats(verb) => verb.folder.clone().open(verb, out),
-            Self::Config(verb) => verb.run(out),
-            Self::Flush(verb) => verb.folder.clone().open(verb, out),
+            Self::Recover(command) => command.run(out),
+            Self::Dump(command) => command.run(out),
+            Self::Scan(command) => command.folder.clone().open(command, out),
+            Self::Batch(command) => command.run(out),
+            Self::Stats(command) => command.folder.clone().open(command, out),
+            Self::Config(command) => command.run(out),
+            Self::Flush(command) => command.folder.clone().open(command, out),
         }
     }
 }

@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pipe_in_the_place_of_a_file_holds_up_nobody() {
+    fn fifo_in_place_of_a_file_does_not_block() {
         let folder = tempfile::tempdir().unwrap();
         let pipes = ["identity.json", "identity.json.new", "last-failure.json"];
         let made = std::process::Command::new("mkfifo").args(pipes).current_dir(folder.path()).status().unwrap();
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn the_data_that_lies_here_decides() {
+    fn existing_data_selects_the_engine() {
         let here = tempfile::tempdir().unwrap();
         assert_eq!(choose(here.path(), None), Ok(EngineName::Kvs));
         assert_eq!(choose(here.path(), Some(EngineName::Sled)), Ok(EngineName::Sled));
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_named_folder_is_opened_by_the_engine_that_wrote_it() {
+    fn configured_directory_uses_the_engine_that_wrote_it() {
         let here = tempfile::tempdir().unwrap();
         put_sled(here.path());
         let folder = here.path().join("sled");

@@ -52,18 +52,18 @@ static GUARDED: LazyLock<Bench> = LazyLock::new(|| {
 });
 
 impl Bench {
-    fn new(pool: PoolStrategy, grants: Option<Credentials>) -> Self {
+    fn new(pool: PoolStrategy, credentials: Option<Credentials>) -> Self {
         let engine = MemoryEngine::new();
         let labels = Labels { engine: EngineName::Kvs, pool, sync: SyncMode::Always };
         let metrics = Arc::new(Metrics::new(labels, 1));
         let limits = Limits::for_values(MAX_VALUE_BYTES);
-        let about = ServerInfo::new(labels, Instant::now(), Arc::clone(&metrics), 1, None);
-        let handler = Handler::new(Arc::new(engine.clone()), about, false).expect("the system can start threads");
+        let server_info = ServerInfo::new(labels, Instant::now(), Arc::clone(&metrics), 1, None);
+        let handler = Handler::new(Arc::new(engine.clone()), server_info, false).expect("the system can start threads");
         let pool = ChosenPool::open(pool, PoolOptions::new(1)).expect("one thread is within the limits");
         let shared = Shared::new(handler, pool, limits, metrics, Arc::default());
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().expect("the system can start a runtime");
-        let access = Access::new(grants, Arc::clone(&shared.metrics), runtime.handle().clone());
+        let access = Access::new(credentials, Arc::clone(&shared.metrics), runtime.handle().clone());
         Self { runtime, engine, shared, access }
     }
 }

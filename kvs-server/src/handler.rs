@@ -98,17 +98,17 @@ impl Handler {
         self.store.show_values(keys, &mut |value| {
             // Checked for each value, as in `handle`: the token can be revoked while another value is read from the
             // disk.
-            let goes_on = session.permits(VerbName::Get) && show(value);
+            let continues = session.permits(VerbName::Get) && show(value);
             self.commit_if_due(Instant::now);
-            goes_on
+            continues
         });
     }
 
     /// Whether a request may wait for the disk or for other members, or take long.
     pub(crate) const fn is_slow(&self, verb: &Verb) -> bool {
-        let asks_the_leader = self.is_replicated && matches!(verb, Verb::Watch { .. });
+        let needs_leader = self.is_replicated && matches!(verb, Verb::Watch { .. });
         let is_clear = matches!(verb, Verb::Clear { .. } | Verb::ClearMatching { .. });
-        asks_the_leader || is_clear || matches!(verb, Verb::Scan { .. } | Verb::Count | Verb::Keys { .. })
+        needs_leader || is_clear || matches!(verb, Verb::Scan { .. } | Verb::Count | Verb::Keys { .. })
     }
 
     /// Runs a job on a thread that may wait for the disk. If the queue of those threads is full, the job is dropped.
@@ -224,7 +224,7 @@ impl Handler {
 
     /// Removes many keys. Releases the lock before the response, so that the client may then send the next `clear`.
     fn clear(&self, clear: impl FnOnce(&dyn Store) -> kvs_engine::Result<Answer>) -> Reply {
-        let Some(_place) = self.clear_lock.place() else {
+        let Some(_guard) = self.clear_lock.acquire() else {
             let message = "another request is removing every key; try again later";
             return Reply::Refused(WireError::new(ErrorCode::Busy, message));
         };

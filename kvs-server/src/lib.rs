@@ -47,7 +47,7 @@ pub use commands::{Verb, Verdict};
 pub use data_folder::DataFolder;
 pub use data_folder::identity::{IDENTITY_NAME, Identity};
 pub use error::{EXIT_DAMAGED, EXIT_USAGE, ServerError};
-pub use logging::{WrittenLog, last_word, of_verbs as verb_logging, start as start_logging};
+pub use logging::{WrittenLog, for_commands as verb_logging, last_word, start as start_logging};
 pub use metrics::{catalogue, registered_metrics};
 pub use server::core_dumps::keep_secrets_out_of_core_dumps;
 pub use server::descriptors::raise_limit;

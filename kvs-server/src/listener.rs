@@ -45,7 +45,7 @@ pub(crate) async fn accept_clients(
     loop {
         let next = async {
             let stream = accept(&listener, &shared.metrics.clients).await;
-            (stream, place(&slots, &connections).await)
+            (stream, acquire_slot(&slots, &connections).await)
         };
         let (stream, slot) = tokio::select! {
             next = next => next,
@@ -64,18 +64,18 @@ pub(crate) async fn accept_clients(
             _slot: slot,
         };
         let task = tokio::spawn(client.serve(stream, responses, gate.clone(), stop.clone()));
-        connections.is_served_by(number, task.abort_handle());
+        connections.set_task(number, task.abort_handle());
     }
 }
 
 /// Waits for a place for one more client. An idle client may be disconnected for it.
-async fn place(slots: &Arc<Semaphore>, connections: &Connections) -> OwnedSemaphorePermit {
+async fn acquire_slot(slots: &Arc<Semaphore>, connections: &Connections) -> OwnedSemaphorePermit {
     loop {
         if slots.available_permits() == 0 {
-            connections.make_room(std::time::Instant::now());
+            connections.evict_idle(std::time::Instant::now());
         }
-        if let Ok(place) = tokio::time::timeout(PLACE_RETRY, Arc::clone(slots).acquire_owned()).await {
-            return place.expect("the semaphore is never closed");
+        if let Ok(slot) = tokio::time::timeout(PLACE_RETRY, Arc::clone(slots).acquire_owned()).await {
+            return slot.expect("the semaphore is never closed");
         }
     }
 }
@@ -132,8 +132,8 @@ impl Accepted {
 
 impl Drop for Accepted {
     fn drop(&mut self) {
-        let made_room = self.connections.remove(self.number);
-        let reason = if made_room { CloseReason::Timeout } else { self.close_reason };
+        let is_evicted = self.connections.remove(self.number);
+        let reason = if is_evicted { CloseReason::Timeout } else { self.close_reason };
         self.shared.metrics.clients.closed(reason);
     }
 }

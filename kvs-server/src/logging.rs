@@ -106,7 +106,7 @@ fn begin<E>(begun: Result<(), E>, set_filter: SetFilter) {
 
 /// The log configuration of commands: text, and only warnings and errors.
 #[must_use]
-pub fn of_verbs() -> LogConfig {
+pub fn for_commands() -> LogConfig {
     LogConfig { level: Some("warn".into()), format: Some(LogFormat::Text) }
 }
 
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_is_what_it_was_meant_to_be() {
+    fn filters_ignore_outer_whitespace_and_refuse_unknown_levels() {
         let of = |level: &str| {
             let filter = filter(&LogConfig { level: Some(level.into()), format: None });
             filter.map(|filter| filter.to_string()).map_err(|error| error.to_string())

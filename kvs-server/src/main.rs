@@ -12,12 +12,12 @@ use kvs_server::{
 
 fn main() -> ExitCode {
     set_commit(option_env!("KVS_COMMIT"));
-    let _until_the_end = WrittenLog;
+    let _flush_log_on_exit = WrittenLog;
     match CommandLine::read() {
-        Ok(CommandLine { verb: Some(verb), .. }) => look_after(verb),
+        Ok(CommandLine { verb: Some(verb), .. }) => run_command(verb),
         Ok(CommandLine { verb: None, arguments }) => serve(arguments),
         Err(error) if error.use_stderr() => {
-            say(&one_line(&error, std::env::args_os()));
+            print_error(&one_line(&error, std::env::args_os()));
             ExitCode::from(EXIT_USAGE)
         }
         // Help and version go to standard output.
@@ -36,14 +36,14 @@ fn serve(arguments: Arguments) -> ExitCode {
         run(settings, source, &Stop::default())
     });
     let Err(error) = result else { return ExitCode::SUCCESS };
-    say(&error.to_string());
+    print_error(&error.to_string());
     if let Some(path) = termination_log {
         error.write_termination_log(&path);
     }
     ExitCode::from(error.exit_code())
 }
 
-fn look_after(verb: Verb) -> ExitCode {
+fn run_command(verb: Verb) -> ExitCode {
     raise_limit();
     let mut out = io::BufWriter::new(io::stdout().lock());
     let result = start_logging(&verb_logging()).and_then(|()| verb.run(&mut out));
@@ -53,18 +53,18 @@ fn look_after(verb: Verb) -> ExitCode {
         (Ok(Verdict::Damaged), Ok(())) => ExitCode::from(EXIT_DAMAGED),
         (Err(error), _) if error.is_broken_pipe() => ExitCode::SUCCESS,
         (Err(error), _) => {
-            say(&error.to_string());
+            print_error(&error.to_string());
             ExitCode::from(error.exit_code())
         }
         (Ok(_), Err(error)) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         (Ok(_), Err(error)) => {
-            say(&format!("cannot print the result: {error}"));
+            print_error(&format!("cannot print the result: {error}"));
             ExitCode::FAILURE
         }
     }
 }
 
 /// Prints the last message to standard error. If that is closed, the exit code is the only result.
-fn say(line: &str) {
+fn print_error(line: &str) {
     last_word(&format!("kvs-server: {line}"));
 }

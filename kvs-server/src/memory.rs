@@ -53,8 +53,8 @@ impl MemoryPool {
     /// otherwise a few clients that read nothing would block all others.
     fn try_take(&self, bytes: usize, item_bytes: usize) -> bool {
         let limit_bytes = self.limit_bytes();
-        let most_bytes = if item_bytes <= SMALL_SHARE_BYTES { limit_bytes + limit_bytes / 4 } else { limit_bytes };
-        let has_room = self.used.fetch_add(bytes, Ordering::Relaxed) + bytes <= most_bytes;
+        let max_bytes = if item_bytes <= SMALL_SHARE_BYTES { limit_bytes + limit_bytes / 4 } else { limit_bytes };
+        let has_room = self.used.fetch_add(bytes, Ordering::Relaxed) + bytes <= max_bytes;
         if !has_room {
             self.used.fetch_sub(bytes, Ordering::Relaxed);
         }
@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn small_connections_are_free_and_large_ones_share_the_limit() {
+    fn only_memory_above_the_allowance_counts_against_the_limit() {
         let pool = MemoryPool::new(64 * STEP_BYTES);
         let [mut small, mut large] = [0; 2].map(|_| MemoryReservation::new(Arc::clone(&pool)));
         assert!(small.try_set(CONNECTION_ALLOWANCE_BYTES, CONNECTION_ALLOWANCE_BYTES));

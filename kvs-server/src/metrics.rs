@@ -23,7 +23,7 @@ use prometheus::{Gauge, Histogram, IntCounter, IntCounterVec, IntGauge, TextEnco
 use serde_json::Value;
 
 use crate::connection::close_reason::CloseReason;
-use crate::data_folder::volume::Room;
+use crate::data_folder::volume::DiskSpace;
 use crate::limits::MAX_ADMIN_CONNECTIONS;
 use crate::logging::lost_lines;
 use crate::pool::PoolFigures;
@@ -98,7 +98,7 @@ pub(crate) struct Figures {
     pub(crate) in_flight_bytes: usize,
     pub(crate) in_flight_limit_bytes: usize,
     /// Size and free space of the file system that holds the data.
-    pub(crate) disk: Room,
+    pub(crate) disk: DiskSpace,
     /// Age of the oldest pending request.
     pub(crate) longest_wait: Duration,
     /// Number of missing files that the next start needs.
@@ -196,7 +196,7 @@ impl Metrics {
 
     /// Sets the time when a server last exited because of a storage failure in this data directory, in seconds since
     /// 1970.
-    pub(crate) fn has_failed_at(&self, at_s: u64) {
+    pub(crate) fn set_last_failure(&self, at_s: u64) {
         self.last_failure.set(int(at_s));
     }
 

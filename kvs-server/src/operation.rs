@@ -95,7 +95,7 @@ impl OperationName {
 
     /// Whether the request may remove the value in its response from the store. Such a value is never dropped for lack
     /// of memory.
-    pub(crate) const fn changes_what_it_reads(self) -> bool {
+    pub(crate) const fn removes_returned_value(self) -> bool {
         matches!(self, Self::SetIf | Self::Take | Self::Transaction)
     }
 

@@ -41,7 +41,7 @@ pub(crate) struct ResponseQueue {
     /// Last in the lock order: no other lock is taken while it is held.
     state: Mutex<State>,
     /// Size of the values above which no further request begins, in bytes.
-    most_value_bytes: usize,
+    max_value_bytes: usize,
     commit_groups: Arc<CommitGroups>,
     /// The server is shutting down.
     draining: AtomicBool,
@@ -75,7 +75,7 @@ impl ResponseQueue {
                 value_bytes: 0,
                 memory,
             }),
-            most_value_bytes: output_bytes.min(TURN_BYTES),
+            max_value_bytes: output_bytes.min(TURN_BYTES),
             commit_groups,
             draining: AtomicBool::default(),
             connection: AtomicWaker::default(),
@@ -119,16 +119,16 @@ impl ResponseQueue {
     }
 
     fn needs_job(&self, state: &State) -> bool {
-        state.waiting > 0 && !state.has_job && state.value_bytes < self.most_value_bytes
+        state.waiting > 0 && !state.has_job && state.value_bytes < self.max_value_bytes
     }
 
     /// Begins up to `count` requests.
     pub(crate) fn begin_requests(&self, count: usize, now: Instant, begun: &mut VecDeque<BegunRequest>) {
         let mut state = self.lock();
         let State { requests, next, waiting, .. } = &mut *state;
-        let place = requests.partition_point(|request| request.number < *next);
-        begun.reserve(count.min(requests.len() - place));
-        for request in requests.range_mut(place..).take(count) {
+        let index = requests.partition_point(|request| request.number < *next);
+        begun.reserve(count.min(requests.len() - index));
+        for request in requests.range_mut(index..).take(count) {
             *next = request.number + 1;
             let running = Progress::Running { began: now, value_bytes: 0 };
             if matches!(request.progress, Progress::Waiting(_))
@@ -142,7 +142,7 @@ impl ResponseQueue {
 
     /// Whether there is room for the value of another request.
     pub(crate) fn has_room(&self) -> bool {
-        self.lock().value_bytes < self.most_value_bytes
+        self.lock().value_bytes < self.max_value_bytes
     }
 
     /// Ends a job. It returns the requests that it has begun but not passed to the engine.
@@ -210,7 +210,7 @@ impl ResponseQueue {
         // The value can be larger than the reservation if another client has replaced it meanwhile. A value that was
         // removed from the store is never dropped.
         let all_bytes = state.value_bytes - reserved_bytes + bytes;
-        let is_kept = bytes <= reserved_bytes || operation.changes_what_it_reads();
+        let is_kept = bytes <= reserved_bytes || operation.removes_returned_value();
         if is_kept || state.memory.try_set(all_bytes, bytes) {
             state.set_value_bytes(|_| all_bytes);
         } else {
@@ -286,8 +286,8 @@ impl ResponseQueue {
 impl State {
     /// A request by its number, if it is still here.
     fn request(&mut self, number: u64) -> Option<&mut PendingRequest> {
-        let place = number.checked_sub(self.requests.front()?.number)?;
-        self.requests.get_mut(usize::try_from(place).ok()?)
+        let index = number.checked_sub(self.requests.front()?.number)?;
+        self.requests.get_mut(usize::try_from(index).ok()?)
     }
 
     fn set_value_bytes(&mut self, change: impl FnOnce(usize) -> usize) {

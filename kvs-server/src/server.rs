@@ -42,7 +42,7 @@ use crate::tls::Tls;
 
 use descriptors::connections_allowed;
 use health::Health;
-use opening::open_or_end;
+use opening::open_unless_stopped;
 use serving::{Bound, Serving};
 use stop::Stop;
 
@@ -73,7 +73,7 @@ pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), Server
                 is_founded: settings.is_founded,
             };
             let open = move || kvs_raft::ReplicatedStore::open(&path, options, group);
-            let Some(engine) = open_or_end(&server.0.runtime, stop, open)? else { return Ok(()) };
+            let Some(engine) = open_unless_stopped(&server.0.runtime, stop, open)? else { return Ok(()) };
             let member = engine.clone();
             let source = move || {
                 let status = serde_json::to_value(member.status()).expect("texts and numbers have a JSON form");
@@ -88,7 +88,7 @@ pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), Server
             Err(ServerError::Configuration("this server was built without replication; leave out its settings".into()))
         }
         EngineName::Kvs => {
-            let opened = open_or_end(&server.0.runtime, stop, move || KvStore::open_with(path, options))?;
+            let opened = open_unless_stopped(&server.0.runtime, stop, move || KvStore::open_with(path, options))?;
             let Some(engine) = opened else { return Ok(()) };
             engine.leave_group()?;
             server.open(engine, began, &folder, stop)
@@ -96,7 +96,7 @@ pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), Server
         #[cfg(feature = "sled")]
         EngineName::Sled => {
             let open = move || kvs_engine::SledEngine::open_with(path, options);
-            let opened = open_or_end(&server.0.runtime, stop, open)?;
+            let opened = open_unless_stopped(&server.0.runtime, stop, open)?;
             opened.map_or(Ok(()), |engine| server.open(engine, began, &folder, stop))
         }
         #[cfg(not(feature = "sled"))]
@@ -117,7 +117,7 @@ impl Server {
         let at_park = Arc::clone(&write_coalescer);
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .thread_name("kvs-io")
-            .on_thread_park(move || at_park.thread_sleeps())
+            .on_thread_park(move || at_park.before_park())
             .enable_all()
             .build()
             .map_err(|source| ServerError::io("cannot start the threads for sockets", source))?;
@@ -214,7 +214,7 @@ impl Server {
         self.0.state.metrics.engine.opened(began.elapsed());
         if let Some(failure) = LastFailure::read(&folder.path) {
             tracing::warn!(at_s = failure.at_s, error = failure.cause, "the engine of an earlier server failed");
-            self.0.state.metrics.has_failed_at(failure.at_s);
+            self.0.state.metrics.set_last_failure(failure.at_s);
         }
         let identity = Identity::establish(&folder.path, folder.engine, self.0.settings.store.as_deref())?;
         // Never fails, because this is the only place that sets it.

@@ -132,7 +132,7 @@ impl Settings {
             let cause = format!("admin-addr must differ from addr, and both are {}", settings.addr);
             return Err(ServerError::Configuration(cause));
         }
-        settings.check_who_reaches_it()?;
+        settings.check_exposure()?;
         if settings.replication.is_some() {
             replication::check(settings.engine, settings.sync)?;
         }
@@ -149,7 +149,7 @@ impl Settings {
     }
 
     /// Refuses addresses other than loopback without authentication, unless the settings allow them.
-    fn check_who_reaches_it(&self) -> Result<(), ServerError> {
+    fn check_exposure(&self) -> Result<(), ServerError> {
         if self.addr.ip().is_loopback() || self.needs_authentication() || self.allow_unauthenticated {
             return Ok(());
         }
@@ -257,7 +257,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_empty_configuration_is_a_complete_one() {
+    fn empty_configuration_uses_the_defaults() {
         let settings = Settings::from_config(ServerConfig::default()).unwrap();
         assert_eq!(settings.addr.to_string(), "127.0.0.1:4000");
         assert_eq!((settings.pool, settings.sync), (PoolStrategy::default(), SyncMode::Always));
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_of_sleds_cache_reaches_the_engine() {
+    fn sled_cache_size_is_passed_to_the_engine() {
         let options = |sled_cache_bytes| {
             let config = ServerConfig { sled_cache_bytes, ..ServerConfig::default() };
             Settings::from_config(config).unwrap().engine_options(Options::default().observer).sled_cache_bytes
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_are_durable_when_it_was_configured() {
+    fn sync_settings_select_the_sync_policy() {
         let policy = |sync, sync_interval_ms| {
             let config = ServerConfig { sync, sync_interval_ms, ..ServerConfig::default() };
             Settings::from_config(config).unwrap().engine_options(Options::default().observer).sync
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_out_of_bounds_is_named_with_its_bounds() {
+    fn errors_name_the_invalid_setting_and_its_bounds() {
         for (config, expected) in [
             (ServerConfig { threads: Some(0), ..Default::default() }, "threads must be 1 to 1024, not 0"),
             (ServerConfig { threads: Some(2000), ..Default::default() }, "threads must be 1 to 1024, not 2000"),
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn without_authentication_only_loopback_is_served_unless_told_otherwise() {
+    fn public_address_needs_authentication_or_explicit_permission() {
         let at = |addr: &str| ServerConfig { addr: Some(addr.parse().unwrap()), ..Default::default() };
         for addr in ["127.0.0.1:4000", "127.8.0.1:1", "[::1]:4000"] {
             Settings::from_config(at(addr)).unwrap();
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_printed_means_the_same_when_it_is_read() {
+    fn settings_round_trip_through_the_configuration() {
         let settings = Settings::from_config(ServerConfig::default()).unwrap();
         let again = Settings::from_config(settings.to_config()).unwrap();
         assert_eq!(again.to_config(), settings.to_config());
@@ -371,7 +371,7 @@ mod tests {
 
     /// A reload compares the two configurations as text. An error there would disable reloads until a restart.
     #[test]
-    fn a_folder_whose_name_is_no_text_can_be_told_of() {
+    fn non_utf8_data_directory_can_be_printed() {
         let name = std::ffi::OsStr::from_bytes(b"data-\xff");
         let config = ServerConfig { data_dir: Some(name.into()), ..ServerConfig::default() };
         let settings = Settings::from_config(config).unwrap();

@@ -68,7 +68,7 @@ impl Tls {
     /// Performs the handshake with a client. Returns `None` if it fails or takes too long, which is counted and logged
     /// here. A client that disconnects without sending anything is not counted: load balancers check the port this way.
     pub(crate) async fn handshake(&self, stream: TcpStream, deadline: Duration) -> Option<Secured> {
-        let result = tokio::time::timeout(deadline, self.shake(stream)).await;
+        let result = tokio::time::timeout(deadline, self.try_handshake(stream)).await;
         let error = match result.unwrap_or_else(|_| Err(io::Error::other("it did not finish the handshake in time"))) {
             Ok(secured) => return secured.inspect(|_| self.metrics.succeeded.inc()),
             Err(error) => error,
@@ -80,13 +80,13 @@ impl Tls {
         None
     }
 
-    async fn shake(&self, stream: TcpStream) -> io::Result<Option<Secured>> {
+    async fn try_handshake(&self, stream: TcpStream) -> io::Result<Option<Secured>> {
         let mut first = [0];
-        let said = match stream.peek(&mut first).await {
+        let count = match stream.peek(&mut first).await {
             Err(error) if error.kind() == io::ErrorKind::ConnectionReset => 0,
-            said => said?,
+            count => count?,
         };
-        if said == 0 {
+        if count == 0 {
             return Ok(None);
         }
         if first[0] != TLS_HANDSHAKE {

@@ -111,9 +111,9 @@ impl Credentials {
             if is_empty_document(word) {
                 return Err(format!("the file has no entries; {FORM}"));
             }
-            let mut grants = Self::default();
-            grants.add_token(word, Role::Write)?;
-            return Ok(grants);
+            let mut credentials = Self::default();
+            credentials.add_token(word, Role::Write)?;
+            return Ok(credentials);
         }
         let file: File = serde_yaml::from_str(text).map_err(|error| match error.location() {
             Some(place) => format!("not understood at line {} column {}; {FORM}", place.line(), place.column()),
@@ -122,7 +122,7 @@ impl Credentials {
         if file.tokens.len() + file.certificates.len() > MAX_ENTRIES {
             return Err(format!("more than the limit of {MAX_ENTRIES} entries; remove some"));
         }
-        let mut grants = Self::default();
+        let mut credentials = Self::default();
         let mut names = HashSet::new();
         // The first entry of each token, and its role.
         let mut holders = HashMap::new();
@@ -133,15 +133,15 @@ impl Credentials {
                 return Err(wrong("its `name` is empty or belongs to another token; use a different name for each"));
             }
             match (token, sha256) {
-                (Some(token), None) => grants.add_token(&token, role).map_err(|cause| wrong(&cause))?,
+                (Some(token), None) => credentials.add_token(&token, role).map_err(|cause| wrong(&cause))?,
                 (None, Some(hex)) => {
                     let digest = from_hex(&hex)
                         .ok_or_else(|| wrong("`sha256` is not 64 hexadecimal digits; printf %s TOKEN | sha256sum"))?;
-                    grants.tokens.push(TokenGrant { digest, role });
+                    credentials.tokens.push(TokenGrant { digest, role });
                 }
                 _ => return Err(wrong("it needs one of `token` and `sha256`")),
             }
-            let digest = grants.tokens.last().expect("the token was added above").digest;
+            let digest = credentials.tokens.last().expect("the token was added above").digest;
             let (first, granted) = *holders.entry(digest).or_insert((number, role));
             if granted != role {
                 return Err(wrong(&format!(
@@ -158,12 +158,12 @@ impl Credentials {
             }
             match (dns, uri) {
                 (Some(name), None) | (None, Some(name)) if !name.is_empty() => {
-                    grants.certificates.push(CertificateGrant { name: name.to_ascii_lowercase(), role });
+                    credentials.certificates.push(CertificateGrant { name: name.to_ascii_lowercase(), role });
                 }
                 _ => return Err(wrong("it needs one of `dns` and `uri`")),
             }
         }
-        Ok(grants)
+        Ok(credentials)
     }
 
     fn add_token(&mut self, token: &str, role: Role) -> Result<(), String> {
@@ -239,20 +239,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_or_its_digest_grants_its_role_and_nothing_else_does() {
+    fn only_the_exact_token_grants_its_role() {
         let text = "tokens:\n- {name: a, role: write, token: one-of-some-length}\n\
             - {name: b, role: read, sha256: 2333c02a42fff984c3d1eb34b94d4a445e861a79493831ef6ffe695c4b31f6bf}\n";
-        let grants = Credentials::parse(text).unwrap();
-        assert_eq!(grants.of_token(&digest(b"one-of-some-length")), Some(Role::Write));
+        let credentials = Credentials::parse(text).unwrap();
+        assert_eq!(credentials.of_token(&digest(b"one-of-some-length")), Some(Role::Write));
         // printf %s second-token-of-some-length | sha256sum
-        assert_eq!(grants.of_token(&digest(b"second-token-of-some-length")), Some(Role::Read));
+        assert_eq!(credentials.of_token(&digest(b"second-token-of-some-length")), Some(Role::Read));
         for wrong in [&b""[..], b"one-of-some-lengt", b"one-of-some-length\n", b"One-of-some-length"] {
-            assert_eq!(grants.of_token(&digest(wrong)), None);
+            assert_eq!(credentials.of_token(&digest(wrong)), None);
         }
     }
 
     #[test]
-    fn a_token_has_one_role() {
+    fn same_token_with_two_roles_is_refused() {
         let entry = |name: &str, role: &str, proof: &str| format!("- {{name: {name}, role: {role}, {proof}}}\n");
         let token = "token: one-of-some-length";
         // printf %s one-of-some-length | sha256sum
@@ -262,9 +262,9 @@ mod tests {
             let cause = Credentials::parse(&(first.clone() + &entry("old", "write", proof))).err().unwrap();
             assert!(cause.starts_with("entry 2 of `tokens`: it has the token of entry 1"), "{cause}");
             assert!(!cause.contains("one-of-some-length") && !cause.contains("137357"), "{cause}");
-            let grants = Credentials::parse(&(first + &entry("old", "read", proof))).unwrap();
+            let credentials = Credentials::parse(&(first + &entry("old", "read", proof))).unwrap();
             assert_eq!(
-                grants.of_token(&digest(b"one-of-some-length")),
+                credentials.of_token(&digest(b"one-of-some-length")),
                 Some(Role::Read),
                 "the same token and role may appear twice"
             );
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_read_however_it_is_spelled() {
+    fn tokens_are_parsed_in_every_yaml_scalar_style() {
         for (spelled, token) in [
             ("one-of-some-length", "one-of-some-length"),
             ("'one-of-some-length'", "one-of-some-length"),
@@ -283,16 +283,16 @@ mod tests {
         ] {
             let other = "- {name: b, role: read, token: another-of-some-length}";
             let text = format!("tokens:\n{other}\n- name: a\n  token: {spelled}\n  role: write\n");
-            let grants = Credentials::parse(&text).unwrap();
-            assert_eq!(grants.of_token(&digest(token.as_bytes())), Some(Role::Write), "{text}");
-            assert_eq!(grants.of_token(&digest(b"another-of-some-length")), Some(Role::Read), "{text}");
+            let credentials = Credentials::parse(&text).unwrap();
+            assert_eq!(credentials.of_token(&digest(token.as_bytes())), Some(Role::Write), "{text}");
+            assert_eq!(credentials.of_token(&digest(b"another-of-some-length")), Some(Role::Read), "{text}");
         }
     }
 
     #[test]
     fn a_file_with_one_word_is_a_token() {
-        let grants = Credentials::parse("0123456789012345678901234567890\n").unwrap();
-        assert_eq!(grants.of_token(&digest(b"0123456789012345678901234567890")), Some(Role::Write));
+        let credentials = Credentials::parse("0123456789012345678901234567890\n").unwrap();
+        assert_eq!(credentials.of_token(&digest(b"0123456789012345678901234567890")), Some(Role::Write));
         assert_eq!(Credentials::parse("short").unwrap().short_tokens, 1);
         assert_eq!(Credentials::parse("*no-yaml-but-a-token").unwrap().counts(), (1, 0));
         for nothing in ["{}", "[]", "null", "~", "---", "\"\"", "''", "false", "\u{feff}"] {
@@ -303,20 +303,21 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_of_the_encoding_is_no_part_of_a_token() {
+    fn byte_order_mark_is_stripped_from_tokens() {
         let file = tempfile::NamedTempFile::new().unwrap();
         for text in ["one-of-some-length", "tokens:\r\n- {name: a, role: write, token: one-of-some-length}"] {
             std::fs::write(&file, format!("\u{feff}{text}\r\n")).unwrap();
-            let grants = Credentials::read(file.path()).unwrap();
-            assert_eq!(grants.of_token(&digest(b"one-of-some-length")), Some(Role::Write), "{text}");
+            let credentials = Credentials::read(file.path()).unwrap();
+            assert_eq!(credentials.of_token(&digest(b"one-of-some-length")), Some(Role::Write), "{text}");
         }
     }
 
     #[test]
-    fn names_of_certificates_are_compared_whole_and_the_highest_role_counts() {
+    fn certificate_gets_the_highest_role_of_its_exactly_matching_names() {
         let text = "certificates:\n- {name: a, role: read, dns: A.example}\n- {name: b, role: write, uri: 'x:/b'}\n";
-        let grants = Credentials::parse(text).unwrap();
-        let of = |names: &[&str]| grants.of_certificate(&names.iter().map(ToString::to_string).collect::<Vec<_>>());
+        let credentials = Credentials::parse(text).unwrap();
+        let of =
+            |names: &[&str]| credentials.of_certificate(&names.iter().map(ToString::to_string).collect::<Vec<_>>());
         assert_eq!(of(&["a.example"]), Some(Role::Read));
         assert_eq!(of(&["a.example", "x:/b"]), Some(Role::Write));
         assert_eq!((of(&[]), of(&["b.a.example"]), of(&["*.example"])), (None, None, None));
@@ -324,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_with_its_place_and_without_a_secret() {
+    fn errors_give_the_position_and_quote_no_secret() {
         for (text, expected) in [
             ("", "the file is empty"),
             ("tokens:\n- name: a\n  role: admin-canary\n  token: canary\n", "line 3 column 9"),

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use clap::Args;
 use kvs_engine::{KvStore, KvsEngine as _, Options};
 
-use super::folder::{Folder, not_free, only_kvs};
-use super::result::{Verdict, print_json, printing};
+use super::folder::{Folder, open_error, require_kvs};
+use super::result::{Verdict, print_error, print_json};
 use crate::data_folder::identity::IDENTITY_NAME;
 use crate::error::ServerError;
 
@@ -34,9 +34,9 @@ pub struct Backup {
 
 impl Backup {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        let folder = only_kvs(self.folder.choose_store()?, "backup")?;
+        let folder = require_kvs(self.folder.choose_store()?, "backup")?;
         let opened = KvStore::open_to_read(&folder, Options::default());
-        let store = opened.map_err(|error| not_free(error, Some("backup")))?;
+        let store = opened.map_err(|error| open_error(error, Some("backup")))?;
         let make = if self.link { KvStore::backup_linked } else { KvStore::backup };
         let backup = make(&store, &self.to, &[IDENTITY_NAME])?;
         store.close()?;
@@ -49,7 +49,7 @@ impl Backup {
                 "backed up to {}: {records} records up to sequence {last_sequence}, {files} files of {bytes} bytes, {linked_files} of them linked",
                 self.to.display()
             )
-            .map_err(printing)?;
+            .map_err(print_error)?;
         }
         Ok(Verdict::Sound)
     }

@@ -6,8 +6,8 @@ use clap::Args;
 use kvs_engine::{KvsEngine, Outcome};
 use kvs_protocol::BatchInput;
 
-use super::folder::{Folder, Show};
-use super::result::{Verdict, printing};
+use super::folder::{Folder, StoreCommand};
+use super::result::{Verdict, print_error};
 use crate::error::ServerError;
 use crate::handler::operations::batch;
 
@@ -42,17 +42,17 @@ fn read(input: impl BufRead) -> Result<BatchInput, ServerError> {
 
 struct Apply(BatchInput);
 
-impl Show for Apply {
-    const COMMAND_OF_CLIENT: Option<&'static str> = Some("batch");
+impl StoreCommand for Apply {
+    const CLIENT_COMMAND: Option<&'static str> = Some("batch");
     const WRITES: bool = true;
 
-    fn show(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+    fn run_on(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let changes = self.0.changes().len();
         if engine.execute(batch(self.0.into_changes()))? == Outcome::Stored(false) {
             let message = "a condition does not hold; nothing was changed";
             return Err(ServerError::Configuration(message.to_owned()));
         }
-        writeln!(out, "durable: {changes} changes").map_err(printing)?;
+        writeln!(out, "durable: {changes} changes").map_err(print_error)?;
         Ok(Verdict::Sound)
     }
 }

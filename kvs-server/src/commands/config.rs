@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 
-use super::result::{Verdict, printing};
+use super::result::{Verdict, print_error};
 use crate::access::Credentials;
 use crate::error::ServerError;
 use crate::settings::Settings;
 use crate::settings::arguments::Arguments;
 use crate::settings::config::ConfigFile;
 use crate::settings::fields::{FIELDS, flat};
-use crate::settings::files::SaidOnce;
+use crate::settings::files::PipeCache;
 use crate::tls;
 
 /// `kvs-server config`.
@@ -47,7 +47,7 @@ impl Config {
         match self.what {
             What::Check { file } => {
                 check(&file)?;
-                writeln!(out, "{}: the configuration is valid", file.display()).map_err(printing)?;
+                writeln!(out, "{}: the configuration is valid", file.display()).map_err(print_error)?;
             }
             What::Print { arguments } => print(&arguments, out)?,
         }
@@ -57,8 +57,8 @@ impl Config {
 
 /// Checks a configuration file and the files that it names, as the server does at its start.
 fn check(path: &Path) -> Result<(), ServerError> {
-    let file = ConfigFile::read(path, &SaidOnce::default())?;
-    let settings = Settings::from_config(file.config.clone()).map_err(|error| file.blame(error))?;
+    let file = ConfigFile::read(path, &PipeCache::default())?;
+    let settings = Settings::from_config(file.config.clone()).map_err(|error| file.with_file_name(error))?;
     if let Some(files) = &settings.tls {
         tls::load_files(files)?;
     }
@@ -78,7 +78,7 @@ fn print(arguments: &Arguments, out: &mut dyn Write) -> Result<(), ServerError> 
         let indent = if its_group.is_empty() { "" } else { "  " };
         let is_new_group = std::mem::replace(&mut group, its_group) != its_group && !its_group.is_empty();
         if is_new_group {
-            writeln!(out, "{its_group}:").map_err(printing)?;
+            writeln!(out, "{its_group}:").map_err(print_error)?;
         }
         let file = arguments.file().filter(|_| in_file.contains_key(field.path));
         let source = arguments.source(field).or_else(|| file.map(|path| format!("file {}", path.display())));
@@ -86,7 +86,7 @@ fn print(arguments: &Arguments, out: &mut dyn Write) -> Result<(), ServerError> 
             Some(value) => format!("{indent}{name}: {value}  # {}", source.as_deref().unwrap_or("default")),
             None => format!("{indent}# {name}: {}", field.usual),
         };
-        writeln!(out, "{line}").map_err(printing)?;
+        writeln!(out, "{line}").map_err(print_error)?;
     }
     Ok(())
 }

@@ -27,7 +27,7 @@ pub(crate) struct Folder {
 }
 
 /// The path of a data directory, which must belong to the engine `kvs`.
-pub(super) fn only_kvs(folder: DataFolder, verb: &str) -> Result<PathBuf, ServerError> {
+pub(super) fn require_kvs(folder: DataFolder, verb: &str) -> Result<PathBuf, ServerError> {
     match folder.engine {
         EngineName::Kvs => Ok(folder.path),
         EngineName::Sled => Err(ServerError::Configuration(format!(
@@ -40,7 +40,7 @@ pub(super) fn only_kvs(folder: DataFolder, verb: &str) -> Result<PathBuf, Server
 impl Folder {
     /// The data directory and its engine, selected as by the server. The directory must exist.
     pub(crate) fn choose(self) -> Result<DataFolder, ServerError> {
-        let folder = self.chosen()?;
+        let folder = self.choose_or_new()?;
         if folder.path.is_dir() {
             return Ok(folder);
         }
@@ -59,13 +59,13 @@ impl Folder {
     }
 
     /// Like [`choose`](Self::choose), but the directory may be missing.
-    pub(crate) fn chosen(self) -> Result<DataFolder, ServerError> {
+    pub(crate) fn choose_or_new(self) -> Result<DataFolder, ServerError> {
         let config = ServerConfig { data_dir: self.data_dir, engine: self.engine, ..ServerConfig::default() };
         DataFolder::choose(&Settings::from_config(config)?)
     }
 
     /// Opens the store for a command.
-    pub(crate) fn open<S: Show>(self, show: S, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+    pub(crate) fn open<S: StoreCommand>(self, command: S, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let folder = self.choose_store()?;
         if S::WRITES && folder.is_backup() {
             let cause = format!(
@@ -80,13 +80,17 @@ impl Folder {
         match folder.engine {
             EngineName::Kvs => {
                 let open = if S::WRITES { KvStore::open_with } else { KvStore::open_to_read };
-                let failed = if S::WRITES { not_writable } else { not_free };
-                shown(show, out, open(&folder.path, options).map_err(|error| failed(error, S::COMMAND_OF_CLIENT))?)
+                let failed = if S::WRITES { open_to_write_error } else { open_error };
+                run_and_close(
+                    command,
+                    out,
+                    open(&folder.path, options).map_err(|error| failed(error, S::CLIENT_COMMAND))?,
+                )
             }
             #[cfg(feature = "sled")]
             EngineName::Sled => {
                 let opened = kvs_engine::SledEngine::open_with(&folder.path, options);
-                shown(show, out, opened.map_err(|error| not_free(error, S::COMMAND_OF_CLIENT))?)
+                run_and_close(command, out, opened.map_err(|error| open_error(error, S::CLIENT_COMMAND))?)
             }
             #[cfg(not(feature = "sled"))]
             EngineName::Sled => {
@@ -97,16 +101,16 @@ impl Folder {
     }
 }
 
-/// Like [`not_free`], for a command that writes to a store of the engine `kvs`.
-fn not_writable(error: kvs_engine::Error, command: Option<&'static str>) -> ServerError {
+/// Like [`open_error`], for a command that writes to a store of the engine `kvs`.
+fn open_to_write_error(error: kvs_engine::Error, command: Option<&'static str>) -> ServerError {
     let is_denied = matches!(&error, kvs_engine::Error::Io { source, .. }
         if matches!(source.kind(), ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem));
-    if is_denied { ServerError::NotWritable(error) } else { not_free(error, command) }
+    if is_denied { ServerError::NotWritable(error) } else { open_error(error, command) }
 }
 
 /// The reason why a command can't open a store. If a server has the store open, the error suggests the equivalent
 /// command of `kvs-client`.
-pub(super) fn not_free(error: kvs_engine::Error, command: Option<&'static str>) -> ServerError {
+pub(super) fn open_error(error: kvs_engine::Error, command: Option<&'static str>) -> ServerError {
     match (error, command) {
         (source @ kvs_engine::Error::Locked { .. }, Some(command)) => ServerError::BesideServer { source, command },
         (error, _) => error.into(),
@@ -114,19 +118,23 @@ pub(super) fn not_free(error: kvs_engine::Error, command: Option<&'static str>) 
 }
 
 /// The part of a command that works on an open store of any engine.
-pub(crate) trait Show {
+pub(crate) trait StoreCommand {
     /// The equivalent command of `kvs-client` for a store that a server has open, if one exists.
-    const COMMAND_OF_CLIENT: Option<&'static str> = None;
+    const CLIENT_COMMAND: Option<&'static str> = None;
 
     /// Whether the command writes. Other commands never create, change or remove a file of the engine `kvs`.
     const WRITES: bool = false;
 
     /// Runs the command.
-    fn show(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError>;
+    fn run_on(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError>;
 }
 
-fn shown(show: impl Show, out: &mut dyn Write, engine: impl KvsEngine) -> Result<Verdict, ServerError> {
-    let verdict = show.show(&engine, out)?;
+fn run_and_close(
+    command: impl StoreCommand,
+    out: &mut dyn Write,
+    engine: impl KvsEngine,
+) -> Result<Verdict, ServerError> {
+    let verdict = command.run_on(&engine, out)?;
     engine.close()?;
     Ok(verdict)
 }
@@ -136,9 +144,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_can_not_write_a_store_is_told_what_only_reads() {
-        let error =
-            |kind: ErrorKind| not_writable(kvs_engine::Error::io("opening data/00000001.log", kind.into()), None);
+    fn permission_error_suggests_read_only_commands() {
+        let error = |kind: ErrorKind| {
+            open_to_write_error(kvs_engine::Error::io("opening data/00000001.log", kind.into()), None)
+        };
         for kind in [ErrorKind::PermissionDenied, ErrorKind::ReadOnlyFilesystem] {
             let refused = error(kind);
             let text = refused.to_string();

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::result::{Verdict, printing};
+use super::result::{Verdict, print_error};
 use crate::error::ServerError;
 
 /// See [`Verb::Recover`](super::Verb::Recover).
@@ -26,7 +26,7 @@ impl Recover {
             _ => ServerError::io(format!("cannot write into {place}"), error),
         })?;
         writeln!(out, "restart the server of {place}: it leaves its group, and begins a new one with its data")
-            .map_err(printing)?;
+            .map_err(print_error)?;
         Ok(Verdict::Sound)
     }
 }

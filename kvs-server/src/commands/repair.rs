@@ -7,8 +7,8 @@ use clap::Args;
 use kvs_engine::repair::{Loss, Plan, Repaired, Then};
 use kvs_protocol::termination::TERMINATION_MESSAGE_LIMIT_BYTES;
 
-use super::folder::{Folder, only_kvs};
-use super::result::{Verdict, print_json, printing};
+use super::folder::{Folder, require_kvs};
+use super::result::{Verdict, print_error, print_json};
 use crate::data_folder::replaced::replace;
 use crate::error::ServerError;
 
@@ -84,7 +84,7 @@ impl Repair {
     }
 
     fn repair(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        let folder = only_kvs(self.folder.choose()?, "repair")?;
+        let folder = require_kvs(self.folder.choose()?, "repair")?;
         let plan = kvs_engine::repair::plan(&folder)?;
         let repaired = match &self.to {
             Some(to) => Some(plan.save_into(to)?),
@@ -98,7 +98,7 @@ impl Repair {
         if self.json {
             print_json(out, &answer)?;
         } else {
-            print(out, &plan, to, repaired).map_err(printing)?;
+            print(out, &plan, to, repaired).map_err(print_error)?;
         }
         if let Some(path) = &self.termination_log
             && let Err(error) = std::fs::write(path, answer.within(TERMINATION_MESSAGE_LIMIT_BYTES))
@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_report_leaves_losses_out_and_says_how_many() {
+    fn long_report_is_truncated_and_counts_omitted_losses() {
         let finding = Finding {
             kind: FindingKind::DamagedRecord,
             file: "data/00000001.log".into(),

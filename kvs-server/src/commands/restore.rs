@@ -7,9 +7,9 @@ use clap::Args;
 use kvs_protocol::backup_record::is_sha256;
 use serde_json::json;
 
-use super::folder::{Folder, only_kvs};
-use super::result::{Verdict, print_json, printing};
-use crate::data_folder::restored::{Order, Restored};
+use super::folder::{Folder, require_kvs};
+use super::result::{Verdict, print_error, print_json};
+use crate::data_folder::restored::{RestoreRequest, Restored};
 use crate::error::ServerError;
 
 /// See [`Verb::Restore`](super::Verb::Restore).
@@ -52,10 +52,10 @@ impl Restore {
 
     fn restore(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let Self { folder, from, sha256, store, termination_log: _, json } = self;
-        let folder = only_kvs(folder.chosen()?, "restore")?;
-        let order = Order { from: &from, to: &folder, sha256: sha256.as_deref(), store: store.as_deref() };
+        let folder = require_kvs(folder.choose_or_new()?, "restore")?;
+        let order = RestoreRequest { from: &from, to: &folder, sha256: sha256.as_deref(), store: store.as_deref() };
         let name = folder.display();
-        match order.carry_out()? {
+        match order.run()? {
             Restored::Now(restored) if json => print_json(out, &restored)?,
             Restored::Before if json => print_json(out, &json!({"restoredBefore": true}))?,
             Restored::Now(restored) => {
@@ -64,14 +64,14 @@ impl Restore {
                     out,
                     "restored into {name}: {records} records up to sequence {last_sequence}, {files} files of {bytes} bytes, every one checked"
                 )
-                .map_err(printing)?;
+                .map_err(print_error)?;
             }
             Restored::Before => {
                 writeln!(
                     out,
                     "nothing was done: {name} was already restored from this backup, and has the writes since then; to get the data of the backup, restore it into another directory"
                 )
-                .map_err(printing)?;
+                .map_err(print_error)?;
             }
         }
         Ok(Verdict::Sound)

@@ -14,12 +14,12 @@ pub enum Verdict {
 }
 
 /// The error if standard output can't be written.
-pub(crate) fn printing(source: std::io::Error) -> ServerError {
+pub(crate) fn print_error(source: std::io::Error) -> ServerError {
     ServerError::io("cannot print the result", source)
 }
 
 /// Prints a value as one line of JSON.
 pub(crate) fn print_json(out: &mut dyn Write, value: &impl serde::Serialize) -> Result<(), ServerError> {
     let line = serde_json::to_string(value).expect("numbers and text always have a JSON form");
-    writeln!(out, "{line}").map_err(printing)
+    writeln!(out, "{line}").map_err(print_error)
 }

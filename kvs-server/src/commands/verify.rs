@@ -7,8 +7,8 @@ use kvs_engine::KvsEngine;
 use kvs_engine::verify::Report;
 use kvs_protocol::names::EngineName;
 
-use super::folder::{Folder, Show};
-use super::result::{Verdict, print_json, printing};
+use super::folder::{Folder, StoreCommand};
+use super::result::{Verdict, print_error, print_json};
 use crate::error::ServerError;
 
 /// See [`Verb::Verify`](super::Verb::Verify).
@@ -38,7 +38,7 @@ impl Verify {
             }
             print_json(out, &Verified { sound: report.is_sound(), report: &report })?;
         } else {
-            print_report(out, &report).map_err(printing)?;
+            print_report(out, &report).map_err(print_error)?;
         }
         Ok(if report.is_sound() { Verdict::Sound } else { Verdict::Damaged })
     }
@@ -62,15 +62,15 @@ fn print_report(out: &mut dyn Write, report: &Report) -> std::io::Result<()> {
 /// Reads all entries, because sled has no verification.
 struct ReadAll;
 
-impl Show for ReadAll {
-    fn show(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+impl StoreCommand for ReadAll {
+    fn run_on(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let mut entries = 0_u64;
         for entry in engine.entries("") {
             entry?;
             entries += 1;
         }
         let caution = "sled can't tell an incomplete last write from earlier damage, so entries may be missing";
-        writeln!(out, "readable: {entries} entries; {caution}").map_err(printing)?;
+        writeln!(out, "readable: {entries} entries; {caution}").map_err(print_error)?;
         Ok(Verdict::Sound)
     }
 }

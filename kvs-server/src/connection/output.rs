@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_answer_that_was_taken_leaves_no_memory_behind() {
+    fn memory_of_a_large_response_is_freed_after_it_is_read() {
         let mut output = Output::default();
         output.tail().extend_from_slice(&[0; 1_000_000]);
         output.consume(999_900, Instant::now());
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn trickling_does_not_stop_the_clock_and_taking_all_of_it_does() {
+    fn write_deadline_restarts_only_after_the_whole_backlog_is_read() {
         let began = Instant::now();
         let at = |seconds| began + Duration::from_secs(seconds);
         let mut output = Output::default();

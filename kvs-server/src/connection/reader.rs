@@ -74,7 +74,7 @@ impl RequestReader {
     fn next_line(&mut self, is_authenticated: bool) -> Option<Received> {
         // Checked before the end of the line arrives, which may never happen. So the response does not depend on how
         // the bytes are split into packets.
-        if is_no_object(self.frames.pending()) {
+        if is_not_an_object(self.frames.pending()) {
             let message = "the line is no JSON object: it does not begin with `{`; the connection is closed";
             return Some(self.unreadable(ErrorCode::Malformed, message.to_owned()));
         }
@@ -220,7 +220,7 @@ impl RequestReader {
 }
 
 /// Whether a line, complete or not, begins with something other than an object. Returns `false` for a blank line.
-fn is_no_object(line: &[u8]) -> bool {
+fn is_not_an_object(line: &[u8]) -> bool {
     let mut beginning = line.iter().take(LEADING_SPACE_BYTES);
     beginning.find(|byte| !matches!(byte, b' ' | b'\t' | b'\r')).is_some_and(|byte| !matches!(byte, b'{' | b'\n'))
 }

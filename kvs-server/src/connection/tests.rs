@@ -1,10 +1,10 @@
 //! Tests of a connection without a socket: its stream is in memory, and its engine counts operations.
 
-mod figures;
+mod deadlines;
+mod memory;
+mod metrics;
 mod order;
-mod room;
 mod turns;
-mod waits;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -34,38 +34,38 @@ const BACKUP_BYTES: usize = 16 * BACKUP_PART_BYTES;
 
 /// An engine that counts the gets and scans that are submitted to it.
 #[derive(Clone, Default)]
-struct CountsReads {
+struct CountingEngine {
     memory: MemoryEngine,
     reads: Arc<AtomicU64>,
     scans: Arc<AtomicU64>,
     /// The duration of each call that shows values.
-    shows_for: Duration,
+    show_delay: Duration,
     /// The duration of each get and scan.
-    reads_for: Duration,
+    read_delay: Duration,
     /// How long a set waits for its response, and a backup for its beginning. Other requests are not delayed.
-    syncs_for: Duration,
+    sync_delay: Duration,
     /// The duration of each commit of the enqueued writes, which completes them. With zero, writes are completed at
     /// once and not enqueued.
-    kicks_for: Duration,
+    commit_delay: Duration,
     /// Writes that are enqueued and not committed.
-    gathered: Arc<Mutex<Vec<(Operation, Completion)>>>,
+    enqueued: Arc<Mutex<Vec<(Operation, Completion)>>>,
 }
 
-impl KvsEngine for CountsReads {
+impl KvsEngine for CountingEngine {
     const NAME: &'static str = "counts-reads";
 
     fn submit(&self, operation: Operation, completion: Completion) {
         if matches!(operation, Operation::Get { .. }) {
             self.reads.fetch_add(1, Ordering::Relaxed);
-            std::thread::sleep(self.reads_for);
+            std::thread::sleep(self.read_delay);
         }
         if operation.keys().contains(&&b"lost"[..]) {
             return completion.complete(Err(Error::OutcomeUnknown));
         }
-        if matches!(operation, Operation::Set { .. }) && !self.syncs_for.is_zero() {
-            let (memory, syncs_for) = (self.memory.clone(), self.syncs_for);
+        if matches!(operation, Operation::Set { .. }) && !self.sync_delay.is_zero() {
+            let (memory, sync_delay) = (self.memory.clone(), self.sync_delay);
             std::thread::spawn(move || {
-                std::thread::sleep(syncs_for);
+                std::thread::sleep(sync_delay);
                 memory.submit(operation, completion);
             });
             return;
@@ -74,20 +74,20 @@ impl KvsEngine for CountsReads {
     }
 
     fn enqueue(&self, operation: Operation, completion: Completion) {
-        if self.kicks_for.is_zero() {
+        if self.commit_delay.is_zero() {
             return self.submit(operation, completion);
         }
-        self.gathered.lock().unwrap().push((operation, completion));
+        self.enqueued.lock().unwrap().push((operation, completion));
     }
 
     fn kick(&self) {
-        std::thread::sleep(self.kicks_for);
-        let gathered = std::mem::take(&mut *self.gathered.lock().unwrap());
-        gathered.into_iter().for_each(|(operation, completion)| self.submit(operation, completion));
+        std::thread::sleep(self.commit_delay);
+        let enqueued = std::mem::take(&mut *self.enqueued.lock().unwrap());
+        enqueued.into_iter().for_each(|(operation, completion)| self.submit(operation, completion));
     }
 
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
-        std::thread::sleep(self.shows_for);
+        std::thread::sleep(self.show_delay);
         self.memory.show_values(keys, show);
     }
 
@@ -97,12 +97,12 @@ impl KvsEngine for CountsReads {
 
     fn scan(&self, scan: &Scan) -> kvs_engine::Result<Page> {
         self.scans.fetch_add(1, Ordering::Relaxed);
-        std::thread::sleep(self.reads_for);
+        std::thread::sleep(self.read_delay);
         self.memory.scan(scan)
     }
 
     fn backup_into(&self, target: &dyn Storage, _also: &[&str]) -> kvs_engine::Result<Backup> {
-        std::thread::sleep(self.syncs_for);
+        std::thread::sleep(self.sync_delay);
         let bytes = vec![b'v'; BACKUP_BYTES];
         let written = target.create("00000001.log").and_then(|file| file.write_at(&bytes, 0));
         written.map(|_| Backup::default()).map_err(|error| Error::io("writing a backup", error))
@@ -128,16 +128,16 @@ impl KvsEngine for CountsReads {
 /// The shared state of all connections of a server, and its access rules.
 type Server = (Arc<Shared>, Arc<Access>);
 
-pub(crate) fn server_with(limits: Limits, grants: Option<Credentials>) -> Server {
-    server_of(MemoryEngine::new(), limits, grants)
+pub(crate) fn server_with(limits: Limits, credentials: Option<Credentials>) -> Server {
+    server_of(MemoryEngine::new(), limits, credentials)
 }
 
-fn server_of(engine: impl KvsEngine, limits: Limits, grants: Option<Credentials>) -> Server {
+fn server_of(engine: impl KvsEngine, limits: Limits, credentials: Option<Credentials>) -> Server {
     let labels = Labels { engine: EngineName::Kvs, pool: PoolStrategy::Inline, sync: SyncMode::Always };
     let metrics = Arc::new(Metrics::new(labels, 1));
-    let about = ServerInfo::new(labels, Instant::now(), Arc::clone(&metrics), 1, None);
-    let access = Access::new(grants, Arc::clone(&metrics), tokio::runtime::Handle::current());
-    let handler = Handler::new(Arc::new(engine), about, false).unwrap();
+    let server_info = ServerInfo::new(labels, Instant::now(), Arc::clone(&metrics), 1, None);
+    let access = Access::new(credentials, Arc::clone(&metrics), tokio::runtime::Handle::current());
+    let handler = Handler::new(Arc::new(engine), server_info, false).unwrap();
     let pool = ChosenPool::open(PoolStrategy::Inline, PoolOptions::new(1)).unwrap();
     let shared = Shared::new(handler, pool, limits, metrics, Arc::default());
     (shared, access)

@@ -148,7 +148,7 @@ mod tests {
     use crate::error::EXIT_DAMAGED;
 
     #[test]
-    fn ids_stay_and_the_store_is_added_once() {
+    fn ids_never_change_and_the_store_name_is_set_once() {
         let folder = tempfile::tempdir().unwrap();
         assert_eq!(Identity::read(folder.path()).unwrap(), None);
         let first = Identity::establish(folder.path(), EngineName::Kvs, None).unwrap();
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_file_is_no_new_folder() {
+    fn damaged_identity_file_is_an_error() {
         let folder = tempfile::tempdir().unwrap();
         for text in [&b""[..], b"{}", b"\xff\0", br#"{"version":1,"engine":"kvs","storeId":"a"}"#] {
             fs::write(folder.path().join(IDENTITY_NAME), text).unwrap();
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_a_later_version_is_not_damaged() {
+    fn newer_version_is_not_reported_as_damage() {
         let folder = tempfile::tempdir().unwrap();
         for fields in [r#""members":[]"#, r#""engine":"kvs","storeId":"a","nodeId":"b""#] {
             fs::write(folder.path().join(IDENTITY_NAME), format!("{{\"version\":2,{fields}}}")).unwrap();

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_makes_no_sense_counts_as_none() {
+    fn invalid_or_oversized_file_is_ignored() {
         let folder = tempfile::tempdir().unwrap();
         assert_eq!(LastFailure::read(folder.path()), None);
         fs::write(folder.path().join(NAME), "{\"atS\":").unwrap();

@@ -20,7 +20,7 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use super::identity::IDENTITY_NAME;
 use super::restored::{NOTE_NAME, sync_parent, with_suffix};
-use super::small_file::{self, if_there};
+use super::small_file::{self, if_exists};
 use crate::error::ServerError;
 
 /// Replaces a directory by the data that a plan saves from it. Returns `None` if nothing is damaged.
@@ -49,7 +49,7 @@ pub(crate) fn replace(folder: &Path, plan: &Plan) -> Result<Option<Repaired>, Se
         );
         return Err(ServerError::Configuration(cause));
     }
-    if_there(fs::remove_dir_all(&scratch)).map_err(failed)?;
+    if_exists(fs::remove_dir_all(&scratch)).map_err(failed)?;
     // The parent directory may belong to another user.
     let permissions = fs::metadata(folder).map_err(failed)?.permissions();
     create_directory(&scratch, folder).and_then(|made| made.set_permissions(permissions)).map_err(failed)?;
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_root_of_a_volume_is_known_as_such() {
+    fn mount_points_are_detected() {
         let folder = tempfile::tempdir().unwrap();
         let within = folder.path().join("folder");
         fs::create_dir(&within).unwrap();

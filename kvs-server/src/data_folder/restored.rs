@@ -34,7 +34,7 @@ use serde::{Deserialize, Serialize};
 
 use super::BACKUP_LIST_NAME;
 use super::identity::{IDENTITY_NAME, Identity};
-use super::small_file::{self, failed, if_there};
+use super::small_file::{self, failed, if_exists};
 use crate::error::ServerError;
 
 /// The note in the data directory.
@@ -50,7 +50,7 @@ const LOCK_NAME: &str = "LOCK";
 /// A directory that some file systems create at their root.
 const LOST_AND_FOUND_NAME: &str = "lost+found";
 /// The subdirectory for a restore into an existing data directory.
-const WITHIN_NAME: &str = ".restoring";
+const SCRATCH_NAME: &str = ".restoring";
 /// The files that are moved last, in this order.
 const LAST_NAMES: [&str; 2] = ["MANIFEST", NOTE_NAME];
 
@@ -64,7 +64,7 @@ struct Note {
 }
 
 /// The source and target of a restore.
-pub(crate) struct Order<'a> {
+pub(crate) struct RestoreRequest<'a> {
     /// The directory of the backup.
     pub(crate) from: &'a Path,
     /// The data directory.
@@ -83,13 +83,13 @@ pub(crate) enum Restored {
     Before,
 }
 
-impl Order<'_> {
+impl RestoreRequest<'_> {
     /// Restores the backup.
     ///
     /// # Errors
     /// [`ServerError::DamagedBackup`] and [`ServerError::Engine`] if the backup is damaged or missing,
     /// [`ServerError::NotEmpty`] if the data directory contains something else, [`ServerError::Io`].
-    pub(crate) fn carry_out(&self) -> Result<Restored, ServerError> {
+    pub(crate) fn run(&self) -> Result<Restored, ServerError> {
         // With the checksum, an earlier restore is recognized without reading the backup.
         let id = match self.sha256 {
             Some(sha256) => sha256.to_owned(),
@@ -100,28 +100,28 @@ impl Order<'_> {
         if note(self.to)?.is_some_and(|note| note.backup == id) {
             return Ok(Restored::Before);
         }
-        let is_there = self.to.is_dir();
-        let beside = with_suffix(self.to, ".restoring");
-        let scratch = if is_there { self.to.join(WITHIN_NAME) } else { beside.clone() };
+        let target_exists = self.to.is_dir();
+        let sibling = with_suffix(self.to, ".restoring");
+        let scratch = if target_exists { self.to.join(SCRATCH_NAME) } else { sibling.clone() };
         // An incomplete note does not count: no file was moved yet.
-        let is_of_this = |note: Option<Note>| note.is_some_and(|note| note.backup == id);
+        let is_of_this_backup = |note: Option<Note>| note.is_some_and(|note| note.backup == id);
         // `rm DATA/*` leaves the hidden directory behind. Without a manifest, it would become an empty store.
         let has_manifest = || [self.to, scratch.as_path()].iter().any(|folder| folder.join(LAST_NAMES[0]).exists());
-        if is_there && note(&scratch).is_ok_and(is_of_this) && has_manifest() {
+        if target_exists && note(&scratch).is_ok_and(is_of_this_backup) && has_manifest() {
             // The last run was interrupted while it moved files.
-            let _lock = hold(self.to)?;
+            let _lock = lock_folder(self.to)?;
             self.move_out(&scratch)?;
             return Ok(Restored::Before);
         }
         self.check_target()?;
-        self.check_sums()?;
+        self.verify_checksums()?;
         // Prevents a server from creating an empty store there meanwhile.
-        let _lock = if is_there { Some(hold(self.to)?) } else { None };
+        let _lock = if target_exists { Some(lock_folder(self.to)?) } else { None };
         clear(&scratch)?;
-        if is_there {
+        if target_exists {
             // An earlier run may have been interrupted before the directory existed. Best effort: its files may be as
             // large as the backup.
-            let _ = clear(&beside);
+            let _ = clear(&sibling);
             // The files get the owner of this directory, even if the command runs as root.
             create_directory(&scratch, self.to).map_err(failed("cannot make", &scratch))?;
         }
@@ -129,7 +129,7 @@ impl Order<'_> {
             // Best effort: the remaining files have another name, and the next run replaces them.
             let _ = clear(&scratch);
         })?;
-        if is_there {
+        if target_exists {
             self.move_out(&scratch)?;
         } else {
             let rename = fs::rename(&scratch, self.to).and_then(|()| sync_parent(self.to));
@@ -144,7 +144,7 @@ impl Order<'_> {
         let failed = failed("cannot write into", scratch);
         if let Some(store) = self.store {
             // Another store than the one that was backed up has other members, which need new ids.
-            if_there(fs::remove_file(scratch.join(IDENTITY_NAME))).map_err(&failed)?;
+            if_exists(fs::remove_file(scratch.join(IDENTITY_NAME))).map_err(&failed)?;
             Identity::establish(scratch, EngineName::Kvs, Some(store))?;
         }
         write_note(scratch, &Note { version: VERSION, backup: id }).map_err(failed)?;
@@ -162,7 +162,7 @@ impl Order<'_> {
     /// Identifies a backup by the checksum of its list of files.
     fn id_of_list(&self) -> Result<String, ServerError> {
         let list = self.from.join(BACKUP_LIST_NAME);
-        if_there(sum_of(&list)).map_err(failed("cannot read", &list))?.ok_or_else(|| {
+        if_exists(sha256_of(&list)).map_err(failed("cannot read", &list))?.ok_or_else(|| {
             let reason = "holds no backup of this engine (no file BACKUP); use the directory that `backup` created";
             kvs_engine::Error::WrongFolder { folder: self.from.to_owned(), reason: reason.to_owned() }.into()
         })
@@ -172,9 +172,9 @@ impl Order<'_> {
     /// an interrupted restore.
     fn check_target(&self) -> Result<(), ServerError> {
         let failed = failed("cannot list", self.to);
-        for entry in if_there(fs::read_dir(self.to)).map_err(&failed)?.into_iter().flatten() {
+        for entry in if_exists(fs::read_dir(self.to)).map_err(&failed)?.into_iter().flatten() {
             let name = entry.map_err(&failed)?.file_name();
-            if ![LOCK_NAME, LOST_AND_FOUND_NAME, WITHIN_NAME].iter().any(|known| name == *known) {
+            if ![LOCK_NAME, LOST_AND_FOUND_NAME, SCRATCH_NAME].iter().any(|known| name == *known) {
                 let found = name.to_string_lossy().into_owned();
                 return Err(ServerError::NotEmpty { folder: self.to.to_owned(), found });
             }
@@ -183,7 +183,7 @@ impl Order<'_> {
     }
 
     /// Compares the backup with its checksums, if they exist or are required.
-    fn check_sums(&self) -> Result<(), ServerError> {
+    fn verify_checksums(&self) -> Result<(), ServerError> {
         let path = with_suffix(self.from, CHECKSUMS_SUFFIX);
         let damaged = |file: PathBuf, reason: String| Err(ServerError::DamagedBackup { file, reason });
         let text = match small_file::read(&path, MAX_CHECKSUMS_BYTES).map_err(failed("cannot read", &path))? {
@@ -205,7 +205,7 @@ impl Order<'_> {
         };
         for (name, wanted) in &sums.0 {
             let file = self.from.join(name);
-            match if_there(sum_of(&file)).map_err(failed("cannot read", &file))? {
+            match if_exists(sha256_of(&file)).map_err(failed("cannot read", &file))? {
                 Some(found) if found == *wanted => {}
                 Some(found) => {
                     return damaged(file, format!("it has SHA-256 {found}, the backup was made with {wanted}"));
@@ -219,7 +219,7 @@ impl Order<'_> {
     /// Moves the complete files up into the data directory, durably.
     fn move_out(&self, scratch: &Path) -> Result<(), ServerError> {
         let failed = failed("cannot fill", self.to);
-        if_there(fs::remove_file(scratch.join(LOCK_NAME))).map_err(&failed)?;
+        if_exists(fs::remove_file(scratch.join(LOCK_NAME))).map_err(&failed)?;
         let entries = fs::read_dir(scratch).map_err(&failed)?;
         let mut names: Vec<_> =
             entries.map(|entry| entry.map(|entry| entry.file_name())).collect::<io::Result<_>>().map_err(&failed)?;
@@ -242,7 +242,7 @@ impl Order<'_> {
 }
 
 /// Locks a directory that is being filled, so that no server opens it.
-fn hold(folder: &Path) -> Result<Box<dyn Send + Sync>, ServerError> {
+fn lock_folder(folder: &Path) -> Result<Box<dyn Send + Sync>, ServerError> {
     let lock = RealStorage::existing(folder).and_then(|storage| storage.lock());
     let lock = lock.map_err(failed("cannot lock", folder))?;
     lock.ok_or_else(|| kvs_engine::Error::Locked { folder: folder.to_owned() }.into())
@@ -270,7 +270,7 @@ fn write_note(folder: &Path, note: &Note) -> io::Result<()> {
 /// Removes the remains of an interrupted restore, unless that restore is still running.
 fn clear(scratch: &Path) -> Result<(), ServerError> {
     let failed = failed("cannot clear", scratch);
-    let lock = if_there(small_file::open(&scratch.join(LOCK_NAME))).map_err(&failed)?;
+    let lock = if_exists(small_file::open(&scratch.join(LOCK_NAME))).map_err(&failed)?;
     match lock.as_ref().map(File::try_lock) {
         Some(Err(TryLockError::WouldBlock)) => {
             return Err(kvs_engine::Error::Locked { folder: scratch.to_owned() }.into());
@@ -279,12 +279,12 @@ fn clear(scratch: &Path) -> Result<(), ServerError> {
         None | Some(Ok(())) => {}
     }
     // The note first: if this removal is interrupted, the remaining files must not look complete.
-    if_there(fs::remove_file(scratch.join(NOTE_NAME))).map_err(&failed)?;
-    if_there(fs::remove_dir_all(scratch)).map_err(&failed).map(drop)
+    if_exists(fs::remove_file(scratch.join(NOTE_NAME))).map_err(&failed)?;
+    if_exists(fs::remove_dir_all(scratch)).map_err(&failed).map(drop)
 }
 
 /// The SHA-256 of a file.
-fn sum_of(path: &Path) -> io::Result<String> {
+fn sha256_of(path: &Path) -> io::Result<String> {
     let mut file = small_file::open(path)?;
     let (mut context, mut chunk) = (Context::new(&SHA256), vec![0; CHUNK_BYTES]);
     loop {

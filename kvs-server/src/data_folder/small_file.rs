@@ -16,14 +16,14 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
 
 /// The first `max_bytes` bytes of a file; `None` if there is no file.
 pub(super) fn read(path: &Path, max_bytes: u64) -> io::Result<Option<Vec<u8>>> {
-    let Some(file) = if_there(open(path))? else { return Ok(None) };
+    let Some(file) = if_exists(open(path))? else { return Ok(None) };
     let mut bytes = Vec::new();
     file.take(max_bytes).read_to_end(&mut bytes)?;
     Ok(Some(bytes))
 }
 
 /// Returns `None` instead of the error for a missing file.
-pub(super) fn if_there<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+pub(super) fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         result => result.map(Some),

@@ -10,7 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 /// The time between two queries.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What happened to a missing file.
 pub(crate) const MISSING: &str =
@@ -18,42 +18,42 @@ pub(crate) const MISSING: &str =
 
 /// Size and free space of a file system, in bytes; zero if unknown.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Room {
+pub(crate) struct DiskSpace {
     pub(crate) capacity_bytes: u64,
     pub(crate) available_bytes: u64,
 }
 
 /// The result of one query.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Seen {
-    pub(crate) room: Room,
+pub(crate) struct VolumeState {
+    pub(crate) space: DiskSpace,
     /// Files that the next start needs and that another program removed, replaced or truncated. This can also be the
     /// data directory itself.
     pub(crate) missing: Vec<PathBuf>,
 }
 
 /// Queries the file system.
-type Look = Box<dyn FnMut() -> Seen + Send>;
+type Query = Box<dyn FnMut() -> VolumeState + Send>;
 
 /// The last result, and the function that gets a new one.
 pub(crate) struct Volume {
     /// Locked during a query, and so during I/O.
-    look: Mutex<Look>,
+    query: Mutex<Query>,
     /// Locked only to copy or replace the result.
-    seen: Mutex<Seen>,
+    state: Mutex<VolumeState>,
 }
 
 impl Volume {
     /// Queries the file system now, and then every second on a separate thread.
-    pub(crate) fn watch(look: impl FnMut() -> Seen + Send + 'static) -> Arc<Self> {
-        let volume = Arc::new(Self { look: Mutex::new(Box::new(look)), seen: Mutex::default() });
-        volume.look_again();
+    pub(crate) fn watch(query: impl FnMut() -> VolumeState + Send + 'static) -> Arc<Self> {
+        let volume = Arc::new(Self { query: Mutex::new(Box::new(query)), state: Mutex::default() });
+        volume.refresh();
         let watched = Arc::downgrade(&volume);
         let started = thread::Builder::new().name("kvs-volume".to_owned()).spawn(move || {
             loop {
-                thread::sleep(LOOK_EVERY);
+                thread::sleep(POLL_INTERVAL);
                 let Some(volume) = watched.upgrade() else { return };
-                volume.look_again();
+                volume.refresh();
             }
         });
         if let Err(error) = started {
@@ -63,15 +63,15 @@ impl Volume {
     }
 
     /// Queries the file system now. Blocks this thread until the file system responds.
-    pub(crate) fn look_again(&self) {
-        let mut look = self.look.lock().unwrap_or_else(PoisonError::into_inner);
-        let seen = look();
-        *self.lock() = seen;
+    pub(crate) fn refresh(&self) {
+        let mut query = self.query.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = query();
+        *self.lock() = state;
     }
 
     /// The free space according to the last query.
-    pub(crate) fn room(&self) -> Room {
-        self.lock().room
+    pub(crate) fn space(&self) -> DiskSpace {
+        self.lock().space
     }
 
     /// The files that were missing at the last query.
@@ -79,8 +79,8 @@ impl Volume {
         self.lock().missing.clone()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Seen> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, VolumeState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -91,12 +91,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_system_that_answers_nobody_holds_up_nobody() {
+    fn hanging_file_system_does_not_block_readers() {
         let (answer, answers) = channel();
         let (asked, questions) = channel();
-        let room = |available_bytes| Room { capacity_bytes: 9, available_bytes };
-        let seen = |available_bytes| Seen { room: room(available_bytes), missing: Vec::new() };
-        answer.send(seen(5)).unwrap();
+        let space = |available_bytes| DiskSpace { capacity_bytes: 9, available_bytes };
+        let state = |available_bytes| VolumeState { space: space(available_bytes), missing: Vec::new() };
+        answer.send(state(5)).unwrap();
         let volume = Volume::watch(move || {
             // The receiver may have been dropped.
             let _ = asked.send(());
@@ -104,9 +104,9 @@ mod tests {
         });
         questions.recv().unwrap();
         questions.recv().unwrap();
-        assert_eq!(volume.room(), room(5), "the second query has no result yet");
-        answer.send(seen(3)).unwrap();
+        assert_eq!(volume.space(), space(5), "the second query has no result yet");
+        answer.send(state(3)).unwrap();
         questions.recv().unwrap();
-        assert_eq!(volume.room(), room(3), "the third query begins after the second result is stored");
+        assert_eq!(volume.space(), space(3), "the third query begins after the second result is stored");
     }
 }

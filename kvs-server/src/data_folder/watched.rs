@@ -14,7 +14,7 @@ use kvs_protocol::names::EngineName;
 use rustix::fs::fstatvfs;
 
 use super::identity::{IDENTITY_NAME, Identity};
-use super::volume::{MISSING, Room, Seen};
+use super::volume::{DiskSpace, MISSING, VolumeState};
 use crate::error::EXIT_DAMAGED;
 use crate::store::Store;
 
@@ -29,7 +29,7 @@ pub(crate) struct WatchedFolder {
     store: Weak<dyn Store>,
     /// The command that saves the data of this server while it runs.
     command: String,
-    was_away: bool,
+    was_moved: bool,
     /// The files that were missing at the last check.
     missing: Vec<PathBuf>,
 }
@@ -49,29 +49,29 @@ impl WatchedFolder {
         };
         let opened = File::open(&path).ok();
         let command = format!("kvs-client {verb} --addr {addr}");
-        Self { path, opened, identity, store, command, was_away: false, missing: Vec::new() }
+        Self { path, opened, identity, store, command, was_moved: false, missing: Vec::new() }
     }
 
     /// Checks the directory once, and logs changes.
-    pub(crate) fn look(&mut self) -> Seen {
-        let Some(opened) = &self.opened else { return Seen::default() };
-        let room = fstatvfs(opened).map_or(Room::default(), |disk| Room {
+    pub(crate) fn query(&mut self) -> VolumeState {
+        let Some(opened) = &self.opened else { return VolumeState::default() };
+        let space = fstatvfs(opened).map_or(DiskSpace::default(), |disk| DiskSpace {
             capacity_bytes: disk.f_blocks * disk.f_frsize,
             available_bytes: disk.f_bavail * disk.f_frsize,
         });
-        self.was_away = is_away(&self.path, opened, self.was_away);
+        self.was_moved = is_moved(&self.path, opened, self.was_moved);
         // A store that is closed or has failed reports nothing, so the previous list is kept.
         if let Some(Ok(mut missing)) = self.store.upgrade().map(|store| store.missing_files()) {
-            let is_alone = missing.is_empty();
-            let is_missing = |identity: &Identity| !is_in_place(identity, &self.path, is_alone);
-            if !self.was_away && self.identity.as_ref().is_some_and(is_missing) {
+            let has_all_data = missing.is_empty();
+            let is_missing = |identity: &Identity| !is_in_place(identity, &self.path, has_all_data);
+            if !self.was_moved && self.identity.as_ref().is_some_and(is_missing) {
                 missing.push(self.path.join(IDENTITY_NAME));
             }
             self.log_change(&missing);
             self.missing = missing;
         }
-        let away = self.was_away.then(|| self.path.clone());
-        Seen { room, missing: away.into_iter().chain(self.missing.iter().cloned()).collect() }
+        let away = self.was_moved.then(|| self.path.clone());
+        VolumeState { space, missing: away.into_iter().chain(self.missing.iter().cloned()).collect() }
     }
 
     fn log_change(&self, missing: &[PathBuf]) {
@@ -91,9 +91,9 @@ impl WatchedFolder {
 
 /// Whether the next start would read this identity. If only this file is missing, it is written again: the next start
 /// would create a new identity although all data is there.
-fn is_in_place(identity: &Identity, folder: &Path, is_alone: bool) -> bool {
+fn is_in_place(identity: &Identity, folder: &Path, has_all_data: bool) -> bool {
     match Identity::read(folder) {
-        Ok(None) if is_alone => {
+        Ok(None) if has_all_data => {
             let written = identity.write(folder);
             if written.is_ok() {
                 let file = folder.join(IDENTITY_NAME);
@@ -108,22 +108,22 @@ fn is_in_place(identity: &Identity, folder: &Path, is_alone: bool) -> bool {
 }
 
 /// Whether the opened directory is no longer at its path. Logs when that changes.
-fn is_away(path: &Path, opened: &File, was_away: bool) -> bool {
+fn is_moved(path: &Path, opened: &File, was_moved: bool) -> bool {
     let number = |found: Metadata| (found.dev(), found.ino());
-    let is_away = match (opened.metadata().map(number), path.metadata().map(number)) {
+    let is_moved = match (opened.metadata().map(number), path.metadata().map(number)) {
         (Ok(opened), Ok(there)) => opened != there,
         (_, Err(error)) if error.kind() == ErrorKind::NotFound => true,
         // The file system reports another error, so the previous result is kept.
-        _ => was_away,
+        _ => was_moved,
     };
-    if is_away && !was_away {
+    if is_moved && !was_moved {
         tracing::error!(
             folder = %path.display(),
             "this data directory was moved, replaced or removed while the server uses it: move it back \
              before the next start, which would otherwise miss the current writes; if it was removed, export the data"
         );
-    } else if was_away && !is_away {
+    } else if was_moved && !is_moved {
         tracing::info!(folder = %path.display(), "this data directory is back at its path");
     }
-    is_away
+    is_moved
 }

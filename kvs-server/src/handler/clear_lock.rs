@@ -18,28 +18,28 @@ pub(crate) struct ClearLock {
 }
 
 /// The right to remove every key, which is released when this is dropped.
-pub(crate) struct Place<'a>(&'a ClearLock);
+pub(crate) struct ClearGuard<'a>(&'a ClearLock);
 
 impl ClearLock {
     /// Waits for the lock. Returns `None` if another request has been running for too long.
-    pub(crate) fn place(&self) -> Option<Place<'_>> {
+    pub(crate) fn acquire(&self) -> Option<ClearGuard<'_>> {
         let began = self.began.lock().unwrap_or_else(PoisonError::into_inner);
         let elapsed = began.map_or(Duration::ZERO, |began| began.elapsed());
         if elapsed > CLEARS_TOGETHER {
             return None;
         }
-        let patience = CLEAR_PATIENCE.saturating_sub(elapsed);
-        let waited = self.ended.wait_timeout_while(began, patience, |began| began.is_some());
+        let timeout = CLEAR_PATIENCE.saturating_sub(elapsed);
+        let waited = self.ended.wait_timeout_while(began, timeout, |began| began.is_some());
         let (mut began, _) = waited.unwrap_or_else(PoisonError::into_inner);
         if began.is_some() {
             return None;
         }
         *began = Some(Instant::now());
-        Some(Place(self))
+        Some(ClearGuard(self))
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for ClearGuard<'_> {
     fn drop(&mut self) {
         *self.0.began.lock().unwrap_or_else(PoisonError::into_inner) = None;
         self.0.ended.notify_one();

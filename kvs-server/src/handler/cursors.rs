@@ -20,7 +20,7 @@ pub(crate) struct Cursors {
 #[derive(Default)]
 struct Known {
     /// How many cursors have expired. The first one that is kept has the next number.
-    forgotten: u64,
+    expired: u64,
     cursors: VecDeque<Cursor>,
 }
 
@@ -33,17 +33,17 @@ impl Cursors {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if known.cursors.len() == MAX_NUMBERED_CURSORS {
             known.cursors.pop_front();
-            known.forgotten += 1;
+            known.expired += 1;
         }
         known.cursors.push_back(cursor);
-        known.forgotten + known.cursors.len() as u64
+        known.expired + known.cursors.len() as u64
     }
 
     /// The cursor with this number: a kept one, or else one that the engine checks.
     pub(crate) fn cursor_of(&self, number: u64) -> Cursor {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        let place = number.checked_sub(known.forgotten + 1).and_then(|place| usize::try_from(place).ok());
-        let found = place.and_then(|place| known.cursors.get(place)).cloned();
+        let index = number.checked_sub(known.expired + 1).and_then(|index| usize::try_from(index).ok());
+        let found = index.and_then(|index| known.cursors.get(index)).cloned();
         found.unwrap_or_else(|| Cursor::from_number(number))
     }
 }
@@ -53,13 +53,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cursors_that_are_no_numbers_get_one_until_they_are_forgotten() {
+    fn non_numeric_cursors_get_numbers_and_the_oldest_expires() {
         let cursors = Cursors::default();
         let cursor = |number: usize| Cursor::from_bytes(format!("k{number}"));
         let numbers: Vec<u64> = (0..MAX_NUMBERED_CURSORS + 1).map(|number| cursors.number_of(cursor(number))).collect();
         assert!(!numbers.contains(&0));
-        for (place, number) in numbers.iter().enumerate().skip(1) {
-            assert_eq!(cursors.cursor_of(*number), cursor(place));
+        for (index, number) in numbers.iter().enumerate().skip(1) {
+            assert_eq!(cursors.cursor_of(*number), cursor(index));
         }
         assert_ne!(cursors.cursor_of(numbers[0]), cursor(0), "the cursor has expired, and the engine will refuse it");
         let native = Cursor::from_number(1 << 45 | 77);

@@ -38,7 +38,7 @@ impl WriteCoalescer {
     }
 
     /// Called when this thread is about to go idle.
-    pub(crate) fn thread_sleeps(&self) {
+    pub(crate) fn before_park(&self) {
         if UNCOMMITTED_SINCE.get().is_some()
             && let Some(store) = self.store.get().and_then(Weak::upgrade)
         {
@@ -82,7 +82,7 @@ mod tests {
     /// An engine that keeps its writes and completes them when it commits.
     #[derive(Clone, Default)]
     struct Waiting {
-        gathered: Arc<Mutex<Vec<Completion>>>,
+        enqueued: Arc<Mutex<Vec<Completion>>>,
         kicks: Arc<AtomicUsize>,
     }
 
@@ -94,12 +94,12 @@ mod tests {
             KvsEngine::kick(self);
         }
         fn enqueue(&self, _operation: Operation, completion: Completion) {
-            self.gathered.lock().expect("no test panics while it holds the lock").push(completion);
+            self.enqueued.lock().expect("no test panics while it holds the lock").push(completion);
         }
         fn kick(&self) {
             self.kicks.fetch_add(1, Ordering::SeqCst);
             for completion in
-                std::mem::take(&mut *self.gathered.lock().expect("no test panics while it holds the lock"))
+                std::mem::take(&mut *self.enqueued.lock().expect("no test panics while it holds the lock"))
             {
                 completion.complete(Ok(Outcome::Done));
             }
@@ -133,7 +133,7 @@ mod tests {
     #[test]
     fn writes_of_a_thread_share_a_commit() {
         // On a thread of its own, because the state of a thread stays with it.
-        let story = || {
+        let test = || {
             let (waiting, responses) = (Waiting::default(), Arc::new(Counting::default()));
             let store: Arc<dyn Store> = Arc::new(waiting.clone());
             let coalescer = WriteCoalescer::default();
@@ -143,12 +143,12 @@ mod tests {
                 enqueue(&*store, operation, Completion::new(Arc::clone(&responses) as Arc<dyn Complete>, 0));
             };
             let seen = || (responses.0.load(Ordering::SeqCst), waiting.kicks.load(Ordering::SeqCst));
-            coalescer.thread_sleeps();
+            coalescer.before_park();
             assert_eq!(seen(), (0, 0), "there is nothing to commit");
             (0..3).for_each(|_| set());
             assert_eq!(seen(), (0, 0));
-            coalescer.thread_sleeps();
-            coalescer.thread_sleeps();
+            coalescer.before_park();
+            coalescer.before_park();
             assert_eq!(seen(), (3, 1));
             set();
             let since = UNCOMMITTED_SINCE.get().expect("a write waits for a commit");
@@ -158,6 +158,6 @@ mod tests {
             commit_if_due(&*store, || since + LONGEST_WAIT * 2);
             assert_eq!(seen(), (4, 2));
         };
-        thread::scope(|scope| scope.spawn(story).join().expect("the thread does not panic"));
+        thread::scope(|scope| scope.spawn(test).join().expect("the thread does not panic"));
     }
 }

@@ -39,7 +39,7 @@ struct Entry {
     responses: Arc<ResponseQueue>,
     /// The task that serves the connection; `None` until it is started.
     task: Option<AbortHandle>,
-    made_room: bool,
+    is_evicted: bool,
 }
 
 impl Connections {
@@ -50,13 +50,13 @@ impl Connections {
         }
         let number = open.next;
         open.next += 1;
-        let entry = Entry { responses: Arc::clone(responses), task: None, made_room: false };
+        let entry = Entry { responses: Arc::clone(responses), task: None, is_evicted: false };
         open.clients.insert(number, entry);
         number
     }
 
     /// Stores the task that serves a connection, so that the task can be aborted.
-    pub(super) fn is_served_by(&self, number: u64, task: AbortHandle) {
+    pub(super) fn set_task(&self, number: u64, task: AbortHandle) {
         // The connection may already have ended.
         if let Some(entry) = self.lock().clients.get_mut(&number) {
             entry.task = Some(task);
@@ -65,13 +65,13 @@ impl Connections {
 
     /// Closes one connection: one without any request, if its client had enough time to send one, else the one that has
     /// been idle longest, if that is long enough.
-    pub(super) fn make_room(&self, now: Instant) {
+    pub(super) fn evict_idle(&self, now: Instant) {
         let mut open = self.lock();
         let idle = open.clients.values_mut().filter_map(|entry| {
             let activity = &entry.responses.activity;
             let (is_silent, idle) = (!activity.has_sent_requests(), activity.idle_time(now));
             let has_expired = if is_silent { idle >= SILENT_DEADLINE } else { idle >= IDLE_WHEN_FULL };
-            (has_expired && !entry.made_room && (is_silent || entry.responses.is_empty()))
+            (has_expired && !entry.is_evicted && (is_silent || entry.responses.is_empty()))
                 .then_some((is_silent, idle, entry))
         });
         let Some((is_silent, idle, entry)) = idle.max_by_key(|(is_silent, idle, _)| (*is_silent, *idle)) else {
@@ -79,7 +79,7 @@ impl Connections {
         };
         let Some(task) = &entry.task else { return };
         task.abort();
-        entry.made_room = true;
+        entry.is_evicted = true;
         if !is_silent && let Some(times) = self.idle_closed.count() {
             let idle_s = idle.as_secs();
             tracing::warn!(
@@ -97,7 +97,7 @@ impl Connections {
         if open.clients.is_empty() {
             self.emptied.notify_waiters();
         }
-        removed.is_some_and(|entry| entry.made_room)
+        removed.is_some_and(|entry| entry.is_evicted)
     }
 
     /// Notifies all connections of the shutdown.
@@ -111,7 +111,7 @@ impl Connections {
 
     /// Wakes every connection after the tokens have changed, so that it checks its session again: a client whose token
     /// was revoked has a deadline to authenticate again.
-    pub(crate) fn look_at_themselves(&self) {
+    pub(crate) fn wake_all(&self) {
         for Entry { responses, .. } in self.lock().clients.values() {
             responses.wake();
         }
@@ -119,7 +119,7 @@ impl Connections {
 
     /// Aborts the connections that are still open. Call this before the engine is closed: afterwards, clients would get
     /// an error saying that a pending request was not done, although its outcome is unknown.
-    pub(crate) fn cut(&self) {
+    pub(crate) fn abort_all(&self) {
         for task in self.lock().clients.values().filter_map(|entry| entry.task.as_ref()) {
             task.abort();
         }
@@ -159,17 +159,17 @@ mod tests {
     use crate::memory::MemoryPool;
 
     #[tokio::test]
-    async fn when_all_places_are_taken_the_longest_idle_client_is_disconnected_after_five_minutes() {
+    async fn longest_idle_client_is_evicted_after_five_minutes() {
         let connections = Connections::default();
         let began = Instant::now();
         let at = |seconds| began + Duration::from_secs(seconds);
         let clients: Vec<_> = [20, 10, 30]
             .into_iter()
-            .map(|asked_s| {
+            .map(|active_s| {
                 let responses = ResponseQueue::new(MemoryPool::new(0), 0, Arc::default());
-                responses.activity.set_active(at(asked_s));
+                responses.activity.set_active(at(active_s));
                 let task = tokio::spawn(std::future::pending::<()>());
-                connections.is_served_by(connections.add(&responses), task.abort_handle());
+                connections.set_task(connections.add(&responses), task.abort_handle());
                 task
             })
             .collect();
@@ -177,11 +177,11 @@ mod tests {
             tokio::task::yield_now().await;
             clients.iter().map(|task| !task.is_finished()).collect::<Vec<_>>()
         };
-        connections.make_room(at(10) + IDLE_WHEN_FULL - Duration::from_secs(2));
+        connections.evict_idle(at(10) + IDLE_WHEN_FULL - Duration::from_secs(2));
         assert_eq!(open().await, [true; 3]);
-        connections.make_room(at(12) + IDLE_WHEN_FULL);
+        connections.evict_idle(at(12) + IDLE_WHEN_FULL);
         assert_eq!(open().await, [true, false, true]);
-        connections.make_room(at(12) + IDLE_WHEN_FULL);
+        connections.evict_idle(at(12) + IDLE_WHEN_FULL);
         assert_eq!(open().await, [true, false, true], "the next client has not been idle long enough");
     }
 }

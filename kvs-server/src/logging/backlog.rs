@@ -21,7 +21,7 @@ static BACKLOG: Backlog = Backlog::new();
 /// Whether a separate thread writes the log. The first line starts it. If no thread can be started, each thread writes
 /// its own lines.
 static HAS_WRITER: LazyLock<bool> =
-    LazyLock::new(|| thread::Builder::new().name("kvs-log".to_owned()).spawn(write_what_comes).is_ok());
+    LazyLock::new(|| thread::Builder::new().name("kvs-log".to_owned()).spawn(write_lines).is_ok());
 
 /// Lines that are not written yet.
 struct Backlog {
@@ -35,14 +35,14 @@ struct Waiting {
     /// The number of lines that were dropped after `lines`.
     lost: u64,
     /// The number of lines that were dropped since the start.
-    lost_in_all: u64,
+    lost_total: u64,
     /// Lines were taken and are not written yet.
     is_writing: bool,
 }
 
 impl Backlog {
     const fn new() -> Self {
-        let waiting = Waiting { lines: Vec::new(), lost: 0, lost_in_all: 0, is_writing: false };
+        let waiting = Waiting { lines: Vec::new(), lost: 0, lost_total: 0, is_writing: false };
         Self { waiting: Mutex::new(waiting), changed: Condvar::new() }
     }
 
@@ -52,7 +52,7 @@ impl Backlog {
         let mut waiting = self.lock();
         if waiting.lost > 0 || waiting.lines.len() + line.len() > LOG_BACKLOG_BYTES {
             waiting.lost += 1;
-            waiting.lost_in_all += 1;
+            waiting.lost_total += 1;
         } else {
             waiting.lines.extend_from_slice(line);
         }
@@ -78,10 +78,10 @@ impl Backlog {
         (mem::take(&mut waiting.lines), mem::take(&mut waiting.lost))
     }
 
-    /// Waits until all lines are written, but at most for `patience`.
-    fn finish(&self, patience: Duration) {
+    /// Waits until all lines are written, but at most for `timeout`.
+    fn finish(&self, timeout: Duration) {
         let unwritten = |waiting: &mut Waiting| waiting.is_writing || !waiting.lines.is_empty();
-        drop(self.changed.wait_timeout_while(self.lock(), patience, unwritten));
+        drop(self.changed.wait_timeout_while(self.lock(), timeout, unwritten));
     }
 
     fn lock(&self) -> MutexGuard<'_, Waiting> {
@@ -102,7 +102,7 @@ pub fn last_word(line: &str) {
 
 /// The number of lines that were dropped since the start.
 pub(crate) fn lost_lines() -> u64 {
-    BACKLOG.lock().lost_in_all
+    BACKLOG.lock().lost_total
 }
 
 /// On drop, waits until the log is written, but at most for [`LOG_END_DEADLINE`]. `main` holds it, so that this happens
@@ -115,7 +115,7 @@ impl Drop for WrittenLog {
     }
 }
 
-fn write_what_comes() {
+fn write_lines() {
     loop {
         let (lines, lost) = BACKLOG.take();
         if lost > 0 {
@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_has_no_room_is_one_gap_that_is_counted() {
+    fn overflow_drops_one_range_of_lines_and_counts_them() {
         const LINE_BYTES: usize = 1024;
         let backlog = Backlog::new();
         let line = |number: usize| format!("{number:0width$}\n", width = LINE_BYTES - 1);
@@ -155,11 +155,11 @@ mod tests {
         assert_eq!(lost, 7);
         backlog.add(b"next\n");
         assert_eq!(backlog.take(), (b"next\n".to_vec(), 0));
-        assert_eq!(backlog.lock().lost_in_all, 7);
+        assert_eq!(backlog.lock().lost_total, 7);
     }
 
     #[test]
-    fn a_line_that_never_has_room_ends_no_log() {
+    fn logging_continues_after_an_oversized_line() {
         let backlog = Backlog::new();
         backlog.add(&vec![b'x'; LOG_BACKLOG_BYTES + 1]);
         assert_eq!(backlog.take(), (Vec::new(), 1));

@@ -34,10 +34,10 @@ impl EngineMetrics {
     pub(super) fn new(builder: &Builder, engine: EngineName) -> Self {
         // Sled does not report all values. The others have no series, because a zero would look like a loss of all
         // data.
-        let nowhere = Builder::default();
+        let unexported = Builder::default();
         let of_kvs = match engine {
             EngineName::Kvs => builder,
-            EngineName::Sled => &nowhere,
+            EngineName::Sled => &unexported,
         };
         let runs = of_kvs.counters(&catalogue::COMPACTION_RUNS);
         let log_bytes = of_kvs.gauges(&catalogue::ENGINE_LOG_BYTES);
@@ -128,7 +128,7 @@ mod tests {
     use crate::server::health::Health;
 
     #[test]
-    fn what_the_engine_counted_is_counted_once_however_often_it_is_told() {
+    fn repeated_scrapes_do_not_increase_engine_counters() {
         let labels = Labels { engine: EngineName::Kvs, pool: PoolStrategy::Inline, sync: SyncMode::Always };
         let metrics = Metrics::new(labels, 1);
         let engine = Stats { syncs: 3, append_stall_us: 1_500_000, ..Stats::default() };

@@ -17,11 +17,11 @@ pub(crate) fn load_section(metrics: &Metrics, threads: u32) -> Value {
         "done": done,
         "refused": refused,
         "failed": failed,
-        "secondsBuckets": added(metrics.requests.durations()),
+        "secondsBuckets": sum_buckets(metrics.requests.durations()),
         "poolBusySeconds": busy_seconds,
         "poolJobs": jobs,
-        "poolWaitSecondsBuckets": added([waits]),
-        "syncSecondsBuckets": added([metrics.engine.syncs()]),
+        "poolWaitSecondsBuckets": sum_buckets([waits]),
+        "syncSecondsBuckets": sum_buckets([metrics.engine.syncs()]),
         "receivedBytes": metrics.received_bytes.get(),
         "sentBytes": metrics.sent_bytes.get(),
         "threads": threads,
@@ -30,15 +30,15 @@ pub(crate) fn load_section(metrics: &Metrics, threads: u32) -> Value {
 
 /// Adds up histograms with the same buckets. Returns upper bounds, each with the number of observations below it; the
 /// last one has no bound.
-fn added<'a>(histograms: impl IntoIterator<Item = &'a Histogram>) -> Value {
+fn sum_buckets<'a>(histograms: impl IntoIterator<Item = &'a Histogram>) -> Value {
     let mut buckets: Vec<(f64, u64)> = Vec::new();
     let mut total = 0;
     for histogram in histograms {
         let metric = histogram.metric();
         let histogram = metric.get_histogram();
         total += histogram.get_sample_count();
-        for (place, bucket) in histogram.get_bucket().iter().enumerate() {
-            match buckets.get_mut(place) {
+        for (index, bucket) in histogram.get_bucket().iter().enumerate() {
+            match buckets.get_mut(index) {
                 Some((_, count)) => *count += bucket.cumulative_count(),
                 None => buckets.push((bucket.upper_bound(), bucket.cumulative_count())),
             }

@@ -25,9 +25,9 @@ impl ReloadMetrics {
     }
 
     /// Records the result of a reload.
-    pub(crate) fn ended(&self, well: bool) {
-        self.successful.set(i64::from(well));
-        if well {
+    pub(crate) fn ended(&self, has_succeeded: bool) {
+        self.successful.set(i64::from(has_succeeded));
+        if has_succeeded {
             let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             self.succeeded_at.set(int(since_1970.as_secs()));
         }

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_are_named_like_their_pods_or_by_their_address() {
+    fn member_label_is_the_pod_name_or_else_the_address() {
         let pods = ["db-0.db-peers.shop.svc:4001", "db-1.db-peers.shop.svc:4001", "db-2:4001"];
         assert_eq!(names(&pods), ["db-0", "db-1", "db-2"]);
         for addresses in [

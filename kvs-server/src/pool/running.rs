@@ -64,7 +64,7 @@ impl Running {
     /// Releases the room of a job that can't run after all.
     pub(super) fn revoke(&self) -> Busy {
         self.queued.fetch_sub(1, Ordering::SeqCst);
-        self.forget();
+        self.release();
         self.observer.rejected();
         Busy
     }
@@ -82,7 +82,7 @@ impl Running {
         // Shared data is behind locks that stay usable after a panic.
         let outcome = catch_unwind(AssertUnwindSafe(job));
         self.observer.ended(began.elapsed(), outcome.is_err());
-        self.forget();
+        self.release();
     }
 
     /// Refuses further jobs.
@@ -110,7 +110,7 @@ impl Running {
         }
     }
 
-    fn forget(&self) {
+    fn release(&self) {
         let last = self.accepted.fetch_sub(1, Ordering::SeqCst) == 1;
         if last && self.closed.load(Ordering::SeqCst) {
             // Locks the mutex first, so that the notification can't come between a waiter's check and its wait.

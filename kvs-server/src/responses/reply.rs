@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_of_short_keys_counts_as_the_memory_that_it_takes() {
+    fn page_size_includes_the_overhead_of_entries() {
         let entries = vec![Entry { key: b"k".to_vec(), value: None, expires_at_ms: None }; 1_000];
         let page = Reply::Direct(Answer::Page(Page { entries, cursor: None }));
         assert!(page.value_bytes() >= 1_000 * size_of::<Entry>(), "{} bytes", page.value_bytes());

@@ -42,7 +42,7 @@ mod tests {
     use super::connections_within;
 
     #[test]
-    fn the_log_keeps_its_share_of_the_descriptors() {
+    fn connection_limit_leaves_descriptors_for_the_log() {
         assert_eq!(connections_within(u64::MAX, 10_000), 10_000);
         assert_eq!(connections_within(20_000, 10_000), 10_000);
         assert_eq!(connections_within(4_096, 10_000), 3_072);

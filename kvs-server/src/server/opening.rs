@@ -17,7 +17,7 @@ use crate::error::ServerError;
 ///
 /// # Errors
 /// [`ServerError::Engine`] if the engine can't open, and [`ServerError::Io`] if the thread can't be started.
-pub(crate) fn open_or_end<E: KvsEngine>(
+pub(crate) fn open_unless_stopped<E: KvsEngine>(
     runtime: &Runtime,
     stop: &Stop,
     open: impl FnOnce() -> kvs_engine::Result<E> + Send + 'static,

@@ -83,9 +83,9 @@ impl Serving {
         server.write_coalescer.set_store(&store);
         let shared = share(&server, &store)?;
         let connections = Arc::new(Connections::default());
-        show_figures(&server.state, &shared, &store, &connections);
+        publish_figures(&server.state, &shared, &store, &connections);
         server.state.health.advance(State::Ready);
-        tell_that_it_serves(&server);
+        log_start(&server);
 
         let Bound { settings, runtime, listener, state, access, tls, tokens, source, hangup, admin, .. } = server;
         let gate = Gate { tls: tls.as_ref().map(|(tls, _)| Arc::clone(tls)), access: Arc::clone(&access) };
@@ -134,11 +134,11 @@ impl Serving {
             // Connections that are closing need no reload, and the task must release its references to the store.
             reloading.abort();
             let _ = reloading.await;
-            let patience = if failure.is_none() { shared.limits().drain_deadline } else { FATAL_DRAIN_DEADLINE };
+            let timeout = if failure.is_none() { shared.limits().drain_deadline } else { FATAL_DRAIN_DEADLINE };
             tokio::select! {
                 () = connections.all_closed() => {}
                 () = stop.requested(Urgency::Now), if failure.is_none() => {}
-                () = tokio::time::sleep(patience) => {}
+                () = tokio::time::sleep(timeout) => {}
             }
             if failure.is_none() {
                 let open = connections.count();
@@ -147,7 +147,7 @@ impl Serving {
                 }
                 // Before the engine is closed: a closed connection tells the client correctly that the outcome of its
                 // request is unknown.
-                connections.cut();
+                connections.abort_all();
                 let _ = tokio::time::timeout(RUNTIME_END_DEADLINE, connections.all_closed()).await;
             }
         });
@@ -160,8 +160,8 @@ impl Serving {
             std::mem::forget(shared);
             if let Some(volume) = volume.clone() {
                 // The file system may be blocked as well.
-                let look = runtime.spawn_blocking(move || volume.look_again());
-                let _ = runtime.block_on(async { tokio::time::timeout(FATAL_DRAIN_DEADLINE, look).await });
+                let query = runtime.spawn_blocking(move || volume.refresh());
+                let _ = runtime.block_on(async { tokio::time::timeout(FATAL_DRAIN_DEADLINE, query).await });
             }
             runtime.shutdown_background();
             return Err(missing_file(volume.as_deref(), Some(&error)).unwrap_or_else(|| error.into()));
@@ -175,7 +175,7 @@ impl Serving {
         runtime.shutdown_timeout(RUNTIME_END_DEADLINE);
         drop(admin);
         // Checks once more, for a file that was removed just now.
-        volume.iter().for_each(|volume| volume.look_again());
+        volume.iter().for_each(|volume| volume.refresh());
         if let Some(error) = missing_file(volume.as_deref(), closed.as_ref().err()) {
             return Err(error);
         }
@@ -211,7 +211,7 @@ fn share(server: &Bound, store: &Arc<dyn Store>) -> Result<Arc<Shared>, ServerEr
 }
 
 /// Logs the configuration of the server, and warns if every client may read and write.
-fn tell_that_it_serves(server: &Bound) {
+fn log_start(server: &Bound) {
     let Bound { settings, state, tls, admin, .. } = server;
     let addr = state.addr;
     tracing::info!(
@@ -236,17 +236,17 @@ fn tell_that_it_serves(server: &Bound) {
 }
 
 /// Gives the admin port access to the figures of the store, the pool and the connections.
-fn show_figures(state: &AdminState, shared: &Arc<Shared>, store: &Arc<dyn Store>, connections: &Arc<Connections>) {
+fn publish_figures(state: &AdminState, shared: &Arc<Shared>, store: &Arc<dyn Store>, connections: &Arc<Connections>) {
     let (shared, store, connections) = (Arc::downgrade(shared), Arc::downgrade(store), Arc::downgrade(connections));
     let (identity, engine) = (state.identity.get().cloned(), state.labels.engine);
     let mut folder = WatchedFolder::new(state.data_dir.clone(), identity, store.clone(), engine, state.addr);
-    let volume = Volume::watch(move || folder.look());
+    let volume = Volume::watch(move || folder.query());
     // Never fails, because this is the only place that sets it.
     let _ = state.volume.set(Arc::clone(&volume));
     let source = move || {
         let (Some(shared), Some(store)) = (shared.upgrade(), store.upgrade()) else { return Figures::default() };
         Figures {
-            disk: volume.room(),
+            disk: volume.space(),
             missing_files: volume.missing().len(),
             is_poisoned: store.fatal().is_some(),
             engine: store.stats(),

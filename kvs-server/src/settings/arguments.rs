@@ -14,7 +14,7 @@ use serde_yaml::{Mapping, Value};
 use super::Settings;
 use super::config::ConfigFile;
 use super::fields::{FIELDS, Field};
-use super::files::SaidOnce;
+use super::files::PipeCache;
 use crate::error::ServerError;
 
 /// The names of each field as argument, flag and variable. Clap keeps references to them.
@@ -27,7 +27,7 @@ pub struct Arguments {
     given: Vec<Given>,
     config: Option<PathBuf>,
     /// The content of that file if it can be read only once, such as a pipe.
-    said: SaidOnce,
+    cache: PipeCache,
 }
 
 /// A setting from a flag or an environment variable.
@@ -79,7 +79,7 @@ impl FromArgMatches for Arguments {
             Some(Given { field, value, is_flag: matches.value_source(name) == Some(ValueSource::CommandLine) })
         });
         let config = matches.get_one::<PathBuf>("config").cloned();
-        Ok(Self { given: given.collect(), config, said: SaidOnce::default() })
+        Ok(Self { given: given.collect(), config, cache: PipeCache::default() })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -93,7 +93,7 @@ impl Arguments {
     #[must_use]
     pub fn termination_log(&self) -> Option<PathBuf> {
         let given = self.given("terminationLog").and_then(|given| given.value.as_str()).map(PathBuf::from);
-        given.or_else(|| ConfigFile::termination_log(self.config.as_deref()?, &self.said))
+        given.or_else(|| ConfigFile::termination_log(self.config.as_deref()?, &self.cache))
     }
 
     /// The configuration file, if one is set.
@@ -107,7 +107,7 @@ impl Arguments {
     /// # Errors
     /// [`ServerError::Configuration`] if the file can't be read or is invalid.
     pub(crate) fn read_file(&self) -> Result<ConfigFile, ServerError> {
-        self.file().map_or_else(|| Ok(ConfigFile::default()), |path| ConfigFile::read(path, &self.said))
+        self.file().map_or_else(|| Ok(ConfigFile::default()), |path| ConfigFile::read(path, &self.cache))
     }
 
     /// The settings of the server. Reads the file each time.
@@ -116,7 +116,7 @@ impl Arguments {
     /// [`ServerError::Configuration`] if the file can't be read, or if the file or a value is invalid.
     pub fn settings(&self) -> Result<Settings, ServerError> {
         let file = self.read_file()?;
-        Settings::from_config(self.over(&file.config)).map_err(|error| file.blame(error))
+        Settings::from_config(self.apply_to(&file.config)).map_err(|error| file.with_file_name(error))
     }
 
     /// The flag or environment variable that this setting comes from.
@@ -130,7 +130,7 @@ impl Arguments {
     }
 
     /// The configuration of the file, overridden by these arguments.
-    fn over(&self, file: &ServerConfig) -> ServerConfig {
+    fn apply_to(&self, file: &ServerConfig) -> ServerConfig {
         let mut config = serde_yaml::to_value(file).expect("a struct of strings and numbers always has a YAML form");
         for given in &self.given {
             put(&mut config, given.field.path, given.value.clone());

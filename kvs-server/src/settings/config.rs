@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use kvs_protocol::config::ServerConfig;
 
 use super::Settings;
-use super::files::{SaidOnce, text_of};
+use super::files::{PipeCache, text_of};
 use crate::error::ServerError;
 
 /// A parsed configuration file.
@@ -18,13 +18,13 @@ pub(crate) struct ConfigFile {
 }
 
 impl ConfigFile {
-    /// Reads a file. `said` keeps the content if the file can be read only once.
+    /// Reads a file. `cache` keeps the content if the file can be read only once.
     ///
     /// # Errors
     /// [`ServerError::Configuration`] names the file, what is wrong and where.
-    pub(crate) fn read(path: &Path, said: &SaidOnce) -> Result<Self, ServerError> {
+    pub(crate) fn read(path: &Path, cache: &PipeCache) -> Result<Self, ServerError> {
         let wrong = |cause: &str| ServerError::Configuration(format!("{}: {cause}", path.display()));
-        let bytes = said.read(path).map_err(|error| wrong(&error.to_string()))?;
+        let bytes = cache.read(path).map_err(|error| wrong(&error.to_string()))?;
         let text = text_of(&bytes).ok_or_else(|| wrong("is not UTF-8; save it as UTF-8 text"))?;
         let config = ServerConfig::from_yaml(text).map_err(|error| {
             let cause = error.to_string().replace('\n', " ");
@@ -39,14 +39,14 @@ impl ConfigFile {
 
     /// The termination log of a file that may be invalid, because the cause must be written there. Searches for the
     /// line as the operator writes it.
-    pub(crate) fn termination_log(path: &Path, said: &SaidOnce) -> Option<PathBuf> {
-        let bytes = said.read(path).ok()?;
+    pub(crate) fn termination_log(path: &Path, cache: &PipeCache) -> Option<PathBuf> {
+        let bytes = cache.read(path).ok()?;
         let value = text_of(&bytes)?.lines().find_map(|line| line.strip_prefix("terminationLog:"))?;
         serde_yaml::from_str::<String>(value).ok().filter(|value| !value.is_empty()).map(PathBuf::from)
     }
 
     /// Adds the file name to an error, if the mistake is in the file.
-    pub(crate) fn blame(&self, error: ServerError) -> ServerError {
+    pub(crate) fn with_file_name(&self, error: ServerError) -> ServerError {
         let cause = error.to_string();
         let is_in_file = Settings::from_config(self.config.clone()).is_err_and(|found| found.to_string() == cause);
         if !is_in_file || self.path.as_os_str().is_empty() {

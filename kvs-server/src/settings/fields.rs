@@ -165,8 +165,8 @@ pub const FIELDS: &[Field] = &[
 ];
 
 impl Field {
-    const fn within(self, least: u64, most: u64) -> Self {
-        Self { bounds: Some((least, most)), ..self }
+    const fn within(self, min: u64, max: u64) -> Self {
+        Self { bounds: Some((min, max)), ..self }
     }
 
     /// The identifier of its clap argument: `limits_queue_jobs`.
@@ -221,12 +221,12 @@ pub(super) fn check_bounds(config: &ServerConfig) -> Result<(), ServerError> {
 }
 
 /// Checks one number.
-pub(super) fn check_number(field: &Field, number: u64, (least, most): (u64, u64)) -> Result<(), ServerError> {
-    if (least..=most).contains(&number) {
+pub(super) fn check_number(field: &Field, number: u64, (min, max): (u64, u64)) -> Result<(), ServerError> {
+    if (min..=max).contains(&number) {
         return Ok(());
     }
     let name = field.flag().trim_start_matches('-').to_owned();
-    Err(ServerError::Configuration(format!("{name} must be {least} to {most}, not {number}")))
+    Err(ServerError::Configuration(format!("{name} must be {min} to {max}, not {number}")))
 }
 
 /// The values of a configuration as text, by path such as `limits.queueJobs`.
@@ -268,7 +268,7 @@ mod tests {
     use crate::settings::Settings;
 
     #[test]
-    fn the_list_has_every_word_of_the_file_and_the_command_line() {
+    fn fields_match_the_configuration_file_and_the_flags() {
         let full = ServerConfig {
             admin_addr: Some(([127, 0, 0, 1], 1).into()),
             engine: Some(Default::default()),
@@ -308,7 +308,7 @@ mod tests {
 
     /// The value of an environment variable can end with a line break if it was read from a file.
     #[test]
-    fn a_value_with_a_line_break_stands_on_one_line() {
+    fn value_with_a_line_break_is_printed_on_one_line() {
         let config = ServerConfig { data_dir: Some("data\n".into()), ..ServerConfig::default() };
         let text = flat(&config).remove("dataDir").unwrap();
         assert_eq!(text, "\"data\\n\"");
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn the_usual_values_are_those_of_the_code() {
+    fn documented_defaults_match_the_actual_defaults() {
         let usual = flat(&Settings::from_config(ServerConfig::default()).unwrap().to_config());
         for field in FIELDS {
             if let Some(found) = usual.get(field.path)

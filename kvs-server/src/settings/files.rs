@@ -50,18 +50,18 @@ pub(crate) fn text_of(bytes: &[u8]) -> Option<&str> {
 
 /// Whether a file can be read only once, such as the pipe of `--config <(envsubst < kvs.yaml)`. A second read would
 /// find it empty. A missing file may still be created.
-fn says_it_once(path: &Path) -> bool {
+fn is_pipe(path: &Path) -> bool {
     path.metadata().is_ok_and(|found| !found.is_file())
 }
 
 /// The content of a file, or the error from reading it.
-type Said = Result<Zeroizing<Vec<u8>>, String>;
+type ReadResult = Result<Zeroizing<Vec<u8>>, String>;
 
 /// The content of a file that can be read only once, such as a pipe; `None` for other files.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct SaidOnce(OnceLock<Option<Said>>);
+pub(crate) struct PipeCache(OnceLock<Option<ReadResult>>);
 
-impl SaidOnce {
+impl PipeCache {
     /// Like [`read_bounded`], but returns the first result again for a file that can be read only once. That includes
     /// errors, because the rest of a pipe that was too long could look like a complete file.
     ///
@@ -69,8 +69,8 @@ impl SaidOnce {
     /// Like [`read_bounded`].
     pub(crate) fn read(&self, path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
         let read_once = || read_bounded(path).map_err(|error| error.to_string());
-        match self.0.get_or_init(|| says_it_once(path).then(read_once)) {
-            Some(said) => said.clone().map_err(io::Error::other),
+        match self.0.get_or_init(|| is_pipe(path).then(read_once)) {
+            Some(cache) => cache.clone().map_err(io::Error::other),
             None => read_again(path),
         }
     }
@@ -85,7 +85,7 @@ pub(crate) struct WatchedFiles {
     /// Empty if one of the files can be read only once.
     paths: Vec<PathBuf>,
     /// The state that was last applied or refused.
-    judged: Fingerprint,
+    handled: Fingerprint,
     /// The state at the last poll.
     seen: Option<Fingerprint>,
 }
@@ -94,22 +94,22 @@ impl WatchedFiles {
     /// Watches files whose current content the caller has read or will read next. If one of them is a pipe, no change
     /// is reported, because the files can't be read again together.
     pub(crate) fn new(mut paths: Vec<PathBuf>) -> Self {
-        if paths.iter().any(|path| says_it_once(path)) {
+        if paths.iter().any(|path| is_pipe(path)) {
             paths.clear();
         }
-        let judged = Self::fingerprint(&paths);
-        Self { paths, judged, seen: None }
+        let handled = Self::fingerprint(&paths);
+        Self { paths, handled, seen: None }
     }
 
-    /// Whether the files have changed and should be reloaded. With `at_once`, after SIGHUP, one poll is enough.
-    pub(crate) fn have_changed(&mut self, at_once: bool) -> bool {
+    /// Whether the files have changed and should be reloaded. With `is_forced`, after SIGHUP, one poll is enough.
+    pub(crate) fn have_changed(&mut self, is_forced: bool) -> bool {
         if self.paths.is_empty() {
             return false;
         }
         let now = Self::fingerprint(&self.paths);
-        let is_due = at_once || self.seen.as_ref() == Some(&now) && now != self.judged;
+        let is_due = is_forced || self.seen.as_ref() == Some(&now) && now != self.handled;
         if is_due {
-            self.judged.clone_from(&now);
+            self.handled.clone_from(&now);
         }
         self.seen = Some(now);
         is_due
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_counts_when_it_has_settled_and_only_once() {
+    fn change_is_reported_once_after_two_equal_polls() {
         let here = tempfile::tempdir().unwrap();
         let (one, other) = (here.path().join("one"), here.path().join("other"));
         std::fs::write(&one, "1").unwrap();
@@ -159,7 +159,7 @@ mod tests {
 
     /// The files of a ConfigMap or a Secret are links into a directory that Kubernetes replaces atomically.
     #[test]
-    fn what_kubernetes_swaps_has_changed() {
+    fn symlink_swap_by_kubernetes_is_detected() {
         let here = tempfile::tempdir().unwrap();
         let (data, new) = (here.path().join("..data"), here.path().join("..data_tmp"));
         let put = |version: &str| {
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pipe_is_left_to_whoever_reads_it_and_never_changes() {
+    fn watcher_does_not_read_pipes() {
         let (_open, path) = pipe(b"a token".to_vec());
         let mut files = WatchedFiles::new(vec![path.clone()]);
         assert_eq!(read_bounded(&path).unwrap().as_slice(), b"a token");
@@ -196,11 +196,11 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_pipe_that_is_too_long_is_no_file() {
+    fn oversized_pipe_fails_on_every_read() {
         let (_open, path) = pipe(vec![b'#'; usize::try_from(MAX_FILE_BYTES).unwrap() + 100]);
-        let said = SaidOnce::default();
+        let cache = PipeCache::default();
         for _ in 0..2 {
-            assert!(said.read(&path).unwrap_err().to_string().contains("limit of 1048576 bytes"));
+            assert!(cache.read(&path).unwrap_err().to_string().contains("limit of 1048576 bytes"));
         }
     }
 

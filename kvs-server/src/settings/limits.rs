@@ -15,9 +15,9 @@ pub(super) fn limit_settings(config: &LimitsConfig, max_value_bytes: usize) -> R
     let time = |given: Option<u64>, usual| given.map_or(usual, Duration::from_millis);
     let in_flight = FIELDS.iter().find(|field| field.path == "limits.inFlightBytes");
     if let (Some(field), Some(given)) = (in_flight, config.in_flight_bytes) {
-        let most = field.bounds.map_or(u64::MAX, |(_, most)| most);
+        let max = field.bounds.map_or(u64::MAX, |(_, max)| max);
         // The largest request must fit.
-        check_number(field, given, (usual.frame_bytes as u64, most))?;
+        check_number(field, given, (usual.frame_bytes as u64, max))?;
     }
     Ok(Limits {
         connections: count(config.connections, usual.connections),

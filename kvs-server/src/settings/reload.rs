@@ -48,8 +48,8 @@ impl Source {
     }
 
     /// Like [`WatchedFiles::have_changed`].
-    fn has_changed(&mut self, at_once: bool) -> bool {
-        self.file.as_mut().is_some_and(|file| file.have_changed(at_once))
+    fn has_changed(&mut self, is_forced: bool) -> bool {
+        self.file.as_mut().is_some_and(|file| file.have_changed(is_forced))
     }
 }
 
@@ -79,16 +79,16 @@ impl Reloader {
     /// Polls for changes until the server shuts down.
     pub(crate) async fn run(mut self, mut hangup: Option<Signal>) {
         loop {
-            let at_once = tokio::select! {
+            let is_forced = tokio::select! {
                 () = received(&mut hangup) => true,
                 () = tokio::time::sleep(FILE_CHECK), if self.watches_files() => false,
             };
             // Reading can block on a slow disk.
-            let looked = tokio::task::spawn_blocking(move || {
-                self.look(at_once);
+            let polled = tokio::task::spawn_blocking(move || {
+                self.poll(is_forced);
                 self
             });
-            match looked.await {
+            match polled.await {
                 Ok(reloader) => self = reloader,
                 Err(error) => return tracing::error!(%error, "reloads have stopped; restart the server"),
             }
@@ -100,26 +100,26 @@ impl Reloader {
         watches_settings || self.tls.is_some() || self.tokens.is_some()
     }
 
-    /// Applies changes. `at_once` is set after SIGHUP.
-    fn look(&mut self, at_once: bool) {
+    /// Applies changes. `is_forced` is set after SIGHUP.
+    fn poll(&mut self, is_forced: bool) {
         let mut outcomes = Vec::new();
-        let has_changed = self.source.as_mut().is_some_and(|source| source.has_changed(at_once));
-        if at_once || has_changed {
+        let has_changed = self.source.as_mut().is_some_and(|source| source.has_changed(is_forced));
+        if is_forced || has_changed {
             outcomes.extend(self.reload_settings().map(|outcome| (Part::Settings, outcome)));
         }
         if let Some((tls, files)) = &mut self.tls
-            && files.have_changed(at_once)
+            && files.have_changed(is_forced)
         {
             let outcome = files.check().and_then(|()| tls.reload());
             outcomes.push((Part::Certificates, outcome.map(|()| "certificates".to_owned())));
         }
         if let Some((path, files)) = &mut self.tokens
-            && files.have_changed(at_once)
+            && files.have_changed(is_forced)
         {
-            let outcome = files.check().and_then(|()| Credentials::read(path)).map(|grants| {
-                let (tokens, certificates) = grants.counts();
-                self.access.replace(grants);
-                self.connections.look_at_themselves();
+            let outcome = files.check().and_then(|()| Credentials::read(path)).map(|credentials| {
+                let (tokens, certificates) = credentials.counts();
+                self.access.replace(credentials);
+                self.connections.wake_all();
                 format!("{tokens} tokens and {certificates} names of certificates")
             });
             outcomes.push((Part::Tokens, outcome));
@@ -154,13 +154,13 @@ impl Reloader {
         if new.limits.in_flight_bytes == Limits::for_values(new.max_value_bytes).in_flight_bytes {
             new.limits.in_flight_bytes = Limits::for_values(self.settings.max_value_bytes).in_flight_bytes;
         }
-        let (held, wanted) = (flat(&self.settings.to_config()), flat(&new.to_config()));
-        let mut taken = Vec::new();
-        for field in FIELDS.iter().filter(|field| held.get(field.path) != wanted.get(field.path)) {
+        let (current, wanted) = (flat(&self.settings.to_config()), flat(&new.to_config()));
+        let mut applied = Vec::new();
+        for field in FIELDS.iter().filter(|field| current.get(field.path) != wanted.get(field.path)) {
             let text = |value: Option<&String>| value.map_or_else(|| "nothing".to_owned(), Clone::clone);
-            let (from, to) = (text(held.get(field.path)), text(wanted.get(field.path)));
+            let (from, to) = (text(current.get(field.path)), text(wanted.get(field.path)));
             if field.reloads {
-                taken.push(format!("{} from {from} to {to}", field.path));
+                applied.push(format!("{} from {from} to {to}", field.path));
             } else {
                 tracing::warn!("{} changed from {from} to {to}; restart the server to apply it", field.path);
             }
@@ -171,7 +171,7 @@ impl Reloader {
         self.shared.set_limits(limits.clone());
         self.settings.limits = limits;
         self.settings.log.level = new.log.level;
-        Some(Ok(if taken.is_empty() { "settings, with no change".to_owned() } else { taken.join(", ") }))
+        Some(Ok(if applied.is_empty() { "settings, with no change".to_owned() } else { applied.join(", ") }))
     }
 }
 
@@ -191,12 +191,12 @@ mod tests {
     use crate::connection::tests::server_with;
 
     #[test]
-    fn a_change_between_the_first_look_and_the_second_counts() {
+    fn change_directly_after_the_first_read_is_detected() {
         let here = tempfile::tempdir().unwrap();
         let file = here.path().join("kvs.yaml");
         std::fs::write(&file, "threads: 2\n").unwrap();
-        let words = ["kvs-server", "--config", file.to_str().unwrap()];
-        let mut source = Source::of(CommandLine::try_parse_from(words).unwrap().arguments);
+        let arguments = ["kvs-server", "--config", file.to_str().unwrap()];
+        let mut source = Source::of(CommandLine::try_parse_from(arguments).unwrap().arguments);
         assert_eq!(source.settings().unwrap().threads, 2);
         std::fs::write(&file, "threads: 3\n").unwrap();
         assert!(!source.has_changed(false), "the write may be incomplete");
@@ -204,14 +204,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_limit_that_can_change_is_taken_over_and_the_others_stay() {
+    async fn reload_applies_only_reloadable_limits() {
         // With such short values, one number is within the bounds of every limit.
         const SHORT: &str = "maxValueBytes: 1\n";
         let here = tempfile::tempdir().unwrap();
         let file = here.path().join("kvs.yaml");
         std::fs::write(&file, SHORT).unwrap();
-        let words = ["kvs-server", "--config", file.to_str().unwrap()];
-        let source = Source::of(CommandLine::try_parse_from(words).unwrap().arguments);
+        let arguments = ["kvs-server", "--config", file.to_str().unwrap()];
+        let source = Source::of(CommandLine::try_parse_from(arguments).unwrap().arguments);
         let settings = source.settings().unwrap();
         let before = flat(&settings.to_config());
         let (shared, access) = server_with(settings.limits.clone(), None);
@@ -228,11 +228,11 @@ mod tests {
         let limits = || FIELDS.iter().filter(|field| field.path.starts_with("limits.")).zip(500_000_u32..);
         let lines = limits().map(|(field, number)| format!("  {}: {number}\n", &field.path["limits.".len()..]));
         std::fs::write(&file, format!("{SHORT}limits:\n{}", lines.collect::<String>())).unwrap();
-        reloader.look(true);
-        let held = flat(&reloader.settings.to_config());
+        reloader.poll(true);
+        let current = flat(&reloader.settings.to_config());
         for (field, number) in limits() {
             let expected = if field.reloads { number.to_string() } else { before[field.path].clone() };
-            assert_eq!(held[field.path], expected, "{}", field.path);
+            assert_eq!(current[field.path], expected, "{}", field.path);
         }
         assert_eq!(*reloader.shared.limits(), reloader.settings.limits);
     }

@@ -10,7 +10,7 @@ use crate::error::ServerError;
 
 /// The shortest secret of the members, in bytes.
 #[cfg(feature = "replication")]
-const SHORTEST_SECRET: usize = 32;
+const MIN_SECRET_BYTES: usize = 32;
 
 /// The members of a replicated store.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,9 +37,9 @@ impl ReplicationSettings {
         let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).filter(|line| !line.is_empty());
         let secrets: Vec<Vec<u8>> = lines.map(<[u8]>::to_vec).collect();
         let shortest = secrets.iter().map(Vec::len).min().unwrap_or(0);
-        if shortest < SHORTEST_SECRET {
+        if shortest < MIN_SECRET_BYTES {
             let cause = format!(
-                "{}: each line is a secret and needs at least {SHORTEST_SECRET} characters, not {shortest}; `openssl rand \
+                "{}: each line is a secret and needs at least {MIN_SECRET_BYTES} characters, not {shortest}; `openssl rand \
                  -hex 32` makes one",
                 path.display(),
             );
@@ -82,18 +82,18 @@ pub(super) fn group(config: ReplicationConfig) -> Result<Option<ReplicationSetti
             )));
         }
     }
-    let own = own.map_or_else(|| named_like(&members, &this_machine()), Ok)?;
+    let own = own.map_or_else(|| member_with_host_name(&members, &host_name()), Ok)?;
     Ok(Some(ReplicationSettings { members, own, secret_file, is_founded: founded == Some(true) }))
 }
 
 /// The name of this machine, without its domain.
-fn this_machine() -> String {
+fn host_name() -> String {
     let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
     name.split('.').next().unwrap_or_default().to_owned()
 }
 
 /// The address of the member that is named like this machine.
-fn named_like(members: &[String], machine: &str) -> Result<String, ServerError> {
+fn member_with_host_name(members: &[String], machine: &str) -> Result<String, ServerError> {
     let is_own = |member: &&String| member.strip_prefix(machine).is_some_and(|rest| rest.starts_with(['.', ':']));
     members.iter().find(is_own).cloned().ok_or_else(|| {
         let cause = format!(
@@ -119,10 +119,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_finds_itself_by_the_name_of_its_machine() {
+    fn own_address_is_found_by_host_name() {
         let members = ["db-10.peers.shop.svc:4001", "db-1.peers.shop.svc:4001", "db-2:4001"].map(str::to_owned);
-        let own = |machine: &str| named_like(&members, machine).unwrap();
+        let own = |machine: &str| member_with_host_name(&members, machine).unwrap();
         assert_eq!((own("db-1"), own("db-2")), (members[1].clone(), members[2].clone()));
-        assert!(named_like(&members, "db-3").unwrap_err().to_string().contains("replication-self"));
+        assert!(member_with_host_name(&members, "db-3").unwrap_err().to_string().contains("replication-self"));
     }
 }

@@ -29,7 +29,7 @@ impl<S> Bounded<S> {
     }
 
     /// Resets the limit, because TLS has produced data.
-    fn begin_again(&mut self) {
+    fn reset_limit(&mut self) {
         self.left = TLS_UNREAD_BYTES;
     }
 }
@@ -78,7 +78,7 @@ pub(crate) struct SecureStream(TlsStream<Bounded<TcpStream>>);
 
 impl SecureStream {
     pub(super) fn new(mut stream: TlsStream<Bounded<TcpStream>>) -> Self {
-        stream.get_mut().0.begin_again();
+        stream.get_mut().0.reset_limit();
         Self(stream)
     }
 
@@ -102,7 +102,7 @@ impl AsyncRead for SecureStream {
             let count = data.len().min(space.remaining());
             space.put_slice(&data[..count]);
             Pin::new(&mut self.0).consume(count);
-            self.0.get_mut().0.begin_again();
+            self.0.get_mut().0.reset_limit();
         }
         Poll::Ready(Ok(()))
     }

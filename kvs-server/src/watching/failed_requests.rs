@@ -35,9 +35,9 @@ impl FailedRequests {
         let RequestName { connection, request, id } = name();
         let (op, code, id) = (operation.as_str(), error.code.as_str(), id.as_ref().map(tracing::field::display));
         // These errors end when the load decreases or space is freed.
-        let is_for_a_while = matches!(error.code, ErrorCode::Busy | ErrorCode::NoSpace | ErrorCode::NoLeader);
+        let is_temporary = matches!(error.code, ErrorCode::Busy | ErrorCode::NoSpace | ErrorCode::NoLeader);
         let error = error.message.as_str();
-        if is_for_a_while {
+        if is_temporary {
             tracing::warn!(
                 failed,
                 op,

@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_thread_that_has_no_time_is_late() {
+    async fn blocked_thread_is_recorded_as_timer_delay() {
         let delays = Histogram::with_opts(HistogramOpts::new("delays", "of a test")).unwrap();
         let measuring = tokio::spawn(measure(delays.clone()));
         // Lets the task start its sleep.

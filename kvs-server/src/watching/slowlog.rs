@@ -82,7 +82,7 @@ impl SlowLog {
     /// Records a request. The server's log gets a line at most once in ten seconds.
     pub(crate) fn note(&self, request: SlowRequest) {
         // Only requests that are logged are copied, because under overload all requests are slow.
-        let told = self.logged.count().map(|slow| (slow, request.clone()));
+        let to_log = self.logged.count().map(|slow| (slow, request.clone()));
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         last.total += 1;
         let number = last.total;
@@ -91,7 +91,7 @@ impl SlowLog {
         }
         last.requests.push_back((number, SystemTime::now(), request));
         drop(last);
-        if let Some((slow, request)) = told {
+        if let Some((slow, request)) = to_log {
             tracing::warn!(
                 slow,
                 number,
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_that_overlap_are_not_longer_than_the_whole() {
+    fn overlapping_parts_are_capped_at_the_total_duration() {
         let ms = Duration::from_millis;
         let parts = Parts { queue: ms(12), index: ms(25), sync: ms(2), answer: ms(1) };
         let Parts { queue, index, sync, answer } = parts.within(ms(38));
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_goes_first_and_the_newest_is_told_first() {
+    fn log_drops_the_oldest_and_lists_the_newest_first() {
         let log = SlowLog::default();
         for took_ms in 1..=ENTRIES as u64 + 5 {
             log.note(request(took_ms, Parts::default()));
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn the_parts_add_up_to_the_whole() {
+    fn parts_add_up_to_the_total_duration() {
         let ms = Duration::from_millis;
         let entry =
             request(100, Parts { queue: ms(20), index: ms(5), sync: ms(60), answer: ms(3) }).fields(1, UNIX_EPOCH);

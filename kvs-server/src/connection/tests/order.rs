@@ -5,54 +5,54 @@ use std::time::Duration;
 use kvs_engine::KvsEngine as _;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
-use super::{CountsReads, connection_of, server_of, server_with};
+use super::{CountingEngine, connection_of, server_of, server_with};
 use crate::connection::close_reason::CloseReason;
 use crate::limits::Limits;
 
 /// A get runs at once only if no request is pending before it, and a refused request is pending too.
 #[tokio::test]
-async fn a_get_waits_for_the_refusal_before_it() {
+async fn get_does_not_overtake_an_earlier_error_response() {
     let (mut client, stream) = tokio::io::duplex(64 * 1024);
     let requests = "{\"nothing\":{},\"id\":1}\n{\"get\":{\"key\":\"k\"},\"id\":2}\n";
     client.write_all(requests.as_bytes()).await.unwrap();
     tokio::spawn(connection_of(&server_with(Limits::for_values(1024), None), stream).serve());
-    let mut answers = BufReader::new(client).lines();
-    let refusal = answers.next_line().await.unwrap().unwrap();
+    let mut responses = BufReader::new(client).lines();
+    let refusal = responses.next_line().await.unwrap().unwrap();
     assert!(refusal.contains("\"unknown_verb\"") && refusal.ends_with(",\"id\":1}"), "{refusal}");
-    assert_eq!(answers.next_line().await.unwrap().unwrap(), "{\"ok\":null,\"id\":2}");
+    assert_eq!(responses.next_line().await.unwrap().unwrap(), "{\"ok\":null,\"id\":2}");
 }
 
 /// A client that sends no request after the backup also gets the complete response.
 #[tokio::test]
-async fn a_backup_is_given_to_its_end_and_a_get_waits_for_that() {
-    let server = server_of(CountsReads::default(), Limits::for_values(1024), None);
+async fn backup_is_sent_completely_before_later_responses() {
+    let server = server_of(CountingEngine::default(), Limits::for_values(1024), None);
     for behind in ["", "{\"get\":{\"key\":\"k\"},\"id\":2}\n"] {
         let (mut client, stream) = tokio::io::duplex(64 * 1024);
         client.write_all(b"{\"backup\":{},\"id\":1}\n").await.unwrap();
         let serving = tokio::spawn(connection_of(&server, stream).serve());
-        let mut answers = String::new();
+        let mut responses = String::new();
         if !behind.is_empty() {
             // The backup has begun, and can't end before the client reads more of it.
-            answers.push(char::from(client.read_u8().await.unwrap()));
+            responses.push(char::from(client.read_u8().await.unwrap()));
             client.write_all(behind.as_bytes()).await.unwrap();
         }
         client.shutdown().await.unwrap();
-        client.read_to_string(&mut answers).await.unwrap();
-        let mut from_the_end = answers.lines().rev();
+        client.read_to_string(&mut responses).await.unwrap();
+        let mut from_the_end = responses.lines().rev();
         if !behind.is_empty() {
             assert_eq!(from_the_end.next(), Some("{\"ok\":null,\"id\":2}"));
         }
         let last = from_the_end.next().unwrap_or_default();
-        assert!(last.starts_with("{\"ok\":{\"end\":"), "{} bytes without an end", answers.len());
+        assert!(last.starts_with("{\"ok\":{\"end\":"), "{} bytes without an end", responses.len());
         assert_eq!(serving.await.unwrap(), CloseReason::Client);
     }
 }
 
 /// The client waits for the server, which can take hours for a backup.
 #[tokio::test]
-async fn requests_behind_a_backup_have_no_deadline_until_its_end() {
+async fn requests_behind_a_backup_do_not_time_out() {
     const DEADLINE: Duration = Duration::from_millis(50);
-    let engine = CountsReads { syncs_for: 4 * DEADLINE, ..CountsReads::default() };
+    let engine = CountingEngine { sync_delay: 4 * DEADLINE, ..CountingEngine::default() };
     engine.memory.set("k", "v").unwrap();
     let limits = Limits { frame_deadline: DEADLINE, idle_deadline: DEADLINE, ..Limits::for_values(1024) };
     let (mut client, stream) = tokio::io::duplex(64 * 1024);
@@ -63,9 +63,9 @@ async fn requests_behind_a_backup_have_no_deadline_until_its_end() {
     assert!(engine.memory.get("k").unwrap().is_some(), "the removal ran before the end of the backup");
     client.write_all(b":{}}\n").await.unwrap();
     client.shutdown().await.unwrap();
-    let mut answers = String::new();
-    client.read_to_string(&mut answers).await.unwrap();
-    let mut from_the_end = answers.lines().rev();
+    let mut responses = String::new();
+    client.read_to_string(&mut responses).await.unwrap();
+    let mut from_the_end = responses.lines().rev();
     assert_eq!(from_the_end.next(), Some("{\"ok\":\"pong\"}"));
     assert_eq!(from_the_end.next(), Some("{\"ok\":null}"));
     assert!(from_the_end.next().is_some_and(|last| last.starts_with("{\"ok\":{\"end\":")));
@@ -74,17 +74,17 @@ async fn requests_behind_a_backup_have_no_deadline_until_its_end() {
 
 /// Redis has no error for a write with an unknown outcome, and its clients try again on a new connection.
 #[tokio::test]
-async fn a_redis_connection_ends_before_the_response_of_a_write_with_an_unknown_outcome() {
+async fn unknown_write_outcome_closes_a_redis_connection() {
     let (mut client, stream) = tokio::io::duplex(64 * 1024);
     for key in ["known", "lost", "later"] {
         let request = format!("*3\r\n$3\r\nSET\r\n${}\r\n{key}\r\n$1\r\nv\r\n", key.len());
         client.write_all(request.as_bytes()).await.unwrap();
     }
-    let server = server_of(CountsReads::default(), Limits::for_values(1024), None);
+    let server = server_of(CountingEngine::default(), Limits::for_values(1024), None);
     let serving = tokio::spawn(connection_of(&server, stream).serve());
-    let mut answers = String::new();
-    client.read_to_string(&mut answers).await.unwrap();
-    assert_eq!(answers, "+OK\r\n");
+    let mut responses = String::new();
+    client.read_to_string(&mut responses).await.unwrap();
+    assert_eq!(responses, "+OK\r\n");
     drop(client);
     assert_eq!(serving.await.unwrap(), CloseReason::OutcomeUnknown);
 }

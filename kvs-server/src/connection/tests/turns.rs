@@ -5,13 +5,13 @@ use std::sync::atomic::Ordering;
 use kvs_engine::{KvsEngine as _, MemoryEngine};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::{CountsReads, Server, connection_of, server_of, server_with};
+use super::{CountingEngine, Server, connection_of, server_of, server_with};
 use crate::connection::close_reason::CloseReason;
 use crate::handler::PREFETCHED_REQUESTS;
 use crate::limits::{Limits, MAX_PIPELINE_REQUESTS, SLOW_THREADS, TURN_TIME};
 
 /// The number of turns that other tasks have while a client is served that sends only these requests.
-async fn turns_beside(server: &Server, requests: &str) -> usize {
+async fn turns_of_other_tasks(server: &Server, requests: &str) -> usize {
     let (mut client, stream) = tokio::io::duplex(16 * 1024 * 1024);
     client.write_all(requests.as_bytes()).await.unwrap();
     client.shutdown().await.unwrap();
@@ -48,9 +48,9 @@ async fn gets_of_large_values_let_other_connections_proceed() {
         }
         assert!(turns >= GETS / 2, "other tasks had {turns} turns during {GETS} large values");
         assert!(used_bytes < value.len(), "{used_bytes} bytes are reserved although the client has read all");
-        let mut answers = String::new();
-        client.read_to_string(&mut answers).await.unwrap();
-        assert_eq!(answers.lines().count(), GETS + first.lines().count());
+        let mut responses = String::new();
+        client.read_to_string(&mut responses).await.unwrap();
+        assert_eq!(responses.lines().count(), GETS + first.lines().count());
     }
 }
 
@@ -62,7 +62,7 @@ async fn commands_with_many_keys_let_other_connections_proceed() {
     // For EXISTS, all keys but the last produce no output; for MGET, each key produces a few bytes.
     for name in ["EXISTS", "MGET"] {
         let command = format!("*{}\r\n${}\r\n{name}\r\n{}", KEYS + 1, name.len(), "$1\r\nk\r\n".repeat(KEYS));
-        let turns = turns_beside(&server, &command).await;
+        let turns = turns_of_other_tasks(&server, &command).await;
         assert!(turns >= TURNS / 2, "other tasks had {turns} turns during {name} of {KEYS} keys");
     }
 }
@@ -73,21 +73,21 @@ async fn commands_with_many_keys_let_other_connections_proceed() {
 async fn slow_requests_let_other_connections_proceed() {
     const TURNS: usize = 20;
     // Gets are answered directly, and so many at once.
-    let engine = CountsReads { reads_for: TURN_TIME / 10, shows_for: TURN_TIME, ..CountsReads::default() };
+    let engine = CountingEngine { read_delay: TURN_TIME / 10, show_delay: TURN_TIME, ..CountingEngine::default() };
     for verb in ["exists", "get"] {
         let server = server_of(engine.clone(), Limits::for_values(1024), None);
         let requests = format!("{{\"{verb}\":{{\"key\":\"k\"}}}}\n").repeat(TURNS * PREFETCHED_REQUESTS);
-        let turns = turns_beside(&server, &requests).await;
+        let turns = turns_of_other_tasks(&server, &requests).await;
         assert!(turns >= TURNS / 2, "other tasks had {turns} turns during {verb}");
     }
 }
 
 /// All clients share the few threads that scan the store.
 #[tokio::test]
-async fn a_scan_waits_for_one_of_each_client_and_not_for_all_that_they_asked() {
+async fn scans_of_different_clients_take_turns() {
     const SCANS: usize = 100;
     const SCAN: &str = "{\"scan\":{}}\n";
-    let engine = CountsReads { reads_for: 2 * TURN_TIME, ..CountsReads::default() };
+    let engine = CountingEngine { read_delay: 2 * TURN_TIME, ..CountingEngine::default() };
     let server = server_of(engine.clone(), Limits::for_values(1024), None);
     let scans = || engine.scans.load(Ordering::Relaxed);
     let mut greedy = Vec::new();

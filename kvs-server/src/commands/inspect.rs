@@ -5,8 +5,8 @@ use std::io::Write;
 use clap::Args;
 use kvs_engine::{KvsEngine, dump};
 
-use super::folder::{Folder, Show, only_kvs};
-use super::result::{Verdict, print_json, printing};
+use super::folder::{Folder, StoreCommand, require_kvs};
+use super::result::{Verdict, print_error, print_json};
 use crate::error::ServerError;
 
 /// See [`Verb::Dump`](super::Verb::Dump).
@@ -27,7 +27,7 @@ pub struct Dump {
 impl Dump {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         if self.salvage {
-            let plan = kvs_engine::repair::plan(only_kvs(self.folder.choose()?, "repair")?)?;
+            let plan = kvs_engine::repair::plan(require_kvs(self.folder.choose()?, "repair")?)?;
             plan.entries(|entry| {
                 out.write_all(&dump::line_of(&entry)).map_err(|error| kvs_engine::Error::io("writing the dump", error))
             })?;
@@ -37,10 +37,10 @@ impl Dump {
     }
 }
 
-impl Show for Dump {
-    const COMMAND_OF_CLIENT: Option<&'static str> = Some("export");
+impl StoreCommand for Dump {
+    const CLIENT_COMMAND: Option<&'static str> = Some("export");
 
-    fn show(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+    fn run_on(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         dump::write_lines(engine, self.prefix.as_bytes(), out)?;
         Ok(Verdict::Sound)
     }
@@ -65,14 +65,14 @@ pub struct Scan {
     values: bool,
 }
 
-impl Show for Scan {
-    const COMMAND_OF_CLIENT: Option<&'static str> = Some("scan");
+impl StoreCommand for Scan {
+    const CLIENT_COMMAND: Option<&'static str> = Some("scan");
 
-    fn show(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+    fn run_on(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let (values, prefix) = (self.values, self.prefix.into_bytes());
         let scan = kvs_engine::Scan { prefix, values, ..kvs_engine::Scan::default() };
         for entry in kvs_engine::Entries::new(engine.clone(), scan).take(self.limit.unwrap_or(usize::MAX)) {
-            out.write_all(&dump::line_of(&entry?)).map_err(printing)?;
+            out.write_all(&dump::line_of(&entry?)).map_err(print_error)?;
         }
         Ok(Verdict::Sound)
     }
@@ -89,17 +89,17 @@ pub struct Stats {
     json: bool,
 }
 
-impl Show for Stats {
-    const COMMAND_OF_CLIENT: Option<&'static str> = Some("status");
+impl StoreCommand for Stats {
+    const CLIENT_COMMAND: Option<&'static str> = Some("status");
 
-    fn show(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+    fn run_on(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let figures = engine.stats().figures();
         if self.json {
             print_json(out, &figures)?;
             return Ok(Verdict::Sound);
         }
         for (name, figure) in &figures {
-            writeln!(out, "{name}: {figure}").map_err(printing)?;
+            writeln!(out, "{name}: {figure}").map_err(print_error)?;
         }
         Ok(Verdict::Sound)
     }
@@ -112,13 +112,13 @@ pub struct Flush {
     pub(super) folder: Folder,
 }
 
-impl Show for Flush {
+impl StoreCommand for Flush {
     const WRITES: bool = true;
 
-    fn show(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+    fn run_on(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         engine.flush()?;
         let torn_bytes = engine.stats().torn_bytes;
-        writeln!(out, "durable; {torn_bytes} bytes of an incomplete write were discarded").map_err(printing)?;
+        writeln!(out, "durable; {torn_bytes} bytes of an incomplete write were discarded").map_err(print_error)?;
         Ok(Verdict::Sound)
     }
 }

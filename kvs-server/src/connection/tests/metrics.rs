@@ -6,15 +6,15 @@ use std::time::Duration;
 use kvs_engine::KvsEngine as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::{CountsReads, connection_of, server_of, server_with};
+use super::{CountingEngine, connection_of, server_of, server_with};
 use crate::connection::close_reason::CloseReason;
 use crate::limits::Limits;
 use crate::metrics::Figures;
 use crate::server::health::Health;
 
 #[tokio::test]
-async fn gets_that_need_not_wait_are_answered_in_their_turn_and_counted() {
-    let engine = CountsReads::default();
+async fn fast_path_gets_are_answered_and_counted() {
+    let engine = CountingEngine::default();
     engine.memory.set("text", "v").unwrap();
     engine.memory.set("bytes", vec![0xff]).unwrap();
     let server = server_of(engine.clone(), Limits::for_values(1024), None);
@@ -30,15 +30,15 @@ async fn gets_that_need_not_wait_are_answered_in_their_turn_and_counted() {
         ("*2\r\n$3\r\nGET\r\n$6\r\nnobody\r\n", "$-1\r\n"),
         ("*3\r\n$4\r\nMGET\r\n$4\r\ntext\r\n$6\r\nnobody\r\n", "*2\r\n$1\r\nw\r\n$-1\r\n"),
     ];
-    for story in [&json[..], &resp] {
-        let (requests, expected): (String, String) = story.iter().copied().unzip();
+    for exchange in [&json[..], &resp] {
+        let (requests, expected): (String, String) = exchange.iter().copied().unzip();
         let (mut client, stream) = tokio::io::duplex(64 * 1024);
         client.write_all(requests.as_bytes()).await.unwrap();
         client.shutdown().await.unwrap();
         let serving = tokio::spawn(connection_of(&server, stream).serve());
-        let mut answers = String::new();
-        client.read_to_string(&mut answers).await.unwrap();
-        assert_eq!(answers, expected);
+        let mut responses = String::new();
+        client.read_to_string(&mut responses).await.unwrap();
+        assert_eq!(responses, expected);
         assert_eq!(serving.await.unwrap(), CloseReason::Client);
     }
     assert_eq!(engine.reads.load(Ordering::Relaxed), 3, "the get after the set, and those of the MGET");
@@ -54,8 +54,8 @@ async fn gets_that_need_not_wait_are_answered_in_their_turn_and_counted() {
 
 /// Clients clear caches by deleting keys that are mostly missing already, which must not trigger an alert.
 #[tokio::test]
-async fn expected_missing_keys_are_counted_as_no_errors() {
-    let engine = CountsReads::default();
+async fn del_of_a_missing_key_is_not_counted_as_an_error() {
+    let engine = CountingEngine::default();
     engine.memory.set("k", "v").unwrap();
     let server = server_of(engine, Limits::for_values(1024), None);
     for (request, expected, refused) in [
@@ -66,9 +66,9 @@ async fn expected_missing_keys_are_counted_as_no_errors() {
         client.write_all(request.as_bytes()).await.unwrap();
         client.shutdown().await.unwrap();
         assert_eq!(connection_of(&server, stream).serve().await, CloseReason::Client);
-        let mut answer = String::new();
-        client.read_to_string(&mut answer).await.unwrap();
-        assert_eq!(answer, expected);
+        let mut response = String::new();
+        client.read_to_string(&mut response).await.unwrap();
+        assert_eq!(response, expected);
         let text = server.0.metrics.text(&Figures::default(), &Health::default());
         for line in [
             "kvs_requests_total{op=\"remove\",outcome=\"ok\"} 3".to_owned(),
@@ -82,7 +82,7 @@ async fn expected_missing_keys_are_counted_as_no_errors() {
 
 /// A command counts once, however many keys it names and turns it takes.
 #[tokio::test]
-async fn a_command_is_received_once() {
+async fn multi_key_command_counts_as_one_frame() {
     let server = server_with(Limits { pipeline_requests: 2, ..Limits::for_values(1024) }, None);
     let (mut client, stream) = tokio::io::duplex(64 * 1024);
     let keys = "$1\r\nk\r\n".repeat(5);
@@ -98,7 +98,7 @@ async fn a_command_is_received_once() {
 #[tokio::test]
 async fn requests_behind_slow_gets_are_logged_as_queued() {
     const SLOW: Duration = Duration::from_millis(50);
-    let engine = CountsReads { shows_for: SLOW, ..CountsReads::default() };
+    let engine = CountingEngine { show_delay: SLOW, ..CountingEngine::default() };
     let server = server_of(engine, Limits { slow_request: SLOW, ..Limits::for_values(1024) }, None);
     let (mut client, stream) = tokio::io::duplex(64 * 1024);
     let requests = "{\"get\":{\"key\":\"k\"}}\n{\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n";
@@ -114,7 +114,7 @@ async fn requests_behind_slow_gets_are_logged_as_queued() {
 
 /// Responses wait for a client that pauses. The server's metrics must not count the pause as a slow server.
 #[tokio::test]
-async fn a_client_that_takes_its_answers_late_makes_no_server_slow() {
+async fn request_duration_excludes_client_stalls() {
     const GETS: usize = 20;
     const REST: Duration = Duration::from_secs(2);
     let server = server_with(Limits::for_values(1024 * 1024), None);
@@ -125,9 +125,9 @@ async fn a_client_that_takes_its_answers_late_makes_no_server_slow() {
     client.write_all("{\"get\":{\"key\":\"k\"}}\n".repeat(GETS).as_bytes()).await.unwrap();
     client.shutdown().await.unwrap();
     tokio::time::sleep(REST).await;
-    let mut answers = String::new();
-    client.read_to_string(&mut answers).await.unwrap();
-    assert_eq!(answers.lines().count(), GETS + 1);
+    let mut responses = String::new();
+    client.read_to_string(&mut responses).await.unwrap();
+    assert_eq!(responses.lines().count(), GETS + 1);
     assert_eq!(serving.await.unwrap(), CloseReason::Client);
     let text = server.0.metrics.text(&Figures::default(), &Health::default());
     let figure = |part: &str| {
@@ -141,14 +141,14 @@ async fn a_client_that_takes_its_answers_late_makes_no_server_slow() {
 
 /// The work of a turn before it writes responses takes time too, even if the turn has no job for the pool.
 #[tokio::test]
-async fn an_answer_takes_until_it_is_written() {
+async fn request_duration_lasts_until_the_response_is_encoded() {
     const SLOW: Duration = Duration::from_millis(50);
-    let engine = CountsReads { kicks_for: SLOW, ..CountsReads::default() };
+    let engine = CountingEngine { commit_delay: SLOW, ..CountingEngine::default() };
     let server = server_of(engine.clone(), Limits::for_values(1024), None);
     let (mut client, stream) = tokio::io::duplex(64 * 1024);
     let serving = tokio::spawn(connection_of(&server, stream).serve());
     client.write_all(b"{\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n").await.unwrap();
-    while engine.gathered.lock().unwrap().is_empty() {
+    while engine.enqueued.lock().unwrap().is_empty() {
         tokio::task::yield_now().await;
     }
     // Longer than an enqueued write may wait, so the write is committed before the next request is decoded. That
@@ -156,9 +156,9 @@ async fn an_answer_takes_until_it_is_written() {
     std::thread::sleep(Duration::from_millis(1));
     client.write_all(b"{\"nothing\":{}}\n").await.unwrap();
     client.shutdown().await.unwrap();
-    let mut answers = String::new();
-    client.read_to_string(&mut answers).await.unwrap();
-    assert_eq!(answers.lines().count(), 2, "{answers}");
+    let mut responses = String::new();
+    client.read_to_string(&mut responses).await.unwrap();
+    assert_eq!(responses.lines().count(), 2, "{responses}");
     assert_eq!(serving.await.unwrap(), CloseReason::Client);
     let text = server.0.metrics.text(&Figures::default(), &Health::default());
     let series = "kvs_request_duration_seconds_sum{op=\"set\"} ";

@@ -12,32 +12,32 @@ use tokio::io::{
     AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader, ReadBuf,
 };
 
-use super::{CountsReads, Server, connection_of, server_of, server_with};
+use super::{CountingEngine, Server, connection_of, server_of, server_with};
 use crate::access::Credentials;
 use crate::connection::close_reason::CloseReason;
 use crate::limits::{CONNECTION_ALLOWANCE_BYTES, Limits, MAX_OUTPUT_BYTES, UNTAKEN_DEADLINE};
 use crate::memory::MemoryReservation;
 
 /// A client that sends the same request again and again, and reads nothing.
-struct Floods {
+struct FloodingClient {
     request: Vec<u8>,
     /// Bytes sent so far.
-    said: usize,
+    sent: usize,
 }
 
-impl AsyncRead for Floods {
+impl AsyncRead for FloodingClient {
     fn poll_read(self: Pin<&mut Self>, _: &mut Context<'_>, space: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         // Continues where the previous buffer ended.
-        let first = this.said % this.request.len();
+        let first = this.sent % this.request.len();
         let rest: Vec<u8> = this.request.iter().copied().cycle().skip(first).take(space.remaining()).collect();
         space.put_slice(&rest);
-        this.said += rest.len();
+        this.sent += rest.len();
         Poll::Ready(Ok(()))
     }
 }
 
-impl AsyncWrite for Floods {
+impl AsyncWrite for FloodingClient {
     fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, _: &[u8]) -> Poll<io::Result<usize>> {
         Poll::Pending
     }
@@ -55,7 +55,7 @@ impl AsyncWrite for Floods {
 /// request again and again and read nothing.
 async fn used_by_floods(server: &Server, clients: usize, request: &[u8]) -> usize {
     let serving: Vec<_> = (0..clients)
-        .map(|_| tokio::spawn(connection_of(server, Floods { request: request.to_vec(), said: 0 }).serve()))
+        .map(|_| tokio::spawn(connection_of(server, FloodingClient { request: request.to_vec(), sent: 0 }).serve()))
         .collect();
     let mut highest = 0;
     for _ in 0..150 {
@@ -97,15 +97,15 @@ async fn a_pipeline_is_answered_while_the_memory_pool_is_full() {
     let serving = tokio::spawn(connection_of(&server, stream).serve());
     client.write_all("{\"ping\":{}}\n".repeat(REQUESTS).as_bytes()).await.unwrap();
     client.shutdown().await.unwrap();
-    let mut answers = String::new();
-    client.read_to_string(&mut answers).await.unwrap();
-    assert_eq!(answers, "{\"ok\":\"pong\"}\n".repeat(REQUESTS));
+    let mut responses = String::new();
+    client.read_to_string(&mut responses).await.unwrap();
+    assert_eq!(responses, "{\"ok\":\"pong\"}\n".repeat(REQUESTS));
     assert_eq!(serving.await.unwrap(), CloseReason::Client);
 }
 
 #[tokio::test]
-async fn a_value_without_room_is_refused_before_it_is_read() {
-    let engine = CountsReads::default();
+async fn full_memory_pool_refuses_a_get_before_reading_the_value() {
+    let engine = CountingEngine::default();
     engine.memory.set("long", vec![b'v'; 100_000]).unwrap();
     engine.memory.set("short", "v").unwrap();
     let limits = Limits { in_flight_bytes: 0, ..Limits::for_values(100_000) };
@@ -115,18 +115,18 @@ async fn a_value_without_room_is_refused_before_it_is_read() {
     let requests = "{\"get\":{\"key\":\"long\"}}\n{\"length\":{\"key\":\"long\"}}\n{\"get\":{\"key\":\"short\"}}\n";
     client.write_all(requests.as_bytes()).await.unwrap();
     client.shutdown().await.unwrap();
-    let mut answers = String::new();
-    client.read_to_string(&mut answers).await.unwrap();
-    let answers: Vec<&str> = answers.lines().collect();
-    assert!(answers[0].contains("\"busy\""), "{answers:?}");
-    assert_eq!(answers[1..], ["{\"ok\":100000}", "{\"ok\":\"v\"}"]);
+    let mut responses = String::new();
+    client.read_to_string(&mut responses).await.unwrap();
+    let responses: Vec<&str> = responses.lines().collect();
+    assert!(responses[0].contains("\"busy\""), "{responses:?}");
+    assert_eq!(responses[1..], ["{\"ok\":100000}", "{\"ok\":\"v\"}"]);
     assert_eq!(engine.reads.load(Ordering::Relaxed), 2, "the refused get must not read the value");
     assert_eq!(serving.await.unwrap(), CloseReason::Client);
 }
 
 /// Repeated refusals must not block the connection, and a value that was removed from the store exists nowhere else.
 #[tokio::test]
-async fn without_room_a_read_is_refused_for_good_and_a_value_that_is_removed_is_given() {
+async fn full_memory_pool_refuses_get_but_returns_the_value_of_take() {
     let engine = MemoryEngine::new();
     engine.set("long", vec![b'v'; 100_000]).unwrap();
     // Together with the buffers of its connection, this is more than the allowance.
@@ -136,22 +136,22 @@ async fn without_room_a_read_is_refused_for_good_and_a_value_that_is_removed_is_
     let (client, stream) = tokio::io::duplex(64 * 1024);
     let connection = connection_of(&server, stream);
     tokio::spawn(connection.serve());
-    let (mut client, mut answer) = (BufReader::new(client), String::new());
+    let (mut client, mut response) = (BufReader::new(client), String::new());
     client.write_all(b"{\"get\":{\"key\":\"long\"}}\n").await.unwrap();
-    client.read_line(&mut answer).await.unwrap();
-    assert!(answer.contains("\"busy\""), "{answer}");
-    answer.clear();
+    client.read_line(&mut response).await.unwrap();
+    assert!(response.contains("\"busy\""), "{response}");
+    response.clear();
     client.write_all(b"{\"take\":{\"key\":\"taken\"}}\n").await.unwrap();
-    client.read_line(&mut answer).await.unwrap();
-    assert!(answer == format!("{{\"ok\":\"{taken}\"}}\n"), "the response has {} bytes", answer.len());
+    client.read_line(&mut response).await.unwrap();
+    assert!(response == format!("{{\"ok\":\"{taken}\"}}\n"), "the response has {} bytes", response.len());
 }
 
 #[tokio::test]
-async fn strangers_are_not_read_while_they_take_nothing() {
+async fn stalled_unauthenticated_clients_use_little_memory() {
     // The memory pool has more than enough room.
     for request in ["{\"ping\":{}}\n", "{\"get\":{\"key\":\"k\"}}\n", "*2\r\n$4\r\nECHO\r\n$9\r\n123456789\r\n"] {
-        let grants = Credentials::parse("tokens: [{name: n, role: read, token: a-token-of-some-length}]").unwrap();
-        let server = server_with(Limits::for_values(1024), Some(grants));
+        let credentials = Credentials::parse("tokens: [{name: n, role: read, token: a-token-of-some-length}]").unwrap();
+        let server = server_with(Limits::for_values(1024), Some(credentials));
         let used = used_by_floods(&server, CLIENTS, request.as_bytes()).await;
         assert!(used < CLIENTS * 32 * 1024, "{request:?}: {used} bytes");
     }
@@ -174,12 +174,12 @@ async fn a_client_may_write_a_whole_pipeline_before_it_reads() {
         // The buffer is smaller than the requests.
         let (mut client, stream) = tokio::io::duplex(16 * 1024);
         let serving = tokio::spawn(connection_of(&server, stream).serve());
-        let asking = tokio::spawn(async move {
+        let sending = tokio::spawn(async move {
             client.write_all("*2\r\n$3\r\nGET\r\n$1\r\nk\r\n".repeat(GETS).as_bytes()).await.unwrap();
             client.shutdown().await.unwrap();
-            let mut answers = String::new();
-            client.read_to_string(&mut answers).await.unwrap();
-            answers.lines().count()
+            let mut responses = String::new();
+            client.read_to_string(&mut responses).await.unwrap();
+            responses.lines().count()
         });
         while others_bytes > 0 && pool.used_bytes() < others_bytes + MAX_OUTPUT_BYTES && !serving.is_finished() {
             tokio::task::yield_now().await;
@@ -188,14 +188,14 @@ async fn a_client_may_write_a_whole_pipeline_before_it_reads() {
             tokio::task::yield_now().await;
         }
         drop(others);
-        assert_eq!(asking.await.unwrap(), 2 * GETS, "each response has a length and a value");
+        assert_eq!(sending.await.unwrap(), 2 * GETS, "each response has a length and a value");
         assert_eq!(serving.await.unwrap(), CloseReason::Client);
     }
 }
 
 /// Both clients read nothing most of the time.
 #[tokio::test]
-async fn while_memory_is_short_who_takes_nothing_is_disconnected_and_who_is_slow_gets_all() {
+async fn memory_pressure_disconnects_stalled_readers_but_not_slow_ones() {
     const VALUE_BYTES: usize = 200_000;
     let engine = MemoryEngine::new();
     engine.set("k", vec![b'v'; VALUE_BYTES]).unwrap();
@@ -209,24 +209,24 @@ async fn while_memory_is_short_who_takes_nothing_is_disconnected_and_who_is_slow
         clients.push((client, serving));
     }
     let (mut slow, _) = clients.pop().unwrap();
-    let (_deaf, serving) = clients.pop().unwrap();
+    let (_stalled, serving) = clients.pop().unwrap();
     // Both connections wait before others use all memory.
     tokio::time::sleep(Duration::from_millis(10)).await;
     let mut others = MemoryReservation::new(Arc::clone(&server.0.memory));
     others.set(2 * server.0.memory.limit_bytes());
-    let mut answer: Vec<u8> = Vec::with_capacity(2 * VALUE_BYTES);
-    while !answer.ends_with(b"\n") {
+    let mut response: Vec<u8> = Vec::with_capacity(2 * VALUE_BYTES);
+    while !response.ends_with(b"\n") {
         tokio::time::sleep(Duration::from_secs(2)).await;
-        let count = slow.read_buf(&mut answer).await.unwrap();
-        assert!(count > 0, "the slow client was disconnected after {} bytes", answer.len());
+        let count = slow.read_buf(&mut response).await.unwrap();
+        assert!(count > 0, "the slow client was disconnected after {} bytes", response.len());
     }
-    assert_eq!(answer.len(), VALUE_BYTES + 9);
-    let ending = tokio::time::timeout(UNTAKEN_DEADLINE, serving).await;
-    assert_eq!(ending.expect("the client that does not read is still connected").unwrap(), CloseReason::Unread);
+    assert_eq!(response.len(), VALUE_BYTES + 9);
+    let result = tokio::time::timeout(UNTAKEN_DEADLINE, serving).await;
+    assert_eq!(result.expect("the client that does not read is still connected").unwrap(), CloseReason::Unread);
 }
 
 #[tokio::test]
-async fn a_line_that_was_refused_takes_no_room_from_others() {
+async fn memory_of_an_oversized_request_is_released_at_once() {
     let limits = Limits::for_values(1024);
     let line = vec![b'{'; limits.frame_bytes + 1];
     let server = server_with(limits, None);
