@@ -1,11 +1,9 @@
 //! `Access` and `Session`: authorize every request.
 //!
 //! Invariants:
-//! * [`needed_role`] matches every verb, so the compiler reports a new verb that is missing there; access is denied by
-//!   default;
-//! * a client that has not authenticated may use only `auth` and `ping` (and RESP commands that do not access the
-//!   store, such as ECHO), one request at a time, in small frames, for a short time, with few attempts; the same
-//!   applies after its token is revoked;
+//! * [`needed_role`] matches every verb, so a new verb does not compile without a role; access is denied by default;
+//! * a client that has not authenticated, or whose token was revoked, may use only `auth`, `ping` and RESP commands
+//!   that do not access the store, such as ECHO. Its request size, pipeline, time and attempts are limited;
 //! * tokens are compared in constant time, and never appear in errors, log lines or metrics;
 //! * a change of the tokens applies to open sessions.
 
@@ -78,15 +76,15 @@ impl Access {
     }
 }
 
-/// The identity that one client has proved.
+/// The authentication state of one client.
 pub(crate) struct Session {
     access: Arc<Access>,
     /// Names in the client's certificate, which TLS has verified.
     certificate_names: Option<Vec<String>>,
-    /// The digest of the token that the client sent. Locked while the role is determined, so that a role determined
-    /// without the token is never kept.
+    /// The digest of the token that the client sent. Locked while the role is computed, so that a concurrent `auth`
+    /// can't leave an outdated role in the cache.
     token: Mutex<Option<Digest>>,
-    /// The [`rank`] of the role; valid while `decided` equals the generation of the access rules.
+    /// The [`rank`] of the role; a cache that is valid while `decided` equals [`Access::generation`].
     role: AtomicU8,
     /// The generation for which `role` was decided; 0 before the first time.
     decided: AtomicU64,
@@ -134,8 +132,7 @@ impl Session {
     }
 
     fn check(&self, verb: VerbName) -> Result<(), WireError> {
-        // This includes requests that were sent before the last failed attempt, so a pipeline gives no additional
-        // guesses.
+        // The lockout also applies to requests that are already in the pipeline, so pipelining gives no extra guesses.
         if self.is_locked_out() {
             return Err(WireError::new(ErrorCode::Unauthenticated, LOCKED_OUT));
         }
@@ -196,8 +193,8 @@ impl Session {
             let credentials = self.access.credentials();
             let by_token = token.and_then(|digest| credentials.of_token(&digest));
             let by_certificate = self.certificate_names.as_ref().and_then(|names| credentials.of_certificate(names));
-            // The role is stored first: a concurrent call between the two lines determines it again and never uses an
-            // old role.
+            // The role is stored before its generation. A concurrent call between the two stores recomputes the role,
+            // so it never uses an old one.
             self.role.store(rank(by_token).max(rank(by_certificate)), Ordering::SeqCst);
             self.decided.store(generation, Ordering::SeqCst);
             drop(token);

@@ -1,9 +1,8 @@
 //! The admin port: `/livez`, `/readyz`, `/metrics`, `/status` and `/version` over HTTP/1.1.
 //!
 //! Invariants: the admin port has its own thread and runtime, so it responds while all other threads are busy; it reads
-//! a request head of limited size and never changes state; connections are few and short, and a new one replaces the
-//! oldest. Otherwise clients that send nothing would make the probes fail, and Kubernetes would restart a healthy
-//! server.
+//! a request head of limited size and never changes state; at the connection limit, a new connection replaces the
+//! oldest. Without that rule, silent clients could make the probes fail, and Kubernetes would restart a healthy server.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -58,10 +57,10 @@ pub(crate) struct AdminState {
     pub(crate) replication: OnceLock<ReplicationSource>,
 }
 
-/// Returns what a member of a replicated store knows of the others.
+/// Returns the current replication state.
 pub(crate) type ReplicationSource = Box<dyn Fn() -> Replication + Send + Sync>;
 
-/// What a member of a replicated store knows of the others.
+/// The replication state, as this member reports it.
 pub(crate) struct Replication {
     pub(crate) status: Value,
     /// Whether clients should use the member.
@@ -108,7 +107,7 @@ impl AdminState {
         Figures { replication: self.replication.get().map(|source| source().status), ..figures }
     }
 
-    /// A missing file without which the next start fails. `None` unless the server is ready in all other respects.
+    /// A missing file that the next start needs. Reported only in the state `Ready`.
     fn missing_file(&self) -> Option<PathBuf> {
         let volume = self.volume.get().filter(|_| self.health.state() == State::Ready)?;
         volume.missing().into_iter().next()
@@ -235,8 +234,8 @@ impl Drop for Admin {
     }
 }
 
-/// Accepts connections. At the limit, a new connection replaces the oldest one: a probe is short, so the oldest client
-/// sends nothing or does not read its response.
+/// Accepts connections. At the limit, a new connection replaces the oldest one: probes are short, so the oldest client
+/// is most likely stalled.
 async fn serve(listener: TcpListener, state: Arc<AdminState>) {
     let mut clients: VecDeque<AbortHandle> = VecDeque::new();
     loop {
@@ -250,16 +249,15 @@ async fn serve(listener: TcpListener, state: Arc<AdminState>) {
         state.metrics.admin.opened();
         let client = Client { state: Arc::clone(&state), close_reason: CloseReason::Timeout };
         clients.push_back(tokio::spawn(client.serve(stream)).abort_handle());
-        // Lets the new connection run before others are accepted, so that it gets its response however many others
-        // arrive.
+        // Runs the new connection before the next accept, so that a flood of connections can't evict it unanswered.
         tokio::task::yield_now().await;
     }
 }
 
-/// One connection, which is counted however it ends.
+/// One admin connection. Dropping it records the close reason in the metrics.
 struct Client {
     state: Arc<AdminState>,
-    /// `timeout` until the connection ends by itself, because an aborted connection had to make room for another.
+    /// Starts as `Timeout`, which is also the reason of a connection that is aborted for a newer one.
     close_reason: CloseReason,
 }
 

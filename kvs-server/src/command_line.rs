@@ -38,8 +38,8 @@ impl CommandLine {
     }
 
     fn matches() -> Result<ArgMatches, clap::Error> {
-        // Commands ignore the environment variables of server settings. kvs-client uses some of them too, with other
-        // values: its `KVS_ADDR` can be a host name.
+        // Commands ignore the environment variables of server settings, because `kvs-client` uses some of the same
+        // names with other values. For example, its `KVS_ADDR` can be a host name.
         let for_commands = Self::command().mut_args(|argument| argument.env(None::<&str>));
         match without_empty_variables(for_commands).try_get_matches() {
             Ok(matches) if matches.subcommand_name().is_some() => Ok(matches),
@@ -48,7 +48,7 @@ impl CommandLine {
     }
 }
 
-/// The command without its empty environment variables, because scripts often unset a variable that way.
+/// Makes the command ignore empty environment variables, because scripts often use `NAME=` to unset a variable.
 fn without_empty_variables(command: Command) -> Command {
     let command = command.mut_args(|argument| {
         let value = argument.get_env().and_then(std::env::var_os);
@@ -57,8 +57,8 @@ fn without_empty_variables(command: Command) -> Command {
     command.mut_subcommands(without_empty_variables)
 }
 
-/// Reduces clap's message to one line: the cause, a suggestion, and a pointer to the help. For a wrong value, clap
-/// names the flag even if the value comes from the environment variable, so the variable is named instead.
+/// Reduces clap's message to one line: the cause, a suggestion, and a pointer to the help. If an invalid value comes
+/// from an environment variable, the line names the variable instead of the flag.
 #[must_use]
 pub fn one_line(error: &clap::Error, arguments: impl IntoIterator<Item = OsString>) -> String {
     // Otherwise clap prints the whole help of `config`, the only command with subcommands.

@@ -45,10 +45,10 @@ pub enum Verb {
     /// directory was already restored from this backup, the command changes nothing, so it can be repeated safely. Exit
     /// code 65: the backup is damaged.
     Restore(restore::Restore),
-    /// Let a member of a replicated store go on when most other members have lost their data
+    /// Recover a replicated store from one member after most members have lost their data
     ///
-    /// At its next start, the member leaves its group with everything that it has, and begins a new group. Run this on one
-    /// member only, and give all others empty data directories. It works while the server runs.
+    /// At its next start, the member leaves its group and starts a new group with its own data. Run this on one member
+    /// only, and give all others empty data directories. The command also works while the server runs.
     #[cfg(feature = "replication")]
     Recover(recover::Recover),
     /// Print all entries as JSON lines, which `kvs-client import` reads

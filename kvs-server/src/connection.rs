@@ -143,7 +143,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     fn process_requests(&mut self, now: Instant) -> bool {
         let has_input = self.buffers.reader.pending_bytes() > 0;
         let has_more = self.intake.accept_requests(&mut self.buffers, self.transport.socket(), now);
-        // Reported before the requests run, too: with the pool `inline`, this thread runs them, and the engine may hang.
+        // Reported early too: with the pool `inline`, this thread runs the requests, and the engine may hang.
         self.report_activity(now);
         let has_worked = self.dispatcher.run_requests(&mut self.buffers, now) || has_input;
         let room_bytes = self.buffers.output_room_bytes();

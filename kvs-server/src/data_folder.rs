@@ -1,8 +1,7 @@
 //! `DataFolder`: chooses the data directory and its engine, before anything is opened or written. Its submodules manage
 //! the server's own small files in that directory.
 //!
-//! Invariant: data is never hidden. A server that would create an empty store beside the data of another engine refuses
-//! to start.
+//! Invariant: the server refuses to start if it would create an empty store next to the data of another engine.
 
 pub(crate) mod identity;
 pub(crate) mod last_failure;
@@ -48,7 +47,8 @@ impl DataFolder {
             Some(path) => Self::named(path.clone(), settings.engine)?,
             None => Self::in_folder(Path::new("."), settings.engine)?,
         };
-        // Without the other members, its newest writes could be missing, and new ones would be lost.
+        // A member that runs alone could lack the newest writes of its group, and the group would not get its new
+        // writes.
         if settings.replication.is_none() && folder.path.join(MEMBER_FILE).exists() {
             return Err(ServerError::Configuration(format!(
                 "{} belongs to a member of a replicated store; start it with --replication-members, and \
@@ -70,8 +70,8 @@ impl DataFolder {
         Ok(engine_of(&self.path)?.is_some())
     }
 
-    /// Whether the directory is a backup that has not been opened as a store. A directory with the name of the list
-    /// does not count.
+    /// Whether the directory is a backup that has not been opened as a store. A subdirectory named `BACKUP` does not
+    /// make it a backup.
     pub(crate) fn is_backup(&self) -> bool {
         self.engine == EngineName::Kvs && self.path.join(BACKUP_LIST_NAME).is_file()
     }
@@ -161,7 +161,7 @@ mod tests {
         fs::remove_file(folder.path().join("identity.json")).unwrap();
         let error = Identity::establish(folder.path(), EngineName::Kvs, None).unwrap_err().to_string();
         assert!(error.contains("move it away"), "{error}");
-        last_failure::LastFailure::write(folder.path(), "is not written, and nobody waits for that");
+        last_failure::LastFailure::write(folder.path(), "the write fails without blocking");
         assert_eq!(last_failure::LastFailure::read(folder.path()), None);
     }
 

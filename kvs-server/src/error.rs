@@ -1,4 +1,4 @@
-//! `ServerError`: why the server could not start or continue, and who must act.
+//! `ServerError`: why the server could not start or continue, with the exit code for each cause.
 
 use std::io;
 use std::net::SocketAddr;
@@ -27,7 +27,7 @@ pub enum ServerError {
 
     /// The server can't listen on an address. The administrator must stop the other program there, or choose another
     /// address.
-    #[error("cannot listen on {addr}: {source}; stop what listens there or choose another {flag}")]
+    #[error("cannot listen on {addr}: {source}; stop the program that uses this address, or choose another {flag}")]
     Listen {
         /// The address.
         addr: SocketAddr,
@@ -63,9 +63,9 @@ pub enum ServerError {
     /// A backup was changed or damaged after it was made. The administrator must choose another backup.
     #[error("{}: {reason}; nothing was restored; use another backup, and check the disk of this one", file.display())]
     DamagedBackup {
-        /// What is wrong with the file.
+        /// The damaged file.
         file: PathBuf,
-        /// How it differs.
+        /// What is wrong with the file.
         reason: String,
     },
 
@@ -87,12 +87,12 @@ pub enum ServerError {
         command: &'static str,
     },
 
-    /// A command that writes to a store lacks the permission. The administrator must use a command that only reads, or
+    /// A command lacks the permission to write to the store. The administrator must use a command that only reads, or
     /// grant the permission.
     #[error("{0}; this command writes to the store; `stats`, `scan`, `dump`, `backup` and `verify` only read it")]
     NotWritable(#[source] kvs_engine::Error),
 
-    /// The engine can't open, continue or close. Its error says who must act.
+    /// The engine can't open, continue or close. The engine's message includes the advice.
     #[error(transparent)]
     Engine(#[from] kvs_engine::Error),
 

@@ -23,7 +23,7 @@ use crate::server::shared::Shared;
 
 /// Maximum size of a value, in bytes. It is small, so that the fuzzer reaches the limits.
 const MAX_VALUE_BYTES: usize = 256;
-/// The valid token of a guarded server. The fuzzer's dictionary contains it.
+/// The valid token of the server with authentication. The fuzzer's dictionary contains it.
 const TOKEN: &str = "known-token";
 /// Size of the buffer between client and server, in bytes.
 const PIPE_BYTES: usize = 4096;

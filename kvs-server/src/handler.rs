@@ -1,8 +1,7 @@
 //! `Handler`: the only place that converts a request to an operation of the engine.
 //!
 //! Invariants: the match covers every verb, so the compiler reports a missing one; `access` authorizes a request before
-//! any part of it runs; only requests for which [`is_slow`](Handler::is_slow) is true wait for the disk, on threads of
-//! their own.
+//! any part of it runs; only [slow](Handler::is_slow) requests wait for the disk, and they run on separate threads.
 
 mod all_keys;
 pub(crate) mod backup_stream;
@@ -79,8 +78,7 @@ impl Handler {
         &self.slow_log
     }
 
-    /// Lets the engine load data for the next requests in advance, for all of them at once. Does nothing for a single
-    /// request, because that would only add work.
+    /// Prefetches the keys of the next requests in one batch. Skips a single key, which gains nothing from prefetching.
     pub(crate) fn prefetch<'a>(&self, requests: impl Iterator<Item = &'a Verb>) {
         let (keys, count) = key_batch(requests.filter_map(key_of));
         if count > 1 {
@@ -125,11 +123,11 @@ impl Handler {
             }
             return responses.finish(number, Reply::Refused(refusal));
         }
-        // Reserved before the value is read: the value may wait in the engine for a commit, and a removed value must
-        // not be dropped.
+        // Memory is reserved before the value is read. Later would be too late: the engine may hold the value until a
+        // commit, and a value that was removed from the store must reach the client.
         if reads_value(&verb) {
             let bytes = self.result_bytes_at_most(&verb);
-            // Reserved only briefly if the response contains just the existence or the length of the value.
+            // `exists` and `length` hold the value only briefly, so they run even without a reservation.
             let is_sent = !matches!(verb, Verb::Exists { .. } | Verb::Length { .. });
             if bytes > 0 && !responses.reserve(number, bytes) && is_sent {
                 return responses.finish(number, Reply::Refused(too_many_bytes()));
@@ -193,7 +191,7 @@ impl Handler {
         write_coalescer::commit(&*self.store);
     }
 
-    /// Requests a commit if the first of these writes has waited long enough.
+    /// Requests a commit if the oldest uncommitted write of this thread has waited long enough.
     pub(crate) fn commit_if_due(&self, now: impl FnOnce() -> Instant) {
         write_coalescer::commit_if_due(&*self.store, now);
     }
@@ -208,7 +206,7 @@ impl Handler {
         }
     }
 
-    /// Lets the connection's next transaction fail if one of these keys changes before it.
+    /// Watches keys: the connection's next transaction fails if one of them has changed.
     fn watch(&self, keys: Vec<Vec<u8>>, responses: &ResponseQueue) -> Reply {
         for key in keys {
             let watched = match self.store.version(&key) {

@@ -1,12 +1,12 @@
 //! The server of Aryavarth KVS.
 //!
-//! A request passes these modules: `listener` accepts the client if the connection limit allows it, `connection`
-//! decodes requests and passes them to the [`pool`], `handler` converts each one to an operation of the engine,
-//! `responses` keeps the replies in order, and `connection` writes them.
+//! A request passes through these modules: `listener` accepts the client if the connection limit allows it,
+//! `connection` decodes requests and passes them to the [`pool`], `handler` converts each one to an operation of the
+//! engine, `responses` keeps the replies in order, and `connection` writes them.
 //!
 //! `server` starts and stops everything, and `settings` has its configuration. `data_folder` manages the server's own
-//! files in the data directory. `metrics`, `admin` and `watching` report what happens. `commands` work on a directory
-//! that no server has open.
+//! files in the data directory. `metrics`, `admin` and `watching` provide the metrics, the health checks and the
+//! request logs. `commands` work on a directory that no server has open.
 //!
 //! * [`run`] runs a whole server; [`Server`] takes an engine that is already open.
 //! * [`pool`]: thread-pool strategies, usable without the server.

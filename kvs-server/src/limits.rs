@@ -7,13 +7,13 @@ use kvs_protocol::limits::{MAX_KEY_BYTES, max_frame_bytes};
 
 use crate::pool::DEFAULT_QUEUE_JOBS;
 
-/// Client connections. A further client replaces one that has sent no request; if there is none, it waits in the
-/// system's backlog. 10,000 idle connections take about 100 MB.
+/// Maximum number of client connections. At the limit, a new client replaces a connection that has sent no request, or
+/// else waits in the listen backlog. 10,000 idle connections take about 100 MB.
 pub const MAX_CONNECTIONS: usize = 10_000;
 /// How long a client may take to send its first request, including the TLS handshake and authentication, while another
-/// client waits for its place.
+/// client waits for a connection slot.
 pub const SILENT_DEADLINE: Duration = Duration::from_secs(1);
-/// How often the listener checks whether a silent client has reached that time.
+/// How often the listener checks for an expired [`SILENT_DEADLINE`] while a client waits for a slot.
 pub const PLACE_RETRY: Duration = Duration::from_millis(50);
 /// Clients that wait in the system's backlog until the server accepts them. The system may allow fewer.
 pub const LISTEN_BACKLOG: u32 = 4096;
@@ -21,62 +21,63 @@ pub const LISTEN_BACKLOG: u32 = 4096;
 /// would keep several megabytes for each client that reads nothing, and a few hundred such clients would use all memory
 /// of the machine.
 pub const SEND_BUFFER_BYTES: u32 = 128 * 1024;
-/// The part of the send buffer that is not sent yet, in bytes: the next responses are written only below this size. By
-/// default, the kernel would keep six times as much for a client that reads nothing.
+/// Unsent bytes in the send buffer above which the socket accepts no more responses (`TCP_NOTSENT_LOWAT`). By default,
+/// the kernel would keep six times as much for a client that reads nothing.
 pub const UNSENT_BYTES: u32 = 32 * 1024;
 /// Size of the kernel's receive buffer for one client, in bytes. The kernel counts about twice as much. By default, it
 /// keeps megabytes for each client that was fast before. This memory is outside of the server's own limits, but counts
 /// as memory of the pod.
 pub const RECEIVE_BUFFER_BYTES: u32 = 128 * 1024;
-/// Admin connections: a Prometheus server, the probes, and a few users.
+/// Maximum number of admin connections: enough for Prometheus, the probes and a few users.
 pub const MAX_ADMIN_CONNECTIONS: usize = 64;
-/// Pending requests of one connection: enough to keep every layer busy, and a limit on the work for which other clients
-/// must wait.
+/// Maximum number of pending requests per connection. It is enough to keep every layer busy, and it limits how long one
+/// client can delay the others.
 pub const MAX_PIPELINE_REQUESTS: usize = 1024;
-/// Keys and values in the pending requests of one connection, in bytes. The request that exceeds this is still
-/// accepted, so any frame fits.
+/// Maximum size of the keys and values in a connection's pending requests, in bytes. The request that exceeds this is
+/// still accepted, so any frame fits.
 pub const MAX_PIPELINE_BYTES: usize = 1024 * 1024;
-/// Unread responses of one connection, in bytes. Above this, its requests wait. The response that exceeds this is still
-/// accepted.
+/// Size of a connection's unread responses, in bytes, above which its requests wait. The response that exceeds this is
+/// still accepted.
 pub const MAX_OUTPUT_BYTES: usize = 1024 * 1024;
-/// Requests of one connection, in bytes, that are read while they wait for this reason: many clients write a whole
-/// pipeline before they read the first response. Above this size, the requests run, and their responses may use a share
-/// of the bytes in flight, see [`UNREAD_SHARE`].
+/// Input that a connection buffers while it is above [`MAX_OUTPUT_BYTES`], in bytes. Many clients write a whole
+/// pipeline before they read the first response. When this buffer is full, the requests run, and their responses may
+/// grow up to [`UNREAD_SHARE`].
 pub const READ_AHEAD_BYTES: usize = 4 * 1024 * 1024;
 /// The share of the bytes in flight that one connection may use for unread responses while its client continues to
 /// send: a quarter. Above this, the server stops reading from the connection. If the client then reads nothing for
 /// [`UNTAKEN_DEADLINE`], the connection is closed with an error.
 pub const UNREAD_SHARE: usize = 4;
-/// Values that one connection reads in a turn, in bytes. The value that exceeds this is still sent. To read, encode and
-/// send this much takes some hundred microseconds, in which the thread serves no other client.
+/// Size of the values after which a connection yields its thread to other connections, in bytes. The value that exceeds
+/// this is still sent. Reading, encoding and sending this much takes a few hundred microseconds, in which the thread
+/// serves no other client.
 pub const TURN_BYTES: usize = 128 * 1024;
-/// The duration of a turn of a connection, or of one of its jobs, while others wait for the thread. The limit in bytes
-/// is not enough, because values that are not sent and empty lines count no bytes. A request that has begun is
-/// completed. The time is enough for a whole pipeline of sets, so that they share an fsync.
+/// Time after which a connection or a job yields its thread. [`TURN_BYTES`] is not enough, because empty lines and
+/// requests such as `exists` take time without producing values. A request that has begun is completed. The time is
+/// enough for a whole pipeline of sets, so that they share an fsync.
 pub const TURN_TIME: Duration = Duration::from_millis(10);
-/// Unread output, in bytes, above which the next part of a command with many responses is not encoded yet.
+/// Unread output, in bytes, above which the next part of a backup waits.
 pub const STREAM_OUTPUT_BYTES: usize = 128 * 1024;
 /// Parts of a backup between the thread that reads the store and the connection, each at most 48 KiB.
 pub const STREAM_PARTS: usize = 4;
-/// Backups for clients at the same time: each one has a thread, and reads the whole store.
+/// Maximum number of concurrent backups. Each one needs a thread, and reads the whole store.
 pub const MAX_BACKUPS: usize = 1;
-/// How long after a request `clear` has begun another one still waits for it: tests that run in parallel clear at the
-/// same moment. A later request is refused at once, because its client may have given up before the request runs, and
-/// set keys that it would then remove.
+/// A `clear` that arrives within this time after the start of another one waits for it, because parallel tests often
+/// clear at the same moment. A later `clear` is refused at once: its client could time out and set new keys, which the
+/// delayed `clear` would then remove.
 pub const CLEARS_TOGETHER: Duration = Duration::from_millis(100);
-/// How long those requests wait, from the beginning of the first one, before they are refused. Only one runs at a time.
-/// Otherwise clients that retry would occupy all the threads below, and remove keys that others set meanwhile.
+/// How long a `clear` waits for a running one before it is refused, counted from the start of the running one. Without
+/// this limit, retries would occupy all [`SLOW_THREADS`], and remove keys that other clients set meanwhile.
 pub const CLEAR_PATIENCE: Duration = Duration::from_secs(1);
 /// Threads for requests that scan the store (`scan`, `count`, `clear`). They may wait for the disk, unlike the threads
 /// of the pool and those for sockets. There are two, so that one long scan does not delay all others.
 pub const SLOW_THREADS: u32 = 2;
-/// Jobs that wait for one of those threads, at most one per connection. Beyond this, requests fail with the error
-/// `busy`.
+/// Maximum number of jobs that wait for one of the [`SLOW_THREADS`], at most one per connection. Beyond this, requests
+/// fail with the error `busy`.
 pub const SLOW_QUEUE_JOBS: usize = 1024;
 /// Keys in one page of the RESP command SCAN, in bytes. The pattern is matched while the response is encoded, in one
 /// step per byte.
 pub const NUMBERED_PAGE_BYTES: usize = 64 * 1024;
-/// The result of the RESP command KEYS, in bytes: some ten thousand keys. Larger stores need SCAN.
+/// Maximum size of the result of the RESP command KEYS, in bytes: tens of thousands of keys. Larger stores need SCAN.
 pub const KEYS_BYTES: usize = 4 * 1024 * 1024;
 /// The keys that a connection watches for its next transaction, in bytes. The longest key fits.
 pub const WATCHED_BYTES: usize = 80 * 1024;
@@ -87,9 +88,8 @@ pub const MAX_NUMBERED_CURSORS: usize = 1024;
 pub const CONNECTION_ALLOWANCE_BYTES: usize = 16 * 1024;
 /// Memory that all connections together may use beyond their allowances, in bytes: a quarter of a small pod's memory.
 pub const MIN_IN_FLIGHT_BYTES: usize = 64 * 1024 * 1024;
-/// A response of at most this size, in bytes, for a connection that uses no more in total, still gets memory until that
-/// limit is exceeded by a quarter. So small requests run even if a few clients that read nothing have used up the
-/// memory.
+/// Reservations up to this size, in bytes, may exceed the limit of bytes in flight by a quarter. So small requests run
+/// even if a few clients that read nothing have used up the memory.
 pub const SMALL_SHARE_BYTES: usize = 64 * 1024;
 /// The bytes in flight must have room for this number of frames of the maximum size.
 const IN_FLIGHT_FRAMES: usize = 2;
@@ -100,8 +100,8 @@ pub const FRAME_DEADLINE: Duration = Duration::from_secs(10);
 /// Maximum time to read completed responses, plus one second for each [`SLOWEST_RATE_BYTES`] of them. Programs send a
 /// pipeline, do something else for a while, and then read.
 pub const WRITE_DEADLINE: Duration = Duration::from_secs(300);
-/// The shorter deadline for clients that use as much memory as one connection may, and, while the bytes in flight are
-/// nearly used up, for all clients that use some of them.
+/// The shorter write deadline under memory pressure. It applies to a client that has reached [`UNREAD_SHARE`]. While
+/// the memory pool is nearly full, it also applies to every client that uses memory from the pool.
 pub const UNTAKEN_DEADLINE: Duration = Duration::from_secs(10);
 /// How often a connection with unread responses checks how many bytes are in flight.
 pub const UNTAKEN_RETRY: Duration = Duration::from_secs(1);
@@ -115,8 +115,7 @@ pub const SLOWEST_RATE_BYTES: usize = 256 * 1024;
 pub const IDLE_DEADLINE: Duration = Duration::ZERO;
 /// The timer of a connection without an idle limit. Tokio's timers have a maximum of two years.
 const NO_IDLE_DEADLINE: Duration = Duration::from_secs(365 * 24 * 3600);
-/// While all connections are taken and another client waits, the client that has been idle longest is disconnected, if
-/// it has been idle for this long.
+/// Idle time after which a client may be disconnected for a new client, if the connection limit is reached.
 pub const IDLE_WHEN_FULL: Duration = Duration::from_secs(300);
 /// TCP keepalive: the idle time before the first probe. Shorter than the idle timeouts of common load balancers and NAT
 /// gateways.
@@ -128,23 +127,23 @@ pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
 pub const KEEPALIVE_PROBES: u32 = 3;
 /// How long a connection waits for memory from the bytes in flight before it gets the error `busy`.
 pub const IN_FLIGHT_DEADLINE: Duration = Duration::from_secs(1);
-/// How often it retries meanwhile.
+/// How often a connection retries to reserve memory until [`IN_FLIGHT_DEADLINE`].
 pub const IN_FLIGHT_RETRY: Duration = Duration::from_millis(20);
 /// How long a connection waits for a place in the pool's queue before its requests fail with the error `busy`. The
 /// error is delayed, because a client that retries at once costs as much as the refused work.
 pub const QUEUE_DEADLINE: Duration = Duration::from_millis(200);
-/// How often it retries meanwhile: a full queue takes about this long to drain.
+/// How often a connection retries to queue its job until [`QUEUE_DEADLINE`]. A full queue drains in about this time.
 pub const QUEUE_RETRY: Duration = Duration::from_millis(50);
 /// How long the server reads from a connection after its last response, so that the response is not lost to a reset.
 pub const LINGER_DEADLINE: Duration = Duration::from_millis(500);
-/// The maximum size of that input, in bytes.
+/// Maximum input that is discarded during [`LINGER_DEADLINE`], in bytes.
 pub const LINGER_BYTES: usize = 16 * 1024 * 1024;
 
 /// The first delay after a failed `accept`, for example because all file descriptors are in use. It doubles up to the
 /// maximum.
 pub const ACCEPT_RETRY_FIRST: Duration = Duration::from_millis(10);
-/// The maximum delay after a failed `accept`. New clients are served again within twice this time, because the clients
-/// that have waited are served first.
+/// The maximum delay after a failed `accept`. After the cause is gone, a new client is served within twice this time,
+/// because the listen backlog is served first.
 pub const ACCEPT_RETRY_LAST: Duration = Duration::from_millis(500);
 
 /// How long a shutdown waits for pending requests. Kubernetes allows 30 s, and closing the engine takes part of them.
@@ -153,7 +152,7 @@ pub const DRAIN_DEADLINE: Duration = Duration::from_secs(15);
 pub const RUNTIME_END_DEADLINE: Duration = Duration::from_secs(1);
 /// How long a server whose engine has failed sends its last responses. It must exit within a second.
 pub const FATAL_DRAIN_DEADLINE: Duration = Duration::from_millis(300);
-/// How often the server checks whether the engine has failed, in case no request meets the failure.
+/// How often the server checks whether the engine has failed, in case no request reports the failure.
 pub const FATAL_CHECK: Duration = Duration::from_millis(200);
 
 /// Maximum time for a client to authenticate, if authentication is required.
@@ -167,7 +166,7 @@ pub const STRANGER_FRAME_BYTES: usize = UNAUTHENTICATED_FRAME_BYTES;
 pub const MAX_FAILED_AUTHS: u32 = 3;
 /// Delay of the response to a failed attempt. It is short for fuzzers.
 pub const FAILED_AUTH_DELAY: Duration = Duration::from_millis(if cfg!(fuzzing) { 1 } else { 500 });
-/// Maximum time for a TLS handshake, from the connection on.
+/// Maximum time from accepting a connection to the end of its TLS handshake.
 pub const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(10);
 /// Input of a TLS client, in bytes, that may arrive without producing a handshake message or data: more than the
 /// longest record and any certificate chain. Without this limit, TLS would keep 64 KiB of an incomplete message for
@@ -184,9 +183,9 @@ pub const MAX_FILE_BYTES: u64 = 1024 * 1024;
 /// Minimum duration of a request in the slow log: far longer than an fsync of a healthy disk.
 pub const SLOW_REQUEST: Duration = Duration::from_millis(50);
 
-/// Lines of the server's own log that wait to be written, in bytes: some thousand lines. Beyond this, lines are
-/// dropped, because a log that is not read would otherwise use all memory. Lines that are being written can take the
-/// same size again.
+/// Maximum size of the log lines that wait to be written, in bytes: a few thousand lines. Beyond this, lines are
+/// dropped, because a log that is not read would otherwise use all memory. The batch that is being written can take the
+/// same amount in addition.
 pub const LOG_BACKLOG_BYTES: usize = 1024 * 1024;
 /// How long the exit of the program waits until the log is written.
 pub const LOG_END_DEADLINE: Duration = Duration::from_secs(1);

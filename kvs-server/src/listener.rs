@@ -1,7 +1,7 @@
 //! The accept loop.
 //!
 //! Invariants: idle connections do not keep other clients out. At the connection limit, `Connections` closes an idle
-//! one; if none is idle, one accepted client waits for a place and all others wait in the system's backlog. A failed
+//! one; if none is idle, one accepted client waits for a slot, and all others wait in the listen backlog. A failed
 //! accept is retried.
 
 mod connections;
@@ -68,7 +68,7 @@ pub(crate) async fn accept_clients(
     }
 }
 
-/// Waits for a place for one more client. An idle client may be disconnected for it.
+/// Waits for a free connection slot, and evicts an idle client if possible.
 async fn acquire_slot(slots: &Arc<Semaphore>, connections: &Connections) -> OwnedSemaphorePermit {
     loop {
         if slots.available_permits() == 0 {
@@ -80,14 +80,13 @@ async fn acquire_slot(slots: &Arc<Semaphore>, connections: &Connections) -> Owne
     }
 }
 
-/// One client since its acceptance. However the connection ends, even by a panic, it is counted and its place is
-/// released.
+/// An accepted client. Dropping it records the close reason and releases the slot, also after a panic.
 struct Accepted {
     number: u64,
     connections: Arc<Connections>,
     shared: Arc<Shared>,
     close_reason: CloseReason,
-    /// The client's place within the connection limit. The last field, so that it is released after all others.
+    /// The client's connection slot. Declared last, so that it is released after the other fields.
     _slot: OwnedSemaphorePermit,
 }
 

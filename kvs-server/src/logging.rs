@@ -40,13 +40,13 @@ pub(crate) fn set_level(config: &LogConfig) {
     }
 }
 
-/// The library logs each of its steps, and each heartbeat that a stopped member does not answer. `kvs_raft` logs what matters
-/// to users. A filter for the library comes after this one and replaces it.
+/// Silences openraft, which logs every step and every failed heartbeat. `kvs_raft` logs the events that matter to
+/// users. A configured filter for openraft overrides this one.
 const REPLICATION_LIBRARY: &str = "openraft=off";
 
 fn filter(config: &LogConfig) -> Result<EnvFilter, ServerError> {
     let level = config.level.as_deref().unwrap_or(DEFAULT_LOG_LEVEL).trim();
-    // The library treats a space after a comma, or a line break at the end, as part of a module's name.
+    // `EnvFilter` treats a space after a comma, or a line break at the end, as part of a module's name.
     let parts: Vec<&str> = level.split(',').map(str::trim).filter(|part| !part.is_empty()).collect();
     let has_level = parts.iter().any(|part| part.parse::<LevelFilter>().is_ok());
     let has_word = parts.iter().any(|part| part.bytes().all(|byte| byte.is_ascii_alphabetic()));
@@ -97,7 +97,7 @@ pub fn start(config: &LogConfig) -> Result<(), ServerError> {
     Ok(())
 }
 
-/// Stores the function that changes the filter. Ignores a second log, which tests start.
+/// Stores the function that changes the filter. Does nothing if logging was already started, as in tests.
 fn begin<E>(begun: Result<(), E>, set_filter: SetFilter) {
     if begun.is_ok() {
         let _ = SET_FILTER.set(set_filter);
@@ -110,7 +110,7 @@ pub fn for_commands() -> LogConfig {
     LogConfig { level: Some("warn".into()), format: Some(LogFormat::Text) }
 }
 
-/// A writer that passes each line on in one call.
+/// Passes log lines to the backlog. Each call of `write` is one complete line.
 struct Line;
 
 impl Write for Line {

@@ -64,7 +64,7 @@ fn run_command(verb: Verb) -> ExitCode {
     }
 }
 
-/// Prints the last message to standard error. If that is closed, the exit code is the only result.
+/// Prints the last message to standard error. If standard error is closed, the exit code is the only result.
 fn print_error(line: &str) {
     last_word(&format!("kvs-server: {line}"));
 }

@@ -1,5 +1,4 @@
-//! `MemoryPool`: limits the memory that all connections together use; and `MemoryReservation`: the part that one
-//! connection uses.
+//! `MemoryPool`: limits the total memory of all connections. A `MemoryReservation` is the share of one connection.
 //!
 //! Invariants: the pool counts the sum of all reservations; a reservation returns its bytes when it is dropped.
 

@@ -38,7 +38,7 @@ pub(crate) use replication::ReplicationMetrics;
 pub(crate) use requests::{RequestMetrics, is_failure};
 pub(crate) use tls::TlsMetrics;
 
-/// Returns one value of a scrape.
+/// Selects one value from the figures of a scrape.
 type Figure = fn(&Figures) -> u64;
 
 /// All metrics of the server.
@@ -105,7 +105,7 @@ pub(crate) struct Figures {
     pub(crate) missing_files: usize,
     /// Whether the engine has stopped after a failed write or fsync.
     pub(crate) is_poisoned: bool,
-    /// What a member of a replicated store knows of the others, as in `/status`.
+    /// The replication state, as in `/status`.
     pub(crate) replication: Option<Value>,
 }
 
@@ -121,7 +121,7 @@ pub(crate) struct ListenerMetrics {
 }
 
 impl ListenerMetrics {
-    /// A connection was accepted and has its place.
+    /// Records that a connection was accepted and got a slot.
     pub(crate) fn opened(&self) {
         self.accepted.inc();
         self.open.inc();

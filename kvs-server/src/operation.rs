@@ -1,4 +1,4 @@
-//! `OperationName`: the operations that metrics distinguish; and the conversion of engine errors for clients.
+//! Classifies requests: their `OperationName` for the metrics, and their size. Also converts engine errors for clients.
 
 use kvs_engine::Error;
 use kvs_protocol::{Action, Change, ErrorCode, Expected, Update, Verb, WireError};
@@ -51,7 +51,8 @@ impl OperationName {
         }
     }
 
-    /// Whether the duration is short regardless of the store's size. `auth` delays its response to an unknown token.
+    /// Whether the duration is short regardless of the store's size. `auth` is not short, because the response to an
+    /// unknown token is delayed.
     pub(crate) const fn is_short(self) -> bool {
         !matches!(self, Self::Auth | Self::Scan | Self::Count | Self::Clear | Self::Info | Self::Backup | Self::Invalid)
     }
@@ -93,8 +94,8 @@ impl OperationName {
         }
     }
 
-    /// Whether the request may remove the value in its response from the store. Such a value is never dropped for lack
-    /// of memory.
+    /// Whether the returned value may be gone from the store after the request. Such a value is sent even if the memory
+    /// pool is full.
     pub(crate) const fn removes_returned_value(self) -> bool {
         matches!(self, Self::SetIf | Self::Take | Self::Transaction)
     }

@@ -34,8 +34,8 @@ pub use shared_queue::SharedQueuePool;
 
 /// Maximum number of worker threads of a pool. With more, a machine spends most of its time on context switches.
 pub const MAX_THREADS: u32 = 1024;
-/// Default maximum number of jobs that wait for a worker. A job takes some ten microseconds, so a full queue delays a
-/// job by some tens of milliseconds. Later responses would be of little use.
+/// Default maximum number of jobs that wait for a worker. A job takes about ten microseconds, so a full queue delays a
+/// job by tens of milliseconds. A longer queue would only add latency.
 pub const DEFAULT_QUEUE_JOBS: usize = 4096;
 /// Maximum number of threads that a [`NaivePool`] runs at the same time, because it starts one for each job.
 pub const MAX_NAIVE_THREADS: usize = 1024;

@@ -145,7 +145,7 @@ impl ResponseQueue {
         self.lock().value_bytes < self.max_value_bytes
     }
 
-    /// Ends a job. It returns the requests that it has begun but not passed to the engine.
+    /// Ends a job. The requests in `begun` have not reached the engine, and return to the queue.
     pub(crate) fn end_job(&self, begun: &mut VecDeque<BegunRequest>) {
         let mut state = self.lock();
         state.has_job = false;
@@ -189,7 +189,7 @@ impl ResponseQueue {
         true
     }
 
-    /// Lets the engine complete a request.
+    /// The callback with which the engine completes a request.
     pub(crate) fn completion(self: &Arc<Self>, number: u64) -> Completion {
         Completion::new(Arc::clone(self) as Arc<dyn Complete>, number)
     }
@@ -273,7 +273,7 @@ impl ResponseQueue {
         self.connection.register(waker);
     }
 
-    /// Called when the connection is running, because waking it would only cost a turn.
+    /// Called when the connection runs again, to avoid needless wake-ups.
     pub(crate) fn clear_waker(&self) {
         self.connection.take();
     }
@@ -284,7 +284,7 @@ impl ResponseQueue {
 }
 
 impl State {
-    /// A request by its number, if it is still here.
+    /// The request with this number, if it is still in the queue.
     fn request(&mut self, number: u64) -> Option<&mut PendingRequest> {
         let index = number.checked_sub(self.requests.front()?.number)?;
         self.requests.get_mut(usize::try_from(index).ok()?)

@@ -49,8 +49,8 @@ use stop::Stop;
 /// A server that listens but does not serve yet.
 pub struct Server(Bound);
 
-/// Runs a server until a signal or `stop` ends it. If that happens while the store is being opened, this returns
-/// although a thread is still opening the store, and the caller must then end the process. On SIGHUP, and when the
+/// Runs a server until a signal or `stop` ends it. If the server is stopped while it opens the store, this function
+/// returns without waiting for the opening thread, and the caller must end the process. On SIGHUP, and when the
 /// configuration file changes, the server reads its settings from `source` again.
 ///
 /// # Errors
@@ -171,8 +171,7 @@ impl Server {
         self.0.admin.as_ref().map(|admin| admin.addr)
     }
 
-    /// Passes events of the engine to the metrics, and wakes connections. Set it in the options with which the engine
-    /// is opened.
+    /// The observer for the engine's options. It passes the engine's events to the metrics, and wakes connections.
     #[must_use]
     pub fn observer(&self) -> Arc<dyn Observer> {
         let (commit_groups, metrics) = (Arc::clone(&self.0.commit_groups), self.0.state.metrics.engine.clone());
@@ -203,7 +202,7 @@ impl Server {
         Ok(())
     }
 
-    /// Writes the identity of the store, now that the engine has locked the directory, and serves.
+    /// Writes the identity of the store and serves. The open engine holds the lock on the directory.
     fn open<E: KvsEngine>(
         self,
         engine: E,
@@ -240,7 +239,7 @@ fn read_credentials(settings: &Settings) -> Result<Option<Credentials>, ServerEr
     };
     let credentials = Credentials::read(path)?;
     if let short @ 1.. = credentials.short_tokens {
-        tracing::warn!(short, "some tokens are short enough to be guessed; openssl rand -hex 32 makes good ones");
+        tracing::warn!(short, "some tokens are short enough to be guessed; generate tokens with openssl rand -hex 32");
     }
     Ok(Some(credentials))
 }

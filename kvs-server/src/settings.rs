@@ -58,7 +58,7 @@ pub struct Settings {
     pub sync_interval_ms: u64,
     /// Minimum reclaimable space that starts a compaction, in bytes; `None` is the engine's default.
     pub compaction_threshold_bytes: Option<u64>,
-    /// Minimum reclaimable share of the log that a compaction needs as well, in percent.
+    /// Minimum reclaimable share of the log that starts a compaction, in percent. Both minimums must be reached.
     pub compaction_dead_percent: u8,
     /// Page cache of sled, in bytes; `None` is the engine's default.
     pub sled_cache_bytes: Option<u64>,

@@ -33,7 +33,7 @@ pub(crate) fn listen(
             .with_interval(KEEPALIVE_INTERVAL)
             .with_retries(KEEPALIVE_PROBES);
         SockRef::from(&socket).set_tcp_keepalive(&keepalive)?;
-        // If the system does not support the option, it buffers somewhat more.
+        // Without this option, the kernel only buffers more, so a failure is ignored.
         let _ = SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES);
         let listener = socket.listen(LISTEN_BACKLOG)?;
         let addr = listener.local_addr()?;

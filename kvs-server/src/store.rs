@@ -1,5 +1,5 @@
-//! `Store`: the methods of [`KvsEngine`] that the server needs, as a trait object, so that the engine is selected at
-//! the start.
+//! `Store`: the methods of [`KvsEngine`] that the server needs, as a trait object, so that the engine can be selected
+//! at run time.
 
 use std::path::PathBuf;
 

@@ -44,7 +44,7 @@ pub(crate) struct Secured {
 }
 
 impl Tls {
-    /// Loads TLS from these files.
+    /// Loads the certificate, the key and the CA certificates.
     ///
     /// # Errors
     /// [`ServerError::Configuration`] names the file and what is wrong with it.
@@ -69,7 +69,7 @@ impl Tls {
     /// here. A client that disconnects without sending anything is not counted: load balancers check the port this way.
     pub(crate) async fn handshake(&self, stream: TcpStream, deadline: Duration) -> Option<Secured> {
         let result = tokio::time::timeout(deadline, self.try_handshake(stream)).await;
-        let error = match result.unwrap_or_else(|_| Err(io::Error::other("it did not finish the handshake in time"))) {
+        let error = match result.unwrap_or_else(|_| Err(io::Error::other("the handshake timed out"))) {
             Ok(secured) => return secured.inspect(|_| self.metrics.succeeded.inc()),
             Err(error) => error,
         };

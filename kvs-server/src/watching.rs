@@ -1,5 +1,5 @@
-//! What a server records about its own work, in addition to its metrics: failed requests, slow requests, and delayed
-//! threads.
+//! Diagnostics of a running server: logs of failed, slow and unsupported requests, and the measurement of scheduler
+//! delay.
 //!
 //! Invariants: no record contains a key or a value; a fast and successful request costs almost nothing.
 

@@ -168,7 +168,7 @@ impl Credentials {
 
     fn add_token(&mut self, token: &str, role: Role) -> Result<(), String> {
         if token.is_empty() || token.len() > MAX_TOKEN_BYTES {
-            return Err(format!("a token has 1 to {MAX_TOKEN_BYTES} bytes; openssl rand -hex 32 makes a good one"));
+            return Err(format!("a token has 1 to {MAX_TOKEN_BYTES} bytes; generate one with openssl rand -hex 32"));
         }
         self.short_tokens += usize::from(token.len() < GOOD_TOKEN_BYTES);
         self.tokens.push(TokenGrant { digest: digest(token.as_bytes()), role });

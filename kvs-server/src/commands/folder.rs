@@ -26,7 +26,7 @@ pub(crate) struct Folder {
     engine: Option<EngineName>,
 }
 
-/// The path of a data directory, which must belong to the engine `kvs`.
+/// Returns the path of a data directory, or an error if its engine is not `kvs`.
 pub(super) fn require_kvs(folder: DataFolder, verb: &str) -> Result<PathBuf, ServerError> {
     match folder.engine {
         EngineName::Kvs => Ok(folder.path),
@@ -74,7 +74,7 @@ impl Folder {
             );
             return Err(ServerError::Configuration(cause));
         }
-        // The store's server decides on the size limit of values and on compactions.
+        // The server's settings are unknown here, so commands allow the largest values and never compact.
         let limits = Limits { value_bytes: HIGHEST_MAX_VALUE_BYTES, ..Limits::default() };
         let options = Options { limits, compaction_threshold_bytes: u64::MAX, ..Options::default() };
         match folder.engine {

@@ -25,7 +25,7 @@ impl Recover {
             }
             _ => ServerError::io(format!("cannot write into {place}"), error),
         })?;
-        writeln!(out, "restart the server of {place}: it leaves its group, and begins a new one with its data")
+        writeln!(out, "restart the server of {place}: it will leave its group and start a new group with its own data")
             .map_err(print_error)?;
         Ok(Verdict::Sound)
     }

@@ -60,7 +60,7 @@ fn is_zero(number: &u64) -> bool {
 }
 
 impl Answer<'_> {
-    /// The report in at most `limit_bytes`. The last losses are left out first.
+    /// The report as JSON. Drops losses from the end of the list until the text fits into `limit_bytes`.
     fn within(mut self, limit_bytes: usize) -> String {
         loop {
             let text = serde_json::to_string(&self).expect("numbers and text always have a JSON form");

@@ -79,5 +79,5 @@ impl Restore {
 }
 
 fn sha256(text: &str) -> Result<String, &'static str> {
-    if is_sha256(text) { Ok(text.to_owned()) } else { Err("want 64 lower-case hexadecimal digits") }
+    if is_sha256(text) { Ok(text.to_owned()) } else { Err("expected 64 lower-case hexadecimal digits") }
 }

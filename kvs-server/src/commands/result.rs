@@ -1,10 +1,10 @@
-//! `Verdict`: what a command reports in addition to its output; and helpers that print results.
+//! The `Verdict` of a command, and helpers that print its output.
 
 use std::io::Write;
 
 use crate::error::ServerError;
 
-/// What a command reports in addition to its output.
+/// Whether a command found damaged data. It determines the exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
     /// No problem was found.

@@ -1,7 +1,7 @@
 //! `Job`: runs the waiting requests of one connection, on a thread that the pool chooses.
 //!
-//! Invariant: however a job ends (completed, refused or by a panic), each request that it has begun gets a reply or
-//! waits for the next job, and the connection is notified.
+//! Invariant: when a job ends, each request that it has begun gets a reply or returns to the queue, and the connection
+//! is woken. This also holds if the job is refused or panics.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ impl Job {
         Self { handler, session, responses, is_inline, begun: VecDeque::new(), current: None }
     }
 
-    /// Runs requests while the connection has room for their values, but not so long that other connections must wait.
+    /// Runs requests until the response queue has no room for more values, or for at most [`TURN_TIME`].
     pub(super) fn run(mut self) {
         let began = Instant::now();
         let (mut now, mut is_first) = (began, true);
@@ -57,7 +57,7 @@ impl Job {
                     // its commit.
                     self.handler.commit_if_due(Instant::now);
                 }
-                // The response to a set has no value, so it leaves the room as it is.
+                // The response to a set has no value, so the check for room, which takes a lock, can be skipped.
                 let has_value = !matches!(verb, Verb::Set { .. });
                 self.do_request(number, verb);
                 has_room = !has_value || self.responses.has_room();

@@ -1,8 +1,8 @@
-//! `Output`: encoded responses that the client has not read yet, and a clock that runs while it does not read.
+//! `Output`: encoded responses that the client has not read yet, and the clock for the write deadline.
 //!
-//! Invariants: the memory shrinks with the unread bytes, even if there are always some; the clock restarts only when
-//! the client has read everything that was there when it started. So a client that reads a byte now and then can't hold
-//! its responses for ever.
+//! Invariants: the buffer shrinks with the unread bytes, even if it never becomes empty; the clock restarts only when
+//! the client has read all bytes that were unread when the clock started. So a client can't avoid the deadline by
+//! reading single bytes.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use crate::limits::transfer_time;
 
 /// Maximum spare capacity between responses, in bytes. Only a large response needs more.
 const KEPT_BYTES: usize = 64 * 1024;
-/// Above this length, in bytes, the buffer grows in fixed steps. Doubling it would take twice the memory that one
+/// Above this length, in bytes, the buffer grows in fixed steps. Doubling could take twice the memory that one
 /// connection may use.
 const LONG_BYTES: usize = 1024 * 1024;
 /// The capacity after all spare memory is freed, in bytes. Together with the buffer for requests, it is below the
@@ -26,7 +26,7 @@ pub(super) struct Output {
     clock: Option<Clock>,
 }
 
-/// Runs while the client reads nothing, for the bytes that were unread when it started.
+/// Starts when a write blocks, and runs until the client has read the bytes that were unread at that time.
 #[derive(Debug)]
 struct Clock {
     since: Instant,
@@ -85,7 +85,7 @@ impl Output {
         }
     }
 
-    /// Frees all spare memory, though the next response may need it.
+    /// Frees all spare memory, including the part that is usually kept for the next response.
     pub(super) fn shrink(&mut self) {
         self.shrink_above(SMALL_BYTES);
     }
@@ -97,7 +97,7 @@ impl Output {
         }
     }
 
-    /// Starts the clock, if there are unread bytes, because the client reads nothing now.
+    /// Starts the clock after a write has blocked, unless the clock is running or the output is empty.
     pub(super) fn start_clock(&mut self, now: Instant) {
         if self.clock.is_none() && !self.is_empty() {
             let total = self.unread().len();
@@ -175,13 +175,13 @@ mod tests {
         assert_eq!(
             output.deadline(WRITE_DEADLINE),
             Some(began + WRITE_DEADLINE),
-            "a byte of the first hundred is left"
+            "one byte of the first response is unread"
         );
         output.consume(1, at(6));
         assert_eq!(
             output.deadline(WRITE_DEADLINE),
             Some(at(6) + WRITE_DEADLINE),
-            "the second hundred has its own time"
+            "the second response gets a new deadline"
         );
         output.consume(100, at(7));
         assert_eq!(output.deadline(WRITE_DEADLINE), None);

@@ -1,5 +1,5 @@
-//! `Pipeline`: the pending requests of a connection, as the connection counts them. New ones wait here until the end of
-//! its turn; all others are in the [`ResponseQueue`].
+//! `Pipeline`: counts the pending requests of a connection and their memory, without a lock. Newly decoded requests
+//! wait here until they are submitted to the [`ResponseQueue`].
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ const SPARE_REQUESTS: usize = 32;
 
 /// The pending requests of one connection.
 pub(super) struct Pipeline {
-    /// Requests of this turn.
+    /// Requests that are decoded and not submitted yet.
     pub(super) new: VecDeque<PendingRequest>,
     pub(super) responses: Arc<ResponseQueue>,
     /// How many requests are in `responses`.
@@ -87,8 +87,8 @@ impl Pipeline {
         self.bytes -= request.bytes;
     }
 
-    /// The keys of the new requests from `first` on, up to the first one that is not a get whose response is just the
-    /// value.
+    /// The keys of the consecutive plain gets among the new requests, from index `first` on. The response to a plain
+    /// get is only the value.
     pub(super) fn plain_gets(&self, first: usize) -> impl Iterator<Item = &[u8]> {
         self.new.range(first..).map_while(|request| match (&request.progress, &request.format) {
             (
@@ -122,7 +122,7 @@ impl Pipeline {
         self.bytes
     }
 
-    /// When the oldest request was received; `None` if it is one of those that may take long.
+    /// When the oldest request was received; `None` if its operation is expected to take long, such as a scan.
     pub(super) fn oldest(&self) -> Option<Instant> {
         if self.queued > 0 {
             return self.responses.oldest();

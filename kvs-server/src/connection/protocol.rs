@@ -1,7 +1,8 @@
-//! `Protocol`: chosen by the first byte of a connection, or by the second after a `P`, which begins `POST` and `PING`.
+//! `Protocol`: detected from the first byte of a connection. After a `P`, the second byte distinguishes `PING` from
+//! HTTP's `POST`.
 //!
-//! Invariant: a client of any other protocol gets one line that it can read, and the connection is closed. The rest of
-//! its input is never read as a request.
+//! Invariant: a client of an unsupported protocol gets one line with an error, and the connection is closed. The rest
+//! of its input is never read as a request.
 
 use kvs_protocol::{ErrorCode, Response, WireError};
 

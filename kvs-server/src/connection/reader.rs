@@ -11,8 +11,8 @@ use crate::limits::{CONNECTION_ALLOWANCE_BYTES, READ_AHEAD_BYTES, UNAUTHENTICATE
 use crate::operation::VALUE_LIMIT_ADVICE;
 use crate::responses::pending::ResponseFormat;
 
-/// Maximum white space in front of a line's object, in bytes. It is limited because it is scanned again whenever more
-/// of the line arrives.
+/// Maximum white space in front of a line's object, in bytes. The limit is needed because the white space is scanned
+/// again after each read.
 const LEADING_SPACE_BYTES: usize = 64;
 /// Advice that follows the limit in the error of a RESP command.
 const COMMAND_LIMIT_ADVICE: &str = "; send fewer keys at once, or raise the server's maxValueBytes";
@@ -33,7 +33,7 @@ pub(super) struct RequestReader {
     pub(super) received: u64,
 }
 
-/// What a client sent.
+/// The result of decoding one request.
 pub(super) enum Received {
     Request(Verb, ResponseFormat),
     /// Like `Request`, but the client wants the connection closed afterwards.
@@ -72,8 +72,8 @@ impl RequestReader {
     }
 
     fn next_line(&mut self, is_authenticated: bool) -> Option<Received> {
-        // Checked before the end of the line arrives, which may never happen. So the response does not depend on how
-        // the bytes are split into packets.
+        // Checked before the line is complete, because its end may never arrive, and the response must not depend on
+        // how the bytes are split into packets.
         if is_not_an_object(self.frames.pending()) {
             let message = "the line is no JSON object: it does not begin with `{`; the connection is closed";
             return Some(self.unreadable(ErrorCode::Malformed, message.to_owned()));
@@ -135,7 +135,7 @@ impl RequestReader {
             }
             Err(error) => return Some(self.unreadable(ErrorCode::Malformed, error.to_string())),
         };
-        // A command with many keys is decoded into as many requests. Its bytes are consumed with the last of them.
+        // A command with many keys is decoded into one request per key. The last of these requests consumes its bytes.
         self.received += u64::from(taken_bytes > 0 && !matches!(what, What::Nothing));
         self.queued_bytes = decoder.queued_bytes();
         self.frames.consume(taken_bytes);

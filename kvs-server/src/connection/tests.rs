@@ -28,8 +28,7 @@ use crate::metrics::{Labels, Metrics};
 use crate::pool::{ChosenPool, PoolOptions};
 use crate::server::shared::Shared;
 
-/// Size of a backup, in bytes: twice as many parts as fit between the thread that makes them and a client that reads
-/// none.
+/// Size of a backup, in bytes: twice what the server buffers for a client that does not read.
 const BACKUP_BYTES: usize = 16 * BACKUP_PART_BYTES;
 
 /// An engine that counts the gets and scans that are submitted to it.

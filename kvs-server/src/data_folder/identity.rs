@@ -1,5 +1,5 @@
-//! `Identity`: the store to which the data of a directory belongs. It is a small file beside those of the engine,
-//! durable before the server serves.
+//! `Identity`: the store to which the data of a directory belongs. The identity is a small file next to the engine's
+//! files, and is durable before the server accepts requests.
 //!
 //! ```text
 //! identity.json  {"version":1,"engine":"kvs","store":"default/quickstart","storeId":"..32 hex..","nodeId":"..32 hex.."}
@@ -59,8 +59,8 @@ impl Identity {
     /// [`ServerError::Io`] if the file is damaged; [`ServerError::Engine`] if it can't be read or has another version.
     pub fn read(folder: &Path) -> Result<Option<Self>, ServerError> {
         let path = folder.join(IDENTITY_NAME);
-        // The engine's error says what to do. If the directory belongs to another user, this is the first file that
-        // can't be read.
+        // If the directory belongs to another user, this file is the first that fails. The engine's error has advice
+        // for that case.
         let unreadable = |error| kvs_engine::Error::io(format!("cannot read {}", path.display()), error);
         let Some(text) = small_file::read(&path, MAX_BYTES).map_err(unreadable)? else { return Ok(None) };
         let damaged = |error: serde_json::Error| {

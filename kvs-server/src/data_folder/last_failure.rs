@@ -1,12 +1,12 @@
 //! `LastFailure`: when and why a server of this directory last exited because its engine failed. The failed process
-//! exits within a second, before most scrapes, so a small file passes the failure to the next process, and so to
-//! Prometheus.
+//! exits within a second, usually before the next scrape. So it writes a small file, and the next process exports the
+//! failure as a metric.
 //!
 //! ```text
 //! last-failure.json  {"atS":1700000000,"cause":"..."}
 //! ```
 //!
-//! Invariant: nothing depends on this file. Writing it may fail, and a file that can't be read counts as missing.
+//! Invariant: the file is only informational. Writing it may fail, and a file that can't be read counts as missing.
 
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -38,8 +38,8 @@ impl LastFailure {
         serde_json::from_slice(&small_file::read(&folder.join(NAME), MAX_BYTES).ok()??).ok()
     }
 
-    /// Records a failure at the current time. Without an fsync, because the failure is often one of the disk, and the
-    /// next process reads the file from the page cache.
+    /// Records a failure at the current time. Skips the fsync, because the disk itself has often failed, and the next
+    /// process can read the file from the page cache.
     pub(crate) fn write(folder: &Path, cause: &str) {
         let at_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let failure = Self { at_s, cause: cause[..cause.floor_char_boundary(MAX_CAUSE_BYTES)].to_owned() };
@@ -65,7 +65,7 @@ mod tests {
         LastFailure::write(folder.path(), &"ü".repeat(MAX_CAUSE_BYTES));
         let failure = LastFailure::read(folder.path()).unwrap();
         assert!(failure.at_s > 1_700_000_000 && failure.cause.len() <= MAX_CAUSE_BYTES);
-        LastFailure::write(&folder.path().join("nowhere"), "is not written, and nothing more happens");
+        LastFailure::write(&folder.path().join("nowhere"), "the write fails without a panic");
         let text = fs::read_to_string(folder.path().join(NAME)).unwrap();
         fs::write(folder.path().join(NAME), " ".repeat(64 * 1024) + &text).unwrap();
         assert_eq!(LastFailure::read(folder.path()), None, "a file beyond the limit is ignored");

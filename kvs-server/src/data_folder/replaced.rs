@@ -36,7 +36,7 @@ pub(crate) fn replace(folder: &Path, plan: &Plan) -> Result<Option<Repaired>, Se
         return Err(ServerError::Configuration(cause));
     }
     if plan.is_sound() {
-        // Next to intact data, this is the damaged data that it has replaced.
+        // An earlier run was interrupted after the swap, so the scratch directory holds the damaged data.
         if scratch.exists() {
             fs::rename(&scratch, &damaged).and_then(|()| sync_parent(folder)).map_err(failed)?;
         }
@@ -53,7 +53,7 @@ pub(crate) fn replace(folder: &Path, plan: &Plan) -> Result<Option<Repaired>, Se
     // The parent directory may belong to another user.
     let permissions = fs::metadata(folder).map_err(failed)?.permissions();
     create_directory(&scratch, folder).and_then(|made| made.set_permissions(permissions)).map_err(failed)?;
-    // Both directories stay on the volume.
+    // The volume must hold both directories, so the space of the ballast file may be needed.
     plan.release_ballast();
     let repaired = plan.save_into(&scratch)?;
     for note in [IDENTITY_NAME, NOTE_NAME] {

@@ -37,7 +37,7 @@ use super::identity::{IDENTITY_NAME, Identity};
 use super::small_file::{self, failed, if_exists};
 use crate::error::ServerError;
 
-/// The note in the data directory.
+/// The marker file that records from which backup a data directory was restored.
 pub(crate) const NOTE_NAME: &str = "restored.json";
 /// The version of the note that this program writes, and the only one that it reads.
 const VERSION: u32 = 1;
@@ -59,7 +59,7 @@ const LAST_NAMES: [&str; 2] = ["MANIFEST", NOTE_NAME];
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Note {
     version: u32,
-    /// The SHA-256 of the backup's checksums if the caller passed it, else that of its list of files.
+    /// Identifies the backup: the SHA-256 of its checksum file if the user passed one, else of its file list.
     backup: String,
 }
 
@@ -69,7 +69,7 @@ pub(crate) struct RestoreRequest<'a> {
     pub(crate) from: &'a Path,
     /// The data directory.
     pub(crate) to: &'a Path,
-    /// The expected SHA-256 of the backup's checksums, which must come from a place other than the backup.
+    /// The expected SHA-256 of the backup's checksums, which the user keeps separately from the backup.
     pub(crate) sha256: Option<&'a str>,
     /// The store that the data will belong to. `None` keeps the store that was backed up.
     pub(crate) store: Option<&'a str>,
@@ -103,9 +103,10 @@ impl RestoreRequest<'_> {
         let target_exists = self.to.is_dir();
         let sibling = with_suffix(self.to, ".restoring");
         let scratch = if target_exists { self.to.join(SCRATCH_NAME) } else { sibling.clone() };
-        // An incomplete note does not count: no file was moved yet.
+        // An incomplete note is ignored, because files are moved only after the note is complete.
         let is_of_this_backup = |note: Option<Note>| note.is_some_and(|note| note.backup == id);
-        // `rm DATA/*` leaves the hidden directory behind. Without a manifest, it would become an empty store.
+        // `rm DATA/*` leaves the hidden scratch directory behind. Resuming from it without a manifest would give an
+        // empty store.
         let has_manifest = || [self.to, scratch.as_path()].iter().any(|folder| folder.join(LAST_NAMES[0]).exists());
         if target_exists && note(&scratch).is_ok_and(is_of_this_backup) && has_manifest() {
             // The last run was interrupted while it moved files.
@@ -119,21 +120,21 @@ impl RestoreRequest<'_> {
         let _lock = if target_exists { Some(lock_folder(self.to)?) } else { None };
         clear(&scratch)?;
         if target_exists {
-            // An earlier run may have been interrupted before the directory existed. Best effort: its files may be as
-            // large as the backup.
+            // A run before the data directory existed may have left `DATA.restoring`, which can be as large as the
+            // backup. Removing it is best effort.
             let _ = clear(&sibling);
             // The files get the owner of this directory, even if the command runs as root.
-            create_directory(&scratch, self.to).map_err(failed("cannot make", &scratch))?;
+            create_directory(&scratch, self.to).map_err(failed("cannot create", &scratch))?;
         }
         let restored = self.fill(&scratch, id).inspect_err(|_| {
-            // Best effort: the remaining files have another name, and the next run replaces them.
+            // Best effort: no server opens the scratch directory, and the next run replaces it.
             let _ = clear(&scratch);
         })?;
         if target_exists {
             self.move_out(&scratch)?;
         } else {
             let rename = fs::rename(&scratch, self.to).and_then(|()| sync_parent(self.to));
-            rename.map_err(failed("cannot make", self.to))?;
+            rename.map_err(failed("cannot create", self.to))?;
         }
         Ok(Restored::Now(restored))
     }
@@ -143,7 +144,7 @@ impl RestoreRequest<'_> {
         let restored = kvs_engine::backup::restore(self.from, scratch)?;
         let failed = failed("cannot write into", scratch);
         if let Some(store) = self.store {
-            // Another store than the one that was backed up has other members, which need new ids.
+            // The data goes to a different store, which needs its own ids.
             if_exists(fs::remove_file(scratch.join(IDENTITY_NAME))).map_err(&failed)?;
             Identity::establish(scratch, EngineName::Kvs, Some(store))?;
         }
@@ -151,7 +152,7 @@ impl RestoreRequest<'_> {
         Ok(restored)
     }
 
-    /// Whether a restore made the data directory for this store.
+    /// Whether an earlier restore created the data directory for this store.
     fn has_restored(&self) -> Result<bool, ServerError> {
         let identity = Identity::read(self.to)?;
         let is_of_store =
@@ -227,8 +228,8 @@ impl RestoreRequest<'_> {
             let found = found.to_string_lossy().into_owned();
             return Err(ServerError::NotEmpty { folder: self.to.to_owned(), found });
         }
-        // Names with digits come first, and so does the log. Any other file alone would let a server create an empty
-        // store.
+        // Log files are moved first, because their names begin with digits. After a crash, a directory with only other
+        // files would open as an empty store.
         names.sort_unstable();
         names.sort_by_key(|name| LAST_NAMES.iter().position(|last| name == last));
         for name in &names {
@@ -256,7 +257,7 @@ fn note(folder: &Path) -> Result<Option<Note>, ServerError> {
     let invalid = |cause: String| failed(io::Error::new(io::ErrorKind::InvalidData, cause));
     let note: Note = serde_json::from_slice(&text).map_err(|error| invalid(error.to_string()))?;
     if note.version != VERSION {
-        return Err(invalid(format!("it has version {}, this program knows {VERSION}", note.version)));
+        return Err(invalid(format!("it has version {}, this program reads version {VERSION}", note.version)));
     }
     Ok(Some(note))
 }

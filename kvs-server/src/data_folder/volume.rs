@@ -1,5 +1,4 @@
-//! `Volume`: the free space of the file system under the data directory, and whether the files that the next start
-//! needs are still in the directory.
+//! `Volume`: polls the data directory for its free space and for missing files.
 //!
 //! Invariant: reading the last result never blocks. A separate thread queries the file system, because a call can block
 //! for as long as a network file system is unreachable, and Kubernetes would restart a server whose probes block.
@@ -12,7 +11,7 @@ use std::time::Duration;
 /// The time between two queries.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What happened to a missing file.
+/// The explanation for a missing file, in errors and log lines.
 pub(crate) const MISSING: &str =
     "another program moved, removed, replaced or truncated it while the server ran, and the next start needs it";
 
@@ -35,7 +34,7 @@ pub(crate) struct VolumeState {
 /// Queries the file system.
 type Query = Box<dyn FnMut() -> VolumeState + Send>;
 
-/// The last result, and the function that gets a new one.
+/// The query function and its last result.
 pub(crate) struct Volume {
     /// Locked during a query, and so during I/O.
     query: Mutex<Query>,

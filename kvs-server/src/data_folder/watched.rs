@@ -21,7 +21,7 @@ use crate::store::Store;
 /// The data directory of a running server.
 pub(crate) struct WatchedFolder {
     path: PathBuf,
-    /// Kept open, so that its inode number is not reused, and its file system is found even after the directory is
+    /// The open directory. The handle prevents the reuse of its inode number, and stays valid if the directory is
     /// moved.
     opened: Option<File>,
     /// The identity as it was written at the start.
@@ -89,15 +89,15 @@ impl WatchedFolder {
     }
 }
 
-/// Whether the next start would read this identity. If only this file is missing, it is written again: the next start
-/// would create a new identity although all data is there.
+/// Whether the identity file still has this identity. If it is the only missing file, rewrites it: otherwise the next
+/// start would give the existing data a new identity.
 fn is_in_place(identity: &Identity, folder: &Path, has_all_data: bool) -> bool {
     match Identity::read(folder) {
         Ok(None) if has_all_data => {
             let written = identity.write(folder);
             if written.is_ok() {
                 let file = folder.join(IDENTITY_NAME);
-                tracing::warn!(file = %file.display(), "another program removed {}: it is written again", file.display());
+                tracing::warn!(file = %file.display(), "another program removed {}; the server has recreated it", file.display());
             }
             written.is_ok()
         }

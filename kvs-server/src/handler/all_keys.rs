@@ -1,4 +1,4 @@
-//! Requests about many keys that are not one operation of the engine: KEYS, and `clear` with a prefix or a pattern.
+//! Requests that scan the store page by page: KEYS, and `clear` with a prefix or a pattern.
 
 use kvs_engine::limits::{CLEAR_BATCH_KEYS, MAX_PAGE_KEYS};
 use kvs_engine::{Mutation, Result, Scan};
@@ -10,7 +10,7 @@ use crate::limits::KEYS_BYTES;
 use crate::responses::reply::Reply;
 use crate::store::Store;
 
-/// All keys that match a pattern, if they are not too many.
+/// All keys that match a pattern, or an error if they exceed [`KEYS_BYTES`].
 pub(super) fn keys(store: &dyn Store, pattern: &Pattern) -> Reply {
     let matcher = pattern.matcher();
     let (mut found, mut bytes) = (Vec::new(), 0);
@@ -27,7 +27,7 @@ pub(super) fn keys(store: &dyn Store, pattern: &Pattern) -> Reply {
             found.push(Entry { key: entry.key, value: None, expires_at_ms: None });
         }
         if bytes > KEYS_BYTES {
-            let message = format!("the keys are more than {KEYS_BYTES} bytes; use SCAN");
+            let message = format!("the matching keys take more than {KEYS_BYTES} bytes; use SCAN");
             return Reply::Refused(WireError::new(ErrorCode::TooLarge, message));
         }
         match page.next {

@@ -1,6 +1,6 @@
 //! `Backups`: sends backups to clients, through a [`Storage`] into which the engine writes them.
 //!
-//! Invariants: the engine makes the backup like any other, with all checks; at most [`STREAM_PARTS`] parts wait in a
+//! Invariants: a streamed backup passes the same checks as a backup on disk; at most [`STREAM_PARTS`] parts wait in a
 //! channel, so a slow client delays only the thread of its own backup; after the client has disconnected, the thread
 //! exits at the next part.
 
@@ -54,15 +54,14 @@ impl Backups {
     }
 }
 
-/// The error while another backup is running. That backup may itself be about to fail, because the engine has no
-/// backups.
+/// The error for a request that finds all slots taken: `busy`, or `not_supported` if the engine has no backups.
 fn refusal(store: &dyn Store) -> WireError {
-    // An engine that supports backups first takes this lock. It is already taken, so the call ends without a backup.
+    // Probes the engine without making a backup: an engine that supports backups fails at once on a locked target.
     let target = MemoryStorage::new();
     let _taken = target.lock();
     match store.backup_into(&target, &[]) {
         Err(error @ Error::NotSupported { .. }) => wire_error(&error),
-        _ => WireError::new(ErrorCode::Busy, "another backup is being made; try again later"),
+        _ => WireError::new(ErrorCode::Busy, "another backup is in progress; try again later"),
     }
 }
 
@@ -78,7 +77,7 @@ fn run(store: &dyn Store, sender: Sender<Part>, slot: OwnedSemaphorePermit) {
     };
     // Released before the last part is sent, so that the client may then request the next backup.
     drop(slot);
-    // Fails if the client has disconnected, which is no problem.
+    // Fails only if the client has disconnected.
     let _ = sender.blocking_send(last);
 }
 

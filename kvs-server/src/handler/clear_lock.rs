@@ -1,7 +1,7 @@
-//! `ClearLock`: lets one request at a time remove every key.
+//! `ClearLock`: allows only one `clear` request at a time.
 //!
 //! Invariant: a second request waits only if it arrives within [`CLEARS_TOGETHER`] after the first one began, and at
-//! most until [`CLEAR_PATIENCE`] after that beginning. It blocks its thread meanwhile. Later requests are refused at
+//! most until the first one has run for [`CLEAR_PATIENCE`]. The wait blocks the thread. Later requests are refused at
 //! once.
 
 use std::sync::{Condvar, Mutex, PoisonError};
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::limits::{CLEAR_PATIENCE, CLEARS_TOGETHER};
 
-/// Whether a request is removing every key.
+/// The lock that a `clear` request holds.
 #[derive(Default)]
 pub(crate) struct ClearLock {
     /// When the running request began. Locked only to read or set it.
@@ -17,7 +17,7 @@ pub(crate) struct ClearLock {
     ended: Condvar,
 }
 
-/// The right to remove every key, which is released when this is dropped.
+/// Releases the lock when it is dropped.
 pub(crate) struct ClearGuard<'a>(&'a ClearLock);
 
 impl ClearLock {

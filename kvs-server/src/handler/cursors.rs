@@ -1,7 +1,7 @@
-//! `Cursors`: cursors of scans as numbers, which Redis clients expect.
+//! `Cursors`: maps scan cursors to numbers, because Redis clients expect numeric cursors.
 //!
-//! Invariants: cursors that are numbers already need no memory here; of all others, the last [`MAX_NUMBERED_CURSORS`]
-//! are kept; an expired number is refused, and never means another cursor.
+//! Invariants: numeric cursors of the engine are not stored; the last [`MAX_NUMBERED_CURSORS`] other cursors are
+//! stored; an expired number is refused and never reused.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -39,7 +39,7 @@ impl Cursors {
         known.expired + known.cursors.len() as u64
     }
 
-    /// The cursor with this number: a kept one, or else one that the engine checks.
+    /// The stored cursor with this number. Any other number becomes a numeric cursor, which the engine validates.
     pub(crate) fn cursor_of(&self, number: u64) -> Cursor {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let index = number.checked_sub(known.expired + 1).and_then(|index| usize::try_from(index).ok());

@@ -1,6 +1,6 @@
 //! Converts requests about keys to operations of the engine.
 //!
-//! Invariant: times that are relative to a request become absolute here, so that the engine stores when a key expires.
+//! Invariant: relative expiry times become absolute here, so the engine stores only absolute times.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -12,8 +12,8 @@ pub(crate) fn now_ms() -> u64 {
     Clock::default().now()
 }
 
-/// How far this clock is ahead of the machine's, in milliseconds: it does not go back if the machine's clock is set back.
-/// Clients give and get times of the machine's clock.
+/// How far the engine's clock is ahead of the system clock, in milliseconds. The two differ after the system clock is
+/// set back, because the engine's clock never goes back. Clients send and receive system times.
 pub(crate) fn clock_lead_ms() -> u64 {
     let machine = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
     let lead = now_ms().saturating_sub(u64::try_from(machine).unwrap_or(u64::MAX));
@@ -21,7 +21,7 @@ pub(crate) fn clock_lead_ms() -> u64 {
     if lead < 1_000 { 0 } else { lead }
 }
 
-/// The operation for a request; `None` if the request is not about certain keys.
+/// The operation for a request; `None` for requests without specific keys, such as `scan`.
 #[inline]
 pub(super) fn operation(verb: Verb) -> Option<Operation> {
     Some(match verb {
@@ -38,7 +38,8 @@ pub(super) fn operation(verb: Verb) -> Option<Operation> {
     })
 }
 
-/// The operation for a transaction with more conditions; `None` if a request can't be one of its steps.
+/// The operation for a transaction, with the watched keys in `conditions` and its own conditions in `more`. Returns
+/// `None` if one of the requests is not allowed in a transaction.
 pub(super) fn transaction(
     mut conditions: Vec<(Vec<u8>, kvs_engine::Expected)>,
     more: Vec<(Vec<u8>, Expected)>,
@@ -50,10 +51,10 @@ pub(super) fn transaction(
     Some(Operation::Transaction { conditions, operations, stops_at_error })
 }
 
-/// One step of a transaction; `None` for requests that can't be one.
+/// One step of a transaction; `None` if the request is not allowed in a transaction.
 fn step(verb: Verb) -> Option<Operation> {
     match verb {
-        // The result must not be the whole value.
+        // An update that changes nothing reports whether the key exists, without returning the value.
         Verb::Exists { key } => {
             let action = Action::Expire { expiry: Expiry::Keep, condition: ExpiryCondition::Always };
             Some(update(Update { key, condition: Expected::Anything, action }))
@@ -72,7 +73,7 @@ pub(crate) fn batch(changes: Vec<Change>) -> Operation {
     let mut conditions = Vec::new();
     let mut step = |change| match change {
         Change::Set { key, value } => Operation::Set { key, value },
-        // Unlike a removal outside of a batch, this is no error if the key is missing.
+        // In a batch, removing a missing key succeeds, whereas `Operation::Remove` would fail.
         Change::Remove { key } => update(Update { key, condition: Expected::Anything, action: Action::Remove }),
         Change::Update(mut change) => {
             let condition = std::mem::replace(&mut change.condition, Expected::Anything);

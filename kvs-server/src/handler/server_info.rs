@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::metrics::{Labels, Metrics, load_section};
 
-/// The constant values of the response, and the metrics for the others.
+/// The sources of the response: constants of this server, and its metrics.
 pub(crate) struct ServerInfo {
     labels: Labels,
     started: Instant,

@@ -3,8 +3,8 @@
 //!
 //! If each write requested its own commit, the first one would start an fsync that the others miss.
 //!
-//! Invariant: a commit is requested before the thread goes idle, at most [`LONGEST_WAIT`] after the first write, before
-//! any operation that may take long, and, on threads of a pool, at the end of each job.
+//! Invariant: a commit is requested at the earliest of these points: the thread goes idle; the first write has waited
+//! for [`LONGEST_WAIT`]; a long operation begins; a job on a pool thread ends.
 
 use std::cell::Cell;
 use std::sync::{Arc, OnceLock, Weak};
@@ -14,8 +14,8 @@ use kvs_engine::{Completion, Operation};
 
 use crate::store::Store;
 
-/// How long a write waits while its thread serves other clients. Each fsync takes CPU time from all clients: with a
-/// quarter of this time, 50 clients that read next to eight that write were 10 % slower, and the writes were no faster.
+/// How long a write waits while its thread serves other clients. Each fsync takes CPU time from all clients: with 50
+/// readers and 8 writers, a wait of 0.25 ms made reads 10 % slower and writes no faster.
 const LONGEST_WAIT: Duration = Duration::from_millis(1);
 
 thread_local! {
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn writes_of_a_thread_share_a_commit() {
-        // On a thread of its own, because the state of a thread stays with it.
+        // On a new thread, so that the thread-local state starts empty.
         let test = || {
             let (waiting, responses) = (Waiting::default(), Arc::new(Counting::default()));
             let store: Arc<dyn Store> = Arc::new(waiting.clone());

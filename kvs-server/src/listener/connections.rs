@@ -1,8 +1,7 @@
 //! `Connections`: the list of open connections.
 //!
-//! Invariants: if the limit is reached and another client waits, a client that has sent no request yet is disconnected,
-//! otherwise the one that has been idle longest, each only after a minimum time; a shutdown reaches every connection,
-//! including one that was just accepted.
+//! Invariants: a client is evicted only after a minimum idle time; a shutdown reaches every connection, including one
+//! that was just accepted.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -63,8 +62,8 @@ impl Connections {
         }
     }
 
-    /// Closes one connection: one without any request, if its client had enough time to send one, else the one that has
-    /// been idle longest, if that is long enough.
+    /// Closes at most one connection. The first choice is a client that has sent no request within [`SILENT_DEADLINE`].
+    /// The second choice is the client with the longest idle time, if that is at least [`IDLE_WHEN_FULL`].
     pub(super) fn evict_idle(&self, now: Instant) {
         let mut open = self.lock();
         let idle = open.clients.values_mut().filter_map(|entry| {
@@ -90,7 +89,7 @@ impl Connections {
         }
     }
 
-    /// Removes a connection that has ended. Returns whether it was closed to make room.
+    /// Removes a connection that has ended. Returns whether it was evicted.
     pub(super) fn remove(&self, number: u64) -> bool {
         let mut open = self.lock();
         let removed = open.clients.remove(&number);

@@ -46,8 +46,8 @@ impl Backlog {
         Self { waiting: Mutex::new(waiting), changed: Condvar::new() }
     }
 
-    /// Adds a line. After one was dropped, all others are dropped too until the waiting lines are taken, so that there
-    /// is only one gap.
+    /// Adds a line. After a line was dropped, later lines are dropped too until the next [`take`](Self::take), so that
+    /// the log has only one gap.
     fn add(&self, line: &[u8]) {
         let mut waiting = self.lock();
         if waiting.lost > 0 || waiting.lines.len() + line.len() > LOG_BACKLOG_BYTES {
@@ -119,7 +119,7 @@ fn write_lines() {
     loop {
         let (lines, lost) = BACKLOG.take();
         if lost > 0 {
-            // No line waits now, so this message comes directly after the gap. It is an error, so that no log level
+            // No line waits now, so this message comes directly after the gap. Its level is `error`, so that no filter
             // hides the gap.
             tracing::error!(lost, "lines are missing here, because the log was not read fast enough");
         }

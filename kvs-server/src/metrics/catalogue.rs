@@ -34,7 +34,7 @@ const LATENCY: (Unit, Kind) = (Seconds, Kind::Histogram { first: 10e-6, factor: 
 const DISK: (Unit, Kind) = (Seconds, Kind::Histogram { first: 50e-6, factor: 2.0, count: 18 });
 /// Compactions: 10 ms to 5 min.
 const COMPACTION: (Unit, Kind) = (Seconds, Kind::Histogram { first: 10e-3, factor: 2.0, count: 16 });
-/// Delays of timers: 12.5 ms, which are rare if a server gets enough CPU time, to 400 ms.
+/// Delays of timers: 12.5 ms to 400 ms. With enough CPU time, nearly all delays are in the first bucket.
 const DELAY: (Unit, Kind) = (Seconds, Kind::Histogram { first: 0.0125, factor: 2.0, count: 6 });
 /// Records in one group: 1 to 1,024.
 const GROUP: (Unit, Kind) = (Count, Kind::Histogram { first: 1.0, factor: 2.0, count: 11 });

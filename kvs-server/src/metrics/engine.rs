@@ -32,8 +32,8 @@ pub(crate) struct EngineMetrics {
 
 impl EngineMetrics {
     pub(super) fn new(builder: &Builder, engine: EngineName) -> Self {
-        // Sled does not report all values. The others have no series, because a zero would look like a loss of all
-        // data.
+        // Values that sled does not report go to a registry that is not exported, because a zero would look like a loss
+        // of all data.
         let unexported = Builder::default();
         let of_kvs = match engine {
             EngineName::Kvs => builder,
@@ -79,12 +79,12 @@ impl EngineMetrics {
         }
     }
 
-    /// The store was opened within this time.
+    /// Records how long it took to open the store.
     pub(crate) fn opened(&self, took: Duration) {
         self.open_duration.set(took.as_secs_f64());
     }
 
-    /// Records the durations of fsyncs.
+    /// The histogram of fsync durations.
     pub(super) fn syncs(&self) -> &Histogram {
         &self.sync_duration
     }

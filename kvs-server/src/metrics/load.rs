@@ -1,7 +1,7 @@
 //! The section `load` of `info`: counters from which a client can compute rates, percentiles and the load of the pool,
 //! without a Prometheus.
 //!
-//! Invariant: the metrics have all these values, too.
+//! Invariant: every counter of the section is also a metric.
 
 use prometheus::Histogram;
 use prometheus::core::Metric as _;

@@ -1,6 +1,7 @@
 //! Metrics of a member of a replicated store, from the status that `/status` also shows.
 //!
-//! Invariant: they have no series on a server that does not replicate, and no numbers of an earlier leader.
+//! Invariant: a server without replication exports none of these series; a former leader stops exporting the leader's
+//! series.
 
 use std::collections::BTreeSet;
 
@@ -50,8 +51,8 @@ impl ReplicationMetrics {
     }
 }
 
-/// The first part of each host name, which is the name of a pod. If these parts don't tell the members apart, or if the
-/// members have IP addresses, their whole addresses.
+/// The label of each member: the first part of its host name, which is the name of its pod. If these parts are not
+/// unique, or if the addresses are IP addresses, the labels are the whole addresses.
 fn names<'a>(addresses: &[&'a str]) -> Vec<&'a str> {
     let first = |address: &&'a str| address.split(['.', ':']).next().unwrap_or_default();
     let is_name = |part: &&str| part.contains(|letter: char| letter.is_ascii_alphabetic()) && !part.starts_with('[');

@@ -127,7 +127,7 @@ impl RequestMetrics {
         let metrics = &self.operations[operation as usize];
         metrics.duration.observe(took.as_secs_f64());
         metrics.outcomes[Outcome::of(error) as usize].inc();
-        // `Other` comes after the last code with a counter, and a server never sends it.
+        // Only `ErrorCode::Other` has no counter, and the server never sends it.
         if let Some(errors) = error.and_then(|code| self.errors.get(code as usize)) {
             errors.inc();
         }

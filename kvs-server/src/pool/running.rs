@@ -61,7 +61,7 @@ impl Running {
         Ok(Instant::now())
     }
 
-    /// Releases the room of a job that can't run after all.
+    /// Undoes the admission of a job that can't run.
     pub(super) fn revoke(&self) -> Busy {
         self.queued.fetch_sub(1, Ordering::SeqCst);
         self.release();

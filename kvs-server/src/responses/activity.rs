@@ -1,8 +1,7 @@
 //! `ClientActivity`: when a client last sent a request, and since when it has waited for a response. The metrics read
 //! it, and so does the listener when it must close an idle connection.
 //!
-//! Invariant: an update is one store without a lock, so a connection whose engine call does not return can still be
-//! observed.
+//! Invariant: an update is one store without a lock, so the metrics can read a connection that hangs in the engine.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -24,7 +23,7 @@ impl Default for ClientActivity {
 }
 
 impl ClientActivity {
-    /// Sets when the oldest request was received for which the client is waiting.
+    /// Sets the arrival time of the oldest pending request.
     pub(crate) fn set_oldest_pending(&self, received: Option<Instant>) {
         let since_us = received.map_or(0, |received| {
             let after = received.saturating_duration_since(self.connected);

@@ -15,7 +15,7 @@ pub(crate) struct CommitGroups {
     opened: Instant,
     /// How long the last fsync took, in microseconds; 0 if the last group needed none.
     synced_us: AtomicU64,
-    /// The same value for the group that is being completed, plus one; 0 if there is none.
+    /// `synced_us` of the group that is being completed, plus one; 0 if there is no such group.
     completing_us: AtomicU64,
     /// When the completion of that group began, in microseconds after `opened`. Its requests share this time, because
     /// reading the clock costs as much as a lock.

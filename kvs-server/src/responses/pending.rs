@@ -52,7 +52,7 @@ impl PendingRequest {
         }
     }
 
-    /// How the duration of a request is divided, if its response is written `now`.
+    /// Breaks down the latency of a request whose response is written at `now`.
     pub(crate) fn parts(&self, times: Times, now: Instant) -> Parts {
         let work = times.ended.saturating_duration_since(times.began);
         Parts {
@@ -79,8 +79,8 @@ impl ResponseFormat {
         }
     }
 
-    /// The body of the response. RESP commands that count keys, or return their expiry, report
-    /// no error for a missing one.
+    /// Replaces "key not found" by `false` for RESP commands that count keys or return an expiry. A missing key is a
+    /// normal result for these commands.
     pub(crate) fn without_expected_error(&self, body: Result<Answer, WireError>) -> Result<Answer, WireError> {
         match (self, body) {
             (Self::Resp(RespReply::Tally { .. } | RespReply::Expiry(_)), Err(error))

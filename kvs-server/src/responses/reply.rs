@@ -46,8 +46,8 @@ impl Reply {
         }
     }
 
-    /// Drops what the client does not need: a value of which the operation returns only the existence or length, and the
-    /// result of a condition that the request does not have.
+    /// Reduces the engine's result to what the operation returns. For example, `exists` and `length` drop the value,
+    /// and an unconditional `set` drops the flag that says whether it was stored.
     pub(crate) fn without_unused_value(self, operation: OperationName) -> Self {
         match (operation, self) {
             (OperationName::Exists, Self::Engine(Ok(Outcome::Value(value)))) => {

@@ -4,8 +4,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::settings::Settings;
 
-/// Maximum size of a core dump of a server with secrets, in bytes. No core dump is that short. With zero, the kernel
-/// would still pass the memory to a program that collects core dumps.
+/// Maximum size of a core dump of a server with secrets, in bytes. A limit of 1 disables core dumps completely. With 0,
+/// the kernel would still pipe them to a collector program.
 const NO_CORE_DUMP: u64 = 1;
 
 /// Disables core dumps of this process if its memory will contain private keys or tokens.
@@ -16,6 +16,6 @@ pub fn keep_secrets_out_of_core_dumps(settings: &Settings) {
     // Without the permission to raise the limit, it stays at zero.
     let limit = Some(getrlimit(Resource::Core).maximum.unwrap_or(NO_CORE_DUMP).min(NO_CORE_DUMP));
     if let Err(error) = setrlimit(Resource::Core, Rlimit { current: limit, maximum: limit }) {
-        tracing::warn!(%error, "cannot forbid core dumps, which would hold secrets");
+        tracing::warn!(%error, "cannot disable core dumps, which would contain secrets");
     }
 }

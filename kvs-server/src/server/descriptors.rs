@@ -12,7 +12,7 @@ use crate::limits::MAX_CONNECTIONS;
 /// is usual: Linux allows a service at least half a million.
 const OTHER_DESCRIPTORS: u64 = 1024;
 
-/// Raises the limit.
+/// Raises the limit of open files to the hard limit, and warns if that is low.
 pub fn raise_limit() {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };

@@ -107,8 +107,8 @@ impl Serving {
         Ok(Self { store, state, shared, connections, runtime, accepting, reloading, admin })
     }
 
-    /// Waits until the server is asked to stop, or until the engine fails, and returns the engine's error. No client is
-    /// accepted after this.
+    /// Waits until the server is asked to stop, or until the engine fails, and returns the engine's error in the second
+    /// case. No client is accepted afterwards.
     pub(super) fn wait_for_end(&self, stop: &Stop) -> Option<Error> {
         let failure = self.runtime.block_on(async {
             tokio::select! {
@@ -145,8 +145,8 @@ impl Serving {
                 if open > 0 {
                     tracing::warn!(connections = open, "closing connections that are still open");
                 }
-                // Before the engine is closed: a closed connection tells the client correctly that the outcome of its
-                // request is unknown.
+                // Connections are aborted before the engine is closed. A lost connection correctly tells the client
+                // that the outcome of its request is unknown.
                 connections.abort_all();
                 let _ = tokio::time::timeout(RUNTIME_END_DEADLINE, connections.all_closed()).await;
             }
@@ -154,8 +154,8 @@ impl Serving {
 
         let volume = state.volume.get().cloned();
         if let Some(error) = failure {
-            // A job may be blocked in the engine, and dropping the pool would wait for it. So the process exits without
-            // either.
+            // A job may be blocked in the engine, and dropping the pool would wait for it. So the pool is leaked, and
+            // the engine is not closed.
             LastFailure::write(&state.data_dir, &error.to_string());
             std::mem::forget(shared);
             if let Some(volume) = volume.clone() {
@@ -261,7 +261,8 @@ fn publish_figures(state: &AdminState, shared: &Arc<Shared>, store: &Arc<dyn Sto
     let _ = state.source.set(Box::new(source));
 }
 
-/// Waits until the engine reports that it has failed. Checks after suspicious errors and periodically.
+/// Waits until the engine reports that it has failed. Checks periodically, and at once after a request gets a fatal
+/// error.
 async fn engine_failure(store: &dyn Store, fatal_error: &Notify) -> Error {
     loop {
         if let Some(error) = store.fatal() {

@@ -26,7 +26,7 @@ static NAMES: LazyLock<Vec<[String; 3]>> =
 pub struct Arguments {
     given: Vec<Given>,
     config: Option<PathBuf>,
-    /// The content of that file if it can be read only once, such as a pipe.
+    /// The content of the configuration file, if that file is a pipe.
     cache: PipeCache,
 }
 
@@ -136,8 +136,8 @@ impl Arguments {
             put(&mut config, given.field.path, given.value.clone());
         }
         let mut config: ServerConfig = serde_yaml::from_value(config).expect("each value was checked before");
-        // A store permits unauthenticated access, because the operator configures it. The variable may be meant for
-        // `kvs-client`.
+        // The setting `store` allows unauthenticated clients by default. `KVS_STORE` alone must not, because the
+        // variable may be meant for `kvs-client`.
         if file.store.is_none() && self.given("store").is_some_and(|given| !given.is_flag) {
             config.allow_unauthenticated.get_or_insert(false);
         }
@@ -172,7 +172,7 @@ fn value_of(field: &Field, text: &str) -> Result<Value, serde_yaml::Error> {
         put(&mut config, field.path, value.clone());
         serde_yaml::from_value::<ServerConfig>(config).map(|_| value)
     };
-    // Text first: a directory can have the name `1`.
+    // Tried as a string first, because a directory can have the name `1`.
     check(text.into()).or_else(|error| match serde_yaml::from_str(text) {
         Ok(value @ (Value::Number(_) | Value::Bool(_))) => check(value),
         _ => Err(error),

@@ -37,8 +37,8 @@ impl ConfigFile {
         Ok(Self { path: path.to_owned(), config })
     }
 
-    /// The termination log of a file that may be invalid, because the cause must be written there. Searches for the
-    /// line as the operator writes it.
+    /// Finds the setting `terminationLog` without parsing the whole file, so that even a syntax error can be written to
+    /// that log. Recognizes only the form that the operator writes.
     pub(crate) fn termination_log(path: &Path, cache: &PipeCache) -> Option<PathBuf> {
         let bytes = cache.read(path).ok()?;
         let value = text_of(&bytes)?.lines().find_map(|line| line.strip_prefix("terminationLog:"))?;

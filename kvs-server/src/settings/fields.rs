@@ -28,7 +28,7 @@ pub struct Field {
     pub meaning: &'static str,
     /// Whether SIGHUP applies a new value; otherwise the server needs a restart.
     pub reloads: bool,
-    /// The minimum and maximum of a number. A default of `0` is also allowed.
+    /// The minimum and maximum of a number. The default is always allowed, even if it is `0`.
     pub bounds: Option<(u64, u64)>,
 }
 
@@ -201,7 +201,7 @@ impl Field {
 /// # Errors
 /// [`ServerError::Configuration`] names the flag of the setting and its bounds.
 pub(super) fn check_bounds(config: &ServerConfig) -> Result<(), ServerError> {
-    // Only numbers are checked, and paths need not be text.
+    // Paths are left out, because `flat` fails on a path that is not UTF-8.
     let given = flat(&ServerConfig {
         data_dir: None,
         termination_log: None,

@@ -1,4 +1,4 @@
-//! `WatchedFiles`: files that are reloaded when they change.
+//! Reads configuration, certificate and token files, and polls them for changes (`WatchedFiles`).
 //!
 //! Invariants: a change counts after two polls have seen it, or after SIGHUP, because related files may be replaced one
 //! by one; a refused change is not tried again; files have a size limit; a reload never blocks on a pipe.
@@ -49,7 +49,7 @@ pub(crate) fn text_of(bytes: &[u8]) -> Option<&str> {
 }
 
 /// Whether a file can be read only once, such as the pipe of `--config <(envsubst < kvs.yaml)`. A second read would
-/// find it empty. A missing file may still be created.
+/// find it empty. Returns `false` for a missing file, which may be created later.
 fn is_pipe(path: &Path) -> bool {
     path.metadata().is_ok_and(|found| !found.is_file())
 }

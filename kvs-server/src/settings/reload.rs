@@ -1,9 +1,9 @@
 //! `Reloader`: applies changes of settings, certificates and tokens while the server runs, on SIGHUP or when their
 //! files change.
 //!
-//! Invariants: a mistake changes nothing, is logged once, and shows in the metrics until that part is reloaded
-//! successfully; settings that need a restart are named in the log and stay; open connections continue, except for
-//! clients whose token is gone.
+//! Invariants: a failed reload changes nothing, is logged once, and shows in the metrics until that part is reloaded
+//! successfully; a changed setting that needs a restart is logged and not applied; open connections continue, unless
+//! their token was revoked.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -120,7 +120,7 @@ impl Reloader {
                 let (tokens, certificates) = credentials.counts();
                 self.access.replace(credentials);
                 self.connections.wake_all();
-                format!("{tokens} tokens and {certificates} names of certificates")
+                format!("{tokens} tokens and {certificates} certificate names")
             });
             outcomes.push((Part::Tokens, outcome));
         }
@@ -165,7 +165,7 @@ impl Reloader {
                 tracing::warn!("{} changed from {from} to {to}; restart the server to apply it", field.path);
             }
         }
-        // Limits that need a restart. A test covers every limit.
+        // These limits need a restart. A unit test compares the list with `FIELDS`.
         let Limits { connections, frame_bytes, queue_jobs, .. } = self.settings.limits;
         let limits = Limits { connections, frame_bytes, queue_jobs, ..new.limits };
         self.shared.set_limits(limits.clone());

@@ -21,7 +21,7 @@ pub struct ReplicationSettings {
     pub own: String,
     /// The file with the secrets of the members.
     pub secret_file: Option<PathBuf>,
-    /// Whether the store exists already, so that members without data must not begin an empty one.
+    /// Whether the store exists already, in which case members without data must not create an empty one.
     pub is_founded: bool,
 }
 
@@ -97,13 +97,13 @@ fn member_with_host_name(members: &[String], machine: &str) -> Result<String, Se
     let is_own = |member: &&String| member.strip_prefix(machine).is_some_and(|rest| rest.starts_with(['.', ':']));
     members.iter().find(is_own).cloned().ok_or_else(|| {
         let cause = format!(
-            "none of replication-members has the name of this machine, {machine}; set replication-self to the address of this server"
+            "no address in replication-members has the host name {machine}; set replication-self to the address of this server"
         );
         wrong(cause)
     })
 }
 
-/// Refuses settings with which members could forget what they promised to each other.
+/// Refuses settings with which a member could lose acknowledged votes or log entries in a crash.
 pub(super) fn check(engine: Option<EngineName>, sync: SyncMode) -> Result<(), ServerError> {
     if engine == Some(EngineName::Sled) {
         return Err(wrong("replication-members needs the engine kvs, not sled".into()));

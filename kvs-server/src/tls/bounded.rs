@@ -1,6 +1,5 @@
-//! `Bounded`: a socket that limits how many bytes TLS may read without producing data; and `SecureStream`, the TLS
-//! stream over it. TLS keeps an incomplete message in memory, even after the handshake, and a client may never complete
-//! it.
+//! `Bounded`: a socket that limits how many bytes TLS may read without producing data. `SecureStream` is the TLS stream
+//! over it. TLS keeps an incomplete message in memory, even after the handshake, and a client may never complete it.
 //!
 //! Invariant: the memory that a client can make TLS use is bounded. Clients that follow the protocol never reach the
 //! limit.
@@ -95,7 +94,7 @@ impl AsyncRead for SecureStream {
         while space.remaining() > 0 {
             let data = match Pin::new(&mut self.0).poll_fill_buf(context) {
                 Poll::Ready(Ok(data)) if !data.is_empty() => data,
-                // Returns the available data first. The next call meets the end or the error again.
+                // Returns the available data first. The next call returns the end of the stream or the error.
                 _ if space.filled().len() > filled => break,
                 nothing => return nothing.map_ok(drop),
             };

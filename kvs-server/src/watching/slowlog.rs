@@ -1,4 +1,4 @@
-//! `SlowLog`: the latest slow requests, and how the duration of each one is divided.
+//! `SlowLog`: the latest slow requests, each with a breakdown of its latency.
 //!
 //! Invariants:
 //! * it contains no key and no value, because users who may read metrics can read it and copy it into tickets;
@@ -27,12 +27,12 @@ use crate::operation::OperationName;
 /// Maximum number of requests in the log: enough to analyse an incident, at a few hundred bytes each.
 const ENTRIES: usize = 128;
 
-/// How the duration of a request is divided.
+/// The latency breakdown of a request.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Parts {
-    /// The time until a job began it.
+    /// The time until a job began the request.
     pub(crate) queue: Duration,
-    /// The time from then until it was completed, if it needed no commit.
+    /// The time for which the request ran, if it needed no commit.
     pub(crate) index: Duration,
     /// The duration of the fsync of its commit group.
     pub(crate) sync: Duration,

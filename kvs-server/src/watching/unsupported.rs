@@ -1,5 +1,5 @@
-//! `UnsupportedCommands`: logs each command and script of Redis that clients send and this server does not have, once,
-//! so that an administrator can plan a migration.
+//! `UnsupportedCommands`: logs the first use of each unsupported Redis command or script, so that an administrator can
+//! plan a migration.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
@@ -12,16 +12,16 @@ const MAX_SCRIPTS: usize = 100;
 #[derive(Debug, Default)]
 pub(crate) struct UnsupportedCommands(Mutex<Logged>);
 
-/// What was logged.
+/// The commands and scripts that are already logged.
 #[derive(Debug, Default)]
 struct Logged {
-    /// At most as many as the protocol's lists of unsupported commands have.
+    /// Bounded, because the names come from the protocol's fixed list of unsupported commands.
     commands: BTreeSet<&'static str>,
     scripts: BTreeSet<String>,
 }
 
 impl Logged {
-    /// Whether this is to be logged.
+    /// Records a command or script. Returns `true` if it must be logged.
     fn is_new(&mut self, Missing { command, script }: &Missing) -> bool {
         match script {
             None => self.commands.insert(*command),

@@ -69,7 +69,7 @@ fn connection_over<S: AsyncRead + AsyncWrite + Unpin>(stream: S, write_deadline:
     connection_of(&server_with(limits, None), stream)
 }
 
-/// Otherwise a client that begins with a long value would be disconnected while the value arrives, and again at each
+/// Without this rule, a client whose first request is long would be evicted while the value arrives, and again at each
 /// retry.
 #[tokio::test]
 async fn incomplete_first_request_counts_as_activity() {

@@ -1,4 +1,4 @@
-//! The memory that connections hold for their clients is bounded, and a client gets an error if there is none.
+//! Tests of the memory limits of connections, and of the errors when the memory pool is full.
 
 use std::io;
 use std::pin::Pin;
@@ -157,7 +157,7 @@ async fn stalled_unauthenticated_clients_use_little_memory() {
     }
 }
 
-/// Nearly all Redis clients send a pipeline this way. Otherwise client and server would wait for each other.
+/// Nearly all Redis clients send a pipeline this way. Without read-ahead, client and server would deadlock.
 #[tokio::test]
 async fn a_client_may_write_a_whole_pipeline_before_it_reads() {
     const GETS: usize = 10_000;

@@ -1,4 +1,4 @@
-//! What the metrics and the slow log report about responses.
+//! Tests of the metrics and the slow log for responses.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -47,7 +47,7 @@ async fn gets_of_large_values_let_other_connections_proceed() {
             used_bytes = server.0.memory.used_bytes().max(used_bytes);
         }
         assert!(turns >= GETS / 2, "other tasks had {turns} turns during {GETS} large values");
-        assert!(used_bytes < value.len(), "{used_bytes} bytes are reserved although the client has read all");
+        assert!(used_bytes < value.len(), "{used_bytes} bytes are reserved although the client has read everything");
         let mut responses = String::new();
         client.read_to_string(&mut responses).await.unwrap();
         assert_eq!(responses.lines().count(), GETS + first.lines().count());
@@ -67,8 +67,7 @@ async fn commands_with_many_keys_let_other_connections_proceed() {
     }
 }
 
-/// A value that is read but not sent leaves no bytes, and short values can come from the disk, so no limit in bytes
-/// ends the turn.
+/// These requests are slow but produce almost no output, so only the time limit can end the turn.
 #[tokio::test]
 async fn slow_requests_let_other_connections_proceed() {
     const TURNS: usize = 20;
