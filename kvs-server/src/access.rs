@@ -1,11 +1,9 @@
 //! `Access` and `Session`: authorize every request.
 //!
 //! Invariants:
-//! * [`needed_role`] matches every verb, so the compiler reports a new verb that is missing there; access is denied by
-//!   default;
-//! * a client that has not authenticated may use only `auth` and `ping` (and RESP commands that do not access the
-//!   store, such as ECHO), one request at a time, in small frames, for a short time, with few attempts; the same
-//!   applies after its token is revoked;
+//! * [`needed_role`] matches every verb, so a new verb does not compile without a role; access is denied by default;
+//! * a client that has not authenticated, or whose token was revoked, may use only `auth`, `ping` and RESP commands
+//!   that do not access the store, such as ECHO. Its request size, pipeline, time and attempts are limited;
 //! * tokens are compared in constant time, and never appear in errors, log lines or metrics;
 //! * a change of the tokens applies to open sessions.
 
@@ -16,13 +14,14 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use kvs_protocol::names::Role;
 use kvs_protocol::{ErrorCode, Token, Verb, VerbName, WireError};
-use prometheus::IntCounter;
 use tokio::runtime::Handle;
 
 use crate::digest::{Digest, digest};
 use crate::limits::{FAILED_AUTH_DELAY, MAX_FAILED_AUTHS};
+use crate::metrics::Metrics;
 
 pub(crate) use credentials::Credentials;
+use credentials::{rank, role_of_rank};
 
 /// The error of a client that has failed to authenticate too often.
 const LOCKED_OUT: &str = "the server knows no such token; the connection is closed";
@@ -46,53 +45,46 @@ pub(crate) struct Access {
     /// Whether clients must authenticate at all. Never changes while the server runs.
     is_required: bool,
     /// Replaced as a whole when the token file changes. Locked only to clone or swap the `Arc`.
-    grants: RwLock<Arc<Credentials>>,
+    credentials: RwLock<Arc<Credentials>>,
     /// Incremented at each replacement, so that sessions determine their role again only after a change.
     generation: AtomicU64,
-    failures: IntCounter,
-    refusals: IntCounter,
+    metrics: Arc<Metrics>,
     /// Runs the delayed responses to failed attempts.
     runtime: Handle,
 }
 
 impl Access {
     /// Without credentials, every client may use every verb.
-    pub(crate) fn new(
-        grants: Option<Credentials>,
-        failures: IntCounter,
-        refusals: IntCounter,
-        runtime: Handle,
-    ) -> Arc<Self> {
+    pub(crate) fn new(credentials: Option<Credentials>, metrics: Arc<Metrics>, runtime: Handle) -> Arc<Self> {
         Arc::new(Self {
-            is_required: grants.is_some(),
-            grants: RwLock::new(Arc::new(grants.unwrap_or_default())),
+            is_required: credentials.is_some(),
+            credentials: RwLock::new(Arc::new(credentials.unwrap_or_default())),
             generation: AtomicU64::new(1),
-            failures,
-            refusals,
+            metrics,
             runtime,
         })
     }
 
     /// Replaces the credentials, also for open sessions.
-    pub(crate) fn replace(&self, grants: Credentials) {
-        *self.grants.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(grants);
+    pub(crate) fn replace(&self, credentials: Credentials) {
+        *self.credentials.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(credentials);
         self.generation.fetch_add(1, Ordering::SeqCst);
     }
 
-    fn grants(&self) -> Arc<Credentials> {
-        Arc::clone(&self.grants.read().unwrap_or_else(PoisonError::into_inner))
+    fn credentials(&self) -> Arc<Credentials> {
+        Arc::clone(&self.credentials.read().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
-/// The identity that one client has proved.
+/// The authentication state of one client.
 pub(crate) struct Session {
     access: Arc<Access>,
     /// Names in the client's certificate, which TLS has verified.
     certificate_names: Option<Vec<String>>,
-    /// The digest of the token that the client sent. Locked while the role is determined, so that a role determined
-    /// without the token is never kept.
+    /// The digest of the token that the client sent. Locked while the role is computed, so that a concurrent `auth`
+    /// can't leave an outdated role in the cache.
     token: Mutex<Option<Digest>>,
-    /// The role as a number, see [`Session::role`]; valid while `decided` equals the generation of the access rules.
+    /// The [`rank`] of the role; a cache that is valid while `decided` equals [`Access::generation`].
     role: AtomicU8,
     /// The generation for which `role` was decided; 0 before the first time.
     decided: AtomicU64,
@@ -122,7 +114,7 @@ impl Session {
     /// # Errors
     /// [`ErrorCode::Unauthenticated`] and [`ErrorCode::Forbidden`].
     pub(crate) fn authorize(&self, verb: VerbName) -> Result<(), WireError> {
-        self.check(verb).inspect_err(|_| self.access.refusals.inc())
+        self.check(verb).inspect_err(|_| self.access.metrics.auth_refusals.inc())
     }
 
     /// Like [`authorize`](Self::authorize), for each part of a request.
@@ -140,8 +132,7 @@ impl Session {
     }
 
     fn check(&self, verb: VerbName) -> Result<(), WireError> {
-        // This includes requests that were sent before the last failed attempt, so a pipeline gives no additional
-        // guesses.
+        // The lockout also applies to requests that are already in the pipeline, so pipelining gives no extra guesses.
         if self.is_locked_out() {
             return Err(WireError::new(ErrorCode::Unauthenticated, LOCKED_OUT));
         }
@@ -168,19 +159,16 @@ impl Session {
             return answer(Err(WireError::new(ErrorCode::InvalidRequest, message)));
         }
         let digest = digest(token.as_bytes());
-        if self.access.grants().of_token(&digest).is_some() {
+        if self.access.credentials().of_token(&digest).is_some() {
             let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
             *token = Some(digest);
             self.decided.store(0, Ordering::SeqCst);
             drop(token);
             return answer(Ok(()));
         }
-        self.access.failures.inc();
+        self.access.metrics.auth_failures.inc();
         self.failed.fetch_add(1, Ordering::SeqCst);
-        let message = match self.is_locked_out() {
-            false => "the server knows no such token",
-            true => LOCKED_OUT,
-        };
+        let message = if self.is_locked_out() { LOCKED_OUT } else { "the server knows no such token" };
         self.access.runtime.spawn(async move {
             tokio::time::sleep(FAILED_AUTH_DELAY).await;
             answer(Err(WireError::new(ErrorCode::Unauthenticated, message)));
@@ -202,24 +190,15 @@ impl Session {
         let generation = self.access.generation.load(Ordering::SeqCst);
         if self.decided.load(Ordering::SeqCst) != generation {
             let token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
-            let grants = self.access.grants();
-            let by_token = token.and_then(|digest| grants.of_token(&digest));
-            let by_certificate = self.certificate_names.as_ref().and_then(|names| grants.of_certificate(names));
-            let role = match (by_token, by_certificate) {
-                (Some(Role::Write), _) | (_, Some(Role::Write)) => 2,
-                (Some(Role::Read), _) | (_, Some(Role::Read)) => 1,
-                (None, None) => 0,
-            };
-            // The role is stored first: a concurrent call between the two lines determines it again and never uses an
-            // old role.
-            self.role.store(role, Ordering::SeqCst);
+            let credentials = self.access.credentials();
+            let by_token = token.and_then(|digest| credentials.of_token(&digest));
+            let by_certificate = self.certificate_names.as_ref().and_then(|names| credentials.of_certificate(names));
+            // The role is stored before its generation. A concurrent call between the two stores recomputes the role,
+            // so it never uses an old one.
+            self.role.store(rank(by_token).max(rank(by_certificate)), Ordering::SeqCst);
             self.decided.store(generation, Ordering::SeqCst);
             drop(token);
         }
-        match self.role.load(Ordering::SeqCst) {
-            2 => Some(Role::Write),
-            1 => Some(Role::Read),
-            _ => None,
-        }
+        role_of_rank(self.role.load(Ordering::SeqCst))
     }
 }

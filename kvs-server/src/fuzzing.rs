@@ -12,6 +12,8 @@ use tokio::runtime::Runtime;
 
 use crate::access::{Access, Credentials, Session};
 use crate::connection::Connection;
+use crate::connection::client::Client;
+use crate::connection::transport::Transport;
 use crate::handler::Handler;
 use crate::handler::server_info::ServerInfo;
 use crate::limits::Limits;
@@ -21,7 +23,7 @@ use crate::server::shared::Shared;
 
 /// Maximum size of a value, in bytes. It is small, so that the fuzzer reaches the limits.
 const MAX_VALUE_BYTES: usize = 256;
-/// The valid token of a guarded server. The fuzzer's dictionary contains it.
+/// The valid token of the server with authentication. The fuzzer's dictionary contains it.
 const TOKEN: &str = "known-token";
 /// Size of the buffer between client and server, in bytes.
 const PIPE_BYTES: usize = 4096;
@@ -50,19 +52,18 @@ static GUARDED: LazyLock<Bench> = LazyLock::new(|| {
 });
 
 impl Bench {
-    fn new(pool: PoolStrategy, grants: Option<Credentials>) -> Self {
+    fn new(pool: PoolStrategy, credentials: Option<Credentials>) -> Self {
         let engine = MemoryEngine::new();
         let labels = Labels { engine: EngineName::Kvs, pool, sync: SyncMode::Always };
         let metrics = Arc::new(Metrics::new(labels, 1));
         let limits = Limits::for_values(MAX_VALUE_BYTES);
-        let about = ServerInfo::new(labels, Instant::now(), Arc::clone(&metrics), 1);
-        let handler = Handler::new(Arc::new(engine.clone()), about).expect("the system can start threads");
+        let server_info = ServerInfo::new(labels, Instant::now(), Arc::clone(&metrics), 1, None);
+        let handler = Handler::new(Arc::new(engine.clone()), server_info, false).expect("the system can start threads");
         let pool = ChosenPool::open(pool, PoolOptions::new(1)).expect("one thread is within the limits");
         let shared = Shared::new(handler, pool, limits, metrics, Arc::default());
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().expect("the system can start a runtime");
-        let counters = (shared.metrics.auth_failures.clone(), shared.metrics.auth_refusals.clone());
-        let access = Access::new(grants, counters.0, counters.1, runtime.handle().clone());
+        let access = Access::new(credentials, Arc::clone(&shared.metrics), runtime.handle().clone());
         Self { runtime, engine, shared, access }
     }
 }
@@ -79,8 +80,8 @@ pub fn converse(guard: Guard, bytes: &[u8], piece_bytes: usize) -> Vec<u8> {
     engine.clear().expect("memory can be cleared");
     runtime.block_on(async {
         let (client, server) = tokio::io::duplex(PIPE_BYTES);
-        let session = Session::new(Arc::clone(access), None);
-        let connection = Connection::new(server, Arc::clone(shared), shared.new_responses(), session);
+        let context = Client::new(0, Arc::clone(shared), Session::new(Arc::clone(access), None));
+        let connection = Connection::new(Transport::new(server, |_| None), context, shared.new_responses());
         let serving = tokio::spawn(connection.serve());
         let (mut reader, mut writer) = tokio::io::split(client);
         let sending = async {

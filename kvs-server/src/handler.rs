@@ -1,8 +1,7 @@
 //! `Handler`: the only place that converts a request to an operation of the engine.
 //!
 //! Invariants: the match covers every verb, so the compiler reports a missing one; `access` authorizes a request before
-//! any part of it runs; only requests for which [`is_slow`](Handler::is_slow) is true wait for the disk, on threads of
-//! their own.
+//! any part of it runs; only [slow](Handler::is_slow) requests wait for the disk, and they run on separate threads.
 
 mod all_keys;
 pub(crate) mod backup_stream;
@@ -59,7 +58,7 @@ impl Handler {
     ///
     /// # Errors
     /// Every [`PoolError`].
-    pub(crate) fn new(store: Arc<dyn Store>, server_info: ServerInfo) -> Result<Self, PoolError> {
+    pub(crate) fn new(store: Arc<dyn Store>, server_info: ServerInfo, is_replicated: bool) -> Result<Self, PoolError> {
         let options = PoolOptions { queue_jobs: SLOW_QUEUE_JOBS, ..PoolOptions::new(SLOW_THREADS) };
         let slow = SharedQueuePool::with_options(options)?;
         Ok(Self {
@@ -70,7 +69,7 @@ impl Handler {
             clear_lock: ClearLock::default(),
             slow_log: SlowLog::default(),
             slow,
-            is_replicated: false,
+            is_replicated,
         })
     }
 
@@ -79,15 +78,9 @@ impl Handler {
         &self.slow_log
     }
 
-    /// Lets the engine load data for the next requests in advance, for all of them at once. Does nothing for a single
-    /// request, because that would only add work.
+    /// Prefetches the keys of the next requests in one batch. Skips a single key, which gains nothing from prefetching.
     pub(crate) fn prefetch<'a>(&self, requests: impl Iterator<Item = &'a Verb>) {
-        let mut keys = [&[][..]; PREFETCHED_REQUESTS];
-        let mut count = 0;
-        for (place, key) in keys.iter_mut().zip(requests.filter_map(key_of)) {
-            *place = key;
-            count += 1;
-        }
+        let (keys, count) = key_batch(requests.filter_map(key_of));
         if count > 1 {
             self.store.prefetch(&keys[..count]);
         }
@@ -103,22 +96,17 @@ impl Handler {
         self.store.show_values(keys, &mut |value| {
             // Checked for each value, as in `handle`: the token can be revoked while another value is read from the
             // disk.
-            let goes_on = session.permits(VerbName::Get) && show(value);
+            let continues = session.permits(VerbName::Get) && show(value);
             self.commit_if_due(Instant::now);
-            goes_on
+            continues
         });
-    }
-
-    /// The same handler for a store that is replicated, or is not.
-    pub(crate) fn replicated(self, is_replicated: bool) -> Self {
-        Self { is_replicated, ..self }
     }
 
     /// Whether a request may wait for the disk or for other members, or take long.
     pub(crate) const fn is_slow(&self, verb: &Verb) -> bool {
-        let asks_the_leader = self.is_replicated && matches!(verb, Verb::Watch { .. });
+        let needs_leader = self.is_replicated && matches!(verb, Verb::Watch { .. });
         let is_clear = matches!(verb, Verb::Clear { .. } | Verb::ClearMatching { .. });
-        asks_the_leader || is_clear || matches!(verb, Verb::Scan { .. } | Verb::Count | Verb::Keys { .. })
+        needs_leader || is_clear || matches!(verb, Verb::Scan { .. } | Verb::Count | Verb::Keys { .. })
     }
 
     /// Runs a job on a thread that may wait for the disk. If the queue of those threads is full, the job is dropped.
@@ -135,11 +123,11 @@ impl Handler {
             }
             return responses.finish(number, Reply::Refused(refusal));
         }
-        // Reserved before the value is read: the value may wait in the engine for a commit, and a removed value must
-        // not be dropped.
+        // Memory is reserved before the value is read. Later would be too late: the engine may hold the value until a
+        // commit, and a value that was removed from the store must reach the client.
         if reads_value(&verb) {
             let bytes = self.result_bytes_at_most(&verb);
-            // Reserved only briefly if the response contains just the existence or the length of the value.
+            // `exists` and `length` hold the value only briefly, so they run even without a reservation.
             let is_sent = !matches!(verb, Verb::Exists { .. } | Verb::Length { .. });
             if bytes > 0 && !responses.reserve(number, bytes) && is_sent {
                 return responses.finish(number, Reply::Refused(too_many_bytes()));
@@ -203,7 +191,7 @@ impl Handler {
         write_coalescer::commit(&*self.store);
     }
 
-    /// Requests a commit if the first of these writes has waited long enough.
+    /// Requests a commit if the oldest uncommitted write of this thread has waited long enough.
     pub(crate) fn commit_if_due(&self, now: impl FnOnce() -> Instant) {
         write_coalescer::commit_if_due(&*self.store, now);
     }
@@ -218,7 +206,7 @@ impl Handler {
         }
     }
 
-    /// Lets the connection's next transaction fail if one of these keys changes before it.
+    /// Watches keys: the connection's next transaction fails if one of them has changed.
     fn watch(&self, keys: Vec<Vec<u8>>, responses: &ResponseQueue) -> Reply {
         for key in keys {
             let watched = match self.store.version(&key) {
@@ -234,7 +222,7 @@ impl Handler {
 
     /// Removes many keys. Releases the lock before the response, so that the client may then send the next `clear`.
     fn clear(&self, clear: impl FnOnce(&dyn Store) -> kvs_engine::Result<Answer>) -> Reply {
-        let Some(_place) = self.clear_lock.place() else {
+        let Some(_guard) = self.clear_lock.acquire() else {
             let message = "another request is removing every key; try again later";
             return Reply::Refused(WireError::new(ErrorCode::Busy, message));
         };
@@ -290,6 +278,16 @@ impl Handler {
         }
         Reply::Direct(Answer::Info(info))
     }
+}
+
+/// Collects up to [`PREFETCHED_REQUESTS`] keys without an allocation. Returns the keys and their number.
+pub(crate) fn key_batch<'a>(keys: impl Iterator<Item = &'a [u8]>) -> ([&'a [u8]; PREFETCHED_REQUESTS], usize) {
+    let (mut batch, mut count) = ([&[][..]; PREFETCHED_REQUESTS], 0);
+    for (slot, key) in batch.iter_mut().zip(keys) {
+        *slot = key;
+        count += 1;
+    }
+    (batch, count)
 }
 
 /// The key of a request that has exactly one.

@@ -1,12 +1,12 @@
 //! The server of Aryavarth KVS.
 //!
-//! A request passes these modules: `listener` accepts the client if the connection limit allows it, `connection`
-//! decodes requests and passes them to the [`pool`], `handler` converts each one to an operation of the engine,
-//! `responses` keeps the replies in order, and `connection` writes them.
+//! A request passes through these modules: `listener` accepts the client if the connection limit allows it,
+//! `connection` decodes requests and passes them to the [`pool`], `handler` converts each one to an operation of the
+//! engine, `responses` keeps the replies in order, and `connection` writes them.
 //!
 //! `server` starts and stops everything, and `settings` has its configuration. `data_folder` manages the server's own
-//! files in the data directory. `metrics`, `admin` and `watching` report what happens. `commands` work on a directory
-//! that no server has open.
+//! files in the data directory. `metrics`, `admin` and `watching` provide the metrics, the health checks and the
+//! request logs. `commands` work on a directory that no server has open.
 //!
 //! * [`run`] runs a whole server; [`Server`] takes an engine that is already open.
 //! * [`pool`]: thread-pool strategies, usable without the server.
@@ -37,6 +37,7 @@ pub mod pool;
 mod responses;
 mod server;
 mod settings;
+mod socket;
 mod store;
 mod tls;
 mod watching;
@@ -46,7 +47,7 @@ pub use commands::{Verb, Verdict};
 pub use data_folder::DataFolder;
 pub use data_folder::identity::{IDENTITY_NAME, Identity};
 pub use error::{EXIT_DAMAGED, EXIT_USAGE, ServerError};
-pub use logging::{WrittenLog, last_word, of_verbs as verb_logging, start as start_logging};
+pub use logging::{WrittenLog, for_commands as verb_logging, last_word, start as start_logging};
 pub use metrics::{catalogue, registered_metrics};
 pub use server::core_dumps::keep_secrets_out_of_core_dumps;
 pub use server::descriptors::raise_limit;

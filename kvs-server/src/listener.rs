@@ -1,35 +1,36 @@
 //! The accept loop.
 //!
 //! Invariants: idle connections do not keep other clients out. At the connection limit, `Connections` closes an idle
-//! one; if none is idle, one accepted client waits for a place and all others wait in the system's backlog. A failed
+//! one; if none is idle, one accepted client waits for a slot, and all others wait in the listen backlog. A failed
 //! accept is retried.
 
 mod connections;
 
 use std::sync::Arc;
 
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::access::{Access, Session};
 use crate::connection::Connection;
+use crate::connection::client::Client;
 use crate::connection::close_reason::CloseReason;
-use crate::limits::{ACCEPT_RETRY_FIRST, ACCEPT_RETRY_LAST, PLACE_RETRY};
-use crate::metrics::ListenerMetrics;
+use crate::connection::transport::Transport;
+use crate::limits::PLACE_RETRY;
 use crate::responses::ResponseQueue;
 use crate::server::descriptors::connections_allowed;
 use crate::server::shared::Shared;
 use crate::server::stop::{Stop, Urgency};
+use crate::socket::accept;
 use crate::tls::{Secured, Tls};
 
 pub(crate) use connections::Connections;
 
 /// The checks between accepting a client and serving it.
+#[derive(Clone)]
 pub(crate) struct Gate {
     pub(crate) tls: Option<Arc<Tls>>,
     pub(crate) access: Arc<Access>,
-    pub(crate) max_connections: usize,
 }
 
 /// Accepts clients until the server shuts down.
@@ -40,11 +41,11 @@ pub(crate) async fn accept_clients(
     connections: Arc<Connections>,
     stop: Stop,
 ) {
-    let slots = Arc::new(Semaphore::new(connections_allowed(gate.max_connections)));
+    let slots = Arc::new(Semaphore::new(connections_allowed(shared.limits().connections)));
     loop {
         let next = async {
             let stream = accept(&listener, &shared.metrics.clients).await;
-            (stream, place(&slots, &connections).await)
+            (stream, acquire_slot(&slots, &connections).await)
         };
         let (stream, slot) = tokio::select! {
             next = next => next,
@@ -55,55 +56,49 @@ pub(crate) async fn accept_clients(
         let _ = stream.set_nodelay(true);
         let responses = shared.new_responses();
         let number = connections.add(&responses);
-        let client = Client {
+        let client = Accepted {
             number,
             connections: Arc::clone(&connections),
             shared: Arc::clone(&shared),
             close_reason: CloseReason::Error,
             _slot: slot,
         };
-        let (tls, access) = (gate.tls.clone(), Arc::clone(&gate.access));
-        let task = tokio::spawn(client.serve(stream, responses, tls, access, stop.clone()));
-        connections.is_served_by(number, task.abort_handle());
+        let task = tokio::spawn(client.serve(stream, responses, gate.clone(), stop.clone()));
+        connections.set_task(number, task.abort_handle());
     }
 }
 
-/// Waits for a place for one more client. An idle client may be disconnected for it.
-async fn place(slots: &Arc<Semaphore>, connections: &Connections) -> OwnedSemaphorePermit {
+/// Waits for a free connection slot, and evicts an idle client if possible.
+async fn acquire_slot(slots: &Arc<Semaphore>, connections: &Connections) -> OwnedSemaphorePermit {
     loop {
         if slots.available_permits() == 0 {
-            connections.make_room(std::time::Instant::now());
+            connections.evict_idle(std::time::Instant::now());
         }
-        if let Ok(place) = tokio::time::timeout(PLACE_RETRY, Arc::clone(slots).acquire_owned()).await {
-            return place.expect("the semaphore is never closed");
+        if let Ok(slot) = tokio::time::timeout(PLACE_RETRY, Arc::clone(slots).acquire_owned()).await {
+            return slot.expect("the semaphore is never closed");
         }
     }
 }
 
-/// One client since its acceptance. However the connection ends, even by a panic, it is counted and its place is
-/// released.
-struct Client {
+/// An accepted client. Dropping it records the close reason and releases the slot, also after a panic.
+struct Accepted {
     number: u64,
     connections: Arc<Connections>,
     shared: Arc<Shared>,
     close_reason: CloseReason,
-    /// The client's place within the connection limit. The last field, so that it is released after all others.
+    /// The client's connection slot. Declared last, so that it is released after the other fields.
     _slot: OwnedSemaphorePermit,
 }
 
-impl Client {
-    async fn serve(
-        mut self,
-        stream: TcpStream,
-        responses: Arc<ResponseQueue>,
-        tls: Option<Arc<Tls>>,
-        access: Arc<Access>,
-        stop: Stop,
-    ) {
-        self.close_reason = match tls {
-            None => self.connection(stream, |stream| Some(stream), responses, Session::new(access, None)).serve().await,
+impl Accepted {
+    async fn serve(mut self, stream: TcpStream, responses: Arc<ResponseQueue>, gate: Gate, stop: Stop) {
+        self.close_reason = match gate.tls {
+            None => {
+                let client = Client::new(self.number, Arc::clone(&self.shared), Session::new(gate.access, None));
+                Connection::new(Transport::new(stream, |stream| Some(stream)), client, responses).serve().await
+            }
             // Boxed, because the state of a handshake is large, and clients without TLS would need memory for it too.
-            Some(tls) => Box::pin(self.serve_securely(stream, responses, &tls, access, &stop)).await,
+            Some(tls) => Box::pin(self.serve_securely(stream, responses, &tls, gate.access, &stop)).await,
         };
     }
 
@@ -129,43 +124,15 @@ impl Client {
             () = stop.requested(Urgency::Drain) => None,
         };
         let Some(Secured { stream, certificate_names }) = secured else { return CloseReason::Tls };
-        let session = Session::new(access, certificate_names);
-        self.connection(stream, |stream| Some(stream.socket()), responses, session).serve().await
-    }
-
-    fn connection<S: AsyncRead + AsyncWrite + Unpin>(
-        &self,
-        stream: S,
-        socket: fn(&S) -> Option<&TcpStream>,
-        responses: Arc<ResponseQueue>,
-        session: Arc<Session>,
-    ) -> Connection<S> {
-        Connection::new(stream, Arc::clone(&self.shared), responses, session).of_client(self.number, socket)
+        let client = Client::new(self.number, Arc::clone(&self.shared), Session::new(access, certificate_names));
+        Connection::new(Transport::new(stream, |stream| Some(stream.socket())), client, responses).serve().await
     }
 }
 
-impl Drop for Client {
+impl Drop for Accepted {
     fn drop(&mut self) {
-        let made_room = self.connections.remove(self.number);
-        let reason = if made_room { CloseReason::Timeout } else { self.close_reason };
-        self.shared.metrics.clients.closed(reason.as_str());
-    }
-}
-
-/// Accepts the next client. Retries with increasing delays if that fails.
-pub(crate) async fn accept(listener: &TcpListener, metrics: &ListenerMetrics) -> TcpStream {
-    let mut retry = ACCEPT_RETRY_FIRST;
-    loop {
-        match listener.accept().await {
-            Ok((stream, _)) => return stream,
-            Err(error) => {
-                metrics.accept_errors.inc();
-                if let Some(failed) = metrics.failed.count() {
-                    tracing::warn!(%error, failed, "cannot accept a connection; trying again");
-                }
-                tokio::time::sleep(retry).await;
-                retry = (retry * 2).min(ACCEPT_RETRY_LAST);
-            }
-        }
+        let is_evicted = self.connections.remove(self.number);
+        let reason = if is_evicted { CloseReason::Timeout } else { self.close_reason };
+        self.shared.metrics.clients.closed(reason);
     }
 }

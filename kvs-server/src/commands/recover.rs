@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::result::{Verdict, printing};
+use super::result::{Verdict, print_error};
 use crate::error::ServerError;
 
 /// See [`Verb::Recover`](super::Verb::Recover).
@@ -25,8 +25,8 @@ impl Recover {
             }
             _ => ServerError::io(format!("cannot write into {place}"), error),
         })?;
-        writeln!(out, "restart the server of {place}: it leaves its group, and begins a new one with its data")
-            .map_err(printing)?;
+        writeln!(out, "restart the server of {place}: it will leave its group and start a new group with its own data")
+            .map_err(print_error)?;
         Ok(Verdict::Sound)
     }
 }

@@ -1,10 +1,10 @@
-//! `Verdict`: what a command reports in addition to its output; and helpers that print results.
+//! The `Verdict` of a command, and helpers that print its output.
 
 use std::io::Write;
 
 use crate::error::ServerError;
 
-/// What a command reports in addition to its output.
+/// Whether a command found damaged data. It determines the exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
     /// No problem was found.
@@ -14,12 +14,12 @@ pub enum Verdict {
 }
 
 /// The error if standard output can't be written.
-pub(crate) fn printing(source: std::io::Error) -> ServerError {
+pub(crate) fn print_error(source: std::io::Error) -> ServerError {
     ServerError::io("cannot print the result", source)
 }
 
 /// Prints a value as one line of JSON.
 pub(crate) fn print_json(out: &mut dyn Write, value: &impl serde::Serialize) -> Result<(), ServerError> {
     let line = serde_json::to_string(value).expect("numbers and text always have a JSON form");
-    writeln!(out, "{line}").map_err(printing)
+    writeln!(out, "{line}").map_err(print_error)
 }

@@ -1,16 +1,16 @@
-//! `Output`: encoded responses that the client has not read yet, and a clock that runs while it does not read.
+//! `Output`: encoded responses that the client has not read yet, and the clock for the write deadline.
 //!
-//! Invariants: the memory shrinks with the unread bytes, even if there are always some; the clock restarts only when
-//! the client has read everything that was there when it started. So a client that reads a byte now and then can't hold
-//! its responses for ever.
+//! Invariants: the buffer shrinks with the unread bytes, even if it never becomes empty; the clock restarts only when
+//! the client has read all bytes that were unread when the clock started. So a client can't avoid the deadline by
+//! reading single bytes.
 
 use std::time::{Duration, Instant};
 
-use super::deadlines::time_for;
+use crate::limits::transfer_time;
 
 /// Maximum spare capacity between responses, in bytes. Only a large response needs more.
 const KEPT_BYTES: usize = 64 * 1024;
-/// Above this length, in bytes, the buffer grows in fixed steps. Doubling it would take twice the memory that one
+/// Above this length, in bytes, the buffer grows in fixed steps. Doubling could take twice the memory that one
 /// connection may use.
 const LONG_BYTES: usize = 1024 * 1024;
 /// The capacity after all spare memory is freed, in bytes. Together with the buffer for requests, it is below the
@@ -22,16 +22,16 @@ const SMALL_BYTES: usize = 8 * 1024;
 pub(super) struct Output {
     bytes: Vec<u8>,
     /// Bytes at the front that the client has read.
-    taken: usize,
+    consumed: usize,
     clock: Option<Clock>,
 }
 
-/// Runs while the client reads nothing, for the bytes that were unread when it started.
+/// Starts when a write blocks, and runs until the client has read the bytes that were unread at that time.
 #[derive(Debug)]
 struct Clock {
     since: Instant,
     /// When the client last read something, or the clock started.
-    taken_at: Instant,
+    read_at: Instant,
     /// Bytes that were unread at the start and still are.
     rest: usize,
     /// Bytes that were unread at the start.
@@ -40,13 +40,13 @@ struct Clock {
 
 impl Output {
     /// The bytes that the client has not read yet.
-    pub(super) fn untaken(&self) -> &[u8] {
-        &self.bytes[self.taken..]
+    pub(super) fn unread(&self) -> &[u8] {
+        &self.bytes[self.consumed..]
     }
 
     /// Whether the client has read everything.
     pub(super) fn is_empty(&self) -> bool {
-        self.untaken().is_empty()
+        self.unread().is_empty()
     }
 
     /// The memory that the output takes, in bytes.
@@ -56,10 +56,10 @@ impl Output {
 
     /// The buffer to which the next response is appended.
     pub(super) fn tail(&mut self) -> &mut Vec<u8> {
-        if self.taken > self.bytes.len() / 2 {
-            self.bytes.drain(..self.taken);
-            self.taken = 0;
-            self.give_back(KEPT_BYTES);
+        if self.consumed > self.bytes.len() / 2 {
+            self.bytes.drain(..self.consumed);
+            self.consumed = 0;
+            self.shrink_above(KEPT_BYTES);
         }
         if self.bytes.len() >= LONG_BYTES && self.bytes.capacity() - self.bytes.len() < LONG_BYTES {
             self.bytes.reserve_exact(2 * LONG_BYTES);
@@ -68,51 +68,51 @@ impl Output {
     }
 
     /// Removes this many bytes, which the client has read.
-    pub(super) fn take(&mut self, count: usize, now: Instant) {
-        self.taken += count;
+    pub(super) fn consume(&mut self, count: usize, now: Instant) {
+        self.consumed += count;
         if self.is_empty() {
             self.bytes.clear();
-            self.taken = 0;
+            self.consumed = 0;
             self.clock = None;
-            self.give_back(KEPT_BYTES);
+            self.shrink_above(KEPT_BYTES);
         } else if let Some(clock) = &mut self.clock {
-            clock.taken_at = now;
+            clock.read_at = now;
             clock.rest = clock.rest.saturating_sub(count);
             if clock.rest == 0 {
                 self.clock = None;
-                self.is_blocked(now);
+                self.start_clock(now);
             }
         }
     }
 
-    /// Frees all spare memory, though the next response may need it.
-    pub(super) fn give_all_back(&mut self) {
-        self.give_back(SMALL_BYTES);
+    /// Frees all spare memory, including the part that is usually kept for the next response.
+    pub(super) fn shrink(&mut self) {
+        self.shrink_above(SMALL_BYTES);
     }
 
-    /// Frees memory that a large response needed, if the capacity is above `most_bytes`.
-    fn give_back(&mut self, most_bytes: usize) {
-        if self.bytes.capacity() > most_bytes && self.bytes.len() < self.bytes.capacity() / 4 {
+    /// Frees memory that a large response needed, if the capacity is above `max_bytes`.
+    fn shrink_above(&mut self, max_bytes: usize) {
+        if self.bytes.capacity() > max_bytes && self.bytes.len() < self.bytes.capacity() / 4 {
             self.bytes.shrink_to((2 * self.bytes.len()).max(SMALL_BYTES));
         }
     }
 
-    /// Starts the clock, if there are unread bytes, because the client reads nothing now.
-    pub(super) fn is_blocked(&mut self, now: Instant) {
+    /// Starts the clock after a write has blocked, unless the clock is running or the output is empty.
+    pub(super) fn start_clock(&mut self, now: Instant) {
         if self.clock.is_none() && !self.is_empty() {
-            let total = self.untaken().len();
-            self.clock = Some(Clock { since: now, taken_at: now, rest: total, total });
+            let total = self.unread().len();
+            self.clock = Some(Clock { since: now, read_at: now, rest: total, total });
         }
     }
 
     /// The deadline for reading the bytes that were unread when the client stopped reading.
     pub(super) fn deadline(&self, write_deadline: Duration) -> Option<Instant> {
-        self.clock.as_ref().map(|clock| clock.since + write_deadline + time_for(clock.total))
+        self.clock.as_ref().map(|clock| clock.since + write_deadline + transfer_time(clock.total))
     }
 
     /// Since when the client has read nothing.
     pub(super) fn unread_since(&self) -> Option<Instant> {
-        self.clock.as_ref().map(|clock| clock.taken_at)
+        self.clock.as_ref().map(|clock| clock.read_at)
     }
 
     /// Frees the memory of an empty output.
@@ -134,26 +134,26 @@ mod tests {
         output.tail().extend_from_slice(&[0; 1000]);
         for _ in 0..10_000 {
             output.tail().extend_from_slice(&[0; 1000]);
-            output.take(1000, Instant::now());
-            assert_eq!(output.untaken().len(), 1000);
+            output.consume(1000, Instant::now());
+            assert_eq!(output.unread().len(), 1000);
         }
         assert!(output.capacity_bytes() < 10_000, "{}", output.capacity_bytes());
     }
 
     #[test]
-    fn a_large_answer_that_was_taken_leaves_no_memory_behind() {
+    fn memory_of_a_large_response_is_freed_after_it_is_read() {
         let mut output = Output::default();
         output.tail().extend_from_slice(&[0; 1_000_000]);
-        output.take(999_900, Instant::now());
+        output.consume(999_900, Instant::now());
         output.tail().extend_from_slice(&[0; 100]);
         assert!(output.capacity_bytes() <= SMALL_BYTES, "{} bytes although some are unread", output.capacity_bytes());
         output.tail().extend_from_slice(&[0; 1_000_000]);
-        output.take(output.untaken().len(), Instant::now());
+        output.consume(output.unread().len(), Instant::now());
         assert!(output.capacity_bytes() <= SMALL_BYTES, "{} bytes", output.capacity_bytes());
         output.tail().extend_from_slice(&[0; 30_000]);
-        output.take(30_000, Instant::now());
+        output.consume(30_000, Instant::now());
         assert!(output.capacity_bytes() >= 30_000, "the next response may be as long");
-        output.give_all_back();
+        output.shrink();
         assert!(
             output.capacity_bytes() <= SMALL_BYTES,
             "{} bytes although other connections need them",
@@ -162,28 +162,28 @@ mod tests {
     }
 
     #[test]
-    fn trickling_does_not_stop_the_clock_and_taking_all_of_it_does() {
+    fn write_deadline_restarts_only_after_the_whole_backlog_is_read() {
         let began = Instant::now();
         let at = |seconds| began + Duration::from_secs(seconds);
         let mut output = Output::default();
         assert_eq!(output.deadline(WRITE_DEADLINE), None);
         output.tail().extend_from_slice(&[0; 100]);
-        output.is_blocked(began);
+        output.start_clock(began);
         output.tail().extend_from_slice(&[0; 100]);
-        output.take(99, at(5));
-        output.is_blocked(at(5));
+        output.consume(99, at(5));
+        output.start_clock(at(5));
         assert_eq!(
             output.deadline(WRITE_DEADLINE),
             Some(began + WRITE_DEADLINE),
-            "a byte of the first hundred is left"
+            "one byte of the first response is unread"
         );
-        output.take(1, at(6));
+        output.consume(1, at(6));
         assert_eq!(
             output.deadline(WRITE_DEADLINE),
             Some(at(6) + WRITE_DEADLINE),
-            "the second hundred has its own time"
+            "the second response gets a new deadline"
         );
-        output.take(100, at(7));
+        output.consume(100, at(7));
         assert_eq!(output.deadline(WRITE_DEADLINE), None);
     }
 }

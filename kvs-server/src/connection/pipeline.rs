@@ -1,5 +1,5 @@
-//! `Pipeline`: the pending requests of a connection, as the connection counts them. New ones wait here until the end of
-//! its turn; all others are in the [`ResponseQueue`].
+//! `Pipeline`: counts the pending requests of a connection and their memory, without a lock. Newly decoded requests
+//! wait here until they are submitted to the [`ResponseQueue`].
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ const SPARE_REQUESTS: usize = 32;
 
 /// The pending requests of one connection.
 pub(super) struct Pipeline {
-    /// Requests of this turn.
+    /// Requests that are decoded and not submitted yet.
     pub(super) new: VecDeque<PendingRequest>,
     pub(super) responses: Arc<ResponseQueue>,
     /// How many requests are in `responses`.
@@ -29,19 +29,18 @@ pub(super) struct Pipeline {
     bytes: usize,
     /// The number of the last request.
     last: u64,
-    /// The last request is a backup, which runs on a thread of its own. Later requests would overtake it.
-    pub(super) ends_with_backup: bool,
+    last_is_backup: bool,
 }
 
 impl Pipeline {
     pub(super) fn new(responses: Arc<ResponseQueue>) -> Self {
-        Self { new: VecDeque::new(), responses, queued: 0, bytes: 0, last: 0, ends_with_backup: false }
+        Self { new: VecDeque::new(), responses, queued: 0, bytes: 0, last: 0, last_is_backup: false }
     }
 
     /// Adds a request.
     pub(super) fn push(&mut self, verb: Verb, format: ResponseFormat, now: Instant) {
         let operation = OperationName::of(&verb);
-        self.ends_with_backup = operation == OperationName::Backup;
+        self.last_is_backup = operation == OperationName::Backup;
         let bytes = payload_bytes(&verb) + format.held_bytes();
         self.add(operation, format, bytes, Progress::Waiting(verb), now);
     }
@@ -84,12 +83,12 @@ impl Pipeline {
     }
 
     /// Frees the memory of a request whose response is written.
-    pub(super) fn has_response(&mut self, request: &PendingRequest) {
+    pub(super) fn release(&mut self, request: &PendingRequest) {
         self.bytes -= request.bytes;
     }
 
-    /// The keys of the new requests from `first` on, up to the first one that is not a get whose response is just the
-    /// value.
+    /// The keys of the consecutive plain gets among the new requests, from index `first` on. The response to a plain
+    /// get is only the value.
     pub(super) fn plain_gets(&self, first: usize) -> impl Iterator<Item = &[u8]> {
         self.new.range(first..).map_while(|request| match (&request.progress, &request.format) {
             (
@@ -105,6 +104,12 @@ impl Pipeline {
         self.queued == 0
     }
 
+    /// Whether the last pending request is a backup. A backup runs on its own thread, so later requests would overtake
+    /// it.
+    pub(super) fn ends_with_backup(&self) -> bool {
+        self.last_is_backup && !self.is_empty()
+    }
+
     pub(super) fn len(&self) -> usize {
         self.queued + self.new.len()
     }
@@ -117,7 +122,7 @@ impl Pipeline {
         self.bytes
     }
 
-    /// When the oldest request was received; `None` if it is one of those that may take long.
+    /// When the oldest request was received; `None` if its operation is expected to take long, such as a scan.
     pub(super) fn oldest(&self) -> Option<Instant> {
         if self.queued > 0 {
             return self.responses.oldest();

@@ -1,5 +1,5 @@
-//! `Identity`: the store to which the data of a directory belongs. It is a small file beside those of the engine,
-//! durable before the server serves.
+//! `Identity`: the store to which the data of a directory belongs. The identity is a small file next to the engine's
+//! files, and is durable before the server accepts requests.
 //!
 //! ```text
 //! identity.json  {"version":1,"engine":"kvs","store":"default/quickstart","storeId":"..32 hex..","nodeId":"..32 hex.."}
@@ -13,6 +13,7 @@ use std::io::{self, Read as _};
 use std::path::Path;
 
 use kvs_engine::storage::write_file;
+use kvs_protocol::backup_record::to_hex;
 use kvs_protocol::names::EngineName;
 use serde::{Deserialize, Serialize};
 
@@ -58,8 +59,8 @@ impl Identity {
     /// [`ServerError::Io`] if the file is damaged; [`ServerError::Engine`] if it can't be read or has another version.
     pub fn read(folder: &Path) -> Result<Option<Self>, ServerError> {
         let path = folder.join(IDENTITY_NAME);
-        // The engine's error says what to do. If the directory belongs to another user, this is the first file that
-        // can't be read.
+        // If the directory belongs to another user, this file is the first that fails. The engine's error has advice
+        // for that case.
         let unreadable = |error| kvs_engine::Error::io(format!("cannot read {}", path.display()), error);
         let Some(text) = small_file::read(&path, MAX_BYTES).map_err(unreadable)? else { return Ok(None) };
         let damaged = |error: serde_json::Error| {
@@ -138,7 +139,7 @@ impl Identity {
 fn random_id() -> io::Result<String> {
     let mut bytes = [0; ID_BYTES];
     File::open("/dev/urandom")?.read_exact(&mut bytes)?;
-    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(to_hex(&bytes))
 }
 
 #[cfg(test)]
@@ -147,7 +148,7 @@ mod tests {
     use crate::error::EXIT_DAMAGED;
 
     #[test]
-    fn ids_stay_and_the_store_is_added_once() {
+    fn ids_never_change_and_the_store_name_is_set_once() {
         let folder = tempfile::tempdir().unwrap();
         assert_eq!(Identity::read(folder.path()).unwrap(), None);
         let first = Identity::establish(folder.path(), EngineName::Kvs, None).unwrap();
@@ -164,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_file_is_no_new_folder() {
+    fn damaged_identity_file_is_an_error() {
         let folder = tempfile::tempdir().unwrap();
         for text in [&b""[..], b"{}", b"\xff\0", br#"{"version":1,"engine":"kvs","storeId":"a"}"#] {
             fs::write(folder.path().join(IDENTITY_NAME), text).unwrap();
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_a_later_version_is_not_damaged() {
+    fn newer_version_is_not_reported_as_damage() {
         let folder = tempfile::tempdir().unwrap();
         for fields in [r#""members":[]"#, r#""engine":"kvs","storeId":"a","nodeId":"b""#] {
             fs::write(folder.path().join(IDENTITY_NAME), format!("{{\"version\":2,{fields}}}")).unwrap();

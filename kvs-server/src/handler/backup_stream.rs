@@ -1,6 +1,6 @@
 //! `Backups`: sends backups to clients, through a [`Storage`] into which the engine writes them.
 //!
-//! Invariants: the engine makes the backup like any other, with all checks; at most [`STREAM_PARTS`] parts wait in a
+//! Invariants: a streamed backup passes the same checks as a backup on disk; at most [`STREAM_PARTS`] parts wait in a
 //! channel, so a slow client delays only the thread of its own backup; after the client has disconnected, the thread
 //! exits at the next part.
 
@@ -46,31 +46,28 @@ impl Backups {
         let slot = Arc::clone(&self.slots).try_acquire_owned().map_err(|_| refusal(&**store))?;
         let (sender, parts) = channel(STREAM_PARTS);
         let store = Arc::clone(store);
-        let started = thread::Builder::new().name("kvs-backup".to_owned()).spawn(move || run(&*store, sender, slot));
-        match started {
-            Ok(_) => Ok(parts),
-            Err(error) => {
-                tracing::error!(%error, "cannot start the thread of a backup");
-                Err(WireError::new(ErrorCode::Busy, "cannot start a thread for the backup; try again later"))
-            }
-        }
+        let thread = thread::Builder::new().name("kvs-backup".to_owned());
+        thread.spawn(move || run(&*store, sender, slot)).map(|_| parts).map_err(|error| {
+            tracing::error!(%error, "cannot start the thread of a backup");
+            WireError::new(ErrorCode::Busy, "cannot start a thread for the backup; try again later")
+        })
     }
 }
 
-/// The error while another backup is running. That backup may itself be about to fail, because the engine has no
-/// backups.
+/// The error for a request that finds all slots taken: `busy`, or `not_supported` if the engine has no backups.
 fn refusal(store: &dyn Store) -> WireError {
-    // An engine that supports backups first takes this lock. It is already taken, so the call ends without a backup.
+    // Probes the engine without making a backup: an engine that supports backups fails at once on a locked target.
     let target = MemoryStorage::new();
     let _taken = target.lock();
     match store.backup_into(&target, &[]) {
         Err(error @ Error::NotSupported { .. }) => wire_error(&error),
-        _ => WireError::new(ErrorCode::Busy, "another backup is being made; try again later"),
+        _ => WireError::new(ErrorCode::Busy, "another backup is in progress; try again later"),
     }
 }
 
 fn run(store: &dyn Store, sender: Sender<Part>, slot: OwnedSemaphorePermit) {
-    let target = StreamStorage { stream: Arc::new(Mutex::new(Stream::new(sender.clone()))) };
+    let stream = Stream { sender: sender.clone(), staged: HashMap::new(), files: 0, bytes: 0, crc32c: 0 };
+    let target = StreamStorage { stream: Arc::new(Mutex::new(stream)) };
     let last = match store.backup_into(&target, &[IDENTITY_NAME]) {
         Ok(backup) => {
             let Stream { files, bytes, crc32c, .. } = *target.stream.lock().unwrap_or_else(PoisonError::into_inner);
@@ -80,7 +77,7 @@ fn run(store: &dyn Store, sender: Sender<Part>, slot: OwnedSemaphorePermit) {
     };
     // Released before the last part is sent, so that the client may then request the next backup.
     drop(slot);
-    // Fails if the client has disconnected, which is no problem.
+    // Fails only if the client has disconnected.
     let _ = sender.blocking_send(last);
 }
 
@@ -109,10 +106,6 @@ struct StreamFile {
 const STAGED_SUFFIX: &str = ".new";
 
 impl Stream {
-    fn new(sender: Sender<Part>) -> Self {
-        Self { sender, staged: HashMap::new(), files: 0, bytes: 0, crc32c: 0 }
-    }
-
     fn send(&mut self, part: BackupPart) -> io::Result<()> {
         self.sender.blocking_send(Ok(part)).map_err(|_| io::ErrorKind::BrokenPipe.into())
     }

@@ -1,7 +1,7 @@
-//! `ClearLock`: lets one request at a time remove every key.
+//! `ClearLock`: allows only one `clear` request at a time.
 //!
 //! Invariant: a second request waits only if it arrives within [`CLEARS_TOGETHER`] after the first one began, and at
-//! most until [`CLEAR_PATIENCE`] after that beginning. It blocks its thread meanwhile. Later requests are refused at
+//! most until the first one has run for [`CLEAR_PATIENCE`]. The wait blocks the thread. Later requests are refused at
 //! once.
 
 use std::sync::{Condvar, Mutex, PoisonError};
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::limits::{CLEAR_PATIENCE, CLEARS_TOGETHER};
 
-/// Whether a request is removing every key.
+/// The lock that a `clear` request holds.
 #[derive(Default)]
 pub(crate) struct ClearLock {
     /// When the running request began. Locked only to read or set it.
@@ -17,29 +17,29 @@ pub(crate) struct ClearLock {
     ended: Condvar,
 }
 
-/// The right to remove every key, which is released when this is dropped.
-pub(crate) struct Place<'a>(&'a ClearLock);
+/// Releases the lock when it is dropped.
+pub(crate) struct ClearGuard<'a>(&'a ClearLock);
 
 impl ClearLock {
     /// Waits for the lock. Returns `None` if another request has been running for too long.
-    pub(crate) fn place(&self) -> Option<Place<'_>> {
+    pub(crate) fn acquire(&self) -> Option<ClearGuard<'_>> {
         let began = self.began.lock().unwrap_or_else(PoisonError::into_inner);
         let elapsed = began.map_or(Duration::ZERO, |began| began.elapsed());
         if elapsed > CLEARS_TOGETHER {
             return None;
         }
-        let patience = CLEAR_PATIENCE.saturating_sub(elapsed);
-        let waited = self.ended.wait_timeout_while(began, patience, |began| began.is_some());
+        let timeout = CLEAR_PATIENCE.saturating_sub(elapsed);
+        let waited = self.ended.wait_timeout_while(began, timeout, |began| began.is_some());
         let (mut began, _) = waited.unwrap_or_else(PoisonError::into_inner);
         if began.is_some() {
             return None;
         }
         *began = Some(Instant::now());
-        Some(Place(self))
+        Some(ClearGuard(self))
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for ClearGuard<'_> {
     fn drop(&mut self) {
         *self.0.began.lock().unwrap_or_else(PoisonError::into_inner) = None;
         self.0.ended.notify_one();

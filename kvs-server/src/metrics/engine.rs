@@ -32,12 +32,12 @@ pub(crate) struct EngineMetrics {
 
 impl EngineMetrics {
     pub(super) fn new(builder: &Builder, engine: EngineName) -> Self {
-        // Sled does not report all values. The others have no series, because a zero would look like a loss of all
-        // data.
-        let nowhere = Builder::default();
+        // Values that sled does not report go to a registry that is not exported, because a zero would look like a loss
+        // of all data.
+        let unexported = Builder::default();
         let of_kvs = match engine {
             EngineName::Kvs => builder,
-            EngineName::Sled => &nowhere,
+            EngineName::Sled => &unexported,
         };
         let runs = of_kvs.counters(&catalogue::COMPACTION_RUNS);
         let log_bytes = of_kvs.gauges(&catalogue::ENGINE_LOG_BYTES);
@@ -79,12 +79,12 @@ impl EngineMetrics {
         }
     }
 
-    /// The store was opened within this time.
+    /// Records how long it took to open the store.
     pub(crate) fn opened(&self, took: Duration) {
         self.open_duration.set(took.as_secs_f64());
     }
 
-    /// Records the durations of fsyncs.
+    /// The histogram of fsync durations.
     pub(super) fn syncs(&self) -> &Histogram {
         &self.sync_duration
     }
@@ -128,7 +128,7 @@ mod tests {
     use crate::server::health::Health;
 
     #[test]
-    fn what_the_engine_counted_is_counted_once_however_often_it_is_told() {
+    fn repeated_scrapes_do_not_increase_engine_counters() {
         let labels = Labels { engine: EngineName::Kvs, pool: PoolStrategy::Inline, sync: SyncMode::Always };
         let metrics = Metrics::new(labels, 1);
         let engine = Stats { syncs: 3, append_stall_us: 1_500_000, ..Stats::default() };

@@ -1,7 +1,7 @@
 //! The section `load` of `info`: counters from which a client can compute rates, percentiles and the load of the pool,
 //! without a Prometheus.
 //!
-//! Invariant: the metrics have all these values, too.
+//! Invariant: every counter of the section is also a metric.
 
 use prometheus::Histogram;
 use prometheus::core::Metric as _;
@@ -9,37 +9,36 @@ use serde_json::{Value, json};
 
 use super::Metrics;
 
-impl Metrics {
-    /// The section.
-    pub(crate) fn load(&self) -> Value {
-        let [done, refused, failed] = self.requests.totals();
-        let (busy_seconds, jobs, waits) = self.pool.totals();
-        json!({
-            "done": done,
-            "refused": refused,
-            "failed": failed,
-            "secondsBuckets": added(self.requests.durations()),
-            "poolBusySeconds": busy_seconds,
-            "poolJobs": jobs,
-            "poolWaitSecondsBuckets": added([waits]),
-            "syncSecondsBuckets": added([self.engine.syncs()]),
-            "receivedBytes": self.received_bytes.get(),
-            "sentBytes": self.sent_bytes.get(),
-        })
-    }
+/// The fields of the section.
+pub(crate) fn load_section(metrics: &Metrics, threads: u32) -> Value {
+    let [done, refused, failed] = metrics.requests.totals();
+    let (busy_seconds, jobs, waits) = metrics.pool.totals();
+    json!({
+        "done": done,
+        "refused": refused,
+        "failed": failed,
+        "secondsBuckets": sum_buckets(metrics.requests.durations()),
+        "poolBusySeconds": busy_seconds,
+        "poolJobs": jobs,
+        "poolWaitSecondsBuckets": sum_buckets([waits]),
+        "syncSecondsBuckets": sum_buckets([metrics.engine.syncs()]),
+        "receivedBytes": metrics.received_bytes.get(),
+        "sentBytes": metrics.sent_bytes.get(),
+        "threads": threads,
+    })
 }
 
 /// Adds up histograms with the same buckets. Returns upper bounds, each with the number of observations below it; the
 /// last one has no bound.
-fn added<'a>(histograms: impl IntoIterator<Item = &'a Histogram>) -> Value {
+fn sum_buckets<'a>(histograms: impl IntoIterator<Item = &'a Histogram>) -> Value {
     let mut buckets: Vec<(f64, u64)> = Vec::new();
     let mut total = 0;
     for histogram in histograms {
         let metric = histogram.metric();
         let histogram = metric.get_histogram();
         total += histogram.get_sample_count();
-        for (place, bucket) in histogram.get_bucket().iter().enumerate() {
-            match buckets.get_mut(place) {
+        for (index, bucket) in histogram.get_bucket().iter().enumerate() {
+            match buckets.get_mut(index) {
                 Some((_, count)) => *count += bucket.cumulative_count(),
                 None => buckets.push((bucket.upper_bound(), bucket.cumulative_count())),
             }

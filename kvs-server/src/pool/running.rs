@@ -61,10 +61,10 @@ impl Running {
         Ok(Instant::now())
     }
 
-    /// Releases the room of a job that can't run after all.
+    /// Undoes the admission of a job that can't run.
     pub(super) fn revoke(&self) -> Busy {
         self.queued.fetch_sub(1, Ordering::SeqCst);
-        self.forget();
+        self.release();
         self.observer.rejected();
         Busy
     }
@@ -74,19 +74,15 @@ impl Running {
         self.run_since(admitted, Instant::now(), job);
     }
 
-    /// Like [`run`](Self::run), for a job that did not wait: it begins when it is admitted.
-    pub(super) fn run_at_once(&self, admitted: Instant, job: impl FnOnce()) {
-        self.run_since(admitted, admitted, job);
-    }
-
-    fn run_since(&self, admitted: Instant, began: Instant, job: impl FnOnce()) {
+    /// Like [`run`](Self::run), with a start time that the caller already has.
+    pub(super) fn run_since(&self, admitted: Instant, began: Instant, job: impl FnOnce()) {
         self.queued.fetch_sub(1, Ordering::SeqCst);
         self.observer.began(began.duration_since(admitted));
         // Unwind safety: a job owns its data, or borrows it from a caller whose data is consistent between two replies.
         // Shared data is behind locks that stay usable after a panic.
         let outcome = catch_unwind(AssertUnwindSafe(job));
         self.observer.ended(began.elapsed(), outcome.is_err());
-        self.forget();
+        self.release();
     }
 
     /// Refuses further jobs.
@@ -114,7 +110,7 @@ impl Running {
         }
     }
 
-    fn forget(&self) {
+    fn release(&self) {
         let last = self.accepted.fetch_sub(1, Ordering::SeqCst) == 1;
         if last && self.closed.load(Ordering::SeqCst) {
             // Locks the mutex first, so that the notification can't come between a waiter's check and its wait.

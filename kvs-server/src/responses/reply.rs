@@ -46,13 +46,8 @@ impl Reply {
         }
     }
 
-    /// The reply to a request that a server fault interrupted, such as a panic.
-    pub(crate) fn fault() -> Self {
-        Self::Refused(WireError::new(ErrorCode::Internal, "a fault of the server; its log says more"))
-    }
-
-    /// Drops what the client does not need: a value of which the operation returns only the existence or length, and the
-    /// result of a condition that the request does not have.
+    /// Reduces the engine's result to what the operation returns. For example, `exists` and `length` drop the value,
+    /// and an unconditional `set` drops the flag that says whether it was stored.
     pub(crate) fn without_unused_value(self, operation: OperationName) -> Self {
         match (operation, self) {
             (OperationName::Exists, Self::Engine(Ok(Outcome::Value(value)))) => {
@@ -78,6 +73,11 @@ impl Reply {
             Self::Backup(parts) => return Err(parts),
         })
     }
+}
+
+/// The error of a request that a bug in the server interrupted, such as a panic.
+pub(crate) fn internal_error() -> WireError {
+    WireError::new(ErrorCode::Internal, "a fault of the server; its log says more")
 }
 
 /// The size of the values in a result, in bytes.
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_of_short_keys_counts_as_the_memory_that_it_takes() {
+    fn page_size_includes_the_overhead_of_entries() {
         let entries = vec![Entry { key: b"k".to_vec(), value: None, expires_at_ms: None }; 1_000];
         let page = Reply::Direct(Answer::Page(Page { entries, cursor: None }));
         assert!(page.value_bytes() >= 1_000 * size_of::<Entry>(), "{} bytes", page.value_bytes());

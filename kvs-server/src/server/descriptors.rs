@@ -12,7 +12,7 @@ use crate::limits::MAX_CONNECTIONS;
 /// is usual: Linux allows a service at least half a million.
 const OTHER_DESCRIPTORS: u64 = 1024;
 
-/// Raises the limit.
+/// Raises the limit of open files to the hard limit, and warns if that is low.
 pub fn raise_limit() {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
@@ -42,7 +42,7 @@ mod tests {
     use super::connections_within;
 
     #[test]
-    fn the_log_keeps_its_share_of_the_descriptors() {
+    fn connection_limit_leaves_descriptors_for_the_log() {
         assert_eq!(connections_within(u64::MAX, 10_000), 10_000);
         assert_eq!(connections_within(20_000, 10_000), 10_000);
         assert_eq!(connections_within(4_096, 10_000), 3_072);

@@ -5,25 +5,24 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use kvs_engine::Error;
 use kvs_protocol::version::commit;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::Signal;
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 use super::health::State;
-use super::shared::{Fatal, Shared};
+use super::shared::Shared;
 use super::stop::{Stop, Urgency};
 use crate::access::Access;
 use crate::admin::{Admin, AdminState};
 use crate::data_folder::last_failure::LastFailure;
-use crate::data_folder::volume::{MISSING, Room, Volume};
+use crate::data_folder::volume::{MISSING, Volume};
 use crate::data_folder::watched::WatchedFolder;
 use crate::error::ServerError;
 use crate::handler::Handler;
@@ -53,18 +52,11 @@ pub(super) struct Bound {
     pub(super) access: Arc<Access>,
     pub(super) tls: Option<(Arc<Tls>, WatchedFiles)>,
     pub(super) tokens: Option<(PathBuf, WatchedFiles)>,
-    pub(super) reloads: Reloads,
-    /// Stops last, so that it reports the state until the end.
-    pub(super) admin: Option<Admin>,
-    pub(super) addr: SocketAddr,
-    pub(super) admin_addr: Option<SocketAddr>,
-}
-
-/// The source and the signal for reloading the settings.
-#[derive(Default)]
-pub(super) struct Reloads {
+    /// The source and the signal for reloading the settings; `None` unless [`run`](super::run) started the server.
     pub(super) source: Option<Source>,
     pub(super) hangup: Option<Signal>,
+    /// Stops last, so that it reports the state until the end.
+    pub(super) admin: Option<Admin>,
 }
 
 /// A server that accepts requests.
@@ -91,24 +83,18 @@ impl Serving {
         server.write_coalescer.set_store(&store);
         let shared = share(&server, &store)?;
         let connections = Arc::new(Connections::default());
-        show_figures(&server.state, &shared, &store, &connections);
+        publish_figures(&server.state, &shared, &store, &connections);
         server.state.health.advance(State::Ready);
-        tell_that_it_serves(&server);
+        log_start(&server);
 
-        let Bound { settings, runtime, listener, state, access, tls, tokens, reloads, admin, .. } = server;
-        let gate = Gate {
-            tls: tls.as_ref().map(|(tls, _)| Arc::clone(tls)),
-            access: Arc::clone(&access),
-            max_connections: settings.limits.connections,
-        };
+        let Bound { settings, runtime, listener, state, access, tls, tokens, source, hangup, admin, .. } = server;
+        let gate = Gate { tls: tls.as_ref().map(|(tls, _)| Arc::clone(tls)), access: Arc::clone(&access) };
         let clients = accept_clients(listener, gate, Arc::clone(&shared), Arc::clone(&connections), stop.clone());
         let accepting = runtime.spawn(clients);
-        let Reloads { source, hangup } = reloads;
         let reloader = Reloader {
             source,
             settings,
             shared: Arc::clone(&shared),
-            metrics: state.metrics.reload.clone(),
             failed: BTreeSet::new(),
             tls,
             tokens,
@@ -121,13 +107,13 @@ impl Serving {
         Ok(Self { store, state, shared, connections, runtime, accepting, reloading, admin })
     }
 
-    /// Waits until the server is asked to stop, or until the engine fails, and returns the engine's error. No client is
-    /// accepted after this.
+    /// Waits until the server is asked to stop, or until the engine fails, and returns the engine's error in the second
+    /// case. No client is accepted afterwards.
     pub(super) fn wait_for_end(&self, stop: &Stop) -> Option<Error> {
         let failure = self.runtime.block_on(async {
             tokio::select! {
                 () = stop.requested(Urgency::Drain) => None,
-                error = engine_failure(&*self.store, &self.shared.fatal) => Some(error),
+                error = engine_failure(&*self.store, &self.shared.fatal_error) => Some(error),
             }
         });
         self.state.health.advance(if failure.is_none() { State::Draining } else { State::Failed });
@@ -148,34 +134,34 @@ impl Serving {
             // Connections that are closing need no reload, and the task must release its references to the store.
             reloading.abort();
             let _ = reloading.await;
-            let patience = if failure.is_none() { shared.limits().drain_deadline } else { FATAL_DRAIN_DEADLINE };
+            let timeout = if failure.is_none() { shared.limits().drain_deadline } else { FATAL_DRAIN_DEADLINE };
             tokio::select! {
                 () = connections.all_closed() => {}
                 () = stop.requested(Urgency::Now), if failure.is_none() => {}
-                () = tokio::time::sleep(patience) => {}
+                () = tokio::time::sleep(timeout) => {}
             }
             if failure.is_none() {
                 let open = connections.count();
                 if open > 0 {
                     tracing::warn!(connections = open, "closing connections that are still open");
                 }
-                // Before the engine is closed: a closed connection tells the client correctly that the outcome of its
-                // request is unknown.
-                connections.cut();
+                // Connections are aborted before the engine is closed. A lost connection correctly tells the client
+                // that the outcome of its request is unknown.
+                connections.abort_all();
                 let _ = tokio::time::timeout(RUNTIME_END_DEADLINE, connections.all_closed()).await;
             }
         });
 
         let volume = state.volume.get().cloned();
         if let Some(error) = failure {
-            // A job may be blocked in the engine, and dropping the pool would wait for it. So the process exits without
-            // either.
-            LastFailure::write(Path::new(&state.data_dir), &error.to_string());
+            // A job may be blocked in the engine, and dropping the pool would wait for it. So the pool is leaked, and
+            // the engine is not closed.
+            LastFailure::write(&state.data_dir, &error.to_string());
             std::mem::forget(shared);
             if let Some(volume) = volume.clone() {
                 // The file system may be blocked as well.
-                let look = runtime.spawn_blocking(move || volume.look_again());
-                let _ = runtime.block_on(async { tokio::time::timeout(FATAL_DRAIN_DEADLINE, look).await });
+                let query = runtime.spawn_blocking(move || volume.refresh());
+                let _ = runtime.block_on(async { tokio::time::timeout(FATAL_DRAIN_DEADLINE, query).await });
             }
             runtime.shutdown_background();
             return Err(missing_file(volume.as_deref(), Some(&error)).unwrap_or_else(|| error.into()));
@@ -184,12 +170,12 @@ impl Serving {
         if let Err(error) = &closed
             && error.is_fatal()
         {
-            LastFailure::write(Path::new(&state.data_dir), &error.to_string());
+            LastFailure::write(&state.data_dir, &error.to_string());
         }
         runtime.shutdown_timeout(RUNTIME_END_DEADLINE);
         drop(admin);
         // Checks once more, for a file that was removed just now.
-        volume.iter().for_each(|volume| volume.look_again());
+        volume.iter().for_each(|volume| volume.refresh());
         if let Some(error) = missing_file(volume.as_deref(), closed.as_ref().err()) {
             return Err(error);
         }
@@ -217,26 +203,27 @@ fn share(server: &Bound, store: &Arc<dyn Store>) -> Result<Arc<Shared>, ServerEr
     let observer = Arc::new(state.metrics.pool.clone());
     let options = PoolOptions { threads: settings.threads, queue_jobs: limits.queue_jobs, observer };
     let store_id = state.identity.get().map(|identity| identity.store_id.clone());
-    let about =
-        ServerInfo::new(state.labels, state.started, Arc::clone(&state.metrics), settings.threads).of_store(store_id);
-    let handler = Handler::new(Arc::clone(store), about)?.replicated(settings.replication.is_some());
+    let server_info =
+        ServerInfo::new(state.labels, state.started, Arc::clone(&state.metrics), settings.threads, store_id);
+    let handler = Handler::new(Arc::clone(store), server_info, settings.replication.is_some())?;
     let pool = ChosenPool::open(settings.pool, options)?;
     Ok(Shared::new(handler, pool, limits, Arc::clone(&state.metrics), Arc::clone(&server.commit_groups)))
 }
 
 /// Logs the configuration of the server, and warns if every client may read and write.
-fn tell_that_it_serves(server: &Bound) {
-    let Bound { settings, state, tls, addr, admin_addr, .. } = server;
+fn log_start(server: &Bound) {
+    let Bound { settings, state, tls, admin, .. } = server;
+    let addr = state.addr;
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
         commit = commit(),
         engine = %state.labels.engine,
         %addr,
-        admin_addr = admin_addr.map(tracing::field::display),
+        admin_addr = admin.as_ref().map(|admin| tracing::field::display(admin.addr)),
         pool = %settings.pool,
         threads = settings.threads,
         sync = %settings.sync,
-        data_dir = state.data_dir,
+        data_dir = &*state.data_dir.to_string_lossy(),
         tls = tls.is_some(),
         authentication = settings.needs_authentication(),
         "kvs-server {} is listening on {addr} with the {} engine",
@@ -249,44 +236,38 @@ fn tell_that_it_serves(server: &Bound) {
 }
 
 /// Gives the admin port access to the figures of the store, the pool and the connections.
-fn show_figures(state: &AdminState, shared: &Arc<Shared>, store: &Arc<dyn Store>, connections: &Arc<Connections>) {
+fn publish_figures(state: &AdminState, shared: &Arc<Shared>, store: &Arc<dyn Store>, connections: &Arc<Connections>) {
     let (shared, store, connections) = (Arc::downgrade(shared), Arc::downgrade(store), Arc::downgrade(connections));
     let (identity, engine) = (state.identity.get().cloned(), state.labels.engine);
-    let mut folder = WatchedFolder::new(PathBuf::from(&state.data_dir), identity, store.clone(), engine, &state.addr);
-    let volume = Volume::watch(move || folder.look());
+    let mut folder = WatchedFolder::new(state.data_dir.clone(), identity, store.clone(), engine, state.addr);
+    let volume = Volume::watch(move || folder.query());
     // Never fails, because this is the only place that sets it.
     let _ = state.volume.set(Arc::clone(&volume));
     let source = move || {
-        let (Some(shared), Some(store)) = (shared.upgrade(), store.upgrade()) else { return Default::default() };
-        let Room { capacity_bytes: disk_capacity_bytes, available_bytes: disk_available_bytes } = volume.room();
-        let (longest_wait, count) = connections
-            .upgrade()
-            .map_or((Duration::ZERO, 0), |connections| (connections.longest_wait(), connections.count()));
-        let figures = Figures {
-            disk_capacity_bytes,
-            disk_available_bytes,
+        let (Some(shared), Some(store)) = (shared.upgrade(), store.upgrade()) else { return Figures::default() };
+        Figures {
+            disk: volume.space(),
             missing_files: volume.missing().len(),
             is_poisoned: store.fatal().is_some(),
             engine: store.stats(),
             pool: shared.pool.figures(),
             in_flight_bytes: shared.memory.used_bytes(),
             in_flight_limit_bytes: shared.memory.limit_bytes(),
-            longest_wait,
+            longest_wait: connections.upgrade().map(|connections| connections.longest_wait()).unwrap_or_default(),
             replication: None, // The admin port adds it.
-        };
-        (figures, count)
+        }
     };
     // Never fails, because this is the only place that sets it.
     let _ = state.source.set(Box::new(source));
 }
 
-/// Waits until the engine reports that it has failed. Checks after suspicious errors and periodically.
-async fn engine_failure(store: &dyn Store, fatal: &Fatal) -> Error {
+/// Waits until the engine reports that it has failed. Checks periodically, and at once after a request gets a fatal
+/// error.
+async fn engine_failure(store: &dyn Store, fatal_error: &Notify) -> Error {
     loop {
         if let Some(error) = store.fatal() {
             return error;
         }
-        // Checks again after either result.
-        let _ = tokio::time::timeout(FATAL_CHECK, fatal.suspected()).await;
+        let _ = tokio::time::timeout(FATAL_CHECK, fatal_error.notified()).await;
     }
 }

@@ -14,7 +14,7 @@ use serde_yaml::{Mapping, Value};
 use super::Settings;
 use super::config::ConfigFile;
 use super::fields::{FIELDS, Field};
-use super::files::SaidOnce;
+use super::files::PipeCache;
 use crate::error::ServerError;
 
 /// The names of each field as argument, flag and variable. Clap keeps references to them.
@@ -26,8 +26,8 @@ static NAMES: LazyLock<Vec<[String; 3]>> =
 pub struct Arguments {
     given: Vec<Given>,
     config: Option<PathBuf>,
-    /// The content of that file if it can be read only once, such as a pipe.
-    said: SaidOnce,
+    /// The content of the configuration file, if that file is a pipe.
+    cache: PipeCache,
 }
 
 /// A setting from a flag or an environment variable.
@@ -79,7 +79,7 @@ impl FromArgMatches for Arguments {
             Some(Given { field, value, is_flag: matches.value_source(name) == Some(ValueSource::CommandLine) })
         });
         let config = matches.get_one::<PathBuf>("config").cloned();
-        Ok(Self { given: given.collect(), config, said: SaidOnce::default() })
+        Ok(Self { given: given.collect(), config, cache: PipeCache::default() })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -93,7 +93,7 @@ impl Arguments {
     #[must_use]
     pub fn termination_log(&self) -> Option<PathBuf> {
         let given = self.given("terminationLog").and_then(|given| given.value.as_str()).map(PathBuf::from);
-        given.or_else(|| ConfigFile::termination_log(self.config.as_deref()?, &self.said))
+        given.or_else(|| ConfigFile::termination_log(self.config.as_deref()?, &self.cache))
     }
 
     /// The configuration file, if one is set.
@@ -107,10 +107,7 @@ impl Arguments {
     /// # Errors
     /// [`ServerError::Configuration`] if the file can't be read or is invalid.
     pub(crate) fn read_file(&self) -> Result<ConfigFile, ServerError> {
-        match &self.config {
-            None => Ok(ConfigFile::default()),
-            Some(path) => ConfigFile::read(path, &self.said),
-        }
+        self.file().map_or_else(|| Ok(ConfigFile::default()), |path| ConfigFile::read(path, &self.cache))
     }
 
     /// The settings of the server. Reads the file each time.
@@ -119,7 +116,7 @@ impl Arguments {
     /// [`ServerError::Configuration`] if the file can't be read, or if the file or a value is invalid.
     pub fn settings(&self) -> Result<Settings, ServerError> {
         let file = self.read_file()?;
-        Settings::from_config(self.over(&file.config)).map_err(|error| file.blame(error))
+        Settings::from_config(self.apply_to(&file.config)).map_err(|error| file.with_file_name(error))
     }
 
     /// The flag or environment variable that this setting comes from.
@@ -133,14 +130,14 @@ impl Arguments {
     }
 
     /// The configuration of the file, overridden by these arguments.
-    fn over(&self, file: &ServerConfig) -> ServerConfig {
+    fn apply_to(&self, file: &ServerConfig) -> ServerConfig {
         let mut config = serde_yaml::to_value(file).expect("a struct of strings and numbers always has a YAML form");
         for given in &self.given {
             put(&mut config, given.field.path, given.value.clone());
         }
         let mut config: ServerConfig = serde_yaml::from_value(config).expect("each value was checked before");
-        // A store permits unauthenticated access, because the operator configures it. The variable may be meant for
-        // `kvs-client`.
+        // The setting `store` allows unauthenticated clients by default. `KVS_STORE` alone must not, because the
+        // variable may be meant for `kvs-client`.
         if file.store.is_none() && self.given("store").is_some_and(|given| !given.is_flag) {
             config.allow_unauthenticated.get_or_insert(false);
         }
@@ -175,7 +172,7 @@ fn value_of(field: &Field, text: &str) -> Result<Value, serde_yaml::Error> {
         put(&mut config, field.path, value.clone());
         serde_yaml::from_value::<ServerConfig>(config).map(|_| value)
     };
-    // Text first: a directory can have the name `1`.
+    // Tried as a string first, because a directory can have the name `1`.
     check(text.into()).or_else(|error| match serde_yaml::from_str(text) {
         Ok(value @ (Value::Number(_) | Value::Bool(_))) => check(value),
         _ => Err(error),
@@ -185,12 +182,8 @@ fn value_of(field: &Field, text: &str) -> Result<Value, serde_yaml::Error> {
 /// Puts a value into a configuration, at a path such as `limits.queueJobs`.
 fn put(config: &mut Value, path: &str, value: Value) {
     match path.split_once('.') {
-        Some((group, name)) => {
-            if config.get(group).is_none() {
-                config[group] = Value::Mapping(Mapping::new());
-            }
-            config[group][name] = value;
-        }
+        // Indexing creates a missing group.
+        Some((group, name)) => config[group][name] = value,
         None => config[path] = value,
     }
 }

@@ -1,6 +1,5 @@
-//! `Bounded`: a socket that limits how many bytes TLS may read without producing data; and `SecureStream`, the TLS
-//! stream over it. TLS keeps an incomplete message in memory, even after the handshake, and a client may never complete
-//! it.
+//! `Bounded`: a socket that limits how many bytes TLS may read without producing data. `SecureStream` is the TLS stream
+//! over it. TLS keeps an incomplete message in memory, even after the handshake, and a client may never complete it.
 //!
 //! Invariant: the memory that a client can make TLS use is bounded. Clients that follow the protocol never reach the
 //! limit.
@@ -29,7 +28,7 @@ impl<S> Bounded<S> {
     }
 
     /// Resets the limit, because TLS has produced data.
-    fn begin_again(&mut self) {
+    fn reset_limit(&mut self) {
         self.left = TLS_UNREAD_BYTES;
     }
 }
@@ -78,7 +77,7 @@ pub(crate) struct SecureStream(TlsStream<Bounded<TcpStream>>);
 
 impl SecureStream {
     pub(super) fn new(mut stream: TlsStream<Bounded<TcpStream>>) -> Self {
-        stream.get_mut().0.begin_again();
+        stream.get_mut().0.reset_limit();
         Self(stream)
     }
 
@@ -95,14 +94,14 @@ impl AsyncRead for SecureStream {
         while space.remaining() > 0 {
             let data = match Pin::new(&mut self.0).poll_fill_buf(context) {
                 Poll::Ready(Ok(data)) if !data.is_empty() => data,
-                // Returns the available data first. The next call meets the end or the error again.
+                // Returns the available data first. The next call returns the end of the stream or the error.
                 _ if space.filled().len() > filled => break,
                 nothing => return nothing.map_ok(drop),
             };
             let count = data.len().min(space.remaining());
             space.put_slice(&data[..count]);
             Pin::new(&mut self.0).consume(count);
-            self.0.get_mut().0.begin_again();
+            self.0.get_mut().0.reset_limit();
         }
         Poll::Ready(Ok(()))
     }

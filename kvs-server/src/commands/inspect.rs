@@ -1,12 +1,12 @@
-//! `kvs-server dump`, `scan`, `stats` and `flush`: commands that open a store and report what it has.
+//! `kvs-server dump`, `scan`, `stats` and `flush`: commands that open a store and print its entries or statistics.
 
 use std::io::Write;
 
 use clap::Args;
 use kvs_engine::{KvsEngine, dump};
 
-use super::folder::{Folder, Show, only_kvs};
-use super::result::{Verdict, print_json, printing};
+use super::folder::{Folder, StoreCommand, require_kvs};
+use super::result::{Verdict, print_error, print_json};
 use crate::error::ServerError;
 
 /// See [`Verb::Dump`](super::Verb::Dump).
@@ -27,7 +27,7 @@ pub struct Dump {
 impl Dump {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         if self.salvage {
-            let plan = kvs_engine::repair::plan(only_kvs(self.folder.choose()?, "repair")?)?;
+            let plan = kvs_engine::repair::plan(require_kvs(self.folder.choose()?, "repair")?)?;
             plan.entries(|entry| {
                 out.write_all(&dump::line_of(&entry)).map_err(|error| kvs_engine::Error::io("writing the dump", error))
             })?;
@@ -37,10 +37,10 @@ impl Dump {
     }
 }
 
-impl Show for Dump {
-    const COMMAND_OF_CLIENT: Option<&'static str> = Some("export");
+impl StoreCommand for Dump {
+    const CLIENT_COMMAND: Option<&'static str> = Some("export");
 
-    fn show(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+    fn run_on(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         dump::write_lines(engine, self.prefix.as_bytes(), out)?;
         Ok(Verdict::Sound)
     }
@@ -50,7 +50,7 @@ impl Show for Dump {
 #[derive(Debug, Args)]
 pub struct Scan {
     #[command(flatten)]
-    folder: Folder,
+    pub(super) folder: Folder,
 
     /// Print only the keys that begin with this prefix
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
@@ -65,20 +65,14 @@ pub struct Scan {
     values: bool,
 }
 
-impl Scan {
-    pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        self.folder.clone().open(self, out)
-    }
-}
+impl StoreCommand for Scan {
+    const CLIENT_COMMAND: Option<&'static str> = Some("scan");
 
-impl Show for Scan {
-    const COMMAND_OF_CLIENT: Option<&'static str> = Some("scan");
-
-    fn show(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+    fn run_on(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let (values, prefix) = (self.values, self.prefix.into_bytes());
         let scan = kvs_engine::Scan { prefix, values, ..kvs_engine::Scan::default() };
         for entry in kvs_engine::Entries::new(engine.clone(), scan).take(self.limit.unwrap_or(usize::MAX)) {
-            out.write_all(&dump::line_of(&entry?)).map_err(printing)?;
+            out.write_all(&dump::line_of(&entry?)).map_err(print_error)?;
         }
         Ok(Verdict::Sound)
     }
@@ -88,30 +82,24 @@ impl Show for Scan {
 #[derive(Debug, Args)]
 pub struct Stats {
     #[command(flatten)]
-    folder: Folder,
+    pub(super) folder: Folder,
 
     /// Print the statistics as one JSON object
     #[arg(long)]
     json: bool,
 }
 
-impl Stats {
-    pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        self.folder.clone().open(self, out)
-    }
-}
+impl StoreCommand for Stats {
+    const CLIENT_COMMAND: Option<&'static str> = Some("status");
 
-impl Show for Stats {
-    const COMMAND_OF_CLIENT: Option<&'static str> = Some("status");
-
-    fn show(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+    fn run_on(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let figures = engine.stats().figures();
         if self.json {
             print_json(out, &figures)?;
             return Ok(Verdict::Sound);
         }
         for (name, figure) in &figures {
-            writeln!(out, "{name}: {figure}").map_err(printing)?;
+            writeln!(out, "{name}: {figure}").map_err(print_error)?;
         }
         Ok(Verdict::Sound)
     }
@@ -121,22 +109,16 @@ impl Show for Stats {
 #[derive(Debug, Args)]
 pub struct Flush {
     #[command(flatten)]
-    folder: Folder,
+    pub(super) folder: Folder,
 }
 
-impl Flush {
-    pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        self.folder.clone().open(self, out)
-    }
-}
-
-impl Show for Flush {
+impl StoreCommand for Flush {
     const WRITES: bool = true;
 
-    fn show(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+    fn run_on(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         engine.flush()?;
         let torn_bytes = engine.stats().torn_bytes;
-        writeln!(out, "durable; {torn_bytes} bytes of an incomplete write were discarded").map_err(printing)?;
+        writeln!(out, "durable; {torn_bytes} bytes of an incomplete write were discarded").map_err(print_error)?;
         Ok(Verdict::Sound)
     }
 }
