@@ -1,38 +1,29 @@
 //! `Address`: where a server listens, as IP:PORT or HOST:PORT.
 
 use std::fmt;
-use std::net::{Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
+use std::num::NonZeroU16;
 use std::str::FromStr;
 
 use tokio::net::TcpStream;
 
+/// The longest host name of the DNS, in bytes.
+const MAX_HOST_BYTES: usize = 253;
+/// The error for an invalid address.
+const INVALID: &str = "want IP:PORT or HOST:PORT, such as 127.0.0.1:4000, [::1]:4000 or store.example:4000";
+
 /// A host name or IP address, and a port. A host name is resolved again for each connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Address {
-    Socket(SocketAddr),
-    Host { name: String, port: u16 },
+pub(crate) struct Address {
+    /// The host name or the IP address, in the form that a certificate uses.
+    pub(crate) host: String,
+    host_and_port: String,
 }
 
-/// The text is not a valid address.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("want IP:PORT or HOST:PORT, such as 127.0.0.1:4000, [::1]:4000 or store.example:4000")]
-pub(crate) struct NotAnAddress;
-
 impl Address {
-    /// The host or the IP address, as a certificate names it.
-    pub(crate) fn host(&self) -> String {
-        match self {
-            Self::Socket(socket) => socket.ip().to_string(),
-            Self::Host { name, .. } => name.clone(),
-        }
-    }
-
     /// Connects, trying every address of a host.
     pub(crate) async fn connect(&self) -> std::io::Result<TcpStream> {
-        let stream = match self {
-            Self::Socket(socket) => TcpStream::connect(socket).await?,
-            Self::Host { name, port } => TcpStream::connect((name.as_str(), *port)).await?,
-        };
+        let stream = TcpStream::connect(&self.host_and_port).await?;
         // Each request is a single write, so Nagle's algorithm would only delay it.
         stream.set_nodelay(true)?;
         Ok(stream)
@@ -40,35 +31,27 @@ impl Address {
 }
 
 impl FromStr for Address {
-    type Err = NotAnAddress;
+    type Err = &'static str;
 
-    fn from_str(text: &str) -> Result<Self, NotAnAddress> {
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (host, port) = text.rsplit_once(':').ok_or(INVALID)?;
+        let port: NonZeroU16 = port.parse().map_err(|_| INVALID)?;
         if let Ok(socket) = text.parse::<SocketAddr>() {
-            return if socket.port() == 0 { Err(NotAnAddress) } else { Ok(Self::Socket(socket)) };
+            return Ok(Self { host: socket.ip().to_string(), host_and_port: socket.to_string() });
         }
-        let (name, port) = text.rsplit_once(':').ok_or(NotAnAddress)?;
-        let port = port.parse().ok().filter(|port| *port != 0).ok_or(NotAnAddress)?;
-        let is_host = !name.is_empty()
-            && name.len() <= MAX_HOST_BYTES
-            && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_'));
-        // Digits and dots that are not a valid IP address are a typing error, not a host name.
-        let is_broken_ip = name.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
-        if !is_host || is_broken_ip || name.parse::<Ipv6Addr>().is_ok() {
-            return Err(NotAnAddress);
+        let is_name = host.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_'));
+        // Digits and dots that are not a valid IP address are a typing error. This check also rejects an empty host.
+        let is_broken_ip = host.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+        if !is_name || is_broken_ip || host.len() > MAX_HOST_BYTES {
+            return Err(INVALID);
         }
-        Ok(Self::Host { name: name.to_owned(), port })
+        Ok(Self { host: host.to_owned(), host_and_port: format!("{host}:{port}") })
     }
 }
 
-/// The longest host name of the DNS, in bytes.
-const MAX_HOST_BYTES: usize = 253;
-
 impl fmt::Display for Address {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Socket(socket) => write!(formatter, "{socket}"),
-            Self::Host { name, port } => write!(formatter, "{name}:{port}"),
-        }
+        formatter.write_str(&self.host_and_port)
     }
 }
 
@@ -106,7 +89,7 @@ mod tests {
             "a/b:4000",
         ];
         for text in wrong {
-            assert_eq!(text.parse::<Address>(), Err(NotAnAddress), "{text:?}");
+            assert_eq!(text.parse::<Address>(), Err(INVALID), "{text:?}");
         }
     }
 }

@@ -14,12 +14,13 @@ mod reading;
 mod transfer;
 
 use std::ffi::OsString;
+use std::path::Path;
 
-use clap::{Parser, ValueEnum as _};
+use clap::{Arg, CommandFactory as _, Parser, Subcommand, ValueEnum as _};
 use kvs_protocol::version::long_version;
 
 use crate::error::{EXIT_CODES, Error};
-use crate::output::Format;
+use crate::output::Output;
 
 pub(crate) use commands::{BackupFlags, BenchFlags, Command};
 pub(crate) use connection::ConnectionFlags;
@@ -29,75 +30,66 @@ pub(crate) use kubectl::{
     BackupsFlags, ChangeFlags, KubectlCommand, LogsFlags, RepairFlags, ReportFlags, RestoreFlags, StoreFlags,
 };
 pub(crate) use prompt_line::PromptLine;
-use reading::parse;
 pub(crate) use transfer::{ExportFlags, FileFormat, ImportFlags, RedisFlags};
 
-/// The command line of the client.
+/// The command line of `kvs-client`.
+pub(crate) type Arguments = CommandLine<Command>;
+
+/// The global flags and a command of `kvs-client` or of `kubectl kvs`.
 #[derive(Debug, Parser)]
 #[command(name = "kvs-client", version = long_version(), propagate_version = true, after_long_help = EXIT_CODES)]
 #[command(about = "The client of Aryavarth KVS, for a server or for a KvsStore in Kubernetes")]
-pub(crate) struct Arguments {
+pub(crate) struct CommandLine<C: Subcommand> {
     #[command(flatten)]
     pub(crate) connection: ConnectionFlags,
     /// The output format
     #[arg(long, short, global = true, value_name = "FORMAT", default_value = "text", env = "KVS_OUTPUT")]
     #[arg(help_heading = "Output")]
-    pub(crate) output: Format,
+    pub(crate) output: Output,
     #[command(subcommand)]
-    pub(crate) command: Command,
+    pub(crate) command: C,
 }
 
 impl Arguments {
     /// Parses the command line. Returns `None` after printing the help or the version.
     pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Option<Self>, Error> {
         let arguments: Vec<OsString> = arguments.into_iter().collect();
-        if is_plugin(arguments.first()) {
-            return Ok(parse::<PluginArguments>(arguments)?.map(Self::from));
+        let program = arguments.first().and_then(|program| Path::new(program).file_stem());
+        if program.is_none_or(|name| name != PLUGIN) {
+            return reading::parse(Self::command, &arguments);
         }
-        parse::<Self>(arguments)
+        let Some(CommandLine { connection, output, command }) = reading::parse(plugin_command, &arguments)? else {
+            return Ok(None);
+        };
+        Ok(Some(Self { connection, output, command: Command::Kubectl { command } }))
     }
 
     /// The output format of results and errors.
-    pub(crate) fn format(&self) -> Format {
+    pub(crate) fn format(&self) -> Output {
         match &self.command {
-            Command::Bench(BenchFlags { json: true, .. }) => Format::Json,
+            Command::Bench(BenchFlags { json: true, .. }) => Output::Json,
             _ => self.output,
         }
     }
 }
 
-/// The command line of the plugin, `kubectl kvs ...`.
-#[derive(Debug, Parser)]
-#[command(name = "kubectl-kvs", bin_name = "kubectl kvs", version = long_version(), propagate_version = true)]
-#[command(about = "Manage KvsStores", after_long_help = EXIT_CODES)]
-#[command(mut_args(|argument| if BELONGS_TO_CONNECTIONS.contains(&argument.get_id().as_str()) { argument.hide(true) } else { argument }))]
-struct PluginArguments {
-    #[command(flatten)]
-    connection: ConnectionFlags,
-    /// The output format
-    #[arg(long, short, global = true, value_name = "FORMAT", default_value = "text", env = "KVS_OUTPUT")]
-    #[arg(help_heading = "Output")]
-    output: Format,
-    #[command(subcommand)]
-    command: KubectlCommand,
-}
-
+/// The file name under which the program runs as `kubectl kvs`.
+const PLUGIN: &str = "kubectl-kvs";
 /// Flags of direct connections to a server. The plugin's help hides them, because its commands don't need them.
-const BELONGS_TO_CONNECTIONS: [&str; 7] =
-    ["addr", "store", "tls_ca", "tls_cert", "tls_key", "tls_server_name", "token_file"];
+const SERVER_FLAGS: [&str; 7] = ["addr", "store", "tls_ca", "tls_cert", "tls_key", "tls_server_name", "token_file"];
 
-impl From<PluginArguments> for Arguments {
-    fn from(arguments: PluginArguments) -> Self {
-        let PluginArguments { connection, output, command } = arguments;
-        Self { connection, output, command: Command::Kubectl { command } }
-    }
+/// The command line of `kubectl kvs`.
+fn plugin_command() -> clap::Command {
+    let hide = |flag: Arg| if SERVER_FLAGS.contains(&flag.get_id().as_str()) { flag.hide(true) } else { flag };
+    let command = CommandLine::<KubectlCommand>::command().mut_args(hide);
+    command.name(PLUGIN).bin_name("kubectl kvs").about("Manage KvsStores")
 }
 
 /// The format of an error about a command line that can't be parsed: the one that the arguments ask for, else the one
 /// in the environment variable.
-pub(crate) fn format_of_mistake(words: &[OsString], variable: impl Fn(&str) -> Option<String>) -> Format {
+pub(crate) fn format_of_mistake(words: &[OsString], variable: impl Fn(&str) -> Option<String>) -> Output {
     let words: Vec<&str> = words.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--").collect();
-    let said = words.iter().enumerate().find_map(|(place, word)| match *word {
+    let value = words.iter().enumerate().find_map(|(place, word)| match *word {
         // The flag of `bench`.
         "--json" => Some("json"),
         "--output" | "-o" => words.get(place + 1).copied(),
@@ -106,14 +98,8 @@ pub(crate) fn format_of_mistake(words: &[OsString], variable: impl Fn(&str) -> O
             Some(value.strip_prefix('=').unwrap_or(value))
         }
     });
-    let said = said.map(str::to_owned).or_else(|| variable("KVS_OUTPUT")).unwrap_or_default();
-    Format::from_str(&said, false).unwrap_or(Format::Text)
-}
-
-/// Whether the program runs as the kubectl plugin `kvs`.
-pub(crate) fn is_plugin(program: Option<&OsString>) -> bool {
-    let name = program.and_then(|program| std::path::Path::new(program).file_stem());
-    name.is_some_and(|name| name == "kubectl-kvs")
+    let value = value.map(str::to_owned).or_else(|| variable("KVS_OUTPUT")).unwrap_or_default();
+    Output::from_str(&value, false).unwrap_or(Output::Text)
 }
 
 #[cfg(test)]
@@ -131,21 +117,19 @@ mod tests {
             |name: &str| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
         match arguments.connection.target(variable).map_err(|error| error.to_string())? {
             Target::Address { address, .. } => Ok(address.to_string()),
-            Target::Store(store) => Ok(format!("store {}", store.name())),
+            Target::Store(store) => Ok(format!("store {}", store.name)),
         }
     }
 
     #[test]
     fn the_command_line_is_consistent() {
-        use clap::CommandFactory as _;
         Arguments::command().debug_assert();
     }
 
     #[test]
     fn the_plugins_command_line_is_consistent_and_hides_what_it_has_no_use_for() {
-        use clap::CommandFactory as _;
-        PluginArguments::command().debug_assert();
-        let help = PluginArguments::command().render_long_help().to_string();
+        plugin_command().debug_assert();
+        let help = plugin_command().render_long_help().to_string();
         assert!(help.contains("Usage: kubectl kvs") && help.contains("--kubeconfig"), "{help}");
         assert!(!help.contains("--addr") && !help.contains("--token-file"), "{help}");
     }
@@ -178,21 +162,21 @@ mod tests {
     fn a_mistake_is_told_as_its_line_asks_for_answers() {
         let variable = |name: &str| (name == "KVS_OUTPUT").then(|| "json".to_owned());
         for (line, expected) in [
-            ("get", Format::Json),
-            ("get -o json", Format::Json),
-            ("-ojson get", Format::Json),
-            ("get --output=json", Format::Json),
-            ("get -o=text", Format::Text),
-            ("get --output text", Format::Text),
-            ("get -o", Format::Json),
-            ("get -o nonsense", Format::Text),
-            ("set -- -o text", Format::Json),
+            ("get", Output::Json),
+            ("get -o json", Output::Json),
+            ("-ojson get", Output::Json),
+            ("get --output=json", Output::Json),
+            ("get -o=text", Output::Text),
+            ("get --output text", Output::Text),
+            ("get -o", Output::Json),
+            ("get -o nonsense", Output::Text),
+            ("set -- -o text", Output::Json),
         ] {
             let words: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
             assert_eq!(format_of_mistake(&words, variable), expected, "{line}");
         }
-        assert_eq!(format_of_mistake(&["bench".into(), "--json".into()], |_| None), Format::Json);
-        assert_eq!(format_of_mistake(&["get".into()], |_| None), Format::Text);
+        assert_eq!(format_of_mistake(&["bench".into(), "--json".into()], |_| None), Output::Json);
+        assert_eq!(format_of_mistake(&["get".into()], |_| None), Output::Text);
     }
 
     #[test]
@@ -206,7 +190,6 @@ mod tests {
     /// Every flag of every command, with its environment variable as the help shows it.
     #[test]
     fn every_flag_has_a_variable() {
-        use clap::CommandFactory as _;
         fn check(command: &clap::Command, seen: &mut usize) {
             for argument in command.get_arguments() {
                 let Some(flag) = argument.get_long().filter(|flag| !matches!(*flag, "help" | "version")) else {

@@ -39,17 +39,10 @@ const LOCK_NAME: &str = "LOCK";
 
 /// Receives a backup.
 pub(crate) async fn run(session: &mut Session, flags: BackupFlags, output: Output) -> Result<(), Error> {
-    let BackupFlags { folder, parents, reuse, remove, termination_log } = flags;
-    let made = match parents.then(|| make_parents(&folder)) {
-        Some(Err(error)) => Err(error),
-        _ => make(session, &folder, reuse, &remove, &JobOptions::of_environment()).await,
-    };
-    if let Some(path) = termination_log {
-        let said = match &made {
-            Ok(made) => json!(made),
-            Err(error) => error.as_json(),
-        };
-        fs::write(&path, format!("{said}\n")).map_err(|error| cannot_write(&path, &error))?;
+    let made = make(session, &flags).await;
+    if let Some(path) = &flags.termination_log {
+        let said = made.as_ref().map_or_else(Error::as_json, |made| json!(made));
+        fs::write(path, format!("{said}\n")).map_err(|error| cannot_write(path, &error))?;
     }
     let made = made?;
     let BackupReport { folder: name, files, bytes, .. } = &made.report;
@@ -59,14 +52,13 @@ pub(crate) async fn run(session: &mut Session, flags: BackupFlags, output: Outpu
     output.report(&text, &json!(made))
 }
 
-async fn make(
-    session: &mut Session,
-    folder: &Path,
-    reuse: bool,
-    remove: &[String],
-    options: &JobOptions,
-) -> Result<Made, Error> {
-    let mut made = if reuse && folder.exists() {
+async fn make(session: &mut Session, flags: &BackupFlags) -> Result<Made, Error> {
+    let BackupFlags { folder, remove, .. } = flags;
+    let options = JobOptions::read(|name| std::env::var(name).ok());
+    if flags.parents {
+        make_parents(folder)?;
+    }
+    let mut made = if flags.reuse && folder.exists() {
         Made::existing(folder)?
     } else if let Some(existing) = options.existing(folder) {
         let mut made = Made::existing(&existing)?;
@@ -80,15 +72,9 @@ async fn make(
         )));
     } else {
         let mut receiving = Receiving::begin(folder)?;
-        let result = receive(session, &mut receiving).await;
-        match result.and_then(|end| receiving.finish(&end)) {
-            Ok(report) => Made::new(report, folder),
-            Err(error) => {
-                // An incomplete backup is useless.
-                let _ = fs::remove_dir_all(&receiving.partial);
-                return Err(error);
-            }
-        }
+        let report = receive(session, &mut receiving).await.and_then(|end| receiving.finish(&end));
+        // An incomplete backup is useless.
+        Made::new(report.inspect_err(|_| drop(fs::remove_dir_all(&receiving.partial)))?, folder)
     };
     for name in remove {
         if options.same_store && kept::is_of_another_store(folder, name, made.store_id.as_deref()) {
@@ -105,24 +91,21 @@ async fn receive(session: &mut Session, receiving: &mut Receiving) -> Result<Bac
     // server may require, such as TLS.
     session.call(Verb::Ping).await?;
     let retry = session.retry();
-    let limit = retry.limit();
+    let limit = retry.limit;
     let mut connection = session.take_connection(&retry).await?;
-    let place = connection.place().to_owned();
+    let place = connection.place.clone();
     let advice = "make the backup again";
     let failed = |error| broken(place.clone(), &error, advice);
-    connection.send(&Request::from(Verb::Backup)).await.map_err(failed)?;
-    connection.flush().await.map_err(failed)?;
+    connection.sender.send(&Request::from(Verb::Backup)).await.map_err(|error| failed(error.into()))?;
+    connection.sender.flush().await.map_err(|error| failed(error.into()))?;
     loop {
-        let part = tokio::time::timeout(limit, connection.receive()).await;
+        let part = tokio::time::timeout(limit, connection.receiver.receive()).await;
         let part = part.map_err(|_| Error::Timeout { place: place.clone(), limit, advice })?.map_err(failed)?;
         match part.body {
             Ok(Answer::Part(BackupPart::File(name))) => receiving.file(&name)?,
             Ok(Answer::Part(BackupPart::Data(bytes))) => receiving.data(&bytes)?,
             Ok(Answer::Part(BackupPart::End(end))) => return Ok(end),
-            Ok(_) => {
-                let cause = "unexpected response to `backup`".to_owned();
-                return Err(Error::NotAServer { place, cause });
-            }
+            Ok(_) => return Err(session.unexpected("backup")),
             Err(error) => return Err(Error::Refused { place, error }),
         }
     }
@@ -160,16 +143,8 @@ impl Receiving {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(cannot_write(&partial, &error)),
             _ => {}
         }
-        let lock = hold(&partial)?;
-        Ok(Self {
-            folder: folder.to_owned(),
-            partial,
-            _lock: lock,
-            file: None,
-            sums: BTreeMap::new(),
-            bytes: 0,
-            crc32c: 0,
-        })
+        let (folder, _lock) = (folder.to_owned(), hold(&partial)?);
+        Ok(Self { folder, partial, _lock, file: None, sums: BTreeMap::new(), bytes: 0, crc32c: 0 })
     }
 
     fn file(&mut self, name: &str) -> Result<(), Error> {
@@ -178,8 +153,7 @@ impl Receiving {
             return Err(Error::Data(format!("the server sent the invalid file name '{name}'; no backup was made")));
         }
         let path = self.partial.join(name);
-        let file = OpenOptions::new().write(true).create_new(true).open(&path);
-        let file = BufWriter::new(file.map_err(|error| cannot_write(&path, &error))?);
+        let file = BufWriter::new(File::create_new(&path).map_err(|error| cannot_write(&path, &error))?);
         self.file = Some(ReceivedFile { name: name.to_owned(), path, file, sum: Context::new(&SHA256) });
         Ok(())
     }
@@ -233,20 +207,19 @@ impl Receiving {
 
 /// Locks the directory of a backup in progress, and deletes what an interrupted backup left in it.
 fn hold(partial: &Path) -> Result<File, Error> {
-    let failed = |error: &io::Error| cannot_write(partial, error);
+    let failed = |error| cannot_write(partial, &error);
     let path = partial.join(LOCK_NAME);
-    let lock = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
-    let lock = lock.map_err(|error| failed(&error))?;
+    let lock = OpenOptions::new().create(true).truncate(false).write(true).open(&path).map_err(failed)?;
     match lock.try_lock() {
         Ok(()) => {}
         Err(TryLockError::WouldBlock) => {
             let name = partial.display();
             return Err(Error::Data(format!("another backup into {name} is in progress; wait until it ends")));
         }
-        Err(TryLockError::Error(error)) => return Err(failed(&error)),
+        Err(TryLockError::Error(error)) => return Err(failed(error)),
     }
-    for entry in fs::read_dir(partial).map_err(|error| failed(&error))? {
-        let path = entry.map_err(|error| failed(&error))?.path();
+    for entry in fs::read_dir(partial).map_err(failed)? {
+        let path = entry.map_err(failed)?.path();
         if path.file_name() != Some(LOCK_NAME.as_ref()) {
             fs::remove_file(&path).map_err(|error| cannot_write(&path, &error))?;
         }

@@ -29,8 +29,7 @@ use crate::output::{self, Output};
 use crate::session::Session;
 
 use lane::Lane;
-use plan::Plan;
-use report::Report;
+use plan::Requests;
 use stats::Stats;
 
 /// The interval between updates of the live line.
@@ -38,20 +37,22 @@ const LIVE: Duration = Duration::from_secs(1);
 
 /// Runs a benchmark and prints its result.
 pub(crate) async fn run(session: &mut Session, flags: BenchFlags, output: Output) -> Result<(), Error> {
-    let plan = Plan::new(flags)?;
+    if flags.rate.is_some() && flags.pipeline > 1 {
+        let conflict = "--pipeline needs a closed loop; with --rate, the rate determines the requests in flight";
+        return Err(Error::Usage(conflict.into()));
+    }
     session.call(Verb::Ping).await?;
-    let filled = if plan.flags.reads > 0 { call_all(session, plan.filling()).await } else { Ok(()) };
+    let filled = if flags.reads > 0 { call_all(session, plan::filling(&flags)).await } else { Ok(()) };
     // During the measurement, only the measured connections are open.
     session.disconnect();
     let measured = match filled {
-        Ok(()) => LocalSet::new().run_until(measure(session, &plan)).await,
+        Ok(()) => LocalSet::new().run_until(measure(session, &flags)).await,
         Err(error) => Err(error),
     };
     // Remove the keys even after an error, so that a store that was too small for them does not stay full.
-    let emptied = if plan.flags.keep { Ok(()) } else { call_all(session, plan.emptying()).await };
-    let measured = measured?;
-    let report = Report::new(session.place(), &plan, &measured);
-    output.report(&report.text(), &report.json())?;
+    let emptied = if flags.keep { Ok(()) } else { call_all(session, plan::emptying(&flags)).await };
+    let (stats, place) = (measured?, session.place());
+    output.report(&report::text(&place, &flags, &stats), &report::json(&place, &flags, &stats))?;
     emptied
 }
 
@@ -64,63 +65,44 @@ async fn call_all(session: &mut Session, batches: impl Iterator<Item = Verb>) ->
 }
 
 /// Applies the load for the planned duration.
-async fn measure(session: &mut Session, plan: &Plan) -> Result<Stats, Error> {
+async fn measure(session: &mut Session, flags: &BenchFlags) -> Result<Stats, Error> {
     let mut connections = Vec::new();
-    for _ in 0..plan.flags.connections {
-        let mut session = session.another();
-        let retry = session.retry();
-        connections.push(session.take_connection(&retry).await?);
+    for _ in 0..flags.connections {
+        connections.push(session.another().take_connection(&session.retry()).await?);
     }
     let begin = Instant::now();
-    let measured = begin + Duration::from_secs(plan.flags.warmup);
+    let measured = begin + Duration::from_secs(flags.warmup);
     let stats = Rc::new(RefCell::new(Stats::new(measured)));
     let mut lanes = Vec::new();
     let mut tasks = Vec::new();
     for (number, connection) in (0..).zip(connections) {
-        let lane = Rc::new(Lane::default());
-        let requests = plan.requests(number);
-        tasks.push(tokio::task::spawn_local(lane::work(
-            Rc::clone(&lane),
-            connection,
-            requests,
-            plan.window(),
-            Rc::clone(&stats),
-        )));
+        let lane = Rc::new(Lane::new(flags));
+        let requests = Requests::new(flags, number);
+        tasks.push(tokio::task::spawn_local(Rc::clone(&lane).run(connection, requests, Rc::clone(&stats))));
         lanes.push(lane);
     }
-    let end = measured + Duration::from_secs(plan.flags.duration);
+    let end = measured + Duration::from_secs(flags.duration);
     let pacing = async {
-        match plan.flags.rate {
-            Some(rate) => pace::keep(rate, begin, end, &lanes).await,
-            None => {
-                lanes.iter().for_each(|lane| lane.wake());
-                tokio::time::sleep_until(end.into()).await;
-                0
-            }
-        }
+        let dropped = if let Some(rate) = flags.rate { pace::run(rate, begin, end, &lanes).await } else { 0 };
+        tokio::time::sleep_until(end.into()).await;
+        dropped
     };
-    let unsent = {
-        let first_end = futures::future::select_all(tasks.iter_mut());
-        tokio::select! {
-            unsent = pacing => unsent,
-            () = show(&stats) => unreachable!("the live line is redrawn until the end"),
-            // Before the end, a connection returns only because it broke.
-            (ended, ..) = first_end => {
-                ended.map_err(panicked)??;
-                return Err(Error::Data("a connection of the benchmark ended early".into()));
-            }
+    let unsent = tokio::select! {
+        unsent = pacing => unsent,
+        () = show(&stats) => unreachable!("the live line is redrawn until the end"),
+        // Before the end, a worker returns only because its connection broke.
+        (ended, ..) = futures::future::select_all(tasks.iter_mut()) => {
+            ended.map_err(panicked)??;
+            return Err(Error::Data("a connection of the benchmark ended early".into()));
         }
     };
     let unsent = unsent + lanes.iter().map(|lane| lane.end()).sum::<u64>();
     stats.borrow_mut().end(unsent);
-    let (place, limit) = (session.target_name(), session.retry().limit());
-    let answers = futures::future::try_join_all(tasks);
-    match tokio::time::timeout(limit, answers).await {
-        Ok(answers) => answers.map_err(panicked)?.into_iter().collect::<Result<(), Error>>()?,
-        Err(_) => {
-            return Err(Error::Timeout { place, limit, advice: "the server accepted requests and stopped responding" });
-        }
-    }
+    let (place, limit) = (session.target_name(), session.retry().limit);
+    let advice = "the server accepted requests and stopped responding";
+    let results = tokio::time::timeout(limit, futures::future::try_join_all(tasks)).await;
+    let results = results.map_err(|_| Error::Timeout { place, limit, advice })?;
+    results.map_err(panicked)?.into_iter().collect::<Result<(), Error>>()?;
     Ok(stats.replace(Stats::new(end)))
 }
 

@@ -6,19 +6,22 @@
 mod port;
 
 use std::error::Error as StdError;
-use std::future::Future;
+use std::fmt::Debug;
 use std::io::IsTerminal as _;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use hyper_util::client::proxy::matcher::Matcher;
+use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{ApiResource, DynamicObject, ListParams, Patch, PatchParams};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams, PostParams};
 use kube::client::UpgradeConnectionError;
 use kube::config::{KubeConfigOptions, Kubeconfig};
-use kube::{Api, Client, Config};
+use kube::{Api, Client, Config, Resource};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -35,7 +38,16 @@ const POLL: Duration = Duration::from_millis(500);
 const FIELD_MANAGER: &str = "kubectl-kvs";
 /// The environment variables from which kube reads a proxy if the kubeconfig has none.
 const PROXY_VARIABLES: [&str; 2] = ["HTTPS_PROXY", "https_proxy"];
-const PATCH_STORE: Right = Right::namespaced("patch", "kvsstores", "kvs.aryavarth.io");
+/// The maximum number of objects in a list.
+const MAX_OBJECTS: u32 = 500;
+/// The API group of this project's custom resources.
+const GROUP: &str = "kvs.aryavarth.io";
+
+/// The kind and the plural name of a custom resource.
+#[derive(Clone, Copy)]
+pub(crate) struct Kind(&'static str, &'static str);
+pub(crate) const STORE: Kind = Kind("KvsStore", "kvsstores");
+pub(crate) const BACKUP: Kind = Kind("KvsBackup", "kvsbackups");
 
 /// A namespace and the client for its API server.
 #[derive(Clone)]
@@ -100,62 +112,65 @@ impl Cluster {
 
     /// Custom resources of this project, without their Rust types: the client depends only on the fields that it reads,
     /// not on the operator's crate.
-    pub(crate) fn objects(&self, kind: &str) -> (Api<DynamicObject>, ApiResource) {
-        let resource = ApiResource {
-            group: "kvs.aryavarth.io".into(),
-            version: "v1alpha1".into(),
-            api_version: "kvs.aryavarth.io/v1alpha1".into(),
-            kind: kind.into(),
-            plural: format!("{}s", kind.to_ascii_lowercase()),
-        };
+    fn objects(&self, Kind(kind, plural): Kind) -> (Api<DynamicObject>, ApiResource) {
+        let resource = ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(GROUP, "v1alpha1", kind), plural);
         (Api::namespaced_with(self.client.clone(), &self.namespace, &resource), resource)
     }
 
-    /// Reads a store.
-    pub(crate) async fn store(&self, name: &str) -> Result<Value, ClusterError> {
-        self.call(Right::GET_STORE, self.objects("KvsStore").0.get(name)).await.map(|store| json(&store))
+    /// Reads a store or a backup.
+    pub(crate) async fn get(&self, kind: Kind, name: &str) -> Result<Value, ClusterError> {
+        self.call(Right::namespaced("get", kind.1, GROUP), self.objects(kind).0.get(name)).await.map(json)
+    }
+
+    /// Creates a store or a backup.
+    pub(crate) async fn create(&self, kind: Kind, name: &str, spec: Value) -> Result<Value, ClusterError> {
+        let (api, resource) = self.objects(kind);
+        let object = DynamicObject::new(name, &resource).data(serde_json::json!({"spec": spec}));
+        let right = Right::namespaced("create", kind.1, GROUP);
+        self.call(right, api.create(&PostParams::default(), &object)).await.map(json)
     }
 
     /// Merges fields into a store with a merge patch.
     pub(crate) async fn patch_store(&self, name: &str, fields: &Value) -> Result<Value, ClusterError> {
         let parameters = PatchParams { field_manager: Some(FIELD_MANAGER.into()), ..PatchParams::default() };
-        let stores = self.objects("KvsStore").0;
-        self.call(PATCH_STORE, stores.patch(name, &parameters, &Patch::Merge(fields))).await.map(|store| json(&store))
+        let (stores, right) = (self.objects(STORE).0, Right::namespaced("patch", STORE.1, GROUP));
+        self.call(right, stores.patch(name, &parameters, &Patch::Merge(fields))).await.map(json)
     }
 
-    pub(crate) fn pods(&self) -> Api<Pod> {
+    /// The API of a built-in resource in this namespace.
+    pub(crate) fn api<K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>>(&self) -> Api<K> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    /// Lists the pods of a store, by name.
-    pub(crate) async fn pods_of(&self, store: &Value, name: &str) -> Result<Vec<Pod>, ClusterError> {
-        let api = self.pods();
-        let ours = ListParams::default().labels(&selector(store, name));
-        let mut found = self.call(Right::LIST_PODS, api.list(&ours)).await?.items;
-        found.sort_by(|one, other| one.metadata.name.cmp(&other.metadata.name));
-        Ok(found)
+    /// Lists objects as JSON: those of a namespace or of the whole cluster, as `api` selects.
+    pub(crate) async fn list<K>(&self, api: Api<K>, parameters: ListParams) -> Result<Vec<Value>, ClusterError>
+    where
+        K: k8s_openapi::Resource + Resource + Clone + Debug + DeserializeOwned + Serialize,
+    {
+        let is_cluster_wide = api.namespace().is_none();
+        let right = Right { verb: "list", resource: K::URL_PATH_SEGMENT, group: K::GROUP, is_cluster_wide };
+        Ok(self.call(right, api.list(&parameters.limit(MAX_OBJECTS))).await?.items.iter().map(json).collect())
+    }
+
+    /// Lists the pods that match a label selector, sorted by name.
+    pub(crate) async fn pods(&self, selector: &str) -> Result<Vec<Value>, ClusterError> {
+        let mut pods = self.list(self.api::<Pod>(), ListParams::default().labels(selector)).await?;
+        pods.sort_by(|one, other| name_of(one).cmp(name_of(other)));
+        Ok(pods)
     }
 
     /// Forwards a port of a pod. The API server may accept this for a pod that has just died; then the stream ends or
     /// fails.
     pub(crate) async fn forward(&self, pod: &str, port: u16) -> Result<Box<dyn Stream>, ClusterError> {
-        let forwarded = self.call(Right::FORWARD, self.pods().portforward(pod, &[port])).await;
+        let forwarded = self.call(Right::FORWARD, self.api::<Pod>().portforward(pod, &[port])).await;
+        let failed = |cause| ClusterError::Forward { pod: pod.to_owned(), cause };
         let mut forwarded = forwarded.map_err(|error| match error {
-            ClusterError::Api { cause, .. } => ClusterError::Forward { pod: pod.to_owned(), cause },
-            ClusterError::NotFound { .. } => {
-                ClusterError::Forward { pod: pod.to_owned(), cause: "it has just been deleted".to_owned() }
-            }
+            ClusterError::Api { cause, .. } => failed(cause),
+            ClusterError::NotFound { .. } => failed("it has just been deleted".to_owned()),
             error => error,
         })?;
         let stream = forwarded.take_stream(port).expect("the stream of the one port, taken once");
         let failure = forwarded.take_error(port).expect("the errors of the one port, taken once");
-        let failure = failure.then(|cause| async move {
-            match cause {
-                Some(cause) => cause.trim().to_owned(),
-                // The error channel closed without an error. The stream may still hold data, and ends by itself.
-                None => std::future::pending().await,
-            }
-        });
         Ok(Box::new(ForwardedPort::new(stream, failure.boxed())))
     }
 
@@ -230,13 +245,10 @@ fn from_api(right: Right, namespace: &str, error: kube::Error) -> ClusterError {
 /// An error with its causes, in one line. A cause that repeats the text of the error is omitted.
 fn with_sources(error: &dyn StdError) -> String {
     let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        let words = cause.to_string();
-        if !text.contains(&words) {
-            text = format!("{text}: {words}");
+    for cause in std::iter::successors(error.source(), |&cause| cause.source()).map(ToString::to_string) {
+        if !text.contains(&cause) {
+            text = format!("{text}: {cause}");
         }
-        source = cause.source();
     }
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
@@ -305,8 +317,13 @@ impl Condition {
     }
 }
 
+/// The name of an object.
+pub(crate) fn name_of(object: &Value) -> &str {
+    object["metadata"]["name"].as_str().unwrap_or_default()
+}
+
 /// An object as plain JSON.
-pub(crate) fn json(object: &impl serde::Serialize) -> Value {
+pub(crate) fn json(object: impl Serialize) -> Value {
     serde_json::to_value(object).expect("objects of an API server are JSON")
 }
 
@@ -321,7 +338,7 @@ mod tests {
             "status": "Failure", "code": code, "reason": reason, "message": "words", "details": {"name": "orders"},
         }))
         .unwrap();
-        from_api(Right::GET_STORE, "shop", kube::Error::Api(Box::new(status)))
+        from_api(Right::namespaced("get", STORE.1, GROUP), "shop", kube::Error::Api(Box::new(status)))
     }
 
     #[test]

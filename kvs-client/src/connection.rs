@@ -9,6 +9,7 @@ use futures::FutureExt as _;
 use kvs_protocol::{
     ClientError, ConnectOptions, ErrorCode, Request, RequestSender, Response, ResponseReceiver, Token, Verb,
 };
+use rustls::Error::{AlertReceived, InvalidCertificate};
 use rustls::{CertificateError, OtherError};
 use tokio::io::{AsyncRead, AsyncWrite, ReadHalf, WriteHalf};
 
@@ -26,11 +27,11 @@ pub(crate) type Receiver = ResponseReceiver<ReadHalf<Box<dyn Stream>>>;
 
 /// A connection to a server.
 pub(crate) struct Connection {
-    sender: Sender,
-    receiver: Receiver,
+    pub(crate) sender: Sender,
+    pub(crate) receiver: Receiver,
     /// The peer's name for errors.
-    place: String,
-    opened: Instant,
+    pub(crate) place: String,
+    pub(crate) opened: Instant,
 }
 
 impl Connection {
@@ -64,45 +65,15 @@ impl Connection {
         })
     }
 
-    /// The peer's name for errors.
-    pub(crate) fn place(&self) -> &str {
-        &self.place
-    }
-
     /// Whether the peer has neither closed the connection nor sent anything unexpected, as far as can be checked
     /// without waiting.
     pub(crate) fn is_quiet(&mut self) -> bool {
-        self.receive().now_or_never().is_none()
-    }
-
-    /// When the connection was opened.
-    pub(crate) fn opened(&self) -> Instant {
-        self.opened
-    }
-
-    /// Splits the connection, for loops that send and receive concurrently.
-    pub(crate) fn split(self) -> (Sender, Receiver) {
-        (self.sender, self.receiver)
+        self.receiver.receive().now_or_never().is_none()
     }
 
     /// Sends a request and waits for its response. No other request may be in flight.
     pub(crate) async fn exchange(&mut self, request: &Request) -> Result<Response, ClientError> {
         self.sender.exchange(request, &mut self.receiver).await
-    }
-
-    /// Buffers a request, which is sent with the next flush at the latest.
-    pub(crate) async fn send(&mut self, request: &Request) -> Result<(), ClientError> {
-        Ok(self.sender.send(request).await?)
-    }
-
-    /// Sends all buffered requests.
-    pub(crate) async fn flush(&mut self) -> Result<(), ClientError> {
-        Ok(self.sender.flush().await?)
-    }
-
-    /// Waits for the next response.
-    pub(crate) async fn receive(&mut self) -> Result<Response, ClientError> {
-        self.receiver.receive().await
     }
 }
 
@@ -124,8 +95,7 @@ fn not_secured(place: &str, cause: &io::Error) -> Error {
 /// Whether the server's certificate was refused because it is marked as a CA, which is openssl's default for
 /// self-signed certificates.
 fn shows_authority(cause: &io::Error) -> bool {
-    let cause = cause.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
-    let Some(rustls::Error::InvalidCertificate(CertificateError::Other(OtherError(cause)))) = cause else {
+    let Some(InvalidCertificate(CertificateError::Other(OtherError(cause)))) = tls_error(cause) else {
         return false;
     };
     matches!(cause.downcast_ref::<webpki::Error>(), Some(webpki::Error::CaUsedAsEndEntity))
@@ -138,7 +108,7 @@ pub(crate) fn broken(place: String, error: &ClientError, advice: &'static str) -
             Error::NotAServer { place, cause: format!("unexpected response ({cause})") }
         }
         // An alert after the handshake is about the client's certificate, or about its absence.
-        ClientError::Io(cause) if is_alert(cause) => Error::Security(format!(
+        ClientError::Io(cause) if matches!(tls_error(cause), Some(AlertReceived(_))) => Error::Security(format!(
             "{place} does not accept this client: {cause}; present a certificate with --tls-cert and --tls-key"
         )),
         ClientError::Io(cause) => Error::Broken { place, cause: cause.to_string(), advice },
@@ -146,8 +116,6 @@ pub(crate) fn broken(place: String, error: &ClientError, advice: &'static str) -
     }
 }
 
-/// Whether the peer refused the connection with a TLS alert.
-fn is_alert(cause: &io::Error) -> bool {
-    let cause = cause.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
-    matches!(cause, Some(rustls::Error::AlertReceived(_)))
+fn tls_error(cause: &io::Error) -> Option<&rustls::Error> {
+    cause.get_ref()?.downcast_ref()
 }

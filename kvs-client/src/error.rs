@@ -109,6 +109,7 @@ impl Error {
 
     /// The error code for programs, and the exit code.
     fn kind(&self) -> (&'static str, u8) {
+        use ErrorCode::{Forbidden, Unauthenticated};
         match self {
             Self::KeyNotFound | Self::KeysNotFound(_) => (ErrorCode::KeyNotFound.as_str(), 1),
             Self::Condition(_) => ("condition", 1),
@@ -120,7 +121,9 @@ impl Error {
             Self::Runtime(_) => ("start", 3),
             Self::Security(_) => ("security", 4),
             Self::Timeout { .. } => ("timeout", 5),
-            Self::Refused { error, .. } if is_about_access(error.code) => (error.code.as_str(), 4),
+            Self::Refused { error, .. } if matches!(error.code, Unauthenticated | Forbidden) => {
+                (error.code.as_str(), 4)
+            }
             Self::Refused { error, .. } if is_about_data(error.code) => (error.code.as_str(), 7),
             Self::Refused { error, .. } => (error.code.as_str(), 6),
             Self::Data(_) => ("data", 7),
@@ -146,19 +149,8 @@ pub(crate) fn cannot_write(name: impl AsRef<Path>, cause: &io::Error) -> Error {
 
 /// Whether the request's data, or the data on disk, caused the refusal.
 pub(crate) fn is_about_data(code: ErrorCode) -> bool {
-    matches!(
-        code,
-        ErrorCode::TooLarge
-            | ErrorCode::InvalidRequest
-            | ErrorCode::Malformed
-            | ErrorCode::WrongValue
-            | ErrorCode::Corruption
-    )
-}
-
-/// Whether the server refused the client's authentication or authorization.
-pub(crate) fn is_about_access(code: ErrorCode) -> bool {
-    matches!(code, ErrorCode::Unauthenticated | ErrorCode::Forbidden)
+    use ErrorCode::{Corruption, InvalidRequest, Malformed, TooLarge, WrongValue};
+    matches!(code, TooLarge | InvalidRequest | Malformed | WrongValue | Corruption)
 }
 
 /// Advice for a refusal whose message can't know how the client was called.

@@ -23,14 +23,14 @@ pub(crate) fn is_dangerous(character: char) -> bool {
 /// Escapes a text as one line of limited length.
 pub(crate) fn line(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
-    for (position, character) in text.chars().enumerate() {
-        if position == LONGEST_LINE_CHARACTERS {
-            shown.push_str("...");
-            break;
-        }
-        push(&mut shown, character);
-    }
-    shown
+    let mut characters = text.chars();
+    characters.by_ref().take(LONGEST_LINE_CHARACTERS).for_each(|character| push(&mut shown, character));
+    if characters.next().is_some() { shown + "..." } else { shown }
+}
+
+/// Escapes each text with [`line`], and joins the lines.
+pub(crate) fn join(texts: &[String]) -> String {
+    texts.iter().map(|text| line(text)).collect::<Vec<_>>().join("\n")
 }
 
 /// Escapes a text of several lines.
@@ -52,9 +52,8 @@ pub(crate) fn bytes(bytes: &[u8]) -> String {
             }
             push(&mut shown, character);
         }
-        for byte in chunk.invalid() {
-            write!(shown, "\\x{byte:02x}").expect("writing into a string can't fail");
-        }
+        // Invalid bytes are never ASCII, so each becomes `\xNN`.
+        shown.extend(chunk.invalid().escape_ascii().map(char::from));
     }
     shown
 }
@@ -82,11 +81,7 @@ pub(crate) fn json(text: &str) -> String {
 }
 
 fn push(shown: &mut String, character: char) {
-    if is_dangerous(character) {
-        shown.extend(character.escape_default());
-    } else {
-        shown.push(character);
-    }
+    if is_dangerous(character) { shown.extend(character.escape_default()) } else { shown.push(character) }
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use kvs_protocol::{Entry, ErrorCode};
+use kvs_protocol::{Entry, ErrorCode, WireError};
 use tokio::fs::File;
 use tokio::io::{AsyncSeekExt as _, AsyncWriteExt as _};
 
@@ -54,11 +54,10 @@ pub(crate) async fn run(session: &mut Session, flags: ExportFlags, output: Outpu
         target
     };
     // Counting the keys of a prefix takes as long as exporting them, so only a full export has a total.
-    let total = if prefix.is_empty() { Some(Scan::keys(Vec::new()).count(session).await?) } else { None };
+    let total = if prefix.is_empty() { Some(Scan::new(Vec::new(), false).count(session).await?) } else { None };
     let mut progress = Progress::new("exported", target.keys, total);
-    if target.is_terminal {
-        progress.leave_out_bar();
-    }
+    // A bar would overwrite the entries on the terminal.
+    progress.has_bar &= !target.is_terminal;
     let mut export = Export { prefix, format, target, progress, expiring: 0 };
     let result = export.run(session).await;
     export.progress.finish();
@@ -84,13 +83,14 @@ impl Export {
     async fn run(&mut self, session: &mut Session) -> Result<(), Error> {
         for _ in 0..MAX_BEGINNINGS {
             match self.scan(session).await {
-                Err(error) if is_stale_cursor(&error) && self.target.file.is_none() => {
-                    return Err(Error::Data(format!(
-                        "the server was restarted during the export ({error}); export into a file, which can start \
-                         again"
-                    )));
-                }
-                Err(error) if is_stale_cursor(&error) => {
+                // The server rejects a cursor that its predecessor issued.
+                Err(error @ Error::Refused { error: WireError { code: ErrorCode::InvalidRequest, .. }, .. }) => {
+                    if self.target.file.is_none() {
+                        let advice = "export into a file, which can start again";
+                        return Err(Error::Data(format!(
+                            "the server was restarted during the export ({error}); {advice}"
+                        )));
+                    }
                     say("the server was restarted during the export; starting again");
                     self.progress.restart();
                     self.expiring = 0;
@@ -104,9 +104,9 @@ impl Export {
     }
 
     async fn scan(&mut self, session: &mut Session) -> Result<(), Error> {
-        let cursor = self.target.checkpoint.as_ref().and_then(|checkpoint| checkpoint.state.cursor.clone());
-        let mut is_first = cursor.is_none();
-        let mut scan = Scan::entries(self.prefix.clone()).behind(cursor);
+        let mut scan = Scan::new(self.prefix.clone(), true);
+        scan.cursor = self.target.checkpoint.as_ref().and_then(|checkpoint| checkpoint.state.cursor.clone());
+        let mut is_first = scan.cursor.is_none();
         while let Some(page) = scan.next_page(session, u64::MAX).await? {
             let written = encode(self.format, &page, std::mem::take(&mut is_first));
             self.target.write(&written, self.format).await?;
@@ -115,15 +115,10 @@ impl Export {
                 self.target.keys += 1;
                 self.progress.count(self.target.keys);
             }
-            self.target.checkpoint(scan.cursor()).await?;
+            self.target.checkpoint(scan.cursor.as_deref()).await?;
         }
         Ok(())
     }
-}
-
-/// Whether the server no longer knows the cursor.
-fn is_stale_cursor(error: &Error) -> bool {
-    matches!(error, Error::Refused { error, .. } if error.code == ErrorCode::InvalidRequest)
 }
 
 /// Encodes a page of entries in the format of `import`.
@@ -203,7 +198,7 @@ impl Target {
             return self.begin_anew().await;
         }
         self.keys = lines;
-        say(&format!("continuing after {lines} keys in {}", self.name()));
+        say(&format!("continuing after {lines} keys in {}", with_suffix(file, ".partial").display()));
         self.truncate(bytes).await
     }
 
@@ -222,20 +217,15 @@ impl Target {
     }
 
     async fn truncate(&mut self, bytes: u64) -> Result<(), Error> {
-        let truncated = async {
-            self.output.set_len(bytes).await?;
-            self.output.seek(SeekFrom::Start(bytes)).await
-        };
-        truncated.await.map(|_| ()).map_err(|error| self.failed(error))
+        self.output.set_len(bytes).await.map_err(|error| self.failed(error))?;
+        self.output.seek(SeekFrom::Start(bytes)).await.map(|_| ()).map_err(|error| self.failed(error))
     }
 
     async fn write(&mut self, bytes: &[u8], format: FileFormat) -> Result<(), Error> {
         let shown = self.is_terminal.then(|| harmless(format, &String::from_utf8_lossy(bytes)));
-        let written = async {
-            self.output.write_all(shown.as_ref().map_or(bytes, String::as_bytes)).await?;
-            self.output.flush().await
-        };
-        written.await.map_err(|error| self.failed(error))?;
+        let shown = shown.as_ref().map_or(bytes, String::as_bytes);
+        self.output.write_all(shown).await.map_err(|error| self.failed(error))?;
+        self.output.flush().await.map_err(|error| self.failed(error))?;
         if let Some(checkpoint) = &mut self.checkpoint {
             checkpoint.state.bytes += u64::try_from(bytes.len()).expect("a length fits 64 bits");
         }
@@ -259,16 +249,12 @@ impl Target {
     async fn finish(&mut self) -> Result<(), Error> {
         let Some(file) = &self.file else { return Ok(()) };
         self.output.sync_all().await.map_err(|error| self.failed(error))?;
-        rename_new(&with_suffix(file, ".partial"), file).map_err(|error| {
-            let (file, partial) = (file.display(), self.name());
+        let partial = with_suffix(file, ".partial");
+        rename_new(&partial, file).map_err(|error| {
+            let (file, partial) = (file.display(), partial.display());
             Error::Data(format!("cannot write {file}: {error}; what was exported is in {partial}"))
         })?;
         self.checkpoint.as_ref().map_or(Ok(()), Checkpoint::remove)
-    }
-
-    /// The name of the output for errors.
-    fn name(&self) -> String {
-        self.file.as_ref().map_or_else(String::new, |file| with_suffix(file, ".partial").display().to_string())
     }
 
     /// The error for a failed write. Without a checkpoint, the partial file is useless and takes space on a disk that

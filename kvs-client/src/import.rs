@@ -28,22 +28,15 @@ use crate::retry::Retry;
 use crate::session::Session;
 
 use link::Link;
-use source::{Opened, Source};
+use source::Source;
 use window::{Entry, Position, Window};
 
 /// Imports a file, standard input, or the strings of a Redis server.
 pub(crate) async fn run(session: &mut Session, flags: ImportFlags, output: Output) -> Result<(), Error> {
-    let Opened { source, progress, checkpoint } = Source::open(session, flags).await?;
-    let import = Import {
-        source,
-        window: Window::default(),
-        at_end: false,
-        failure: None,
-        checkpoint,
-        was_refused: false,
-        kept: 0,
-        progress,
-    };
+    let (source, progress, checkpoint) = Source::open(session, flags).await?;
+    let window = Window::default();
+    let import =
+        Import { source, window, at_end: false, failure: None, checkpoint, was_refused: false, kept: 0, progress };
     import.run(session, output).await
 }
 
@@ -89,7 +82,7 @@ impl Import {
             // If a node vanishes, its connections are never closed. So check whether a new server has started.
             if matches!(error, Error::Timeout { .. })
                 && let Some(silent) = &connection
-                && session.has_begun_since(silent.opened(), &retry).await
+                && session.has_begun_since(silent.opened, &retry).await
             {
                 connection = None;
             }
@@ -145,8 +138,7 @@ impl Import {
             // Keep half of the window in flight while the other half is read and sent.
             let until = if self.at_end { 0 } else { self.window.len() / 2 };
             while self.window.is_awaiting() && self.window.len() > until {
-                let response = link.receive().await?;
-                self.take(response, &mut link).await?;
+                self.take(link.receive().await?, &mut link).await?;
             }
         }
     }
@@ -226,8 +218,7 @@ impl Import {
     /// Handles all pending responses.
     async fn receive_all(&mut self, link: &mut Link<'_>) -> Result<(), Error> {
         while self.window.is_awaiting() {
-            let response = link.receive().await?;
-            self.judge(response, link);
+            self.judge(link.receive().await?, link);
         }
         Ok(())
     }
@@ -245,12 +236,12 @@ impl Import {
             }
             Err(error) if is_temporary(error.code) => {
                 self.window.postpone();
-                return Some(Error::Refused { place: link.place(), error });
+                return Some(Error::Refused { place: link.connection.place.clone(), error });
             }
             Err(error) => {
-                let line = self.source.place(&self.window.refuse());
+                let line = self.source.place(&self.window.take_answered());
                 self.was_refused = true;
-                self.fail(refused(&line, link.place(), error));
+                self.fail(refused(&line, link.connection.place.clone(), error));
             }
         }
         None
@@ -276,12 +267,11 @@ impl Import {
 
     /// Adds the number of imported keys to an error.
     fn with_count(&self, error: Error) -> Error {
-        let imported = self.progress.keys();
+        let add_count = |message: &str| format!("{message}; {} keys were imported", self.progress.keys);
         match error {
-            Error::Data(message) => Error::Data(format!("{message}; {imported} keys were imported")),
+            Error::Data(message) => Error::Data(add_count(&message)),
             Error::Refused { place, error } => {
-                let message = format!("{}; {imported} keys were imported", error.message);
-                Error::Refused { place, error: WireError { message, ..error } }
+                Error::Refused { place, error: WireError { message: add_count(&error.message), ..error } }
             }
             // Other errors say that it is safe to import again, and the last progress line shows the count.
             error => error,

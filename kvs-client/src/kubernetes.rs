@@ -16,25 +16,19 @@ pub(crate) struct StoreName {
     pub(crate) name: String,
 }
 
-/// The text is not a valid store name.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("want NAMESPACE/NAME, such as default/quickstart")]
-pub(crate) struct NotAStoreName;
-
 impl FromStr for StoreName {
-    type Err = NotAStoreName;
+    type Err = &'static str;
 
-    fn from_str(text: &str) -> Result<Self, NotAStoreName> {
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
         let is_name = |part: &str| {
-            !part.is_empty()
-                && part.len() <= MAX_NAME_BYTES
+            (1..=MAX_NAME_BYTES).contains(&part.len())
                 && part.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-')
         };
         match text.split_once('/') {
             Some((namespace, name)) if is_name(namespace) && is_name(name) => {
                 Ok(Self { namespace: namespace.to_owned(), name: name.to_owned() })
             }
-            _ => Err(NotAStoreName),
+            _ => Err("want NAMESPACE/NAME, such as default/quickstart"),
         }
     }
 }
@@ -65,17 +59,11 @@ pub(crate) struct Right {
 }
 
 impl Right {
-    pub(crate) const GET_STORE: Self = Self::namespaced("get", "kvsstores", "kvs.aryavarth.io");
-    pub(crate) const LIST_PODS: Self = Self::namespaced("list", "pods", "");
     pub(crate) const GET_SECRET: Self = Self::namespaced("get", "secrets", "");
     pub(crate) const FORWARD: Self = Self::namespaced("create", "pods/portforward", "");
 
     pub(crate) const fn namespaced(verb: &'static str, resource: &'static str, group: &'static str) -> Self {
         Self { verb, resource, group, is_cluster_wide: false }
-    }
-
-    pub(crate) const fn cluster_wide(verb: &'static str, resource: &'static str, group: &'static str) -> Self {
-        Self { verb, resource, group, is_cluster_wide: true }
     }
 
     /// The scope in which the permission must be granted.
@@ -207,7 +195,7 @@ mod tests {
     fn a_store_name_has_two_parts() {
         assert_eq!("shop/orders-2".parse::<StoreName>().map(|name| name.to_string()).as_deref(), Ok("shop/orders-2"));
         for wrong in ["", "orders", "/orders", "shop/", "a/b/c", "Shop/orders", "shop /orders", "a/b?x=y", "../pods"] {
-            assert_eq!(wrong.parse::<StoreName>(), Err(NotAStoreName), "{wrong:?}");
+            assert!(wrong.parse::<StoreName>().is_err(), "{wrong:?}");
         }
     }
 

@@ -57,8 +57,9 @@ use std::process::ExitCode;
 use arguments::{Arguments, Command, format_of_mistake};
 use error::Error;
 use interrupt::interruptible;
-use output::{Format, Output};
+use output::Output;
 use session::Session;
+use value::Input;
 
 /// Runs one command and returns its exit code, as listed by `--help`.
 pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
@@ -90,57 +91,53 @@ fn prompt_of(mut words: Vec<OsString>) -> Option<Arguments> {
 }
 
 fn run_command(arguments: Arguments) -> Result<(), Error> {
-    let output = Output { format: arguments.format() };
-    let Arguments { connection, output: _, command } = arguments;
-    // These commands need no server. A shell that loads its completion must not fail because, for example, the token
-    // file is missing.
-    let command = match command {
-        Command::Completion { shell } => return manual::completion(shell),
-        Command::Man { dir } => return manual::pages(dir.as_deref()),
-        command => command,
-    };
-    let variable = |name: &str| std::env::var(name).ok();
     // A single-threaded runtime is enough for one connection, and starts faster than a thread pool.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Error::Runtime)?;
-    if let Command::Kubectl { command } = command {
-        let access = connection.cluster(variable)?;
-        #[cfg(feature = "kubernetes")]
-        let work = kubectl::run(command, &access, connection.timeout(), output);
-        #[cfg(not(feature = "kubernetes"))]
-        let work = async {
-            drop((command, access));
-            Err(kubernetes::ClusterError::NotBuilt.into())
-        };
-        let result = runtime.block_on(interruptible(work));
-        runtime.shutdown_background();
-        return result;
-    }
-    let session = Session::new(connection.target(variable)?, connection.timeout());
-    // At the prompt, Ctrl-C cancels a line and not the program.
-    let result = match command {
-        Command::Repl { history } => {
-            let history = history_file(history, |name| std::env::var_os(name));
-            runtime.block_on(prompt::run(session, history, output))
-        }
-        command => runtime.block_on(interruptible(command::run(command, session, output))),
+    let result = match arguments.command {
+        // At the prompt, Ctrl-C cancels a line and not the program.
+        Command::Repl { .. } => runtime.block_on(dispatch(arguments)),
+        _ => runtime.block_on(interruptible(dispatch(arguments))),
     };
     // Don't wait for blocking tasks, such as a DNS lookup or a read from standard input.
     runtime.shutdown_background();
     result
 }
 
+async fn dispatch(arguments: Arguments) -> Result<(), Error> {
+    let (output, flags) = (arguments.format(), arguments.connection);
+    let variable = |name: &str| std::env::var(name).ok();
+    // Only commands that use a server read the connection flags. A shell that loads its completion must not fail
+    // because, for example, the token file is missing.
+    let session = || flags.target(variable).map(|target| Session::new(target, flags.timeout()));
+    match arguments.command {
+        Command::Data(command) => command::run(command, &mut session()?, Input::Available, output).await,
+        Command::Check => command::check(&mut session()?, output).await,
+        Command::Import(import) => import::run(&mut session()?, import, output).await,
+        Command::Export(export) => export::run(&mut session()?, export, output).await,
+        Command::Backup(backup) => backup::run(&mut session()?, backup, output).await,
+        Command::Bench(bench) => bench::run(&mut session()?, bench, output).await,
+        Command::Repl { history } => prompt::run(session()?, history_file(history), output).await,
+        #[cfg(feature = "kubernetes")]
+        Command::Kubectl { command } => kubectl::run(command, &flags.cluster(variable)?, flags.timeout(), output).await,
+        #[cfg(not(feature = "kubernetes"))]
+        Command::Kubectl { .. } => flags.cluster(variable).and(Err(kubernetes::ClusterError::NotBuilt.into())),
+        Command::Completion { shell } => manual::completion(shell),
+        Command::Man { dir } => manual::pages(dir.as_deref()),
+    }
+}
+
 /// The history file of the prompt: from the flag, else in the user's state directory.
-fn history_file(flag: Option<PathBuf>, variable: impl Fn(&str) -> Option<OsString>) -> Option<PathBuf> {
+fn history_file(flag: Option<PathBuf>) -> Option<PathBuf> {
     if let Some(file) = flag {
         return Some(file).filter(|file| !file.as_os_str().is_empty());
     }
-    let folder = |name: &str| variable(name).map(PathBuf::from).filter(|folder| folder.is_absolute());
+    let folder = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|folder| folder.is_absolute());
     let state = folder("XDG_STATE_HOME").or_else(|| Some(folder("HOME")?.join(".local/state")))?;
     Some(state.join("kvs-client/history"))
 }
 
 /// Prints an error, unless the error is that the reader of standard output has closed it.
-fn report(error: &Error, format: Format) -> ExitCode {
+fn report(error: &Error, format: Output) -> ExitCode {
     match error {
         Error::Output(cause) if cause.kind() == io::ErrorKind::BrokenPipe => return ExitCode::SUCCESS,
         error => output::complain(error, format),

@@ -22,14 +22,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::ValueEnum;
 use kvs_protocol::Entry;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use crate::error::Error;
 use crate::escape;
 
 /// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Format {
+pub(crate) enum Output {
     /// For people: one line, or the value and a newline
     Text,
     /// For programs: one JSON object a line
@@ -38,52 +38,40 @@ pub(crate) enum Format {
     Raw,
 }
 
-/// Writes results in one format.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Output {
-    pub(crate) format: Format,
-}
-
 impl Output {
     /// Writes the value of a key, or reports that the key does not exist.
     pub(crate) fn value(self, key: &[u8], value: Option<&[u8]>) -> Result<(), Error> {
-        match (self.format, value) {
-            (Format::Json, value) => {
-                let mut object = object("key", key);
-                object.insert("found".into(), value.is_some().into());
-                if let Some(value) = value {
-                    insert_bytes(&mut object, "value", value);
-                }
-                self.json(&Value::Object(object))
+        match (self, value) {
+            (Self::Json, value) => {
+                let mut object = entry_object(key, value);
+                object["found"] = value.is_some().into();
+                self.done(&object)
             }
-            (Format::Raw, value) => write(&[value.unwrap_or_default()]),
-            (Format::Text, None) => write(&[b"Key not found\n"]),
-            (Format::Text, Some(value)) if io::stdout().is_terminal() && !escape::is_harmless(value) => {
+            (Self::Raw, value) => write(&[value.unwrap_or_default()]),
+            (Self::Text, None) => write(&[b"Key not found\n"]),
+            (Self::Text, Some(value)) if io::stdout().is_terminal() && !escape::is_harmless(value) => {
                 write(&[escape::bytes(value).as_bytes(), b"\n"])?;
                 say("the value holds bytes that are not plain text, shown with \\ (`-o raw` prints them)");
                 Ok(())
             }
-            (Format::Text, Some(value)) => write(&[value, b"\n"]),
+            (Self::Text, Some(value)) => write(&[value, b"\n"]),
         }
     }
 
-    /// Writes a confirmation as JSON. In the text format, success has no output.
+    /// Writes a result in the JSON format. Writes nothing in the other formats.
     pub(crate) fn done(self, object: &Value) -> Result<(), Error> {
-        if self.format == Format::Json { self.json(object) } else { Ok(()) }
+        if self == Self::Json { write(&[escape::json(&object.to_string()).as_bytes(), b"\n"]) } else { Ok(()) }
     }
 
     /// Writes a line of text, or the same information as JSON.
     pub(crate) fn report(self, text: &str, object: &Value) -> Result<(), Error> {
-        match self.format {
-            Format::Json => self.json(object),
-            Format::Text | Format::Raw => write(&[text.as_bytes(), b"\n"]),
-        }
+        if self == Self::Json { self.done(object) } else { write(&[text.as_bytes(), b"\n"]) }
     }
 
     /// Appends an entry of a scan to the output buffer.
     pub(crate) fn entry(self, written: &mut Vec<u8>, Entry { key, value, expires_at_ms }: &Entry) {
-        match self.format {
-            Format::Text => {
+        match self {
+            Self::Text => {
                 written.extend_from_slice(escape::bytes(key).as_bytes());
                 if let Some(value) = value {
                     written.push(b'\t');
@@ -91,18 +79,15 @@ impl Output {
                 }
                 written.push(b'\n');
             }
-            Format::Json => {
-                let mut object = object("key", key);
-                if let Some(value) = value {
-                    insert_bytes(&mut object, "value", value);
-                }
+            Self::Json => {
+                let mut object = entry_object(key, value.as_deref());
                 if let Some(time) = expires_at_ms {
-                    object.insert("expiresAtMs".into(), (*time).into());
+                    object["expiresAtMs"] = (*time).into();
                 }
-                written.extend_from_slice(escape::json(&Value::Object(object).to_string()).as_bytes());
+                written.extend_from_slice(escape::json(&object.to_string()).as_bytes());
                 written.push(b'\n');
             }
-            Format::Raw => {
+            Self::Raw => {
                 for bytes in [Some(key), value.as_ref()].into_iter().flatten() {
                     written.extend_from_slice(bytes);
                     written.push(0);
@@ -110,31 +95,22 @@ impl Output {
             }
         }
     }
-
-    fn json(self, value: &Value) -> Result<(), Error> {
-        write(&[escape::json(&value.to_string()).as_bytes(), b"\n"])
-    }
 }
 
-/// A JSON object about a key, such as `{"exists":true,"key":"k"}`.
-pub(crate) fn about(key: &[u8], word: &str, is_true: bool) -> Value {
-    let mut object = object("key", key);
-    object.insert(word.into(), is_true.into());
-    Value::Object(object)
-}
-
-/// A JSON object with one byte string.
-fn object(name: &str, bytes: &[u8]) -> Map<String, Value> {
-    let mut object = Map::new();
-    insert_bytes(&mut object, name, bytes);
+/// A JSON object with a key and one more field, such as `{"exists":true,"key":"k"}`.
+pub(crate) fn about(key: &[u8], name: &str, value: impl Into<Value>) -> Value {
+    let mut object = entry_object(key, None);
+    object[name] = value.into();
     object
 }
 
-fn insert_bytes(object: &mut Map<String, Value>, name: &str, bytes: &[u8]) {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => object.insert(name.into(), text.into()),
-        Err(_) => object.insert(format!("{name}64"), STANDARD.encode(bytes).into()),
+/// A JSON object with a key and its value, if it has one.
+fn entry_object(key: &[u8], value: Option<&[u8]>) -> Value {
+    let field = |name: &str, bytes: &[u8]| match std::str::from_utf8(bytes) {
+        Ok(text) => (name.to_owned(), text.to_owned()),
+        Err(_) => (format!("{name}64"), STANDARD.encode(bytes)),
     };
+    [field("key", key)].into_iter().chain(value.map(|value| field("value", value))).collect()
 }
 
 /// Writes to standard output without buffering.
@@ -144,10 +120,10 @@ pub(crate) fn write(parts: &[&[u8]]) -> Result<(), Error> {
 }
 
 /// Prints an error on standard error.
-pub(crate) fn complain(error: &Error, format: Format) {
+pub(crate) fn complain(error: &Error, format: Output) {
     match error {
         Error::Said(_) => {}
-        error if format == Format::Json => say_line(&escape::json(&error.as_json().to_string())),
+        error if format == Output::Json => say_line(&escape::json(&error.as_json().to_string())),
         // Scripts rely on the exact text `Key not found`. Every other error is printed with its origin.
         Error::KeyNotFound => say_line(&error.to_string()),
         error => say(&error.to_string()),

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use crate::error::Error;
-use crate::output::{self, Format, Output};
+use crate::output::{self, Output};
 
 /// The interval between updates of the bar.
 const REDRAW: Duration = Duration::from_millis(200);
@@ -28,15 +28,16 @@ pub(crate) struct Progress {
     verb: &'static str,
     begin: Instant,
     /// The number of keys in this run.
-    keys: u64,
-    has_bar: bool,
+    pub(crate) keys: u64,
+    /// Whether to draw a bar instead of plain lines.
+    pub(crate) has_bar: bool,
     /// The time of the last update.
     shown: Instant,
     share: Share,
 }
 
 /// The completed part of the work, in bytes or in keys.
-pub(crate) struct Share {
+struct Share {
     /// The total; `None` if it is unknown, as for a pipe.
     total: Option<u64>,
     /// The part that earlier runs completed.
@@ -52,33 +53,14 @@ impl Progress {
         Self { verb, begin, keys: 0, has_bar, shown: begin, share: Share { total, start, done: start } }
     }
 
-    /// Disables the bar, because the terminal shows the exported data.
-    pub(crate) fn leave_out_bar(&mut self) {
-        self.has_bar = false;
-    }
-
-    /// The number of keys in this run so far.
-    pub(crate) fn keys(&self) -> u64 {
-        self.keys
-    }
-
-    /// The time since this run started or restarted.
-    fn elapsed(&self) -> Duration {
-        self.begin.elapsed()
-    }
-
     /// Counts one key. `done` is the completed part of the work.
     pub(crate) fn count(&mut self, done: u64) {
         self.keys += 1;
         self.share.done = done;
-        if !self.keys.is_multiple_of(KEYS_BETWEEN_LOOKS) {
-            return;
-        }
-        let due = if self.has_bar { REDRAW } else { PLAIN };
-        if self.shown.elapsed() >= due {
+        let interval = if self.has_bar { REDRAW } else { PLAIN };
+        if self.keys.is_multiple_of(KEYS_BETWEEN_LOOKS) && self.shown.elapsed() >= interval {
             self.shown = Instant::now();
-            let line = self.line();
-            self.show(&line);
+            self.show(&self.line());
         }
     }
 
@@ -90,25 +72,22 @@ impl Progress {
 
     /// Shows the final count.
     pub(crate) fn finish(&self) {
-        let elapsed = self.elapsed();
+        let elapsed = self.begin.elapsed();
         let seconds = elapsed.as_secs_f64();
         let line = format!("{} {} keys in {seconds:.1} s ({}/s)", self.verb, self.keys, self.rate(elapsed));
         self.show(&line);
         output::end_redrawn();
     }
 
-    /// Prints the result as JSON, such as `{"imported":3,"keys_per_second":30,"seconds":0.1}`.
+    /// Prints the result if the format is JSON, such as `{"imported":3,"keys_per_second":30,"seconds":0.1}`.
     pub(crate) fn report(&self, output: Output) -> Result<(), Error> {
-        if output.format != Format::Json {
-            return Ok(());
-        }
-        let elapsed = self.elapsed();
+        let elapsed = self.begin.elapsed();
         let (seconds, rate) = (elapsed.as_secs_f64(), self.rate(elapsed));
-        output.report("", &json!({self.verb: self.keys, "seconds": seconds, "keys_per_second": rate}))
+        output.done(&json!({self.verb: self.keys, "seconds": seconds, "keys_per_second": rate}))
     }
 
     fn line(&self) -> String {
-        let elapsed = self.elapsed();
+        let elapsed = self.begin.elapsed();
         let line = format!("{} keys, {}/s", self.keys, self.rate(elapsed));
         let (Some(percent), Some(left)) = (self.share.percent(), self.share.time_left(elapsed)) else { return line };
         let full = percent * BAR_CHARACTERS / 100;

@@ -24,11 +24,11 @@ use crate::command;
 use crate::error::{Error, cannot_read};
 use crate::escape;
 use crate::interrupt::interruptible;
-use crate::output::{self, Format, Output, complain};
+use crate::output::{self, Output, complain};
 use crate::session::Session;
-use crate::value::{INPUT_NAME, standard_input};
+use crate::value::{INPUT_NAME, Input, standard_input};
 
-use completion::KeysWanted;
+use completion::{KeysWanted, Offers};
 use editor::{Editor, Read};
 
 /// The commands that end the prompt.
@@ -75,13 +75,10 @@ impl Prompt {
         output::write(&[format!("{name}: `help` lists the commands, Ctrl-D ends\n").as_bytes()])?;
         // A capacity of one is enough: the editor waits for each completion.
         let (wishes, mut wanted) = mpsc::channel::<KeysWanted>(1);
-        let mut editor = Editor::new(wishes, format!("{name}> "), history)?;
+        let mut editor = Editor::new(Offers::new(wishes), format!("{name}> "), history)?;
         loop {
-            let mut reading = spawn_blocking(move || {
-                let read = editor.read();
-                (editor, read)
-            });
-            let (returned, read) = loop {
+            let mut reading = spawn_blocking(move || (editor.read(), editor));
+            let (read, returned) = loop {
                 tokio::select! {
                     done = &mut reading => break done.map_err(|error| Error::Runtime(std::io::Error::other(error)))?,
                     Some(wish) = wanted.recv() => wish.answer(&mut session).await,
@@ -118,9 +115,7 @@ impl Prompt {
     /// Reads lines from a pipe or a file.
     async fn read(&mut self, mut session: Session) -> Result<(), Error> {
         let mut lines = BufReader::new(standard_input()?).lines();
-        let mut number = 0_u64;
-        loop {
-            number += 1;
+        for number in 1_u64.. {
             let line = match lines.next_line().await {
                 Ok(Some(line)) => line,
                 Ok(None) => break,
@@ -157,40 +152,19 @@ impl Prompt {
 
     /// Runs one line. Errors of the line are printed; only errors that end the prompt are returned.
     async fn line(&mut self, line: &str, session: &mut Session) -> Result<Next, Error> {
-        let words = match words::split(line) {
-            Ok(words) => words,
-            Err(cause) => {
-                self.fail(&Error::Usage(cause), self.output);
-                return Ok(Next::Line);
-            }
+        let parsed = match words::split(line) {
+            Ok(words) if words.is_empty() => Ok(None),
+            Ok(words) if is_last(&words) => return Ok(Next::End),
+            Ok(words) => PromptLine::parse(words),
+            Err(cause) => Err(Error::Usage(cause)),
         };
-        if words.is_empty() {
-            return Ok(Next::Line);
-        }
-        if is_last(&words) {
-            return Ok(Next::End);
-        }
-        let PromptLine { output, command } = match PromptLine::parse(words) {
-            Ok(Some(line)) => line,
-            Ok(None) => return Ok(Next::Line),
-            Err(error) => {
-                self.fail(&error, self.output);
-                return Ok(Next::Line);
-            }
-        };
-        let output = output.map_or(self.output, |format| Output { format });
+        let parsed = parsed.inspect_err(|error| self.fail(error, self.output));
+        let Ok(Some(PromptLine { output, command })) = parsed else { return Ok(Next::Line) };
+        let output = output.unwrap_or(self.output);
         // Raw output has no final newline, and the editor clears the line on which it starts.
-        let is_open = self.is_drawn
-            && output.format == Format::Raw
-            && matches!(command, DataCommand::Get { .. } | DataCommand::Scan { .. });
-        let done = if command.reads_input() {
-            let advice = "the commands come from standard input; name a file or a value instead";
-            Err(Error::Usage(advice.into()))
-        } else {
-            command::data(command, session, output).await
-        };
-        match done {
-            Ok(()) if is_open => output::write(&[b"\n"])?,
+        let is_raw = output == Output::Raw && matches!(command, DataCommand::Get { .. } | DataCommand::Scan { .. });
+        match command::run(command, session, Input::Prompt, output).await {
+            Ok(()) if is_raw && self.is_drawn => output::write(&[b"\n"])?,
             Ok(()) => {}
             Err(error @ Error::Output(_)) => return Err(error),
             Err(error) => self.fail(&error, output),
@@ -199,7 +173,7 @@ impl Prompt {
     }
 
     fn fail(&mut self, error: &Error, output: Output) {
-        complain(error, output.format);
+        complain(error, output);
         self.exit.get_or_insert(error.exit_code());
     }
 }
@@ -229,10 +203,7 @@ async fn has_change(lines: &mut Lines<impl AsyncBufRead + Unpin>) -> bool {
         // Parsing every line would take too long, so first check for the names of the commands. A key can have such a
         // name too.
         let is_named = words.iter().any(|(word, _)| CHANGES.iter().any(|change| word == change));
-        if is_named
-            && let Ok(Some(line)) = PromptLine::parse(words)
-            && line.command.is_change()
-        {
+        if is_named && matches!(PromptLine::parse(words), Ok(Some(line)) if line.command.is_change()) {
             return true;
         }
     }

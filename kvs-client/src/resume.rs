@@ -45,7 +45,7 @@ pub(crate) struct State {
 
 /// A checkpoint and its file.
 pub(crate) struct Checkpoint {
-    path: PathBuf,
+    pub(crate) path: PathBuf,
     written: Instant,
     pub(crate) state: State,
 }
@@ -61,15 +61,10 @@ impl Checkpoint {
         let path = Self::path_beside(data);
         let first = State { what, place, store_id, bytes: 0, lines: 0, checksum: None, cursor: None };
         let state = match read(&path)? {
-            Some(found) => belonging(&path, found, first)?,
+            Some(found) => check_same_work(&path, found, first)?,
             None => first,
         };
         Ok(Self { path, written: Instant::now(), state })
-    }
-
-    /// The path for errors.
-    pub(crate) fn name(&self) -> String {
-        self.path.display().to_string()
     }
 
     /// Whether the next checkpoint is due.
@@ -87,7 +82,7 @@ impl Checkpoint {
     /// Removes the file after all work is done.
     pub(crate) fn remove(&self) -> Result<(), Error> {
         files::remove(&self.path).map_err(|error| {
-            Error::Data(format!("all is done, but cannot remove {}: {error}; remove it yourself", self.name()))
+            Error::Data(format!("all is done, but cannot remove {}: {error}; remove it yourself", self.path.display()))
         })
     }
 }
@@ -108,7 +103,7 @@ fn read(path: &Path) -> Result<Option<State>, Error> {
 }
 
 /// Accepts the state of an earlier run if it belongs to the same work as `first`.
-fn belonging(path: &Path, found: State, first: State) -> Result<State, Error> {
+fn check_same_work(path: &Path, found: State, first: State) -> Result<State, Error> {
     let name = path.display();
     let State { what, place, store_id, .. } = first;
     if found.what != what || found.place != place {

@@ -10,7 +10,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 /// A deadline, and the pauses before it. Each pause is twice as long as the previous one.
 #[derive(Debug)]
 pub(crate) struct Retry {
-    limit: Duration,
+    /// The whole time limit.
+    pub(crate) limit: Duration,
     deadline: Instant,
     pause: Duration,
 }
@@ -29,11 +30,6 @@ impl Retry {
     /// The remaining time.
     pub(crate) fn left(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
-    }
-
-    /// The whole time limit.
-    pub(crate) fn limit(&self) -> Duration {
-        self.limit
     }
 
     /// Pauses before the next attempt. Returns `false` if the remaining time is too short for one.

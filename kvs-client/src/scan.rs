@@ -13,30 +13,16 @@ use crate::session::Session;
 pub(crate) struct Scan {
     prefix: Vec<u8>,
     values: bool,
-    cursor: Option<String>,
+    /// The cursor of the next page; `None` before the first page and after the last.
+    pub(crate) cursor: Option<String>,
     /// Whether the last page was read.
     is_complete: bool,
 }
 
 impl Scan {
-    /// Scans the keys with a prefix.
-    pub(crate) fn keys(prefix: Vec<u8>) -> Self {
-        Self { prefix, values: false, cursor: None, is_complete: false }
-    }
-
-    /// Scans the keys with a prefix, and their values.
-    pub(crate) fn entries(prefix: Vec<u8>) -> Self {
-        Self { prefix, values: true, cursor: None, is_complete: false }
-    }
-
-    /// Continues at the cursor of an earlier scan of the same keys.
-    pub(crate) fn behind(self, cursor: Option<String>) -> Self {
-        Self { cursor, ..self }
-    }
-
-    /// The cursor of the next page; `None` before the first page and after the last.
-    pub(crate) fn cursor(&self) -> Option<&str> {
-        self.cursor.as_deref()
+    /// Scans the keys with a prefix, with or without their values.
+    pub(crate) fn new(prefix: Vec<u8>, values: bool) -> Self {
+        Self { prefix, values, cursor: None, is_complete: false }
     }
 
     /// Reads the next page, of at most `most` keys; `None` after the last one. A page can be empty although more pages

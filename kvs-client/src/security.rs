@@ -22,11 +22,11 @@ const MAX_TOKEN_BYTES: usize = 4 * 1024;
 pub(crate) struct Security {
     /// Use TLS, and trust the CAs in this file (PEM)
     #[arg(long, global = true, value_name = "FILE", env = "KVS_TLS_CA")]
-    tls_ca: Option<PathBuf>,
+    pub(crate) tls_ca: Option<PathBuf>,
 
     /// The client's certificate (PEM), for servers that require one
     #[arg(long, global = true, value_name = "FILE", env = "KVS_TLS_CERT")]
-    tls_cert: Option<PathBuf>,
+    pub(crate) tls_cert: Option<PathBuf>,
 
     /// The private key of the client's certificate (PEM)
     #[arg(long, global = true, value_name = "FILE", env = "KVS_TLS_KEY")]
@@ -38,43 +38,22 @@ pub(crate) struct Security {
 
     /// The file with the token that authenticates the client
     #[arg(long, global = true, value_name = "FILE", env = "KVS_TOKEN_FILE")]
-    token_file: Option<PathBuf>,
+    pub(crate) token_file: Option<PathBuf>,
 }
 
 /// The contents of a store's Secrets for TLS and authentication. They are kept in memory only until the connection is
 /// open.
 #[derive(Default)]
 pub(crate) struct Secrets {
-    /// `None` if the store does not use TLS.
-    pub(crate) tls: Option<TlsSecret>,
+    /// The CA certificates, as PEM; `None` if the store does not use TLS.
+    pub(crate) authorities: Option<Vec<u8>>,
+    /// The certificate and key, as PEM, for a store that requires client certificates.
+    pub(crate) identity: Option<(Vec<u8>, Vec<u8>)>,
     /// `None` if the store requires no token.
     pub(crate) token: Option<Token>,
 }
 
-/// The contents of the Secret with the certificate.
-pub(crate) struct TlsSecret {
-    /// The CA certificates, as PEM.
-    pub(crate) authorities: Vec<u8>,
-    /// The certificate and key, as PEM, for a store that requires client certificates.
-    pub(crate) identity: Option<(Vec<u8>, Vec<u8>)>,
-}
-
 impl Security {
-    /// Whether a flag names a CA file.
-    pub(crate) fn has_authorities(&self) -> bool {
-        self.tls_ca.is_some()
-    }
-
-    /// Whether a flag names a client certificate.
-    pub(crate) fn has_identity(&self) -> bool {
-        self.tls_cert.is_some()
-    }
-
-    /// Whether a flag names a token file.
-    pub(crate) fn has_token(&self) -> bool {
-        self.token_file.is_some()
-    }
-
     /// The connection options for a plain address, from the flags alone.
     pub(crate) fn options(&self) -> Result<ConnectOptions, Error> {
         self.options_with(Secrets::default(), None)
@@ -84,14 +63,10 @@ impl Security {
     /// Secrets.
     pub(crate) fn options_with(&self, secrets: Secrets, host: Option<&str>) -> Result<ConnectOptions, Error> {
         let Self { tls_ca, tls_cert, tls_key, tls_server_name, token_file } = self;
-        let token = match token_file {
-            Some(file) => Some(token_of(file)?),
-            None => secrets.token,
-        };
-        let (authorities, identity) = match (tls_ca, secrets.tls) {
-            (Some(file), None) => (read_certificates(file)?, None),
-            (Some(file), Some(secret)) => (read_certificates(file)?, secret.identity),
-            (None, Some(secret)) => (secret.authorities, secret.identity),
+        let token = token_file.as_deref().map(token_of).transpose()?.or(secrets.token);
+        let authorities = match (tls_ca, secrets.authorities) {
+            (Some(file), _) => read_certificates(file)?,
+            (None, Some(authorities)) => authorities,
             (None, None) if tls_cert.is_some() || tls_key.is_some() || tls_server_name.is_some() => {
                 return Err(Error::Usage("--tls-cert, --tls-key and --tls-server-name go with --tls-ca FILE".into()));
             }
@@ -99,13 +74,14 @@ impl Security {
         };
         let identity = match (tls_cert, tls_key) {
             (Some(certificate), Some(key)) => Some((read_certificates(certificate)?, read(key)?)),
-            (None, None) => identity,
+            (None, None) => secrets.identity,
             _ => return Err(Error::Usage("--tls-cert and --tls-key go together".into())),
         };
         let identity = identity.as_ref().map(|(certificate, key)| (certificate.as_slice(), key.as_slice()));
-        let mut tls = ClientTls::from_pem(&authorities, identity).map_err(|error| unusable(&error))?;
+        let unusable = |error: TlsError| Error::Security(format!("TLS: {error}"));
+        let mut tls = ClientTls::from_pem(&authorities, identity).map_err(unusable)?;
         if let Some(name) = tls_server_name.as_deref().or(host) {
-            tls = tls.with_server_name(name).map_err(|error| unusable(&error))?;
+            tls = tls.with_server_name(name).map_err(unusable)?;
         }
         Ok(ConnectOptions { tls: Some(tls), token })
     }
@@ -166,15 +142,10 @@ fn read(file: &Path) -> Result<Vec<u8>, Error> {
 fn read_certificates(file: &Path) -> Result<Vec<u8>, Error> {
     let bytes = read(file)?;
     let first = CertificateDer::pem_slice_iter(&bytes).next();
-    if !matches!(first, Some(Ok(_))) {
-        let name = file.display();
-        return Err(Error::Security(format!("{name} holds no certificate as PEM; name the file that does")));
+    match first {
+        Some(Ok(_)) => Ok(bytes),
+        _ => Err(Error::Security(format!("{} holds no certificate as PEM; name the file that does", file.display()))),
     }
-    Ok(bytes)
-}
-
-fn unusable(error: &TlsError) -> Error {
-    Error::Security(format!("TLS: {error}"))
 }
 
 #[cfg(test)]

@@ -1,18 +1,29 @@
 //! `Session`: a connection to one target, opened on demand and reopened after it broke.
 //!
-//! Invariant: a call takes the connection out of the session until its response has arrived. A call that is dropped
-//! drops the connection, whose next response would belong to the dropped request. `call` has the rules for sending a
-//! request again.
+//! Invariants:
+//! * A call takes the connection out of the session until its response has arrived. Cancelling a call closes the
+//!   connection, because the next response would belong to the cancelled request.
+//! * A request is sent again only if the first sending can't have had an effect (the server refused it), or if sending
+//!   it twice has the same effect: every verb but `rm`, `take`, `add` and changes with a condition.
+//! * A change is not sent again while a server that stopped responding may still apply the first copy: applied late, it
+//!   would overwrite newer writes.
+//! * An error says whether the change may have been made.
+//!
+//! For a plain address, there is one attempt, so that a wrong address is reported at once. Only an idle connection,
+//! which the server may have closed, is reopened. For a store, the client retries until the time limit, because
+//! Kubernetes replaces a pod that died.
 
-mod call;
+// The tests need a store as their target.
+#[cfg(feature = "kubernetes")]
+#[cfg(test)]
+mod tests;
 
-use std::future::Future;
 use std::time::{Duration, Instant};
 
-use kvs_protocol::{Answer, ConnectOptions, ErrorCode, Verb};
+use kvs_protocol::{Answer, ClientError, ConnectOptions, ErrorCode, Info, Request, Response, Verb};
 
 use crate::address::Address;
-use crate::connection::Connection;
+use crate::connection::{Connection, broken};
 use crate::effect::Effect;
 use crate::error::Error;
 use crate::kubernetes::ClusterError;
@@ -22,6 +33,9 @@ use crate::store::Store;
 /// The initial time to wait for a response through a forwarded port before looking for the pod again: if a node
 /// vanishes, its connections are not closed.
 const FORWARDED_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The maximum idle time of a connection that is reused. Firewalls and load balancers forget idle connections after
+/// minutes, often without closing them, and a request on such a connection would wait until the time limit.
+const TRUSTED_SILENCE: Duration = Duration::from_secs(60);
 
 /// The server or store that a command connects to.
 #[derive(Clone)]
@@ -56,12 +70,11 @@ pub(crate) struct Session {
 
 impl Session {
     pub(crate) fn new(target: Target, timeout: Duration) -> Self {
-        let last_answer = Instant::now();
         Self {
             target,
             timeout,
             connection: None,
-            last_answer,
+            last_answer: Instant::now(),
             is_proven: false,
             was_answered: false,
             is_unanswered: false,
@@ -83,26 +96,29 @@ impl Session {
 
     /// The name of the target for errors.
     pub(crate) fn place(&self) -> String {
-        match &self.connection {
-            Some(connection) => connection.place().to_owned(),
-            None => self.target_name(),
-        }
+        self.connection.as_ref().map_or_else(|| self.target_name(), |connection| connection.place.clone())
     }
 
     /// The name of the target without its current pod.
     pub(crate) fn target_name(&self) -> String {
         match &self.target {
             Target::Address { address, .. } => address.to_string(),
-            Target::Store(store) => format!("store {}", store.name()),
+            Target::Store(store) => format!("store {}", store.name),
+        }
+    }
+
+    /// Reads a section of `info`, or the default sections.
+    pub(crate) async fn info(&mut self, section: Option<&str>) -> Result<Info, Error> {
+        match self.call(Verb::Info { section: section.map(str::to_owned) }).await? {
+            Answer::Info(info) => Ok(info),
+            _ => Err(self.unexpected("info")),
         }
     }
 
     /// The id of the store; `None` if the server does not report one.
     pub(crate) async fn store_id(&mut self) -> Result<Option<String>, Error> {
         match self.call(Verb::Info { section: Some("server".to_owned()) }).await {
-            Ok(Answer::Info(info)) => {
-                Ok(info.get("server", "storeId").and_then(serde_json::Value::as_str).map(str::to_owned))
-            }
+            Ok(Answer::Info(info)) => Ok(info.get("server", "storeId").and_then(|id| id.as_str()).map(str::to_owned)),
             Ok(_) => Ok(None),
             Err(Error::Refused { error, .. }) if error.code == ErrorCode::UnknownVerb => Ok(None),
             Err(error) => Err(error),
@@ -117,40 +133,34 @@ impl Session {
     /// Opens a connection for a caller that sends and receives by itself.
     pub(crate) async fn take_connection(&mut self, retry: &Retry) -> Result<Connection, Error> {
         self.leave_closed(Effect::Same);
-        self.connection(retry).await?;
-        Ok(self.connection.take().expect("it has just been made"))
+        self.take_or_connect(retry).await
     }
 
-    /// The current connection, opened if necessary.
-    async fn connection(&mut self, retry: &Retry) -> Result<&mut Connection, Error> {
-        if self.connection.is_none() {
-            let place = self.place();
-            let connection = match &mut self.target {
-                Target::Address { address, options } => {
-                    let connecting = within(retry, &place, address.connect()).await?;
-                    let stream = connecting.map_err(|cause| Error::Connect { place: place.clone(), cause })?;
-                    let host = address.host();
-                    let opened = Connection::open(stream, &host, options, place.clone());
-                    let opened = within(retry, &place, opened).await?;
-                    opened.map_err(|error| self.with_hint(error))?
-                }
-                Target::Store(store) => match within(retry, &place, store.connect(self.timeout)).await {
-                    Ok(Ok(connection)) => connection,
-                    Ok(Err(error)) => {
-                        if let Error::Cluster(error) = &error {
-                            self.obstacle = Some(error.clone());
-                        }
-                        return Err(error);
-                    }
-                    Err(timeout) => return Err(self.obstacle.take().map_or(timeout, Error::Cluster)),
-                },
-            };
-            self.obstacle = None;
-            self.connection = Some(connection);
-            self.is_proven = false;
-            self.was_connected = true;
+    /// Takes the current connection out of the session, or opens a new one.
+    async fn take_or_connect(&mut self, retry: &Retry) -> Result<Connection, Error> {
+        if let Some(connection) = self.connection.take() {
+            return Ok(connection);
         }
-        Ok(self.connection.as_mut().expect("it was there or has just been made"))
+        let place = self.target_name();
+        let connection = match &mut self.target {
+            Target::Address { address, options } => {
+                let connecting = within(retry, &place, address.connect()).await?;
+                let stream = connecting.map_err(|cause| Error::Connect { place: place.clone(), cause })?;
+                let opening = Connection::open(stream, &address.host, options, place.clone());
+                within(retry, &place, opening).await?.map_err(|error| self.with_hint(error))?
+            }
+            Target::Store(store) => {
+                let connecting = within(retry, &place, store.connect(self.timeout)).await;
+                if let Ok(Err(Error::Cluster(error))) = &connecting {
+                    self.obstacle = Some(error.clone());
+                }
+                connecting.map_err(|timeout| self.obstacle.take().map_or(timeout, Error::Cluster))??
+            }
+        };
+        self.obstacle = None;
+        self.is_proven = false;
+        self.was_connected = true;
+        Ok(connection)
     }
 
     /// Adds a hint about TLS if the connection broke and the target has never responded: a server that requires TLS
@@ -170,12 +180,184 @@ impl Session {
     pub(crate) fn disconnect(&mut self) {
         self.connection = None;
     }
+
+    /// Sends a request and waits for its response. Retries if that is safe and useful.
+    pub(crate) async fn call(&mut self, verb: Verb) -> Result<Answer, Error> {
+        let effect = Effect::of(&verb);
+        let request = Request::from(verb);
+        let mut retry = self.retry();
+        // The error of the previous attempt, and whether it says that the change may have been made.
+        let mut known = None;
+        // Whether an earlier attempt may have made the change.
+        let mut may_be_done = false;
+        loop {
+            self.leave_closed(effect);
+            let is_short = retry.left() < FORWARDED_ANSWER_TIMEOUT;
+            let was_silent = self.connection.is_some();
+            let answered = match self.find_somebody(effect, &retry).await {
+                Ok(()) => self.attempt(&request, effect, &retry).await,
+                Err(error) => Err(error),
+            };
+            let Err(error) = answered else { return answered };
+            // A request that was not sent can be retried, even if it is not idempotent.
+            let is_repeatable = effect.is_repeatable() || !self.is_unanswered;
+            let is_open = self.is_unanswered && effect != Effect::Nothing;
+            let is_closed = matches!(error, Error::Broken { .. }) && self.connection.is_none();
+            if was_silent && is_closed && is_repeatable {
+                // The server may have closed the idle connection. The next connection is new, so this happens only
+                // once.
+                may_be_done |= is_open;
+                continue;
+            }
+            if !self.is_worth_retrying(&error, is_repeatable) || !retry.pause().await {
+                let (error, says_so) = match known {
+                    // If the last attempt had little time and timed out, return the more informative error of the
+                    // previous attempt. But if the last attempt sent a change, return its error, because the change may
+                    // have been made.
+                    Some(known) if is_short && !is_open && matches!(error, Error::Timeout { .. }) => known,
+                    _ => (error, is_open),
+                };
+                return Err(if may_be_done && !says_so { Error::AfterSending(Box::new(error)) } else { error });
+            }
+            may_be_done |= is_open;
+            known = Some((error, is_open));
+        }
+    }
+
+    /// Drops a connection on which a request could be lost: one that the server has closed, or one that was idle for
+    /// too long. An idle connection to a pod is still used for reads: they are retried within seconds, and tab
+    /// completion can't wait for another forwarded port.
+    fn leave_closed(&mut self, effect: Effect) {
+        let is_trusted = effect == Effect::Nothing && matches!(self.target, Target::Store(_));
+        let is_old = !is_trusted && self.last_answer.elapsed() > TRUSTED_SILENCE;
+        let is_closed = self.connection.as_mut().is_some_and(|connection| !connection.is_quiet());
+        if is_old || is_closed {
+            self.disconnect();
+        }
+    }
+
+    /// Pings a pod before a request that can't be repeated. The API server also forwards the port of a pod that has
+    /// just died; if a removal were lost there, it could not be told from one that was made.
+    async fn find_somebody(&mut self, effect: Effect, retry: &Retry) -> Result<(), Error> {
+        let is_known = self.connection.is_some() && self.is_proven;
+        if effect.is_repeatable() || is_known || matches!(self.target, Target::Address { .. }) {
+            return Ok(());
+        }
+        let answered = self.attempt(&Verb::Ping.into(), Effect::Nothing, retry).await;
+        // The lost request was only a ping, so no change can have been made.
+        self.is_unanswered = false;
+        answered.map(|_| ())
+    }
+
+    async fn attempt(&mut self, request: &Request, effect: Effect, retry: &Retry) -> Result<Answer, Error> {
+        self.is_unanswered = false;
+        let mut connection = self.take_or_connect(retry).await?;
+        let place = connection.place.clone();
+        let began = Instant::now();
+        let result = match self.exchange(&mut connection, request, effect, retry).await {
+            Some(Ok(response)) => response.body.map_err(|error| Error::Refused { place, error }),
+            Some(Err(error)) => Err(self.with_hint(broken(place, &error, effect.advice()))),
+            None => Err(Error::Timeout { place, limit: retry.limit, advice: effect.advice() }),
+        };
+        self.is_unanswered = !matches!(&result, Ok(_) | Err(Error::Refused { .. }));
+        self.is_proven |= !self.is_unanswered;
+        self.was_answered |= self.is_proven;
+        if !self.is_unanswered && !is_closing(&result) {
+            self.connection = Some(connection);
+            self.last_answer = Instant::now();
+            if began.elapsed() < FORWARDED_ANSWER_TIMEOUT {
+                // The server responds quickly again, so restore the initial limit.
+                self.forwarded_limit = self.forwarded_limit.min(FORWARDED_ANSWER_TIMEOUT);
+            }
+        }
+        result
+    }
+
+    /// Sends a request and waits for its response; `None` after the time limit, or if another server should be tried.
+    async fn exchange(
+        &mut self,
+        connection: &mut Connection,
+        request: &Request,
+        effect: Effect,
+        retry: &Retry,
+    ) -> Option<Result<Response, ClientError>> {
+        let opened = connection.opened;
+        let mut exchange = std::pin::pin!(connection.exchange(request));
+        let limit = self.answer_limit(retry, effect.is_repeatable());
+        if let Ok(answered) = tokio::time::timeout(limit, exchange.as_mut()).await {
+            return Some(answered);
+        }
+        self.forwarded_limit = self.forwarded_limit.saturating_mul(2);
+        if effect != Effect::Same {
+            return None;
+        }
+        // A server that stopped responding may still apply the change after newer writes. This is impossible once
+        // another server has replaced it.
+        let mut other = self.another();
+        tokio::select! {
+            answered = exchange => Some(answered),
+            true = Box::pin(other.begins_after(opened, Retry::new(retry.left()))) => None,
+            () = tokio::time::sleep(retry.left()) => None,
+        }
+    }
+
+    /// The time to wait for one response.
+    pub(crate) fn answer_limit(&self, retry: &Retry, idempotent: bool) -> Duration {
+        match self.target {
+            Target::Store(_) if idempotent => retry.left().min(self.forwarded_limit),
+            _ => retry.left(),
+        }
+    }
+
+    /// Whether the server started after this moment. Only one server at a time can open the store's data, so requests
+    /// to its predecessor can't have any further effect. Also returns `false` if no server responds.
+    pub(crate) async fn has_begun_since(&mut self, moment: Instant, retry: &Retry) -> bool {
+        let request = Request::from(Verb::Info { section: Some("server".to_owned()) });
+        self.leave_closed(Effect::Nothing);
+        // Read the clock before the request, so that a server that was running at that moment never seems to be
+        // younger.
+        let age_s = moment.elapsed().as_secs();
+        let Ok(Answer::Info(info)) = self.attempt(&request, Effect::Nothing, retry).await else { return false };
+        let uptime_s = info.get("server", "uptimeSeconds").and_then(serde_json::Value::as_u64);
+        uptime_s.is_some_and(|uptime_s| uptime_s < age_s)
+    }
+
+    /// Waits for a server that started after this moment; `false` if there is none before the time limit.
+    async fn begins_after(&mut self, moment: Instant, mut retry: Retry) -> bool {
+        while !self.has_begun_since(moment, &retry).await {
+            if !retry.pause().await {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Whether another attempt is safe and can succeed.
+    pub(crate) fn is_worth_retrying(&self, error: &Error, idempotent: bool) -> bool {
+        let is_store = matches!(self.target, Target::Store(_));
+        match error {
+            Error::Refused { error, .. } => match error.code {
+                ErrorCode::Busy | ErrorCode::NoLeader => true,
+                ErrorCode::OutcomeUnknown => idempotent,
+                // A store's pod is replaced; at a plain address there may be no successor.
+                ErrorCode::ShuttingDown => is_store,
+                _ => false,
+            },
+            Error::Broken { .. } | Error::Timeout { .. } => is_store && idempotent,
+            Error::Cluster(error) => error.is_interruption() || (self.was_connected && error.can_pass()),
+            _ => false,
+        }
+    }
+}
+
+/// Whether the response announces that the server is about to close the connection.
+fn is_closing(result: &Result<Answer, Error>) -> bool {
+    matches!(result, Err(Error::Refused { error, .. })
+        if error.code == ErrorCode::ShuttingDown || error.code.closes_connection())
 }
 
 async fn within<T>(retry: &Retry, place: &str, connecting: impl Future<Output = T>) -> Result<T, Error> {
-    tokio::time::timeout(retry.left(), connecting).await.map_err(|_| Error::Timeout {
-        place: place.to_owned(),
-        limit: retry.limit(),
-        advice: "check the address and the network between",
-    })
+    let advice = "check the address and the network between";
+    let connected = tokio::time::timeout(retry.left(), connecting).await;
+    connected.map_err(|_| Error::Timeout { place: place.to_owned(), limit: retry.limit, advice })
 }

@@ -3,17 +3,17 @@
 mod slow;
 mod watch;
 
-use std::fmt::Write as _;
 use std::time::Instant;
 
-use kvs_protocol::{Answer, Info, Verb};
-use serde_json::{Value, json};
+use kvs_protocol::{Info, Verb};
+use serde_json::json;
 
 use crate::error::Error;
 use crate::escape;
-use crate::output::{Format, Output};
+use crate::output::Output;
 use crate::session::Session;
 
+use slow::plain;
 pub(crate) use slow::slow;
 pub(crate) use watch::watch;
 
@@ -25,33 +25,20 @@ pub(crate) async fn run(session: &mut Session, output: Output) -> Result<(), Err
     let begin = Instant::now();
     session.call(Verb::Ping).await?;
     let milliseconds = begin.elapsed().as_secs_f64() * 1e3;
-    let Answer::Info(info) = session.call(Verb::Info { section: None }).await? else {
-        return Err(session.unexpected("info"));
-    };
-    let place = session.place();
-    if output.format == Format::Json {
-        let object = json!({"ok": true, "place": place, "milliseconds": milliseconds, "info": info});
-        return output.report("", &object);
-    }
-    let mut text = format!("ok: {place} answers in {milliseconds:.1} ms");
-    describe(&mut text, &info);
-    output.report(&text, &Value::Null)
+    let (info, place) = (session.info(None).await?, session.place());
+    let text = format!("ok: {place} answers in {milliseconds:.1} ms{}", describe(&info));
+    output.report(&text, &json!({"ok": true, "place": place, "milliseconds": milliseconds, "info": info}))
 }
 
-/// Appends a line for each section: `server: engine kvs, pool inline, ...`.
-fn describe(text: &mut String, info: &Info) {
+/// A line for each section, each after a newline: `server: engine kvs, pool inline, ...`.
+fn describe(info: &Info) -> String {
+    let mut text = String::new();
     for (section, fields) in &info.sections {
-        let fields: Vec<String> = fields
-            .iter()
-            .map(|(name, value)| match value {
-                Value::String(word) => format!("{name} {word}"),
-                value => format!("{name} {value}"),
-            })
-            .collect();
+        let fields: Vec<String> = fields.iter().map(|(name, value)| format!("{name} {}", plain(value))).collect();
         // The text comes from the server, so it must be escaped for the terminal.
-        let line = escape::line(&format!("{section}: {}", fields.join(", ")));
-        write!(text, "\n{line}").expect("writing into a string can't fail");
+        text += &format!("\n{}", escape::line(&format!("{section}: {}", fields.join(", "))));
     }
+    text
 }
 
 #[cfg(test)]
@@ -62,8 +49,6 @@ mod tests {
     fn sections_are_lines_that_no_server_can_break() {
         let sections = json!({"server": {"engine": "kvs\n\u{1b}[2J", "uptimeSeconds": 7}, "store": {}});
         let info: Info = serde_json::from_value(sections).unwrap();
-        let mut text = String::new();
-        describe(&mut text, &info);
-        assert_eq!(text, "\nserver: engine kvs\\n\\u{1b}[2J, uptimeSeconds 7\nstore: ");
+        assert_eq!(describe(&info), "\nserver: engine kvs\\n\\u{1b}[2J, uptimeSeconds 7\nstore: ");
     }
 }

@@ -23,7 +23,7 @@ use crate::security::Security;
 /// A store and the access to its cluster.
 #[derive(Clone)]
 pub(crate) struct Store {
-    name: StoreName,
+    pub(crate) name: StoreName,
     access: ClusterAccess,
     security: Security,
     /// Created with the first connection.
@@ -45,17 +45,16 @@ impl Store {
         }
     }
 
-    pub(crate) fn name(&self) -> &StoreName {
-        &self.name
-    }
-
-    /// Connects to the store's ready pod through a forwarded port.
+    /// Connects to the store's ready pod through a forwarded port. On a terminal, prints why the command has to wait.
+    /// Without a terminal, the reason is part of the error after the time limit.
     pub(crate) async fn connect(&mut self, limit: Duration) -> Result<Connection, Error> {
         let result = self.try_connect(limit).await;
         if let Err(Error::Cluster(error)) = &result
             && error.is_interruption()
+            && std::io::stderr().is_terminal()
+            && self.said.replace(error.to_string()) != self.said
         {
-            self.say_waiting(error.to_string());
+            say(&format!("waiting: {error}"));
         }
         result
     }
@@ -75,14 +74,5 @@ impl Store {
     #[cfg(not(feature = "kubernetes"))]
     async fn try_connect(&mut self, _: Duration) -> Result<Connection, Error> {
         Err(crate::kubernetes::ClusterError::NotBuilt.into())
-    }
-
-    /// Tells a user at a terminal why the command waits. Without a terminal, the reason is part of the error after the
-    /// time limit.
-    fn say_waiting(&mut self, why: String) {
-        if std::io::stderr().is_terminal() && self.said.as_ref() != Some(&why) {
-            say(&format!("waiting: {why}"));
-            self.said = Some(why);
-        }
     }
 }

@@ -1,13 +1,12 @@
-//! `ValueSource`: the source of a value on the command line: the argument itself, a file (`@FILE`), or standard input
-//! (`-`).
+//! Reads a value of the command line: the argument itself, a file (`@FILE`), or standard input (`-`).
 //!
 //! Invariants: the bytes are not changed, and a final newline is kept. Reading never blocks the thread, so that an
 //! interruption is handled. A value that is too large for any server is refused before all of it is in memory.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::os::fd::AsFd as _;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use kvs_protocol::limits::HIGHEST_MAX_VALUE_BYTES;
 use tokio::fs::File;
@@ -15,40 +14,40 @@ use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use crate::error::{Error, cannot_read};
 
-/// The source of a value.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum ValueSource {
-    /// The argument itself.
-    Argument(Vec<u8>),
-    /// A file.
-    File(PathBuf),
-    /// Standard input, to its end.
-    Input,
+/// Whether a command can read standard input.
+pub(crate) enum Input {
+    Available,
+    /// An earlier value of the command has consumed the input.
+    Consumed,
+    /// The prompt reads its commands from the input.
+    Prompt,
 }
 
-impl ValueSource {
-    /// Parses an argument. With `literal`, the argument is always the value itself.
-    pub(crate) fn of(argument: OsString, literal: bool) -> Self {
-        if !literal && argument == "-" {
-            return Self::Input;
-        }
-        match argument.as_bytes().strip_prefix(b"@") {
-            Some(path) if !literal => Self::File(PathBuf::from(OsString::from_vec(path.to_vec()))),
-            _ => Self::Argument(argument.into_vec()),
-        }
+impl Input {
+    /// Opens standard input, at most once.
+    pub(crate) fn take(&mut self) -> Result<File, Error> {
+        let conflict = match std::mem::replace(self, Self::Consumed) {
+            Self::Available => return standard_input(),
+            Self::Consumed => "batch: only one value can be `-`, standard input",
+            Self::Prompt => "the commands come from standard input; name a file or a value instead",
+        };
+        Err(Error::Usage(conflict.into()))
     }
+}
 
-    /// Reads the value.
-    pub(crate) async fn read(self) -> Result<Vec<u8>, Error> {
-        match self {
-            Self::Argument(bytes) => Ok(bytes),
-            Self::File(path) => {
-                let name = path.display().to_string();
-                let file = File::open(&path).await.map_err(|error| no_file_of_value(&name, &error))?;
-                read_bounded(file, &name).await
-            }
-            Self::Input => read_bounded(standard_input()?, INPUT_NAME).await,
+/// Reads the value that an argument names. With `literal`, the argument is always the value itself.
+pub(crate) async fn read(argument: OsString, literal: bool, input: &mut Input) -> Result<Vec<u8>, Error> {
+    match argument.as_bytes() {
+        b"-" if !literal => read_bounded(input.take()?, INPUT_NAME).await,
+        [b'@', path @ ..] if !literal => {
+            let path = OsStr::from_bytes(path);
+            let name = path.to_string_lossy();
+            // A value such as `@name` may be meant as text.
+            let hint = "a value @FILE is that file's bytes, --literal takes it as it is";
+            let file = File::open(path).await.map_err(|error| format!("cannot read '{name}': {error}; {hint}"));
+            read_bounded(file.map_err(Error::Data)?, &name).await
         }
+        _ => Ok(argument.into_vec()),
     }
 }
 
@@ -72,13 +71,6 @@ pub(crate) async fn open(path: &Path) -> Result<(File, String), Error> {
     Ok((file, name))
 }
 
-/// A value such as `@name` may be meant as text, so the error mentions --literal.
-fn no_file_of_value(name: &str, error: &std::io::Error) -> Error {
-    Error::Data(format!(
-        "cannot read '{name}': {error}; a value @FILE is that file's bytes, --literal takes it as it is"
-    ))
-}
-
 async fn read_bounded(input: impl AsyncRead + Unpin, name: &str) -> Result<Vec<u8>, Error> {
     let mut bytes = Vec::new();
     let limit = u64::try_from(HIGHEST_MAX_VALUE_BYTES).expect("a length fits 64 bits") + 1;
@@ -95,21 +87,23 @@ async fn read_bounded(input: impl AsyncRead + Unpin, name: &str) -> Result<Vec<u
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_first_character_says_where_a_value_comes_from() {
-        let of = |text: &str, literal| ValueSource::of(OsString::from(text), literal);
-        assert_eq!(of("v", false), ValueSource::Argument(b"v".to_vec()));
-        assert_eq!(of("-", false), ValueSource::Input);
-        assert_eq!(of("-1", false), ValueSource::Argument(b"-1".to_vec()));
-        assert_eq!(of("@a/b", false), ValueSource::File("a/b".into()));
-        assert_eq!(of("@a/b", true), ValueSource::Argument(b"@a/b".to_vec()));
-        assert_eq!(of("-", true), ValueSource::Argument(b"-".to_vec()));
+    #[tokio::test]
+    async fn the_first_character_selects_the_source() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "contents").unwrap();
+        let name = format!("@{}", file.path().display());
+        let value = async |text: &str, literal| read(text.into(), literal, &mut Input::Prompt).await;
+        for (text, literal) in [("v", false), ("-1", false), (name.as_str(), true), ("-", true)] {
+            assert_eq!(value(text, literal).await.unwrap(), text.as_bytes());
+        }
+        assert_eq!(value(&name, false).await.unwrap(), b"contents");
+        assert!(value("-", false).await.unwrap_err().to_string().contains("the commands come from standard input"));
     }
 
     #[tokio::test]
     async fn who_meant_no_file_is_told_of_literal() {
         for argument in ["@nobody-has-this-file", "@"] {
-            let error = ValueSource::of(OsString::from(argument), false).read().await.unwrap_err().to_string();
+            let error = read(argument.into(), false, &mut Input::Prompt).await.unwrap_err().to_string();
             assert!(error.contains(&format!("'{}'", &argument[1..])) && error.contains("--literal"), "{error}");
         }
     }

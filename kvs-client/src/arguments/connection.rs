@@ -50,23 +50,21 @@ pub(crate) struct ConnectionFlags {
 impl ConnectionFlags {
     /// The server or store to connect to: from a flag, else from an environment variable, else the default address.
     pub(crate) fn target(&self, variable: impl Fn(&str) -> Option<String>) -> Result<Target, Error> {
+        let conflict = |text: &str| Err(Error::Usage(text.to_owned()));
         let variable = |name: &str| variable(name).filter(|value| !value.is_empty());
         let store = match (&self.addr, &self.store, variable("KVS_ADDR"), variable("KVS_STORE")) {
             // clap detects this conflict only between flags on the same side of the command.
             (Some(_), Some(_), ..) => {
-                return Err(Error::Usage("--addr and --store name two different servers; use one of them".into()));
+                return conflict("--addr and --store name two different servers; use one of them");
             }
             (Some(address), None, ..) => return self.address(address.clone()),
             (None, Some(store), ..) => store.clone(),
             (None, None, Some(_), Some(_)) => {
-                return Err(Error::Usage(
-                    "KVS_ADDR and KVS_STORE are both set; unset one, or use --addr or --store".into(),
-                ));
+                return conflict("KVS_ADDR and KVS_STORE are both set; unset one, or use --addr or --store");
             }
-            (None, None, Some(address), None) => return self.address(parse_variable("KVS_ADDR", &address)?),
             (None, None, None, Some(store)) => parse_variable("KVS_STORE", &store)?,
-            (None, None, None, None) => {
-                return self.address(DEFAULT_ADDRESS.parse().expect("the default is an address"));
+            (None, None, address, None) => {
+                return self.address(parse_variable("KVS_ADDR", address.as_deref().unwrap_or(DEFAULT_ADDRESS))?);
             }
         };
         Ok(Target::Store(Box::new(Store::new(store, self.access(variable), self.security.clone()))))

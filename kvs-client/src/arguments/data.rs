@@ -144,15 +144,6 @@ pub(crate) enum DataCommand {
 }
 
 impl DataCommand {
-    /// Whether the command reads standard input.
-    pub(crate) fn reads_input(&self) -> bool {
-        match self {
-            Self::Set { value, literal, .. } => !literal && value == "-",
-            Self::Batch { changes, literal } => changes.is_empty() || (!literal && has_input_value(changes)),
-            _ => false,
-        }
-    }
-
     /// Whether the command changes the store.
     pub(crate) fn is_change(&self) -> bool {
         match self {
@@ -197,16 +188,4 @@ impl SetOptions {
 /// Parses the number of `add`.
 fn whole_number(text: &str) -> Result<i64, &'static str> {
     text.parse().map_err(|_| "BY is a whole number of at most 64 bits, such as 5 or -5")
-}
-
-/// Whether a change of the batch reads its value from standard input.
-fn has_input_value(changes: &[OsString]) -> bool {
-    let mut words = changes.iter();
-    while let Some(verb) = words.next() {
-        let (_key, value) = (words.next(), (verb == "set").then(|| words.next()).flatten());
-        if value.is_some_and(|value| value == "-") {
-            return true;
-        }
-    }
-    false
 }

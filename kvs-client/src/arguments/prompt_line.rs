@@ -6,13 +6,13 @@ use std::any::TypeId;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStringExt as _;
 
-use clap::Parser;
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
+use clap::{CommandFactory as _, Parser};
 
 use super::data::DataCommand;
-use super::reading::parse_as;
+use super::reading;
 use crate::error::Error;
-use crate::output::Format;
+use crate::output::Output;
 
 /// A line at the prompt: a command without the program's name.
 #[derive(Debug, Parser)]
@@ -21,7 +21,7 @@ use crate::output::Format;
 pub(crate) struct PromptLine {
     /// How to print this answer; without it, as the program was told
     #[arg(long, short, global = true, value_name = "FORMAT")]
-    pub(crate) output: Option<Format>,
+    pub(crate) output: Option<Output>,
     #[command(subcommand)]
     pub(crate) command: DataCommand,
 }
@@ -39,7 +39,7 @@ impl PromptLine {
             let is_marked = (is_quoted && begins_with("-")) || begins_with(QUOTED);
             if is_marked { [OsStr::new(QUOTED), &word].into_iter().collect() } else { word }
         });
-        let command = <Self as clap::CommandFactory>::command().mut_subcommands(|command| {
+        let accept_marks = |command: clap::Command| {
             command.mut_args(|argument| {
                 // Numbers and times are never marked.
                 let is_text = argument.get_value_parser().type_id() == TypeId::of::<OsString>();
@@ -48,8 +48,9 @@ impl PromptLine {
                     false => argument,
                 }
             })
-        });
-        parse_as(command, words).map_err(|error| match error {
+        };
+        let command = || Self::command().mut_subcommands(accept_marks);
+        reading::parse(command, &words.collect::<Vec<_>>()).map_err(|error| match error {
             Error::Usage(line) => Error::Usage(line.replace(QUOTED, "")),
             error => error,
         })
@@ -70,12 +71,11 @@ mod tests {
 
     #[test]
     fn a_line_at_the_prompt_has_a_format_of_its_own() {
-        use clap::CommandFactory as _;
         PromptLine::command().debug_assert();
         for (line, format) in [
             ("get k", None),
-            ("get k -o raw", Some(Format::Raw)),
-            ("-ojson get k", Some(Format::Json)),
+            ("get k -o raw", Some(Output::Raw)),
+            ("-ojson get k", Some(Output::Json)),
             ("set k -- -oraw", None),
         ] {
             let words = line.split_whitespace().map(|word| (word.into(), false));

@@ -10,63 +10,46 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use crate::error::Error;
 
-/// Parses the arguments of `P`.
-pub(super) fn parse<P: Parser>(words: impl IntoIterator<Item = OsString>) -> Result<Option<P>, Error> {
-    parse_as(P::command(), words)
-}
-
-/// Parses the arguments with `command`, a slightly changed version of the command of `P`.
-pub(super) fn parse_as<P: Parser>(
-    command: clap::Command,
-    words: impl IntoIterator<Item = OsString>,
-) -> Result<Option<P>, Error> {
-    let words: Vec<OsString> = words.into_iter().collect();
-    let matches = without_empty_variables(command).try_get_matches_from(&words);
-    match matches.and_then(|mut matches| P::from_arg_matches_mut(&mut matches)) {
-        Ok(parsed) => Ok(Some(parsed)),
-        Err(error) if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) => {
-            if let Some(word) = taken_for_help(&words) {
-                let word = word.display();
-                return Err(Error::Usage(format!(
-                    "'{word}' looks like a flag; write `--` before a key or a value like it (--help says more)"
-                )));
-            }
-            error.print().map_err(Error::Output)?;
-            Ok(None)
+/// Parses the arguments with the definition that `command` builds. Returns `None` after printing the help or the
+/// version.
+pub(super) fn parse<P: Parser>(command: impl Fn() -> clap::Command, words: &[OsString]) -> Result<Option<P>, Error> {
+    let matches = without_empty_variables(command()).try_get_matches_from(words);
+    let error = match matches.and_then(|mut matches| P::from_arg_matches_mut(&mut matches)) {
+        Ok(parsed) => return Ok(Some(parsed)),
+        Err(error) => error,
+    };
+    let mut command = command();
+    let (line, names) = (one_line(&error.render().to_string()), command_names(&command, words));
+    let line = match error.kind() {
+        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => match taken_for_help(words).map(|word| word.display()) {
+            Some(word) => format!("'{word}' looks like a flag; write `--` before a key or a value like it"),
+            None => return error.print().map(|()| None).map_err(Error::Output),
+        },
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand | ErrorKind::MissingSubcommand => {
+            format!("name a command: {names}")
         }
-        Err(error) if is_without_command(error.kind()) => {
-            Err(Error::Usage(format!("name a command: {} (--help says more)", names_of(named(&P::command(), &words)))))
+        // A user who types `delete` or `put` needs the list of commands.
+        ErrorKind::InvalidSubcommand if error.get(ContextKind::SuggestedSubcommand).is_none() => {
+            format!("{}; the commands are {names}", line.split("; usage: ").next().unwrap_or_default())
         }
-        Err(error) => {
-            let mut line = one_line(&error.render().to_string());
-            if error.kind() == ErrorKind::InvalidSubcommand && error.get(ContextKind::SuggestedSubcommand).is_none() {
-                // A user who types `delete` or `put` needs the list of commands.
-                let said = line.split("; usage: ").next().unwrap_or_default().to_owned();
-                line =
-                    format!("{said}; the commands are {} (--help says more)", names_of(named(&P::command(), &words)));
-            }
-            let is_set = |name: &OsStr| std::env::var_os(name).is_some();
-            let mut command = P::command();
-            // clap formats flags in this way only after `build`.
+        _ => {
+            // clap can format a flag only after `build`.
             command.build();
-            Err(Error::Usage(with_variable(line, &error, &command, &words, is_set)))
+            with_variable(line, &error, &command, words, |name| std::env::var_os(name).is_some())
         }
-    }
-}
-
-/// Whether the error means that the command line has no command.
-fn is_without_command(kind: ErrorKind) -> bool {
-    matches!(kind, ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand | ErrorKind::MissingSubcommand)
+    };
+    Err(Error::Usage(format!("{line} (--help says more)")))
 }
 
 /// The argument that clap mistook for a request for help or the version: in `set k -hello` it sees `-h` and more flags.
 /// Without this check, setting such a value would print the help with exit code 0.
 fn taken_for_help(words: &[OsString]) -> Option<&OsString> {
     let mut flags = words.iter().take_while(|word| *word != "--");
-    let asks = |word: &&OsString| ["-h", "-V", "--help", "--version"].iter().any(|flag| *word == flag);
-    let begins_so = |word: &&OsString| [b"-h", b"-V"].iter().any(|flag| word.as_encoded_bytes().starts_with(*flag));
+    let is_flag = |word: &&OsString| ["-h", "-V", "--help", "--version"].iter().any(|flag| *word == flag);
+    let has_flag_prefix =
+        |word: &&OsString| [b"-h", b"-V"].iter().any(|flag| word.as_encoded_bytes().starts_with(*flag));
     // clap acted on the first of them.
-    flags.find(|word| asks(word) || begins_so(word)).filter(|word| !asks(word))
+    flags.find(|word| is_flag(word) || has_flag_prefix(word)).filter(|word| !is_flag(word))
 }
 
 /// The command without the environment variables that are empty, because many scripts unset a variable by making it
@@ -81,16 +64,13 @@ fn without_empty_variables(command: clap::Command) -> clap::Command {
     command.mut_subcommands(without_empty_variables)
 }
 
-/// The innermost command in the arguments that has subcommands of its own. For `delete get` this is the top level.
-fn named<'a>(command: &'a clap::Command, words: &[OsString]) -> &'a clap::Command {
-    words.iter().fold(command, |command, word| {
+/// Lists the subcommands of the innermost command in the arguments that has any. For `delete get` this is the top
+/// level.
+fn command_names(command: &clap::Command, words: &[OsString]) -> String {
+    let innermost = words.iter().fold(command, |command, word| {
         command.find_subcommand(word).filter(|found| found.has_subcommands()).unwrap_or(command)
-    })
-}
-
-/// The names of a command's subcommands.
-fn names_of(command: &clap::Command) -> String {
-    command.get_subcommands().map(clap::Command::get_name).collect::<Vec<_>>().join(", ")
+    });
+    innermost.get_subcommands().map(clap::Command::get_name).collect::<Vec<_>>().join(", ")
 }
 
 /// Replaces the flag in the message by its environment variable if the wrong value comes from the variable: clap names
@@ -121,19 +101,12 @@ fn argument_of<'a>(command: &'a clap::Command, flag: &str) -> Option<&'a clap::A
     own.or_else(|| command.get_subcommands().find_map(|command| argument_of(command, flag)))
 }
 
-/// Joins the paragraphs of clap's error into one line. The last paragraph, which points to the help, is replaced by a
-/// shorter hint.
+/// Joins the paragraphs of clap's error into one line. Omits the last paragraph, which points to the help.
 fn one_line(rendered: &str) -> String {
     let text = rendered.strip_prefix("error: ").unwrap_or(rendered);
     let paragraphs = text.split("\n\n").map(|paragraph| paragraph.split_whitespace().collect::<Vec<_>>().join(" "));
-    let kept: Vec<String> = paragraphs
-        .filter(|paragraph| !paragraph.is_empty() && !paragraph.starts_with("For more information"))
-        .map(|paragraph| match paragraph.strip_prefix("Usage: ") {
-            Some(usage) => format!("usage: {usage}"),
-            None => paragraph,
-        })
-        .collect();
-    format!("{} (--help says more)", kept.join("; "))
+    let kept = paragraphs.filter(|paragraph| !paragraph.is_empty() && !paragraph.starts_with("For more information"));
+    kept.collect::<Vec<_>>().join("; ").replace("; Usage: ", "; usage: ")
 }
 
 #[cfg(test)]

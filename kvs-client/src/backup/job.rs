@@ -42,11 +42,7 @@ pub(super) struct JobOptions {
 
 impl JobOptions {
     /// Reads the options from the environment.
-    pub(super) fn of_environment() -> Self {
-        Self::read(|name| std::env::var(name).ok())
-    }
-
-    fn read(variable: impl Fn(&str) -> Option<String>) -> Self {
+    pub(super) fn read(variable: impl Fn(&str) -> Option<String>) -> Self {
         let is_true = |name| variable(name).as_deref() == Some("true");
         Self {
             report_existing: is_true(REPORT_EXISTING),

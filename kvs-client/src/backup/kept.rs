@@ -4,7 +4,7 @@
 //! lies beside the new backup is ever removed.
 
 use std::fs::{self, File};
-use std::io::{self, Read as _};
+use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _};
 use std::path::Path;
 
 use jiff::Timestamp;
@@ -117,19 +117,13 @@ pub(super) fn is_plain(name: &str) -> bool {
 
 /// The SHA-256 and the size of a file.
 fn sum_of(path: &Path) -> io::Result<(String, u64)> {
-    let mut file = File::open(path)?;
-    let (mut context, mut chunk, mut bytes) = (Context::new(&SHA256), vec![0; CHUNK_BYTES], 0);
-    loop {
-        match file.read(&mut chunk) {
-            Ok(0) => return Ok((to_hex(context.finish().as_ref()), bytes)),
-            Ok(count) => {
-                context.update(&chunk[..count]);
-                bytes += u64::try_from(count).expect("a length fits 64 bits");
-            }
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
+    let mut file = BufReader::with_capacity(CHUNK_BYTES, File::open(path)?);
+    let mut context = Context::new(&SHA256);
+    while !file.fill_buf()?.is_empty() {
+        context.update(file.buffer());
+        file.consume(file.buffer().len());
     }
+    Ok((to_hex(context.finish().as_ref()), file.stream_position()?))
 }
 
 /// The sequence number in the first line of a file list: `crc32c SP length SP sequence SP ..`, in hexadecimal digits

@@ -11,46 +11,30 @@ const TIMER_GRAIN: Duration = Duration::from_millis(2);
 /// dropped. This bounds the memory on a machine that can't keep up, and the result reports the number.
 const MAX_BACKLOG: usize = 1_000_000;
 
-/// Hands out requests until the end. Returns the number of requests that were due and dropped.
-pub(super) async fn keep(rate: u64, begin: Instant, end: Instant, lanes: &[Rc<Lane>]) -> u64 {
-    let due_at = |number: u64| {
-        let nanoseconds = u128::from(number) * 1_000_000_000 / u128::from(rate);
-        begin + Duration::from_nanos(u64::try_from(nanoseconds).expect("a benchmark lasts a day at most"))
-    };
+/// Hands out the requests that are due before `end`. Returns the number of requests that were due and dropped.
+pub(super) async fn run(rate: u64, begin: Instant, end: Instant, lanes: &[Rc<Lane>]) -> u64 {
+    let total = rate * (end - begin).as_secs();
     let most = MAX_BACKLOG.div_ceil(lanes.len());
-    let mut forgotten = 0;
-    let mut turn = lanes.iter().cycle();
-    for number in 0.. {
-        let due = due_at(number);
-        if due >= end {
-            tokio::time::sleep_until(end.into()).await;
-            break;
-        }
-        loop {
-            let now = Instant::now();
-            if now >= due {
-                break;
-            }
-            if due - now > TIMER_GRAIN {
-                tokio::time::sleep(due - now - TIMER_GRAIN / 2).await;
+    let mut dropped = 0;
+    for (number, lane) in (0..total).zip(lanes.iter().cycle()) {
+        let due =
+            begin + Duration::from_secs(number / rate) + Duration::from_nanos(number % rate * 1_000_000_000 / rate);
+        while let Some(left) = due.checked_duration_since(Instant::now()) {
+            if left > TIMER_GRAIN {
+                tokio::time::sleep(left - TIMER_GRAIN / 2).await;
             } else {
                 tokio::task::yield_now().await;
             }
         }
-        let lane = turn.next().expect("there is a connection");
-        if !lane.push_due(due, most) {
-            forgotten += 1;
-        }
+        dropped += u64::from(!lane.push_due(due, most));
         // Responses must be processed even if this machine is behind schedule.
         if number % 64 == 0 {
             tokio::task::yield_now().await;
         }
         if Instant::now() >= end {
-            // If this machine is behind schedule at the end, the remaining requests were due as well.
-            let all = (number..).find(|number| due_at(number + 1) >= end).unwrap_or(number);
-            forgotten += all - number;
-            break;
+            // This machine is behind schedule, and the remaining requests were due as well.
+            return dropped + (total - number - 1);
         }
     }
-    forgotten
+    dropped
 }

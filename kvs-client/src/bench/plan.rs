@@ -1,10 +1,9 @@
-//! `Plan`: the requests of a benchmark. The same flags give the same requests in each run.
+//! Generates the requests of a benchmark. The same flags give the same requests in each run.
 
 use kvs_protocol::limits::MAX_BATCH_CHANGES;
 use kvs_protocol::{Change, Request, Verb};
 
 use crate::arguments::BenchFlags;
-use crate::error::Error;
 
 /// The prefix of the benchmark's keys.
 const PREFIX: &str = "kvs-client/bench/";
@@ -13,68 +12,26 @@ const PREFIX: &str = "kvs-client/bench/";
 const BATCH_BYTES: usize = 1024 * 1024;
 /// The estimated size of a change without its value, in bytes: the key and the JSON syntax.
 const CHANGE_BYTES: usize = 100;
-/// Open loop: the maximum number of requests in flight on a connection. Further due requests wait, which adds to their
-/// latency.
-const OPEN_WINDOW: usize = 1_024;
 
-/// The requests to send, their rate and the duration.
-#[derive(Debug)]
-pub(super) struct Plan {
-    pub(super) flags: BenchFlags,
+/// Batches that set every key.
+pub(super) fn filling(flags: &BenchFlags) -> impl Iterator<Item = Verb> {
+    let value = value(flags);
+    let most = (BATCH_BYTES / (value.len() + CHANGE_BYTES)).clamp(1, MAX_BATCH_CHANGES);
+    batches(flags.keys, most, move |key| Change::Set { key, value: value.clone() })
 }
 
-impl Plan {
-    pub(super) fn new(flags: BenchFlags) -> Result<Self, Error> {
-        if flags.rate.is_some() && flags.pipeline > 1 {
-            return Err(Error::Usage(
-                "--pipeline needs a closed loop; with --rate, the rate determines the requests in flight".into(),
-            ));
-        }
-        Ok(Self { flags })
-    }
+/// Batches that remove every key.
+pub(super) fn emptying(flags: &BenchFlags) -> impl Iterator<Item = Verb> {
+    batches(flags.keys, MAX_BATCH_CHANGES, |key| Change::Remove { key })
+}
 
-    /// The maximum number of requests in flight on a connection.
-    pub(super) fn window(&self) -> usize {
-        match self.flags.rate {
-            Some(_) => OPEN_WINDOW,
-            None => usize::try_from(self.flags.pipeline).expect("32 bits fit a length"),
-        }
-    }
+fn batches(keys: u64, most: usize, change: impl Fn(Vec<u8>) -> Change) -> impl Iterator<Item = Verb> {
+    let batch = move |start| Verb::Batch((start..keys).take(most).map(key).map(&change).collect());
+    (0..keys).step_by(most).map(batch)
+}
 
-    /// The endless sequence of a connection's requests.
-    pub(super) fn requests(&self, connection: u64) -> Requests {
-        Requests {
-            random: Random(connection + 1),
-            reads_percent: u64::from(self.flags.reads),
-            keys: self.flags.keys,
-            value: self.value(),
-        }
-    }
-
-    /// Batches that set every key.
-    pub(super) fn filling(&self) -> impl Iterator<Item = Verb> {
-        let value = self.value();
-        let most = (BATCH_BYTES / (value.len() + CHANGE_BYTES)).clamp(1, MAX_BATCH_CHANGES);
-        self.batches(most, move |key| Change::Set { key, value: value.clone() })
-    }
-
-    /// Batches that remove every key.
-    pub(super) fn emptying(&self) -> impl Iterator<Item = Verb> {
-        self.batches(MAX_BATCH_CHANGES, |key| Change::Remove { key })
-    }
-
-    fn batches(&self, most: usize, change: impl Fn(Vec<u8>) -> Change) -> impl Iterator<Item = Verb> {
-        let keys = self.flags.keys;
-        let starts = (0..keys).step_by(most);
-        let most = u64::try_from(most).expect("a length fits 64 bits");
-        starts
-            .map(move |start| Verb::Batch((start..keys.min(start + most)).map(|number| change(key(number))).collect()))
-    }
-
-    fn value(&self) -> Vec<u8> {
-        let bytes = usize::try_from(self.flags.value_bytes).expect("32 bits fit a length");
-        (b'a'..=b'z').cycle().take(bytes).collect()
-    }
+fn value(flags: &BenchFlags) -> Vec<u8> {
+    (b'a'..=b'z').cycle().take(flags.value_bytes as usize).collect()
 }
 
 fn key(number: u64) -> Vec<u8> {
@@ -90,6 +47,16 @@ pub(super) struct Requests {
 }
 
 impl Requests {
+    /// The endless sequence of a connection's requests.
+    pub(super) fn new(flags: &BenchFlags, connection: u64) -> Self {
+        Self {
+            random: Random(connection + 1),
+            reads_percent: flags.reads.into(),
+            keys: flags.keys,
+            value: value(flags),
+        }
+    }
+
     /// The next request, and whether it is a read.
     pub(super) fn next(&mut self) -> (Request, bool) {
         let reads = self.random.below(100) < self.reads_percent;
@@ -119,16 +86,15 @@ mod tests {
 
     use super::*;
 
-    fn plan(reads: u8, keys: u64, value_bytes: u32) -> Plan {
+    fn plan(reads: u8, keys: u64, value_bytes: u32) -> BenchFlags {
         let (duration, warmup, rate, connections, pipeline, keep, json) = (1, 1, None, 1, 1, false, false);
-        let flags = BenchFlags { duration, warmup, rate, connections, pipeline, reads, keys, value_bytes, keep, json };
-        Plan { flags }
+        BenchFlags { duration, warmup, rate, connections, pipeline, reads, keys, value_bytes, keep, json }
     }
 
     #[test]
     fn the_mixture_is_what_was_asked_for() {
         for percent in [0, 30, 100] {
-            let mut requests = plan(percent, 1_000, 10).requests(0);
+            let mut requests = Requests::new(&plan(percent, 1_000, 10), 0);
             let reads = (0..10_000).filter(|_| requests.next().1).count();
             assert!(reads.abs_diff(usize::from(percent) * 100) < 200, "{reads} of 10000 for {percent} %");
         }
@@ -152,8 +118,8 @@ mod tests {
                     })
                     .sum::<usize>()
             };
-            assert_eq!(count(&mut plan.filling()) as u64, keys);
-            assert_eq!(count(&mut plan.emptying()) as u64, keys);
+            assert_eq!(count(&mut filling(&plan)) as u64, keys);
+            assert_eq!(count(&mut emptying(&plan)) as u64, keys);
         }
     }
 }

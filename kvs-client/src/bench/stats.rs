@@ -11,14 +11,13 @@ const HIGHEST_NANOSECONDS: u64 = 3_600_000_000_000;
 /// The precision of a latency in decimal digits. The error of at most 0.5 % is smaller than the variation between runs.
 const DIGITS: u8 = 2;
 
-/// A request with its response.
-pub(super) struct Sample {
+/// A request in flight.
+#[derive(Clone, Copy)]
+pub(super) struct Sent {
     /// The time at which the request was due; in a closed loop, the time at which it was sent.
     pub(super) due: Instant,
     pub(super) sent: Instant,
-    pub(super) answered: Instant,
     pub(super) reads: bool,
-    pub(super) error: Option<ErrorCode>,
 }
 
 /// Counts and latencies.
@@ -48,9 +47,7 @@ pub(super) struct Stats {
 impl Stats {
     /// Creates counters for requests that are due from `begin` on.
     pub(super) fn new(begin: Instant) -> Self {
-        let histogram = || {
-            Histogram::new_with_bounds(1, HIGHEST_NANOSECONDS, DIGITS).expect("the bounds are in order, the digits few")
-        };
+        let histogram = || Histogram::new_with_bounds(1, HIGHEST_NANOSECONDS, DIGITS).expect("the constants are valid");
         Self {
             begin,
             end: None,
@@ -67,8 +64,7 @@ impl Stats {
     }
 
     /// Records a response.
-    pub(super) fn record(&mut self, sample: &Sample) {
-        let Sample { due, sent, answered, reads, error } = *sample;
+    pub(super) fn record(&mut self, Sent { due, sent, reads }: Sent, answered: Instant, error: Option<ErrorCode>) {
         let latency = nanoseconds(answered - due);
         self.interval.saturating_record(latency);
         if error.is_none() && self.is_measured(answered) {
@@ -102,9 +98,9 @@ impl Stats {
         self.end.unwrap_or_else(Instant::now).saturating_duration_since(self.begin)
     }
 
-    /// The number of errors of all kinds.
-    pub(super) fn error_count(&self) -> u64 {
-        self.errors.values().sum()
+    /// The rate of responses during the measurement.
+    pub(super) fn per_second(&self, answered: u64) -> f64 {
+        answered as f64 / self.elapsed().as_secs_f64().max(1e-9)
     }
 
     /// Describes the last second in one line, and starts the next second.
@@ -112,18 +108,12 @@ impl Stats {
         let now = Instant::now();
         let seconds = (now - self.interval_begin).as_secs_f64().max(0.001);
         let rate = self.interval.len() as f64 / seconds;
-        let at = |quantile| self.interval.value_at_quantile(quantile) as f64 / 1e6;
+        let [p50, p99, max] = [0.5, 0.99, 1.0].map(|quantile| self.interval.value_at_quantile(quantile) as f64 / 1e6);
+        let errors: u64 = self.errors.values().sum();
         let phase = if now < self.begin { "warming up" } else { "measuring" };
-        let line = format!(
-            "{phase}: {rate:.0}/s, p50 {:.3} ms, p99 {:.3} ms, max {:.3} ms, {} errors",
-            at(0.5),
-            at(0.99),
-            at(1.0),
-            self.error_count(),
-        );
         self.interval.reset();
         self.interval_begin = now;
-        line
+        format!("{phase}: {rate:.0}/s, p50 {p50:.3} ms, p99 {p99:.3} ms, max {max:.3} ms, {errors} errors")
     }
 }
 
@@ -142,8 +132,7 @@ mod tests {
         let at = |milliseconds| begin + Duration::from_millis(milliseconds);
         for number in 0..100 {
             // A stall of 100 ms: all requests that were due during the stall are sent and answered at its end.
-            let sample = Sample { due: at(number), sent: at(100), answered: at(101), reads: true, error: None };
-            stats.record(&sample);
+            stats.record(Sent { due: at(number), sent: at(100), reads: true }, at(101), None);
         }
         let (p50, service) = (stats.reads.value_at_quantile(0.5), stats.service.value_at_quantile(1.0));
         assert!((45_000_000..=55_000_000).contains(&p50), "{p50}");
@@ -155,10 +144,10 @@ mod tests {
         let begin = Instant::now() + Duration::from_secs(10);
         let mut stats = Stats::new(begin);
         let early = Instant::now();
-        stats.record(&Sample { due: early, sent: early, answered: begin, reads: false, error: None });
+        stats.record(Sent { due: early, sent: early, reads: false }, begin, None);
         let error = Some(ErrorCode::Busy);
-        stats.record(&Sample { due: begin, sent: begin, answered: begin, reads: false, error });
-        assert_eq!((stats.sets.len(), stats.errors.get("busy"), stats.error_count()), (0, Some(&1), 1));
+        stats.record(Sent { due: begin, sent: begin, reads: false }, begin, error);
+        assert_eq!((stats.sets.len(), stats.errors.get("busy"), stats.errors.len()), (0, Some(&1), 1));
     }
 
     #[test]
@@ -168,7 +157,7 @@ mod tests {
         let mut stats = Stats::new(at(10));
         stats.end = Some(at(20));
         for (due, answered) in [(0, 9), (0, 10), (10, 19), (10, 20)] {
-            stats.record(&Sample { due: at(due), sent: at(due), answered: at(answered), reads: true, error: None });
+            stats.record(Sent { due: at(due), sent: at(due), reads: true }, at(answered), None);
         }
         assert_eq!((stats.answered_reads, stats.reads.len()), (2, 2));
     }

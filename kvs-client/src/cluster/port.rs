@@ -5,29 +5,28 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use futures::future::BoxFuture;
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, Fuse};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// A stream with its error channel.
 pub(super) struct ForwardedPort<S> {
     stream: S,
-    /// Resolves when forwarding fails.
-    failure: BoxFuture<'static, String>,
+    /// Resolves to the error if forwarding fails, and to `None` if the error channel closes without one.
+    failure: Fuse<BoxFuture<'static, Option<String>>>,
     /// The error, which every later read and write returns.
     cause: Option<String>,
 }
 
 impl<S> ForwardedPort<S> {
-    pub(super) fn new(stream: S, failure: BoxFuture<'static, String>) -> Self {
-        Self { stream, failure, cause: None }
+    pub(super) fn new(stream: S, failure: BoxFuture<'static, Option<String>>) -> Self {
+        Self { stream, failure: failure.fuse(), cause: None }
     }
 
     /// Replaces an outcome by the port's error, if there is one.
     fn checked<T>(&mut self, context: &mut Context<'_>, outcome: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
-        if self.cause.is_none()
-            && let Poll::Ready(cause) = self.failure.as_mut().poll(context)
-        {
-            self.cause = Some(cause);
+        if let Poll::Ready(Some(cause)) = self.failure.poll_unpin(context) {
+            self.cause = Some(cause.trim().to_owned());
         }
         self.cause.as_ref().map_or(outcome, |cause| Poll::Ready(Err(io::Error::other(cause.clone()))))
     }
@@ -68,7 +67,7 @@ mod tests {
     async fn a_port_that_failed_reports_it_each_time_and_after_the_bytes_before_it() {
         let (ours, mut theirs) = tokio::io::duplex(1024);
         theirs.write_all(b"last words").await.unwrap();
-        let mut port = ForwardedPort::new(ours, Box::pin(async { "the pod is gone".to_owned() }));
+        let mut port = ForwardedPort::new(ours, Box::pin(async { Some("the pod is gone".to_owned()) }));
         let mut bytes = [0; 10];
         port.read_exact(&mut bytes).await.unwrap();
         assert_eq!(&bytes, b"last words");

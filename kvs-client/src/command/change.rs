@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 
 use kvs_protocol::{Action, Answer, ErrorCode, Expected, Expiry, ExpiryCondition, Update, Verb};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::arguments::{SetOptions, time_left};
 use crate::error::Error;
@@ -19,21 +19,23 @@ pub(super) async fn set(
     key: Vec<u8>,
     value: Vec<u8>,
     options: &SetOptions,
+    output: Output,
 ) -> Result<(), Error> {
-    let (condition, expiry) = (options.condition(), options.ttl.unwrap_or(Expiry::Never));
-    let cause = cause_of(&condition);
-    match session.call(Update { key, condition, action: Action::Set { value, expiry } }.into()).await? {
-        Answer::Bool(false) => Err(Error::Condition(format!("nothing was stored: {cause}"))),
-        _ => Ok(()),
-    }
+    let action = Action::Set { value, expiry: options.ttl.unwrap_or(Expiry::Never) };
+    update_if(session, Update { key: key.clone(), condition: options.condition(), action }, "stored").await?;
+    output.done(&about(&key, "set", true))
 }
 
-/// Why a condition does not hold.
-fn cause_of(condition: &Expected) -> &'static str {
-    match condition {
+/// Applies an update if its condition holds. `done` is the past participle for the error, such as `stored`.
+async fn update_if(session: &mut Session, update: Update, done: &str) -> Result<(), Error> {
+    let cause = match update.condition {
         Expected::Missing => "the key exists already",
         Expected::Present => "the key does not exist",
         Expected::Value(_) | Expected::Anything => "the key does not have the value of --if-value",
+    };
+    match session.call(update.into()).await? {
+        Answer::Bool(false) => Err(Error::Condition(format!("nothing was {done}: {cause}"))),
+        _ => Ok(()),
     }
 }
 
@@ -54,7 +56,9 @@ pub(super) async fn remove_all(
     let mut left = Vec::new();
     for key in keys.into_iter().map(OsString::into_vec) {
         let removed = match condition.clone() {
-            Some(condition) => remove_if(session, key.clone(), condition).await,
+            Some(condition) => {
+                update_if(session, Update { key: key.clone(), condition, action: Action::Remove }, "removed").await
+            }
             None => remove(session, key.clone()).await,
         };
         match removed {
@@ -63,21 +67,13 @@ pub(super) async fn remove_all(
             Err(error) => return Err(error),
         }
     }
-    match (left.is_empty(), condition) {
-        (true, _) => Ok(()),
-        (false, None) => Err(Error::KeysNotFound(left.join(", "))),
-        (false, Some(_)) => Err(Error::Condition(format!(
-            "not removed, because they are missing or have another value: {}",
-            left.join(", ")
-        ))),
-    }
-}
-
-async fn remove_if(session: &mut Session, key: Vec<u8>, condition: Expected) -> Result<(), Error> {
-    let cause = cause_of(&condition);
-    match session.call(Update { key, condition, action: Action::Remove }.into()).await? {
-        Answer::Bool(true) => Ok(()),
-        _ => Err(Error::Condition(format!("nothing was removed: {cause}"))),
+    let keys = left.join(", ");
+    match condition {
+        _ if left.is_empty() => Ok(()),
+        None => Err(Error::KeysNotFound(keys)),
+        Some(_) => {
+            Err(Error::Condition(format!("not removed, because they are missing or have another value: {keys}")))
+        }
     }
 }
 
@@ -96,7 +92,7 @@ pub(super) async fn ttl(session: &mut Session, key: Vec<u8>, output: Output) -> 
         _ => return Err(session.unexpected("ttl")),
     };
     let text = left.map_or_else(|| "never".to_owned(), time_left);
-    output.report(&text, &with(&key, "ttlMs", json!(left)))
+    output.report(&text, &about(&key, "ttlMs", left))
 }
 
 /// Adds to a number, and prints the sum.
@@ -104,17 +100,17 @@ pub(super) async fn add(session: &mut Session, key: Vec<u8>, by: i64, output: Ou
     let Answer::Number(sum) = update(session, key.clone(), Action::Add { by }).await? else {
         return Err(session.unexpected("add"));
     };
-    output.report(&sum.to_string(), &with(&key, "sum", json!(sum)))
+    output.report(&sum.to_string(), &about(&key, "sum", sum))
 }
 
 /// Removes all keys with a prefix. Without `yes`, only tells how many there are.
 pub(super) async fn clear(session: &mut Session, prefix: Vec<u8>, yes: bool, output: Output) -> Result<(), Error> {
     let shown = escape::bytes(&prefix);
     if !yes {
-        let count = Scan::keys(prefix).count(session).await?;
+        let count = Scan::new(prefix, false).count(session).await?;
         return Err(Error::Usage(format!("add --yes to remove the {count} keys that begin with '{shown}'")));
     }
-    session.call(Verb::Clear { prefix: prefix.clone() }).await?;
+    session.call(Verb::Clear { prefix }).await?;
     output.report(&format!("removed all keys that begin with '{shown}'"), &json!({"cleared": true, "prefix": shown}))
 }
 
@@ -128,11 +124,4 @@ fn if_missing(error: Error) -> Error {
         Error::Refused { error, .. } if error.code == ErrorCode::KeyNotFound => Error::KeyNotFound,
         error => error,
     }
-}
-
-/// A JSON object with a key and one more field.
-fn with(key: &[u8], name: &str, value: Value) -> Value {
-    let mut object = about(key, name, true);
-    object[name] = value;
-    object
 }

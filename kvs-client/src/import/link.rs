@@ -25,10 +25,6 @@ pub(super) struct Link<'a> {
 }
 
 impl Link<'_> {
-    pub(super) fn place(&self) -> String {
-        self.connection.place().to_owned()
-    }
-
     /// Restarts all time limits after a success.
     pub(super) fn restart(&mut self) {
         self.retry.restart();
@@ -36,35 +32,27 @@ impl Link<'_> {
     }
 
     pub(super) async fn send(&mut self, request: &Request) -> Result<(), Error> {
-        let result = tokio::time::timeout(self.limit, self.connection.send(request)).await;
+        let result = tokio::time::timeout(self.limit, self.connection.sender.send(request)).await;
         self.check(result)
     }
 
     pub(super) async fn flush(&mut self) -> Result<(), Error> {
-        let result = tokio::time::timeout(self.limit, self.connection.flush()).await;
+        let result = tokio::time::timeout(self.limit, self.connection.sender.flush()).await;
         self.check(result)
     }
 
     /// Waits for a response. This call is cancel-safe: the next call continues with the same deadline.
     pub(super) async fn receive(&mut self) -> Result<Response, Error> {
         let due = *self.due.get_or_insert_with(|| Instant::now() + self.limit);
-        let result = tokio::time::timeout_at(due, self.connection.receive()).await;
+        let result = tokio::time::timeout_at(due, self.connection.receiver.receive()).await;
         self.due = None;
         self.check(result)
     }
 
-    fn check<T>(&self, result: Result<Result<T, ClientError>, Elapsed>) -> Result<T, Error> {
-        match result {
-            Ok(Ok(value)) => Ok(value),
-            Ok(Err(error)) => {
-                let advice = "importing the same file again is safe";
-                Err(broken(self.place(), &error, advice))
-            }
-            Err(Elapsed { .. }) => {
-                let (place, limit) = (self.place(), self.retry.limit());
-                let advice = "it may still store what it received: import the same file again when it responds";
-                Err(Error::Timeout { place, limit, advice })
-            }
-        }
+    fn check<T>(&self, result: Result<Result<T, impl Into<ClientError>>, Elapsed>) -> Result<T, Error> {
+        let place = || self.connection.place.clone();
+        let advice = "it may still store what it received: import the same file again when it responds";
+        let result = result.map_err(|_| Error::Timeout { place: place(), limit: self.retry.limit, advice })?;
+        result.map_err(|error| broken(place(), &error.into(), "importing the same file again is safe"))
     }
 }

@@ -15,7 +15,8 @@ use kvs_protocol::limits::HIGHEST_MAX_VALUE_BYTES;
 use kvs_protocol::{ClientTls, ConnectOptions, Expiry, Token};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
-use super::window::Found;
+use super::lines::Line;
+use super::window::{Found, Position};
 use crate::arguments::RedisFlags;
 use crate::error::Error;
 use crate::security::password_of;
@@ -32,19 +33,15 @@ const GROUP_BYTES: usize = 4 * 1024 * 1024;
 /// Keys that can't be copied, by type.
 type LeftOut = BTreeMap<String, u64>;
 
-/// Keys that were read together.
-#[derive(Default)]
-struct Group {
-    found: Vec<Found>,
-    left_out: LeftOut,
-}
+/// Strings that were read together, and the keys that were skipped before them.
+type Group = (Vec<Found>, LeftOut);
 
 /// The strings of a Redis server. A task reads ahead.
 pub(super) struct Redis {
     groups: Receiver<Result<Group, Error>>,
     group: std::vec::IntoIter<Found>,
     /// The number of keys so far.
-    pub(super) seen: u64,
+    seen: u64,
     left_out: LeftOut,
     /// The numbers of the databases that have keys and are not read.
     other_databases: Vec<String>,
@@ -64,19 +61,26 @@ impl Redis {
             _ => return Err(connection.unexpected("DBSIZE")),
         };
         let (sender, groups) = channel(1);
-        tokio::spawn(read_all(connection, pattern(prefix), sender));
+        let pattern = pattern(prefix);
+        tokio::spawn(async move {
+            if let Err(error) = read_all(&mut connection, pattern.as_deref(), &sender).await {
+                // If the receiver is gone, the import has ended.
+                let _ = sender.send(Err(error)).await;
+            }
+        });
         Ok((Self { groups, group: Vec::new().into_iter(), seen: 0, left_out: LeftOut::new(), other_databases }, total))
     }
 
-    /// The next string; `None` at the end. This call is cancel-safe.
-    pub(super) async fn next(&mut self) -> Result<Option<Found>, Error> {
+    /// The next string, with the number of keys so far as its position; `None` at the end. This call is cancel-safe.
+    pub(super) async fn next(&mut self) -> Result<Option<Line>, Error> {
         loop {
             if let Some(found) = self.group.next() {
                 self.seen += 1;
-                return Ok(Some(found));
+                let end = Position { bytes: self.seen, ..Position::default() };
+                return Ok(Some(Line { line: self.seen, end, found }));
             }
             let Some(group) = self.groups.recv().await else { return Ok(None) };
-            let Group { found, left_out } = group?;
+            let (found, left_out) = group?;
             self.group = found.into_iter();
             for (kind, count) in left_out {
                 self.seen += count;
@@ -116,7 +120,7 @@ async fn connect(address: &RedisAddress, flags: &RedisFlags, limit: Duration) ->
         false => None,
     };
     let options = ConnectOptions { tls, token: None };
-    let connecting = async { options.secure(address.address.connect().await?, &address.address.host()).await };
+    let connecting = async { options.secure(address.address.connect().await?, &address.address.host).await };
     let advice = match address.is_tls {
         true => "check --from-redis and --redis-tls-ca",
         false => "check --from-redis, and whether Redis runs there",
@@ -161,41 +165,30 @@ fn pattern(prefix: &[u8]) -> Option<Vec<u8>> {
     (!prefix.is_empty()).then_some(pattern)
 }
 
-async fn read_all(mut connection: RedisConnection, pattern: Option<Vec<u8>>, groups: Sender<Result<Group, Error>>) {
-    let mut cursor = b"0".to_vec();
-    loop {
-        let page = read_page(&mut connection, &cursor, pattern.as_deref(), &groups).await;
-        match page {
-            Ok(next) if next != b"0" && !groups.is_closed() => cursor = next,
-            Ok(_) => return,
-            // If the receiver is gone, the import has ended.
-            Err(error) => return drop(groups.send(Err(error)).await),
-        }
-    }
-}
-
-/// Reads the strings of one page of SCAN, and returns the next cursor.
-async fn read_page(
+/// Reads all pages of SCAN, and sends their strings to `groups`. Stops early if the receiver is dropped.
+async fn read_all(
     connection: &mut RedisConnection,
-    cursor: &[u8],
     pattern: Option<&[u8]>,
     groups: &Sender<Result<Group, Error>>,
-) -> Result<Vec<u8>, Error> {
-    let mut scan = vec![&b"SCAN"[..], cursor, b"COUNT", SCAN_COUNT];
-    scan.extend(pattern.into_iter().flat_map(|pattern| [&b"MATCH"[..], pattern]));
-    let Reply::Array(parts) = connection.one(&scan).await? else { return Err(connection.unexpected("SCAN")) };
-    let Ok([Reply::Bytes(next), Reply::Array(keys)]) = <[Reply; 2]>::try_from(parts) else {
-        return Err(connection.unexpected("SCAN"));
-    };
-    let keys = keys.into_iter().filter_map(|key| if let Reply::Bytes(key) = key { Some(key) } else { None });
-    let keys: Vec<Vec<u8>> = keys.collect();
-    let (strings, mut left_out) = sort(connection, &keys).await?;
-    for keys in strings {
-        let found = read_strings(connection, &keys).await?;
-        // If the receiver is gone, the caller ends.
-        let _ = groups.send(Ok(Group { found, left_out: std::mem::take(&mut left_out) })).await;
+) -> Result<(), Error> {
+    let mut cursor = b"0".to_vec();
+    loop {
+        let mut scan = vec![&b"SCAN"[..], &cursor, b"COUNT", SCAN_COUNT];
+        scan.extend(pattern.into_iter().flat_map(|pattern| [&b"MATCH"[..], pattern]));
+        let Some([Reply::Bytes(next), Reply::Array(keys)]) = connection.one(&scan).await?.into_pair() else {
+            return Err(connection.unexpected("SCAN"));
+        };
+        let keys = keys.into_iter().filter_map(|key| if let Reply::Bytes(key) = key { Some(key) } else { None });
+        let keys: Vec<Vec<u8>> = keys.collect();
+        let (strings, mut left_out) = sort(connection, &keys).await?;
+        for keys in strings {
+            let _ = groups.send(Ok((read_strings(connection, &keys).await?, std::mem::take(&mut left_out)))).await;
+        }
+        if next == b"0" || groups.is_closed() {
+            return Ok(());
+        }
+        cursor = next;
     }
-    Ok(next)
 }
 
 /// Divides the strings among these keys into groups of [`GROUP_BYTES`], at least one, and counts the other keys.
@@ -238,25 +231,16 @@ async fn sort<'a>(
 async fn read_strings(connection: &mut RedisConnection, keys: &[&[u8]]) -> Result<Vec<Found>, Error> {
     let read = |key| [vec![&b"MULTI"[..]], vec![b"GET", key], vec![b"PTTL", key], vec![b"EXEC"]];
     let replies = connection.all(keys.iter().flat_map(|key| read(*key))).await?;
+    if let Some(Reply::Error(text)) = replies.iter().find(|reply| matches!(reply, Reply::Error(_))) {
+        return Err(connection.refused(text));
+    }
     let mut found = Vec::with_capacity(keys.len());
-    let mut replies = replies.into_iter();
-    for key in keys {
-        let mut error = None;
-        for reply in replies.by_ref().take(4) {
-            match reply {
-                Reply::Error(text) => drop(error.get_or_insert(text)),
-                Reply::Array(pair) => {
-                    if let Ok([Reply::Bytes(value), Reply::Number(left)]) = <[Reply; 2]>::try_from(pair) {
-                        // Negative for a key that never expires. The store refuses a time of zero.
-                        let expiry = u64::try_from(left).map_or(Expiry::Never, |left| Expiry::After(left.max(1)));
-                        found.push(Found { key: key.to_vec(), value, expiry });
-                    }
-                }
-                _ => {}
-            }
-        }
-        if let Some(text) = error {
-            return Err(connection.refused(&text));
+    // Each fourth reply is that of EXEC.
+    for (key, reply) in keys.iter().zip(replies.into_iter().skip(3).step_by(4)) {
+        if let Some([Reply::Bytes(value), Reply::Number(left)]) = reply.into_pair() {
+            // PTTL is negative for a key that never expires. The store refuses a time of zero.
+            let expiry = u64::try_from(left).map_or(Expiry::Never, |left| Expiry::After(left.max(1)));
+            found.push(Found { key: key.to_vec(), value, expiry });
         }
     }
     Ok(found)

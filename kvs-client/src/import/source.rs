@@ -1,7 +1,7 @@
 //! `Source`: the entries to import, from a file or from a Redis server.
 
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use kvs_protocol::{Action, Expected, Expiry, Update, Verb};
 use tokio::fs::File;
@@ -37,44 +37,33 @@ pub(super) struct Source {
     expired: u64,
 }
 
-/// A source with the progress of earlier runs.
-pub(super) struct Opened {
-    pub(super) source: Source,
-    pub(super) progress: Progress,
-    /// Present with `--resume`.
-    pub(super) checkpoint: Option<Checkpoint>,
-}
+/// An input, with the progress of earlier runs and, with `--resume`, the checkpoint.
+type Opened<T> = (T, Progress, Option<Checkpoint>);
 
 impl Source {
     /// Opens the source that the flags name.
-    pub(super) async fn open(session: &mut Session, flags: ImportFlags) -> Result<Opened, Error> {
+    pub(super) async fn open(session: &mut Session, flags: ImportFlags) -> Result<Opened<Self>, Error> {
         let condition = if flags.if_missing { Expected::Missing } else { Expected::Anything };
         let source = |origin| Self { origin, condition, expired: 0 };
         let Some(url) = flags.redis.from_redis.as_deref() else {
-            let file = flags.file.unwrap_or_default();
-            let (lines, progress, checkpoint) = open_file(session, &file, flags.format, flags.resume).await?;
-            return Ok(Opened { source: source(Origin::File(Box::new(lines))), progress, checkpoint });
+            let (lines, progress, checkpoint) = open_file(session, &flags).await?;
+            return Ok((source(Origin::File(Box::new(lines))), progress, checkpoint));
         };
         session.call(Verb::Ping).await?;
-        let (redis, total) = Redis::open(url, &flags.redis, session.retry().limit()).await?;
-        let progress = Progress::new("imported", 0, total);
-        Ok(Opened { source: source(Origin::Redis(redis)), progress, checkpoint: None })
+        let (redis, total) = Redis::open(url, &flags.redis, session.retry().limit).await?;
+        Ok((source(Origin::Redis(redis)), Progress::new("imported", 0, total), None))
     }
 
     /// The next entry as a request, or `None` at the end. This call is cancel-safe.
     pub(super) async fn next(&mut self) -> Result<Option<Entry>, Error> {
         loop {
-            let (line, end, Found { key, value, expiry }) = match &mut self.origin {
-                Origin::File(lines) => match lines.next().await? {
-                    Some(Line { line, end, found }) => (line, end, found),
-                    None => return Ok(None),
-                },
-                Origin::Redis(redis) => match redis.next().await? {
-                    Some(found) => (redis.seen, Position { bytes: redis.seen, ..Position::default() }, found),
-                    None => return Ok(None),
-                },
+            let next = match &mut self.origin {
+                Origin::File(lines) => lines.next().await?,
+                Origin::Redis(redis) => redis.next().await?,
             };
-            if matches!(expiry, Expiry::At(time) if time <= now_ms()) {
+            let Some(Line { line, end, found: Found { key, value, expiry } }) = next else { return Ok(None) };
+            if matches!(expiry, Expiry::At(time) if UNIX_EPOCH.elapsed().is_ok_and(|now| now.as_millis() >= time.into()))
+            {
                 self.expired += 1;
                 continue;
             }
@@ -104,24 +93,15 @@ impl Source {
     }
 }
 
-fn now_ms() -> u64 {
-    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)
-}
-
 /// Opens a file, or standard input if the name is `-`. With `resume`, continues where an earlier run stopped.
-async fn open_file(
-    session: &mut Session,
-    file: &Path,
-    format: Option<FileFormat>,
-    resume: bool,
-) -> Result<(Lines<File>, Progress, Option<Checkpoint>), Error> {
+async fn open_file(session: &mut Session, flags: &ImportFlags) -> Result<Opened<Lines<File>>, Error> {
+    let (file, resume) = (flags.file.as_deref().unwrap_or(Path::new("-")), flags.resume);
     if resume && file == Path::new("-") {
         return Err(Error::Usage("--resume needs a file that can be read again, not standard input".into()));
     }
     let (input, name) = value::open(file).await?;
     let metadata = input.metadata().await.ok().filter(std::fs::Metadata::is_file);
-    let format = FileFormat::of(format, Some(file));
+    let format = FileFormat::of(flags.format, Some(file));
     let mut lines = Lines::new(input, name.clone(), format);
     let total = metadata.as_ref().map(std::fs::Metadata::len);
     if !resume {
@@ -142,7 +122,7 @@ async fn open_file(
         }
         let (lines_done, checksum) = (checkpoint.state.lines, checkpoint.state.checksum.unwrap_or_default());
         if !lines.go_on(Position { lines: lines_done, bytes: start, checksum }).await? {
-            let note = checkpoint.name();
+            let note = checkpoint.path.display();
             return Err(Error::Data(format!(
                 "the imported part of {name} has changed since {note} was written; remove {note} to start again"
             )));

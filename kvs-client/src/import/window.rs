@@ -111,12 +111,8 @@ impl Window {
         self.answered += 1;
     }
 
-    /// Removes and returns the next answered line, which was refused permanently.
-    pub(super) fn refuse(&mut self) -> Entry {
-        self.take_answered()
-    }
-
-    fn take_answered(&mut self) -> Entry {
+    /// Removes and returns the next answered line, which is stored or was refused permanently.
+    pub(super) fn take_answered(&mut self) -> Entry {
         let entry = self.entries.remove(self.answered).expect("an answer belongs to a line that was sent");
         self.sent -= 1;
         self.bytes -= entry.bytes;
@@ -166,7 +162,7 @@ mod tests {
         assert!(window.confirm().is_some());
         window.postpone();
         assert!(window.confirm().is_none(), "line 3 is done but must follow line 2 once more");
-        assert_eq!(window.refuse().line, 4);
+        assert_eq!(window.take_answered().line, 4);
         window.postpone();
         assert!(!window.is_awaiting());
         window.unsend();

@@ -3,18 +3,15 @@
 //! Invariants: if the backup fails, the error names the cause. If the backup takes longer than the wait, it continues.
 
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{DynamicObject, PostParams};
 use serde_json::{Value, json};
 
 use crate::arguments::BackupsFlags;
-use crate::cluster::{Cluster, Condition, json};
+use crate::cluster::{BACKUP, Cluster, Condition, STORE};
 use crate::error::Error;
 use crate::escape;
-use crate::kubernetes::{ClusterError, Right};
+use crate::kubernetes::ClusterError;
 use crate::output::Output;
 
-pub(super) const GET_BACKUP: Right = Right::namespaced("get", "kvsbackups", "kvs.aryavarth.io");
-const CREATE_BACKUP: Right = Right::namespaced("create", "kvsbackups", "kvs.aryavarth.io");
 /// The maximum length of a backup's name in its CRD, in bytes.
 const LONGEST_NAME_BYTES: usize = 48;
 
@@ -22,36 +19,26 @@ const LONGEST_NAME_BYTES: usize = 48;
 pub(super) async fn run(cluster: &Cluster, flags: &BackupsFlags, output: Output) -> Result<(), Error> {
     let store = &flags.store.name;
     // Check here that the store exists: the operator would only report that it waits for the store.
-    cluster.store(store).await?;
-    let (backups, resource) = cluster.objects("KvsBackup");
+    cluster.get(STORE, store).await?;
     let name = flags.backup.clone().unwrap_or_else(|| name_at(store, Timestamp::now()));
-    let backup = DynamicObject::new(&name, &resource).data(json!({"spec": spec(flags)}));
-    cluster.call(CREATE_BACKUP, backups.create(&PostParams::default(), &backup)).await?;
+    cluster.create(BACKUP, &name, spec(flags)).await?;
     let place = format!("{}/{name}", cluster.namespace);
     let next = format!("kubectl --namespace {} get kvsbackup {name}", cluster.namespace);
     let Some(limit) = flags.wait.limit() else {
         let object = json!({"backup": place, "store": store, "done": false});
         return output.report(&format!("{place} was created; `{next}` shows its progress"), &object);
     };
-    let status = cluster
-        .wait_for(&format!("backup {place} is complete"), limit, &next, async || {
-            let backup = json(&cluster.call(GET_BACKUP, backups.get(&name)).await?);
-            match outcome(&backup) {
-                Some(Ok(())) => match existing(&backup) {
-                    Some(cause) => {
-                        let words = format!("no new backup {place} was made: {}", escape::line(&cause));
-                        Err(ClusterError::WrongState(words).into())
-                    }
-                    None => Ok(Ok(backup["status"].clone())),
-                },
-                Some(Err(cause)) => {
-                    let words = format!("backup {place} failed: {}", escape::line(&cause));
-                    Err(ClusterError::WrongState(words).into())
-                }
-                None => Ok(Err(progress(&backup))),
-            }
-        })
-        .await?;
+    let poll = async || {
+        let backup = cluster.get(BACKUP, &name).await?;
+        let failure = match (outcome(&backup), existing(&backup)) {
+            (None, _) => return Ok(Err(progress(&backup))),
+            (Some(Ok(())), None) => return Ok(Ok(backup["status"].clone())),
+            (Some(Ok(())), Some(cause)) => format!("no new backup {place} was made: {}", escape::line(&cause)),
+            (Some(Err(cause)), _) => format!("backup {place} failed: {}", escape::line(&cause)),
+        };
+        Err(ClusterError::WrongState(failure).into())
+    };
+    let status = cluster.wait_for(&format!("backup {place} is complete"), limit, &next, poll).await?;
     let (bytes, path) = (status["sizeBytes"].as_u64().unwrap_or(0), status["path"].as_str().unwrap_or_default());
     let text = format!(
         "{place} is complete: {bytes} bytes in {path} of volume claim {}; `kubectl kvs restore NEWSTORE --from {name} \

@@ -1,11 +1,12 @@
 //! `Case`: a store, with accessors and suggested commands for a diagnosis.
 
+use serde::Serialize;
 use serde_json::Value;
 
 use crate::cluster::Condition;
 
 /// One problem of a store.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Finding {
     /// A code for programs, in one word.
     pub(super) cause: String,

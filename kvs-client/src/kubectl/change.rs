@@ -7,7 +7,7 @@
 use serde_json::{Value, json};
 
 use crate::arguments::ChangeFlags;
-use crate::cluster::{Cluster, Condition};
+use crate::cluster::{Cluster, Condition, STORE};
 use crate::error::Error;
 use crate::output::Output;
 
@@ -56,7 +56,7 @@ impl Change {
     /// Sets the field and waits for the condition.
     pub(super) async fn carry_out(&self, cluster: &Cluster, flags: &ChangeFlags, output: Output) -> Result<(), Error> {
         let (Self { done, field, value, .. }, name) = (self, &flags.store.name);
-        let mut store = cluster.store(name).await?;
+        let mut store = cluster.get(STORE, name).await?;
         let is_new = !self.is_asked_for(&store);
         if is_new {
             store = cluster.patch_store(name, &json!({"spec": {*field: value}})).await?;
@@ -69,7 +69,7 @@ impl Change {
             return output.report(&text, &object(is_done));
         };
         let (awaited, next) = (format!("{place} {done}"), cluster.command("status", name));
-        cluster.wait_for(&awaited, limit, &next, async || Ok(self.is_done(&cluster.store(name).await?))).await?;
+        cluster.wait_for(&awaited, limit, &next, async || Ok(self.is_done(&cluster.get(STORE, name).await?))).await?;
         output.report(&format!("{awaited}{}", if is_new { "" } else { ", as before" }), &object(true))
     }
 

@@ -3,13 +3,13 @@
 //! Invariants: only the store itself must be readable. Any other part may be forbidden or missing; the rest is still
 //! collected. All parts are read concurrently, so the slowest call determines the duration.
 
-use std::future::Future;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::TryFutureExt as _;
+use futures::future::{join_all, try_join_all};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim};
 use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use k8s_openapi::jiff::Timestamp;
@@ -20,14 +20,12 @@ use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, json, selector};
+use crate::cluster::{Cluster, STORE, json, name_of, selector};
 use crate::error::Error;
 use crate::kubernetes::{ClusterError, Right};
 
 /// The time limit for each part except the store itself, so that `doctor` completes within five seconds.
 const PART_LIMIT: Duration = Duration::from_secs(3);
-/// The maximum number of objects in a list.
-const MOST_OBJECTS: u32 = 500;
 /// The maximum size of a response from a server's admin port, in bytes. Its metrics take a tenth of that.
 const MOST_BYTES: u64 = 4 * 1024 * 1024;
 /// The label of the operator's Deployment, whose name depends on the Helm release. Stores have no Deployment.
@@ -73,43 +71,30 @@ pub(super) struct Server {
 impl Collected {
     /// Reads all parts.
     pub(super) async fn read(cluster: &Cluster, name: &str) -> Result<Self, Error> {
-        let store = cluster.store(name).await?;
+        let store = cluster.get(STORE, name).await?;
         let client = || cluster.client.clone();
-        let namespaced = |resource| Right::namespaced("list", resource, "");
         let named = |name: &str| ListParams::default().fields(&format!("metadata.name={name}"));
         let pods_with_servers = async {
-            let ours = ListParams::default().labels(&selector(&store, name));
-            let pods = part(list::<Pod>(cluster, Right::LIST_PODS, cluster.pods(), ours)).await;
+            let pods = part(cluster.pods(&selector(&store, name))).await;
             let running = pods.iter().flatten().filter(|pod| is_running(pod));
-            let servers = join_all(running.map(|pod| part(Server::ask(cluster, pod)))).await;
+            let servers = join_all(running.map(|pod| part(Server::query(cluster, name_of(pod))))).await;
             (pods, servers)
         };
-        let events = async {
-            let events = Api::<Event>::namespaced(client(), &cluster.namespace);
-            let about = [name.to_owned(), format!("{name}-0"), format!("data-{name}-0")].map(|name| {
-                let about = ListParams::default().fields(&format!("involvedObject.name={name}"));
-                list(cluster, namespaced("events"), events.clone(), about)
-            });
-            futures::future::try_join_all(about).await.map(|found| found.concat())
-        };
-        let definition = async {
-            let right = Right::cluster_wide("get", "customresourcedefinitions", "apiextensions.k8s.io");
-            let definitions = Api::<CustomResourceDefinition>::all(client());
-            cluster.call(right, definitions.get(DEFINITION)).await.map(|found| vec![json(&found)])
-        };
-        let classes = Right::cluster_wide("list", "storageclasses", "storage.k8s.io");
-        let deployments = Right::cluster_wide("list", "deployments", "apps");
-        let leases = Right::cluster_wide("list", "leases", "coordination.k8s.io");
-        let claims = Api::<PersistentVolumeClaim>::namespaced(client(), &cluster.namespace);
-        let operators = ListParams::default().labels(DEPLOYMENT_SELECTOR);
+        let events = [name.to_owned(), format!("{name}-0"), format!("data-{name}-0")].map(|name| {
+            cluster.list(cluster.api::<Event>(), ListParams::default().fields(&format!("involvedObject.name={name}")))
+        });
+        let (resource, group) = ("customresourcedefinitions", "apiextensions.k8s.io");
+        let right = Right { verb: "get", resource, group, is_cluster_wide: true };
+        let definitions = Api::<CustomResourceDefinition>::all(client());
+        let definition = cluster.call(right, definitions.get(DEFINITION));
         let ((pods, servers), claims, events, classes, definition, operators, leases) = tokio::join!(
             pods_with_servers,
-            part(list(cluster, namespaced("persistentvolumeclaims"), claims, named(&format!("data-{name}-0")))),
-            part(events),
-            part(list(cluster, classes, Api::<StorageClass>::all(client()), ListParams::default())),
-            part(definition),
-            part(list(cluster, deployments, Api::<Deployment>::all(client()), operators)),
-            part(list(cluster, leases, Api::<Lease>::all(client()), named(LEASE))),
+            part(cluster.list(cluster.api::<PersistentVolumeClaim>(), named(&format!("data-{name}-0")))),
+            part(try_join_all(events).map_ok(|found| found.concat())),
+            part(cluster.list(Api::<StorageClass>::all(client()), ListParams::default())),
+            part(definition.map_ok(|found| vec![json(found)])),
+            part(cluster.list(Api::<Deployment>::all(client()), ListParams::default().labels(DEPLOYMENT_SELECTOR))),
+            part(cluster.list(Api::<Lease>::all(client()), named(LEASE))),
         );
         let now = Timestamp::now();
         Ok(Self { now, store, pods, claims, events, classes, definition, operators, leases, servers })
@@ -150,24 +135,9 @@ async fn part<T>(work: impl Future<Output = Result<T, ClusterError>>) -> Result<
     }
 }
 
-/// Lists objects as JSON.
-pub(super) async fn list<K>(
-    cluster: &Cluster,
-    right: Right,
-    api: Api<K>,
-    parameters: ListParams,
-) -> Result<Vec<Value>, ClusterError>
-where
-    K: Clone + serde::de::DeserializeOwned + serde::Serialize + std::fmt::Debug,
-{
-    let found = cluster.call(right, api.list(&parameters.limit(MOST_OBJECTS))).await?;
-    Ok(found.items.iter().map(json).collect())
-}
-
 impl Server {
     /// Queries the server of a pod.
-    async fn ask(cluster: &Cluster, pod: &Value) -> Result<Self, ClusterError> {
-        let pod = pod["metadata"]["name"].as_str().unwrap_or_default();
+    async fn query(cluster: &Cluster, pod: &str) -> Result<Self, ClusterError> {
         let (status, metrics) = (get(cluster, pod, "/status").await?, get(cluster, pod, "/metrics").await?);
         Ok(Self { pod: pod.to_owned(), status: serde_json::from_str(&status).unwrap_or_default(), metrics })
     }

@@ -44,15 +44,11 @@ pub(super) fn told(case: &Case<'_>) -> Vec<Finding> {
 }
 
 /// Orders the findings: faults first, unless the operator is not acting on the spec, which explains everything else.
-fn in_order(case: &Case<'_>, mut care: Vec<Finding>, mut faults: Vec<Finding>) -> Vec<Finding> {
+fn in_order(case: &Case<'_>, mut care: Vec<Finding>, faults: Vec<Finding>) -> Vec<Finding> {
     care.extend(paused(case));
+    let hibernated = Vec::from_iter(hibernated(case));
     let is_left_alone = case.has_pods() == case.is_to_sleep();
-    match hibernated(case) {
-        Some(asleep) if is_left_alone => faults.push(asleep),
-        Some(asleep) => faults.insert(0, asleep),
-        None => {}
-    }
-    if is_left_alone { [care, faults].concat() } else { [faults, care].concat() }
+    if is_left_alone { [care, faults, hibernated].concat() } else { [hibernated, faults, care].concat() }
 }
 
 fn hibernated(case: &Case<'_>) -> Option<Finding> {
@@ -185,9 +181,7 @@ pub(super) async fn run(cluster: &Cluster, name: &str, output: Output) -> Result
     let seen = Collected::read(cluster, name).await?;
     let findings = diagnose(&Case::new(&seen.store, &cluster.namespace, name), &seen);
     let text = text(&seen, &findings, &format!("{}/{name}", cluster.namespace));
-    let list = |Finding { cause, says, evidence, next }: &Finding| json!({"cause": cause, "says": says, "evidence": evidence, "next": next});
     let unknown: Vec<Value> = seen.unknown().iter().map(|(what, why)| json!({"what": what, "why": why})).collect();
-    let findings: Vec<Value> = findings.iter().map(list).collect();
     output.report(&text, &json!({"ok": findings.is_empty(), "findings": findings, "notLookedAt": unknown}))?;
     // A hibernated or paused store also gives this exit code, because scripts check whether the store serves.
     if findings.is_empty() { Ok(()) } else { Err(Error::Said(FOUND)) }
@@ -201,12 +195,10 @@ pub(super) fn text(seen: &Collected, findings: &[Finding], place: &str) -> Strin
         [first, others @ ..] => format!("{place}: {} (and {} more, below)", first.says, others.len()),
     }];
     for (number, Finding { cause, says, evidence, next }) in findings.iter().enumerate() {
-        lines.extend([
-            format!("{}. {cause}: {says}", number + 1),
-            format!("   seen: {evidence}"),
-            format!("   next: {next}"),
-        ]);
+        lines.push(format!("{}. {cause}: {says}", number + 1));
+        lines.push(format!("   seen: {evidence}"));
+        lines.push(format!("   next: {next}"));
     }
     lines.extend(seen.unknown().iter().map(|(what, why)| format!("not checked: {what} ({why})")));
-    lines.iter().map(|line| escape::line(line)).collect::<Vec<_>>().join("\n")
+    escape::join(&lines)
 }

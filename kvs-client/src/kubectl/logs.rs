@@ -9,7 +9,7 @@ use kube::api::LogParams;
 
 use super::collect::SERVER_CONTAINER;
 use crate::arguments::LogsFlags;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, STORE, name_of, selector};
 use crate::error::Error;
 use crate::kubernetes::{ClusterError, Right};
 use crate::{escape, output};
@@ -18,34 +18,24 @@ pub(super) const READ_LOGS: Right = Right::namespaced("get", "pods/log", "");
 /// The maximum size of a log, in bytes. By default, a node keeps less than that.
 const MOST_BYTES: i64 = 64 * 1024 * 1024;
 
-/// The current or the previous run of a server.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Run {
-    Before,
-    Present,
-}
-
 /// Prints the logs.
 pub(super) async fn run(cluster: &Cluster, flags: &LogsFlags) -> Result<(), Error> {
     let name = &flags.store.name;
-    let store = cluster.store(name).await?;
-    let pods = cluster.pods_of(&store, name).await?;
+    let store = cluster.get(STORE, name).await?;
+    let pods = cluster.pods(&selector(&store, name)).await?;
     if pods.is_empty() {
-        let cause = format!(
-            "{}/{name} has no pod and so no log; `{}` says why",
-            cluster.namespace,
-            cluster.command("doctor", name)
-        );
+        let (namespace, doctor) = (&cluster.namespace, cluster.command("doctor", name));
+        let cause = format!("{namespace}/{name} has no pod and so no log; `{doctor}` says why");
         return Err(ClusterError::WrongState(cause).into());
     }
     let mut printed = 0;
-    for pod in &pods {
-        for run in [Run::Before, Run::Present] {
-            if run == Run::Present && flags.previous {
-                continue;
-            }
-            let Some(text) = of_run(cluster, pod, run, flags.tail).await? else { continue };
-            let (title, text) = (title(pod, run), shown(text));
+    let runs: &[bool] = if flags.previous { &[true] } else { &[true, false] };
+    for pod in pods.iter().map(name_of) {
+        for &is_previous in runs {
+            let Some(text) = read(cluster, pod, is_previous, flags.tail).await? else { continue };
+            // The title differs from any log line.
+            let title = format!("==> {pod}{} <==\n", if is_previous { ", the previous run" } else { "" });
+            let text = shown(text);
             output::write(&[title.as_bytes(), text.as_bytes(), if text.ends_with('\n') { b"" } else { b"\n" }])?;
             printed += 1;
         }
@@ -65,27 +55,21 @@ fn shown(text: String) -> String {
     text.lines().map(|line| escape::bytes(line.as_bytes()) + "\n").collect()
 }
 
-/// The header of a log, which differs from any log line.
-fn title(pod: &Pod, run: Run) -> String {
-    let name = pod.metadata.name.as_deref().unwrap_or_default();
-    match run {
-        Run::Before => format!("==> {name}, the previous run <==\n"),
-        Run::Present => format!("==> {name} <==\n"),
-    }
-}
-
-/// The last lines of a run's log; `None` if there is no such run.
-pub(super) async fn of_run(cluster: &Cluster, pod: &Pod, run: Run, lines: i64) -> Result<Option<String>, ClusterError> {
-    let name = pod.metadata.name.as_deref().unwrap_or_default();
+/// The last lines of the log of a server's current or previous run; `None` if there is no such run.
+pub(super) async fn read(
+    cluster: &Cluster,
+    pod: &str,
+    previous: bool,
+    lines: i64,
+) -> Result<Option<String>, ClusterError> {
     let parameters = LogParams {
         container: Some(SERVER_CONTAINER.into()),
-        previous: run == Run::Before,
+        previous,
         tail_lines: Some(lines),
         limit_bytes: Some(MOST_BYTES),
         ..LogParams::default()
     };
-    let pods = cluster.pods();
-    match cluster.call(READ_LOGS, pods.logs(name, &parameters)).await {
+    match cluster.call(READ_LOGS, cluster.api::<Pod>().logs(pod, &parameters)).await {
         Ok(text) => Ok(Some(text)),
         // There was no such run, or the node has deleted its log.
         Err(ClusterError::Refused { .. } | ClusterError::NotFound { .. }) => Ok(None),

@@ -8,17 +8,16 @@
 use std::time::Duration;
 
 use k8s_openapi::api::batch::v1::Job;
-use kube::Api;
-use kube::api::{ListParams, PostParams};
+use kube::api::PostParams;
 use kvs_protocol::termination::TerminationMessage;
 use serde_json::{Value, json};
 
 use crate::arguments::RepairFlags;
-use crate::cluster::{Cluster, Condition, json};
+use crate::cluster::{Cluster, Condition, STORE, selector};
 use crate::error::Error;
 use crate::escape;
 use crate::kubernetes::{ClusterError, Right};
-use crate::output::{self, Format, Output};
+use crate::output::{self, Output};
 
 /// The mount path of a member's volume, with the data directory in it.
 const DATA_MOUNT: &str = "/var/lib/kvs";
@@ -44,8 +43,8 @@ enum Step {
 /// Runs the first Job, prints its report, and runs the second Job with `--yes`.
 pub(super) async fn run(cluster: &Cluster, flags: &RepairFlags, output: Output) -> Result<(), Error> {
     let name = &flags.store.name;
-    let store = cluster.store(name).await?;
-    let pods = cluster.pods_of(&store, name).await?.len();
+    let store = cluster.get(STORE, name).await?;
+    let pods = cluster.pods(&selector(&store, name)).await?.len();
     let place = format!("{}/{name}", cluster.namespace);
     if let Some(cause) = obstacle(&store, pods, &cluster.namespace, name) {
         return Err(ClusterError::WrongState(cause).into());
@@ -53,29 +52,24 @@ pub(super) async fn run(cluster: &Cluster, flags: &RepairFlags, output: Output) 
     let limit = Duration::from_secs(flags.wait);
     let plan = work(cluster, name, job(&store, name, Step::Look), limit).await?;
     let is_sound = is_sound(&plan);
+    let (resume, repair) = (cluster.command("resume", name), cluster.command("repair", name));
     if !flags.yes || is_sound {
-        let advice = if is_sound {
-            format!(
-                "nothing is damaged, so nothing was changed; `{}` starts the store",
-                cluster.command("resume", name)
-            )
-        } else {
-            format!("nothing was changed; `{} --yes` saves it", cluster.command("repair", name))
+        let advice = match is_sound {
+            true => format!("nothing is damaged, so nothing was changed; `{resume}` starts the store"),
+            false => format!("nothing was changed; `{repair} --yes` saves it"),
         };
         output.report(&format!("{}\n{advice}", text(&place, &plan)), &object(&place, &plan, None))?;
         // Damaged data gives the same exit code as in `verify`.
         return if is_sound { Ok(()) } else { Err(Error::Said(7)) };
     }
-    if output.format != Format::Json {
+    if output != Output::Json {
         output::write(&[text(&place, &plan).as_bytes(), b"\n"])?;
     }
     let done = work(cluster, name, job(&store, name, Step::Replace), limit).await?;
     let keys = done["repaired"]["keys"].as_u64();
     let saved = keys.map_or_else(|| "nothing had to be saved".to_owned(), |keys| format!("saved {keys} keys"));
-    let advice = format!(
-        "{saved}; the damaged data is kept on the volume, in data.damaged; `{}` starts the store",
-        cluster.command("resume", name)
-    );
+    let advice =
+        format!("{saved}; the damaged data is kept on the volume, in data.damaged; `{resume}` starts the store");
     output.report(&advice, &object(&place, &plan, Some(&done)))
 }
 
@@ -90,13 +84,12 @@ fn obstacle(store: &Value, pods: usize, namespace: &str, name: &str) -> Option<S
         ));
     }
     let members = store["status"]["members"].as_array().map_or(0, Vec::len);
-    let advice = || {
+    (members > 1).then(|| {
         format!(
             "{namespace}/{name} has {members} members; this repairs stores of one member. Let the store run: `kubectl kvs doctor \
              {name} --namespace {namespace}` shows how the other members replace a damaged one. If they have no data, set replicas: 1"
         )
-    };
-    (members > 1).then(advice)
+    })
 }
 
 /// The Job of a step. Its labels differ from those of the store's members, so that no Service or PodDisruptionBudget
@@ -153,31 +146,29 @@ fn job(store: &Value, name: &str, step: Step) -> Value {
 
 /// Runs the Job of a step to its end and returns its report.
 async fn work(cluster: &Cluster, name: &str, job: Value, limit: Duration) -> Result<Value, Error> {
-    let jobs = Api::<Job>::namespaced(cluster.client.clone(), &cluster.namespace);
+    let jobs = cluster.api::<Job>();
     let job: Job = serde_json::from_value(job).expect("the fields of a Job");
     let created = cluster.call(CREATE_JOB, jobs.create(&PostParams::default(), &job)).await?;
     let job = created.metadata.name.unwrap_or_default();
     let describe = format!("kubectl --namespace {} describe job {job}", cluster.namespace);
-    let ours = ListParams::default().labels(&format!("batch.kubernetes.io/job-name={job}"));
+    let ours = format!("batch.kubernetes.io/job-name={job}");
     let again = cluster.command("repair", name);
     let failed = |cause: &str| {
         let cause = escape::line(cause);
         ClusterError::WrongState(format!("Job {job} failed: {cause}; `{describe}` says more, `{again}` tries again"))
     };
-    let message = cluster
-        .wait_for(&format!("Job {job} is done"), limit, &describe, async || {
-            // Read the Job first: once it has failed, the status of its pod is final.
-            let has_failed = cluster.call(GET_JOB, jobs.get(&job)).await?.status.and_then(|status| status.failed);
-            let pods = cluster.call(Right::LIST_PODS, cluster.pods().list(&ours)).await?;
-            let pod = pods.items.last().map(json).unwrap_or_default();
-            let end = &pod["status"]["containerStatuses"][0]["state"]["terminated"];
-            match has_failed {
-                _ if end.is_object() => Ok(Ok(end["message"].as_str().unwrap_or_default().to_owned())),
-                Some(1..) => Err(failed(&progress(&pod)).into()),
-                _ => Ok(Err(progress(&pod))),
-            }
-        })
-        .await?;
+    let poll = async || {
+        // Read the Job first: once it has failed, the status of its pod is final.
+        let has_failed = cluster.call(GET_JOB, jobs.get(&job)).await?.status.and_then(|status| status.failed);
+        let pod = cluster.pods(&ours).await?.pop().unwrap_or_default();
+        let end = &pod["status"]["containerStatuses"][0]["state"]["terminated"];
+        match has_failed {
+            _ if end.is_object() => Ok(Ok(end["message"].as_str().unwrap_or_default().to_owned())),
+            Some(1..) => Err(failed(&progress(&pod)).into()),
+            _ => Ok(Err(progress(&pod))),
+        }
+    };
+    let message = cluster.wait_for(&format!("Job {job} is done"), limit, &describe, poll).await?;
     let report = serde_json::from_str::<Value>(&message).ok().filter(Value::is_object);
     report.ok_or_else(|| {
         let cause = TerminationMessage::parse(&message);
@@ -214,9 +205,8 @@ fn text(place: &str, plan: &Value) -> String {
     let (saved, records) = (number("savedKeys"), number("records"));
     let mut lines = vec![format!("{place}: {saved} keys can be saved, from {records} intact records")];
     for loss in plan["losses"].as_array().into_iter().flatten() {
-        let (file, offset, bytes, reason) =
-            (word(&loss["file"]), &loss["offset"], &loss["bytes"], word(&loss["reason"]));
-        lines.push(format!("lost: {file} at byte {offset}, {bytes} bytes: {reason}"));
+        let (file, reason) = (word(&loss["file"]), word(&loss["reason"]));
+        lines.push(format!("lost: {file} at byte {}, {} bytes: {reason}", loss["offset"], loss["bytes"]));
         for key in loss["keys"].as_array().into_iter().flatten() {
             let what = if key["was_removal"] == true { "a removal of" } else { "a value of" };
             let then = match key["then"].as_str().unwrap_or_default() {
@@ -239,7 +229,7 @@ fn text(place: &str, plan: &Value) -> String {
     if plan["withoutManifest"] == true {
         lines.push("caution: without a manifest, values that a compaction had dropped may come back".to_owned());
     }
-    lines.iter().map(|line| escape::line(line)).collect::<Vec<_>>().join("\n")
+    escape::join(&lines)
 }
 
 fn object(place: &str, plan: &Value, done: Option<&Value>) -> Value {

@@ -11,17 +11,16 @@ use std::path::{Path, PathBuf};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
-use kube::Api;
 use kube::api::{ListParams, LogParams};
 use serde_json::{Value, json};
 
 use super::case::Case;
-use super::collect::{Collected, list};
+use super::collect::Collected;
 use super::doctor::{self, diagnose};
-use super::logs::{self, READ_LOGS, Run};
+use super::logs::{self, READ_LOGS};
 use super::status;
 use crate::arguments::ReportFlags;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, name_of};
 use crate::error::Error;
 use crate::kubernetes::{ClusterError, Right};
 use crate::output::Output;
@@ -97,16 +96,12 @@ impl Report {
 
     /// Reads the Secrets' values that must be redacted.
     async fn learn_secrets(&mut self, cluster: &Cluster, store: &Value) {
-        let api = Api::<Secret>::namespaced(cluster.client.clone(), &cluster.namespace);
         let NamedSecrets { certificate, token } = NamedSecrets::of(store);
+        let unknown = "its value is unknown, so the report may contain it";
         for name in certificate.into_iter().chain(token.map(|(name, _)| name)) {
-            match cluster.call(Right::GET_SECRET, api.get(&name)).await {
+            match cluster.call(Right::GET_SECRET, cluster.api::<Secret>().get(&name)).await {
                 Ok(secret) => secret.data.into_iter().flatten().for_each(|(_, value)| self.redaction.learn(&value.0)),
-                Err(error) => {
-                    let why = error.short();
-                    self.missing
-                        .push(format!("Secret {name}: {why}; its value is unknown, so the report may contain it"));
-                }
+                Err(error) => self.missing.push(format!("Secret {name}: {}; {unknown}", error.short())),
             }
         }
     }
@@ -118,10 +113,8 @@ impl Report {
         self.write_object("store.yaml", seen.store.clone())?;
         let managed = format!("app.kubernetes.io/managed-by=kvs-operator,app.kubernetes.io/instance={name}");
         let ours = || ListParams::default().labels(&managed);
-        let sets = Api::<StatefulSet>::namespaced(cluster.client.clone(), &cluster.namespace);
-        let sets = list(cluster, Right::namespaced("list", "statefulsets", "apps"), sets, ours()).await;
-        let maps = Api::<ConfigMap>::namespaced(cluster.client.clone(), &cluster.namespace);
-        let maps = list(cluster, Right::namespaced("list", "configmaps", ""), maps, ours()).await;
+        let sets = cluster.list(cluster.api::<StatefulSet>(), ours()).await;
+        let maps = cluster.list(cluster.api::<ConfigMap>(), ours()).await;
         let managed = [("statefulsets", sets), ("configuration", maps)];
         let managed = managed.map(|(file, found)| (file, found.map_err(|error| error.short())));
         let parts = seen.parts().map(|(file, _, part)| (file, part.clone()));
@@ -151,30 +144,20 @@ impl Report {
 
     /// The logs of the store's servers and of the operator.
     async fn write_logs(&mut self, cluster: &Cluster, seen: &Collected) -> Result<(), Error> {
-        for pod in seen.pods.iter().flatten() {
-            let Ok(pod) = serde_json::from_value::<Pod>(pod.clone()) else { continue };
-            let name = pod.metadata.name.clone().unwrap_or_default();
-            for (run, end) in [(Run::Before, "-before"), (Run::Present, "")] {
-                let text = logs::of_run(cluster, &pod, run, LOG_LINES).await;
-                self.write_log(&format!("log-{name}{end}.txt"), text)?;
-            }
+        for pod in seen.pods.iter().flatten().map(name_of) {
+            self.write_log(&format!("log-{pod}-before.txt"), logs::read(cluster, pod, true, LOG_LINES).await)?;
+            self.write_log(&format!("log-{pod}.txt"), logs::read(cluster, pod, false, LOG_LINES).await)?;
         }
         let operators = seen.operators.iter().flatten();
         let mut namespaces: Vec<&str> = operators.filter_map(|found| found["metadata"]["namespace"].as_str()).collect();
         namespaces.dedup();
         for namespace in namespaces {
             let there = cluster.in_namespace(namespace);
-            let selector = ListParams::default().labels(OPERATOR_SELECTOR);
-            let pods = match there.call(Right::LIST_PODS, there.pods().list(&selector)).await {
-                Ok(pods) => pods.items,
-                Err(error) => {
-                    self.missing.push(format!("the operator's logs: {}", error.short()));
-                    continue;
-                }
-            };
-            for name in pods.into_iter().filter_map(|pod| pod.metadata.name) {
+            let pods = there.pods(OPERATOR_SELECTOR).await;
+            let pods = pods.inspect_err(|error| self.missing.push(format!("the operator's logs: {}", error.short())));
+            for name in pods.iter().flatten().map(name_of) {
                 let parameters = LogParams { tail_lines: Some(LOG_LINES), ..LogParams::default() };
-                let text = there.call(READ_LOGS, there.pods().logs(&name, &parameters)).await;
+                let text = there.call(READ_LOGS, there.api::<Pod>().logs(name, &parameters)).await;
                 self.write_log(&format!("operator-{name}.txt"), text.map(Some))?;
             }
         }

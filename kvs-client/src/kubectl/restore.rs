@@ -2,48 +2,36 @@
 //!
 //! Invariants: no existing store is changed. The new store is neither hibernated nor paused, even if the old one is.
 
-use kube::api::{DynamicObject, PostParams};
 use serde_json::{Value, json};
 
-use super::backup::{GET_BACKUP, outcome};
+use super::backup::outcome;
 use crate::arguments::RestoreFlags;
-use crate::cluster::{Cluster, Condition, json};
+use crate::cluster::{BACKUP, Cluster, Condition, STORE};
 use crate::error::Error;
-use crate::kubernetes::{ClusterError, Right};
+use crate::kubernetes::ClusterError;
 use crate::output::Output;
-
-const CREATE_STORE: Right = Right::namespaced("create", "kvsstores", "kvs.aryavarth.io");
 
 /// Creates the store.
 pub(super) async fn run(cluster: &Cluster, flags: &RestoreFlags, output: Output) -> Result<(), Error> {
-    let (name, from) = (&flags.store.name, &flags.from);
-    let backup = json(&cluster.call(GET_BACKUP, cluster.objects("KvsBackup").0.get(from)).await?);
-    if !matches!(outcome(&backup), Some(Ok(()))) {
+    let (namespace, name, from) = (&cluster.namespace, &flags.store.name, &flags.from);
+    let backup = cluster.get(BACKUP, from).await?;
+    if outcome(&backup) != Some(Ok(())) {
         let cause = format!(
-            "backup {}/{from} is not complete, and a store created from it would never start; `kubectl --namespace \
-             {0} get kvsbackups` lists those that are",
-            cluster.namespace
+            "backup {namespace}/{from} is not complete, and a store created from it would never start; `kubectl \
+             --namespace {namespace} get kvsbackups` lists those that are"
         );
         return Err(ClusterError::WrongState(cause).into());
     }
     let backed_up = backup["spec"]["storeRef"]["name"].as_str().unwrap_or_default();
-    let model = flags.like.as_deref().unwrap_or(backed_up);
-    let model = match cluster.store(model).await {
-        Ok(store) => store,
-        Err(ClusterError::NotFound { .. }) if flags.like.is_none() => {
-            let cause = format!(
-                "the store {}/{backed_up} that was backed up no longer exists, nor does its spec; name another \
-                 store whose spec to copy with --like STORE",
-                cluster.namespace
-            );
-            return Err(ClusterError::WrongState(cause).into());
-        }
-        Err(error) => return Err(error.into()),
-    };
-    let (stores, resource) = cluster.objects("KvsStore");
-    let store = DynamicObject::new(name, &resource).data(json!({"spec": spec(&model, from)}));
-    cluster.call(CREATE_STORE, stores.create(&PostParams::default(), &store)).await?;
-    let place = format!("{}/{name}", cluster.namespace);
+    let model = cluster.get(STORE, flags.like.as_deref().unwrap_or(backed_up)).await.map_err(|error| match error {
+        ClusterError::NotFound { .. } if flags.like.is_none() => ClusterError::WrongState(format!(
+            "the store {namespace}/{backed_up} that was backed up no longer exists, nor does its spec; name another \
+             store whose spec to copy with --like STORE"
+        )),
+        error => error,
+    })?;
+    cluster.create(STORE, name, spec(&model, from)).await?;
+    let place = format!("{namespace}/{name}");
     let mut object = json!({"store": place, "backup": from, "done": false});
     let Some(limit) = flags.wait.limit() else {
         let next = cluster.command("status", name);
@@ -51,7 +39,7 @@ pub(super) async fn run(cluster: &Cluster, flags: &RestoreFlags, output: Output)
     };
     let awaited = format!("{place} is ready with the data of backup {from}");
     let next = cluster.command("doctor", name);
-    cluster.wait_for(&awaited, limit, &next, async || Ok(Condition::ready(&cluster.store(name).await?))).await?;
+    cluster.wait_for(&awaited, limit, &next, async || Ok(Condition::ready(&cluster.get(STORE, name).await?))).await?;
     object["done"] = true.into();
     output.report(&awaited, &object)
 }

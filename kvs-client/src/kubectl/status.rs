@@ -4,14 +4,14 @@ use serde_json::{Value, json};
 
 use super::case::Case;
 use super::doctor::told;
-use crate::cluster::{Cluster, Condition};
+use crate::cluster::{Cluster, Condition, STORE};
 use crate::error::Error;
 use crate::escape;
 use crate::output::Output;
 
 /// Reads the store and prints its status. This needs only the permission `get` on the store.
 pub(super) async fn run(cluster: &Cluster, name: &str, output: Output) -> Result<(), Error> {
-    let store = cluster.store(name).await?;
+    let store = cluster.get(STORE, name).await?;
     let ready = Condition::ready(&store).is_ok();
     let status = store.get("status").cloned().unwrap_or_default();
     let (place, next) = (format!("{}/{name}", cluster.namespace), next(&store, cluster, name));
@@ -61,7 +61,7 @@ fn text(store: &Value, place: &str, next: &str) -> String {
     }
     lines.push(format!("next: {next}"));
     // The status can contain untrusted text, because other programs can write to it.
-    lines.iter().map(|line| escape::line(line)).collect::<Vec<_>>().join("\n")
+    escape::join(&lines)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 //! inserted.
 
 use std::os::unix::ffi::OsStringExt as _;
-use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
 use clap::CommandFactory as _;
@@ -54,16 +54,12 @@ impl KeysWanted {
         let (mut keys, mut is_certain, mut are_many) = (Vec::<Vec<u8>>::new(), false, false);
         let typed = self.prefix.len();
         let looking = async {
-            let (mut scan, began) = (Scan::keys(self.prefix.clone()), Instant::now());
+            let (mut scan, began) = (Scan::new(self.prefix.clone(), false), Instant::now());
             while began.elapsed() < ASKING {
-                match scan.next_page(session, PAGE_KEYS).await {
-                    Ok(Some(page)) => keys.extend(page.into_iter().map(|entry| entry.key)),
-                    Ok(None) => {
-                        is_certain = true;
-                        break;
-                    }
-                    Err(_) => break,
-                }
+                let Ok(page) = scan.next_page(session, PAGE_KEYS).await else { break };
+                is_certain = page.is_none();
+                let Some(page) = page else { break };
+                keys.extend(page.into_iter().map(|entry| entry.key));
                 keys.sort_unstable();
                 if keys.len() > MAX_KEYS {
                     are_many = true;
@@ -112,8 +108,7 @@ impl Offers {
         let Some(before) = without_flags(&line[..start]) else { return (start, Vec::new()) };
         let begins = |name: &String| name.starts_with(word);
         let offers: Vec<String> = match before.as_slice() {
-            [] => self.commands.iter().map(|(name, _)| name.clone()).filter(begins).collect(),
-            ["help"] => self.commands.iter().map(|(name, _)| name.clone()).filter(begins).collect(),
+            [] | ["help"] => self.commands.iter().map(|(name, _)| name.clone()).filter(begins).collect(),
             // Quoted words are not completed.
             _ if line.contains(['"', '\'']) => Vec::new(),
             [command, ..] if word.starts_with('-') => {
@@ -136,18 +131,14 @@ impl Offers {
         if self.wishes.try_send(KeysWanted { prefix, reply }).is_err() {
             return Vec::new();
         }
-        match answer.recv_timeout(PATIENCE * 2) {
-            Ok(Found { keys, is_certain, are_many }) => {
-                // The editor inserts the common prefix of all suggestions. If the typed word is one of them, nothing is
-                // inserted.
-                let last = keys.last().filter(|_| is_certain).map_or_else(|| word.to_owned(), |key| words::quoted(key));
-                let note = |text: &str| Pair { display: text.to_owned(), replacement: last.clone() };
-                let none = (!is_certain && keys.is_empty()).then(|| note(NONE_YET));
-                let more = (!is_certain || are_many).then(|| note(MORE));
-                keys.iter().map(|key| offer(words::quoted(key))).chain(none).chain(more).collect()
-            }
-            Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => Vec::new(),
-        }
+        let Ok(Found { keys, is_certain, are_many }) = answer.recv_timeout(PATIENCE * 2) else { return Vec::new() };
+        // The editor inserts the common prefix of all suggestions. If the typed word is one of them, nothing is
+        // inserted.
+        let last = keys.last().filter(|_| is_certain).map_or_else(|| word.to_owned(), |key| words::quoted(key));
+        let note = |text: &str| Pair { display: text.to_owned(), replacement: last.clone() };
+        let none = (!is_certain && keys.is_empty()).then(|| note(NONE_YET));
+        let more = (!is_certain || are_many).then(|| note(MORE));
+        keys.iter().map(|key| offer(words::quoted(key))).chain(none).chain(more).collect()
     }
 }
 
@@ -172,18 +163,12 @@ fn without_flags(line: &str) -> Option<Vec<&str>> {
 
 /// Whether the next word of a batch is a key.
 fn is_key_next(changes: &[&str]) -> bool {
-    let mut words = changes.iter();
-    while let Some(verb) = words.next() {
-        let rest = words.len();
-        if rest == 0 {
-            return true;
-        }
-        words.next();
-        if *verb == "set" {
-            words.next();
-        }
+    match changes {
+        [_command] => true,
+        ["set", _key, _value, rest @ ..] => is_key_next(rest),
+        ["rm", _key, rest @ ..] => is_key_next(rest),
+        _ => false,
     }
-    false
 }
 
 #[cfg(test)]

@@ -13,9 +13,8 @@ use rustyline::hint::Hinter;
 use rustyline::history::DefaultHistory;
 use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Context, Helper};
-use tokio::sync::mpsc;
 
-use super::completion::{KeysWanted, Offers};
+use super::completion::Offers;
 use super::words;
 use crate::error::Error;
 use crate::output::say;
@@ -39,29 +38,20 @@ pub(super) enum Read {
 
 /// Reads lines from the terminal.
 pub(super) struct Editor {
-    lines: rustyline::Editor<Help, DefaultHistory>,
+    lines: rustyline::Editor<Offers, DefaultHistory>,
     prompt: String,
     history: Option<PathBuf>,
 }
 
 impl Editor {
-    /// Creates an editor that sends its completion requests to `wishes`. The history is loaded from the file and saved
-    /// in it.
-    pub(super) fn new(
-        wishes: mpsc::Sender<KeysWanted>,
-        prompt: String,
-        history: Option<PathBuf>,
-    ) -> Result<Self, Error> {
+    /// Creates an editor that loads its history from a file and saves it there.
+    pub(super) fn new(offers: Offers, prompt: String, history: Option<PathBuf>) -> Result<Self, Error> {
         // A line that begins with a space is not saved, so that users can keep secrets out of the history.
-        let config = Config::builder()
-            .max_history_size(MAX_HISTORY_LINES)
-            .and_then(|config| config.history_ignore_dups(true))
-            .map_err(|error| terminal(&error))?
-            .history_ignore_space(true)
-            .completion_type(CompletionType::List)
-            .build();
+        let config = Config::builder().history_ignore_space(true).completion_type(CompletionType::List);
+        let config = config.max_history_size(MAX_HISTORY_LINES).and_then(|config| config.history_ignore_dups(true));
+        let config = config.map_err(|error| terminal(&error))?.build();
         let mut lines = rustyline::Editor::with_config(config).map_err(|error| terminal(&error))?;
-        lines.set_helper(Some(Help(Offers::new(wishes))));
+        lines.set_helper(Some(offers));
         let mut this = Self { lines, prompt, history };
         this.load();
         Ok(this)
@@ -142,22 +132,18 @@ fn terminal(error: &ReadlineError) -> Error {
     Error::Runtime(io::Error::other(format!("the terminal: {error}")))
 }
 
-/// Provides the editor's completions.
-#[derive(Clone)]
-struct Help(Offers);
+impl Helper for Offers {}
+impl Highlighter for Offers {}
+impl Validator for Offers {}
 
-impl Helper for Help {}
-impl Highlighter for Help {}
-impl Validator for Help {}
-
-impl Hinter for Help {
+impl Hinter for Offers {
     type Hint = String;
 }
 
-impl Completer for Help {
+impl Completer for Offers {
     type Candidate = Pair;
 
     fn complete(&self, line: &str, position: usize, _: &Context<'_>) -> rustyline::Result<(usize, Vec<Pair>)> {
-        Ok(self.0.of(&line[..position]))
+        Ok(self.of(&line[..position]))
     }
 }

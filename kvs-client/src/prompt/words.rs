@@ -8,7 +8,6 @@
 //! word that begins with a quote or a backslash is not a flag.
 
 use std::ffi::OsString;
-use std::iter::Peekable;
 use std::os::unix::ffi::OsStringExt as _;
 use std::str::Chars;
 
@@ -20,7 +19,7 @@ pub(super) fn split(line: &str) -> Result<Vec<(OsString, bool)>, String> {
     let mut words = Vec::new();
     let mut word: Option<(Vec<u8>, bool)> = None;
     let mut quote = None;
-    let mut characters = line.chars().peekable();
+    let mut characters = line.chars();
     while let Some(character) = characters.next() {
         match (quote, character) {
             (None, character) if character.is_whitespace() => words.extend(word.take()),
@@ -29,9 +28,7 @@ pub(super) fn split(line: &str) -> Result<Vec<(OsString, bool)>, String> {
                 word.get_or_insert((Vec::new(), true));
             }
             (Some(open), character) if character == open => quote = None,
-            (None | Some('"'), '\\') => {
-                escaped(&mut characters, &mut word.get_or_insert((Vec::new(), true)).0)?;
-            }
+            (None | Some('"'), '\\') => escaped(&mut characters, &mut word.get_or_insert((Vec::new(), true)).0)?,
             (_, character) => push(&mut word.get_or_insert((Vec::new(), false)).0, character),
         }
     }
@@ -76,7 +73,7 @@ fn line_end(text: &str) -> Option<usize> {
 }
 
 /// Parses an escape sequence after its backslash.
-fn escaped(characters: &mut Peekable<Chars<'_>>, word: &mut Vec<u8>) -> Result<(), String> {
+fn escaped(characters: &mut Chars<'_>, word: &mut Vec<u8>) -> Result<(), String> {
     let character = characters.next().ok_or("the line ends with a backslash; write it twice")?;
     match character {
         'n' => word.push(b'\n'),
@@ -89,12 +86,9 @@ fn escaped(characters: &mut Peekable<Chars<'_>>, word: &mut Vec<u8>) -> Result<(
             word.push(byte.ok_or_else(|| format!("\\x{digits} is not a byte; want two hexadecimal digits"))?);
         }
         'u' => {
-            let mut digits = String::new();
-            while !digits.ends_with('}')
-                && let Some(character) = characters.next()
-            {
-                digits.push(character);
-            }
+            let rest = characters.as_str();
+            let (digits, rest) = rest.split_at(rest.find('}').map_or(rest.len(), |end| end + 1));
+            *characters = rest.chars();
             let number = digits.strip_prefix('{').and_then(|digits| digits.strip_suffix('}'));
             let character = number.and_then(|number| u32::from_str_radix(number, 16).ok()).and_then(char::from_u32);
             push(word, character.ok_or_else(|| format!("\\u{digits} is not a character; want \\u{{NUMBER}}"))?);
@@ -121,7 +115,7 @@ pub(super) fn quoted(word: &[u8]) -> String {
 mod tests {
     use super::*;
     use crate::arguments::{DataCommand, PromptLine};
-    use crate::output::Format;
+    use crate::output::Output;
 
     fn words(line: &str) -> Vec<Vec<u8>> {
         split(line).unwrap().into_iter().map(|(word, _)| word.into_vec()).collect()
@@ -171,7 +165,7 @@ mod tests {
         for key in ["-x", "-h", "--help", "--", "-oraw", "\u{fdd0}-x"] {
             let line = format!("set {} \\-hello -o raw", quoted(key.as_bytes()));
             let line = PromptLine::parse(split(&line).unwrap()).unwrap().expect("no request for help");
-            assert_eq!(line.output, Some(Format::Raw));
+            assert_eq!(line.output, Some(Output::Raw));
             let DataCommand::Set { key: found, value, .. } = line.command else { panic!("a set") };
             assert_eq!((found.to_str(), value.to_str()), (Some(key), Some("-hello")));
         }

@@ -11,16 +11,13 @@
 //!
 //! Invariants: text from the server is escaped for the terminal. Unknown fields of a newer server are ignored.
 
-use std::fmt::Write as _;
-
 use jiff::Timestamp;
-use kvs_protocol::{Answer, Verb};
 use serde_json::{Value, json};
 
 use super::watch::time;
 use crate::error::Error;
 use crate::escape;
-use crate::output::{Format, Output};
+use crate::output::Output;
 use crate::session::Session;
 
 /// The section of `info` with the slow log.
@@ -30,17 +27,12 @@ const TIMES: [&str; 6] = ["tookUs", "queueUs", "indexUs", "logUs", "syncUs", "an
 
 /// Prints the slow log.
 pub(crate) async fn slow(session: &mut Session, output: Output) -> Result<(), Error> {
-    let Answer::Info(info) = session.call(Verb::Info { section: Some(SECTION.to_owned()) }).await? else {
-        return Err(session.unexpected("info"));
-    };
+    let info = session.info(Some(SECTION)).await?;
     let field = |name: &str| info.get(SECTION, name).cloned().unwrap_or_default();
     let (total, requests) = (field("total"), field("requests"));
     let place = session.place();
-    if output.format == Format::Json {
-        return output.report("", &json!({"place": place, "total": total, "requests": requests}));
-    }
-    let requests = requests.as_array().map(Vec::as_slice).unwrap_or_default();
-    output.report(&text(&place, total.as_u64().unwrap_or_default(), requests), &Value::Null)
+    let text = text(&place, total.as_u64().unwrap_or_default(), requests.as_array().map_or(&[], Vec::as_slice));
+    output.report(&text, &json!({"place": place, "total": total, "requests": requests}))
 }
 
 /// The slow log as text, with one line for each request.
@@ -54,23 +46,20 @@ fn text(place: &str, total: u64, requests: &[Value]) -> String {
          at (UTC)                     took     queue     index       log      sync    answer  connection  request  what"
     );
     for request in requests {
-        write!(text, "\n{:<23}", at(&request["atMs"])).expect(WRITES);
-        for name in TIMES {
-            write!(text, " {:>9}", time(request[name].as_f64().map(|microseconds| microseconds / 1e6))).expect(WRITES);
-        }
+        let times = TIMES.map(|name| format!(" {:>9}", time(request[name].as_f64().map(|us| us / 1e6)))).concat();
         let number = |name: &str| request[name].as_u64().map_or_else(|| "-".to_owned(), |number| number.to_string());
-        write!(text, "  {:>10}  {:>7}", number("connection"), number("request")).expect(WRITES);
-        let words = ["op", "outcome", "id"].map(|name| match &request[name] {
-            Value::Null => String::new(),
-            Value::String(word) => format!(" {word}"),
-            value => format!(" {value}"),
-        });
-        write!(text, " {}", escape::line(&words.concat())).expect(WRITES);
+        let (at, connection, id) = (at(&request["atMs"]), number("connection"), number("request"));
+        let words = ["op", "outcome", "id"].iter().map(|name| &request[name]).filter(|word| !word.is_null());
+        let words: String = words.map(|word| format!(" {}", plain(word))).collect();
+        text += &format!("\n{at:<23}{times}  {connection:>10}  {id:>7} {}", escape::line(&words));
     }
     text
 }
 
-const WRITES: &str = "writing into a string can't fail";
+/// A JSON value as text; a string has no quotes.
+pub(super) fn plain(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
 
 /// Formats a time in milliseconds since 1970 as date and time.
 fn at(milliseconds: &Value) -> String {

@@ -18,12 +18,12 @@
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
-use kvs_protocol::{Answer, Info, Verb};
+use kvs_protocol::Info;
 use serde_json::{Value, json};
 
 use crate::error::Error;
 use crate::escape;
-use crate::output::{self, Format, Output};
+use crate::output::{self, Output};
 use crate::session::Session;
 
 /// The counters of a server at one time.
@@ -43,37 +43,30 @@ pub(crate) async fn watch(
     every: Duration,
     count: Option<u64>,
 ) -> Result<(), Error> {
-    let redraws = output.format != Format::Json && output::is_redrawable(&std::io::stdout());
+    let redraws = output != Output::Json && output::is_redrawable(&std::io::stdout());
     let mut before = look(session).await?;
-    let mut looks = 0_u64;
-    while count.is_none_or(|count| looks < count) {
+    for round in 0..count.unwrap_or(u64::MAX) {
         tokio::time::sleep(every).await;
         let now = look(session).await?;
         let seen = between(&before, &now, &session.place());
-        if output.format == Format::Json {
-            output.report("", &seen)?;
+        let text = text(&seen);
+        if output == Output::Json {
+            output.done(&seen)?;
         } else if redraws {
-            let text = text(&seen);
-            let back = if looks > 0 { format!("\x1b[{}A\x1b[J", text.lines().count()) } else { String::new() };
+            let back = if round > 0 { format!("\x1b[{}A\x1b[J", text.lines().count()) } else { String::new() };
             output::write(&[(back + &output::cut(&text)).as_bytes()])?;
         } else {
-            output::write(&[text(&seen).as_bytes()])?;
+            output::write(&[text.as_bytes()])?;
         }
         before = now;
-        looks += 1;
     }
     Ok(())
 }
 
 async fn look(session: &mut Session) -> Result<Look, Error> {
-    let mut info = Info::default();
     // The server sends the section `load` only if the client asks for it.
-    for section in [Some("load"), None] {
-        match session.call(Verb::Info { section: section.map(str::to_owned) }).await? {
-            Answer::Info(found) => info.sections.extend(found.sections),
-            _ => return Err(session.unexpected("info")),
-        }
-    }
+    let mut info = session.info(Some("load")).await?;
+    info.sections.extend(session.info(None).await?.sections);
     Ok(Look { at: Instant::now(), info })
 }
 
@@ -125,58 +118,27 @@ fn between(before: &Look, now: &Look, place: &str) -> Value {
 
 /// Formats the activity as text.
 fn text(seen: &Value) -> String {
-    let number = |path: &str| seen.pointer(path).and_then(Value::as_f64);
-    let count = |path: &str| number(path).map_or_else(|| "-".to_owned(), |things| format!("{things:.0}"));
-    let (time, size) = (|path: &str| time(number(path)), |path: &str| size(number(path)));
-    let compaction = match seen["compaction"]["running"].as_bool() {
-        Some(true) => "running",
-        Some(false) => "idle",
-        None => "-",
-    };
+    let count = |value: &Value| value.as_f64().map_or_else(|| "-".to_owned(), |count| format!("{count:.0}"));
+    let (time, size) = (|value: &Value| time(value.as_f64()), |value: &Value| size(value.as_f64()));
+    let (pool, log, compaction) = (&seen["pool"], &seen["log"], &seen["compaction"]);
+    let (now, place) =
+        (Timestamp::now().strftime("%H:%M:%S"), escape::line(seen["place"].as_str().unwrap_or_default()));
+    let [done, refused, failed] = ["done", "refused", "failed"].map(|name| count(&seen["requestsPerSecond"][name]));
+    let [p50, p99, p999] = ["p50", "p99", "p999"].map(|name| time(&seen["latencySeconds"][name]));
+    let (busy, threads) = (pool["busyThreads"].as_f64().unwrap_or_default(), count(&pool["threads"]));
+    let [written, live, dead] = ["writtenBytesPerSecond", "liveBytes", "deadBytes"].map(|name| size(&log[name]));
+    let (syncs, sync_p99) = (count(&log["syncsPerSecond"]), time(&log["syncP99Seconds"]));
+    let (compactions, failures) = (count(&compaction["done"]), count(&compaction["failed"]));
+    let state = compaction["running"].as_bool().map_or("-", |is_running| if is_running { "running" } else { "idle" });
+    let backlog = size(&compaction["backlogBytes"]);
     let lines = [
-        format!(
-            "{} UTC  {}  {} clients  {} keys",
-            Timestamp::now().strftime("%H:%M:%S"),
-            escape::line(seen["place"].as_str().unwrap_or_default()),
-            count("/clients"),
-            count("/keys")
-        ),
-        format!(
-            "  requests   {}/s   refused {}/s   failed {}/s",
-            count("/requestsPerSecond/done"),
-            count("/requestsPerSecond/refused"),
-            count("/requestsPerSecond/failed")
-        ),
-        format!(
-            "  latency    p50 {}   p99 {}   p99.9 {}",
-            time("/latencySeconds/p50"),
-            time("/latencySeconds/p99"),
-            time("/latencySeconds/p999")
-        ),
-        format!(
-            "  pool       {:.2} of {} threads busy   waits p99 {}",
-            number("/pool/busyThreads").unwrap_or_default(),
-            count("/pool/threads"),
-            time("/pool/waitP99Seconds")
-        ),
-        format!(
-            "  log        {}/s   {} syncs/s   sync p99 {}",
-            size("/log/writtenBytesPerSecond"),
-            count("/log/syncsPerSecond"),
-            time("/log/syncP99Seconds")
-        ),
-        format!(
-            "  files      {}   {} live   {} dead",
-            count("/log/segments"),
-            size("/log/liveBytes"),
-            size("/log/deadBytes")
-        ),
-        format!(
-            "  compaction {} done   {} failed   {compaction}   backlog {}",
-            count("/compaction/done"),
-            count("/compaction/failed"),
-            size("/compaction/backlogBytes")
-        ),
+        format!("{now} UTC  {place}  {} clients  {} keys", count(&seen["clients"]), count(&seen["keys"])),
+        format!("  requests   {done}/s   refused {refused}/s   failed {failed}/s"),
+        format!("  latency    p50 {p50}   p99 {p99}   p99.9 {p999}"),
+        format!("  pool       {busy:.2} of {threads} threads busy   waits p99 {}", time(&pool["waitP99Seconds"])),
+        format!("  log        {written}/s   {syncs} syncs/s   sync p99 {sync_p99}"),
+        format!("  files      {}   {live} live   {dead} dead", count(&log["segments"])),
+        format!("  compaction {compactions} done   {failures} failed   {state}   backlog {backlog}"),
     ];
     lines.map(|line| line + "\n").concat()
 }
@@ -195,20 +157,16 @@ fn difference(before: &Buckets, now: &Buckets) -> Buckets {
 
 /// The quantile of a histogram, interpolated linearly within its bucket; `None` if the histogram is empty.
 fn quantile(buckets: &Buckets, share: f64) -> Option<f64> {
-    let total = buckets.last()?.1;
-    if total == 0 {
-        return None;
-    }
-    #[expect(clippy::cast_precision_loss, reason = "counts of a look are far below 2^52")]
-    let (rank, as_share) = (share * total as f64, |count: u64| count as f64);
-    let place = buckets.iter().position(|(_, count)| as_share(*count) >= rank)?;
+    let total = buckets.last().filter(|(_, total)| *total > 0)?.1;
+    let rank = share * total as f64;
+    let place = buckets.iter().position(|(_, count)| *count as f64 >= rank)?;
     let (lower, below) = if place == 0 { (0.0, 0) } else { buckets[place - 1] };
     let (upper, count) = buckets[place];
     if upper.is_infinite() {
         // The last bucket has no upper bound, so return its lower bound.
         return Some(lower);
     }
-    Some(lower + (upper - lower) * (rank - as_share(below)) / as_share(count - below).max(1.0))
+    Some(lower + (upper - lower) * (rank - below as f64) / (count - below).max(1) as f64)
 }
 
 /// Formats a duration with a suitable unit.

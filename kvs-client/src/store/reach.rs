@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use futures::future::select_ok;
-use k8s_openapi::api::core::v1::Pod;
 use kvs_protocol::Verb;
 use kvs_protocol::config::CLIENT_PORT;
+use serde_json::Value;
 
 use super::secrets;
-use crate::cluster::{Cluster, Condition};
+use crate::cluster::{Cluster, Condition, STORE, name_of, selector};
 use crate::connection::{Connection, broken};
 use crate::error::Error;
 use crate::kubernetes::{ClusterError, StoreName};
@@ -19,11 +19,10 @@ const NEXT_MEMBER_AFTER: Duration = Duration::from_secs(1);
 
 /// Connects to the first ready pod that responds.
 pub(super) async fn connect(cluster: &Cluster, name: &StoreName, security: &Security) -> Result<Connection, Error> {
-    let store = cluster.store(&name.name).await?;
+    let store = cluster.get(STORE, &name.name).await?;
     let secrets = secrets::read(cluster, &store, security).await?;
-    let pods = cluster.pods_of(&store, &name.name).await?;
-    let ready: Vec<&str> =
-        pods.iter().filter(|pod| is_ready(pod)).filter_map(|pod| pod.metadata.name.as_deref()).collect();
+    let pods = cluster.pods(&selector(&store, &name.name)).await?;
+    let ready: Vec<&str> = pods.iter().filter(|pod| is_ready(pod)).map(name_of).collect();
     if ready.is_empty() {
         let reason = Condition::ready(&store).map_or_else(|why| why, |_| "it was ready a moment ago".to_owned());
         return Err(ClusterError::NotReady { store: name.clone(), reason }.into());
@@ -41,25 +40,19 @@ pub(super) async fn connect(cluster: &Cluster, name: &StoreName, security: &Secu
         }
         Ok(connection)
     };
-    first_to_respond(ready.iter().map(|pod| open(pod)).collect()).await
-}
-
-/// Begins the attempts one after the other. Earlier ones continue, because the way to the cluster may be slow.
-async fn first_to_respond<T>(attempts: Vec<impl Future<Output = Result<T, Error>>>) -> Result<T, Error> {
-    let mut delayed = Vec::new();
-    for (number, attempt) in (0..).zip(attempts) {
-        delayed.push(Box::pin(async move {
+    // Earlier attempts continue after the next one has started, because the connection to the cluster may be slow.
+    let open = &open;
+    let attempts = (0..).zip(&ready).map(|(number, pod)| {
+        Box::pin(async move {
             tokio::time::sleep(NEXT_MEMBER_AFTER * number).await;
-            attempt.await
-        }));
-    }
-    select_ok(delayed).await.map(|(first, _)| first)
+            open(pod).await
+        })
+    });
+    select_ok(attempts).await.map(|(first, _)| first)
 }
 
-fn is_ready(pod: &Pod) -> bool {
-    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    pod.metadata.deletion_timestamp.is_none()
-        && conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
+fn is_ready(pod: &Value) -> bool {
+    pod["metadata"]["deletionTimestamp"].is_null() && Condition::find(pod, "Ready").is_some_and(|ready| ready.holds)
 }
 
 #[cfg(test)]
@@ -68,12 +61,11 @@ mod tests {
 
     #[test]
     fn a_pod_that_is_being_deleted_is_not_ready() {
-        let pod = |ready: &str, deleted: Option<&str>| -> Pod {
-            serde_json::from_value(serde_json::json!({
+        let pod = |ready: &str, deleted: Option<&str>| {
+            serde_json::json!({
                 "metadata": {"name": "orders-0", "deletionTimestamp": deleted},
                 "status": {"conditions": [{"type": "PodScheduled", "status": "True"}, {"type": "Ready", "status": ready}]},
-            }))
-            .unwrap()
+            })
         };
         assert!(is_ready(&pod("True", None)));
         assert!(!is_ready(&pod("False", None)) && !is_ready(&pod("True", Some("2026-01-01T00:00:00Z"))));

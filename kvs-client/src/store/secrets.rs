@@ -4,12 +4,11 @@
 //! store names no Secrets, the connection uses plain TCP without a token.
 
 use k8s_openapi::api::core::v1::Secret;
-use kube::Api;
 use serde_json::Value;
 
 use crate::cluster::Cluster;
 use crate::kubernetes::{ClusterError, Right};
-use crate::security::{Secrets, Security, TlsSecret, token_of_secret};
+use crate::security::{Secrets, Security, token_of_secret};
 
 /// The names of a store's Secrets.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -43,14 +42,14 @@ pub(super) async fn read(cluster: &Cluster, store: &Value, flags: &Security) -> 
     let is_mutual = store["spec"]["tls"]["mode"] == "Mutual" || store["spec"]["auth"]["mode"] == "ClientCertificate";
     let mut secrets = Secrets::default();
     if let Some(name) = certificate
-        && (!flags.has_authorities() || (is_mutual && !flags.has_identity()))
+        && (flags.tls_ca.is_none() || (is_mutual && flags.tls_cert.is_none()))
     {
         let secret = get(cluster, &name).await?;
         let field = |key: &str| field(cluster, &name, &secret, key);
-        let identity = if is_mutual { Some((field("tls.crt")?, field("tls.key")?)) } else { None };
-        secrets.tls = Some(TlsSecret { authorities: field("ca.crt")?, identity });
+        secrets.identity = if is_mutual { Some((field("tls.crt")?, field("tls.key")?)) } else { None };
+        secrets.authorities = Some(field("ca.crt")?);
     }
-    if let Some((name, key)) = token.filter(|_| !flags.has_token()) {
+    if let Some((name, key)) = token.filter(|_| flags.token_file.is_none()) {
         let token = field(cluster, &name, &get(cluster, &name).await?, &key)?;
         let token = token_of_secret(&token).map_err(|cause| unusable(cluster, &name, format!("`{key}` {cause}")))?;
         secrets.token = Some(token);
@@ -59,8 +58,7 @@ pub(super) async fn read(cluster: &Cluster, store: &Value, flags: &Security) -> 
 }
 
 async fn get(cluster: &Cluster, name: &str) -> Result<Secret, ClusterError> {
-    let api = Api::<Secret>::namespaced(cluster.client.clone(), &cluster.namespace);
-    match cluster.call(Right::GET_SECRET, api.get_opt(name)).await {
+    match cluster.call(Right::GET_SECRET, cluster.api::<Secret>().get_opt(name)).await {
         Ok(Some(secret)) => Ok(secret),
         Ok(None) => Err(unusable(cluster, name, "does not exist".to_owned())),
         Err(error @ ClusterError::NoRight { .. }) => {

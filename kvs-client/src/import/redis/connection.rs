@@ -23,6 +23,13 @@ pub(super) enum Reply {
     Error(String),
 }
 
+impl Reply {
+    /// The elements of an array of two.
+    pub(super) fn into_pair(self) -> Option<[Self; 2]> {
+        if let Self::Array(replies) = self { replies.try_into().ok() } else { None }
+    }
+}
+
 /// A connection to a Redis server.
 pub(super) struct RedisConnection {
     stream: BufReader<Box<dyn Stream>>,
@@ -60,15 +67,10 @@ impl RedisConnection {
             }
             Ok(replies)
         };
-        let advice = "importing again is safe";
-        match tokio::time::timeout(self.limit, exchange).await {
-            Ok(replies) => replies.map_err(|cause: io::Error| Error::Broken {
-                place: self.place.clone(),
-                cause: cause.to_string(),
-                advice,
-            }),
-            Err(_) => Err(Error::Timeout { place: self.place.clone(), limit: self.limit, advice }),
-        }
+        let replies = tokio::time::timeout(self.limit, exchange).await;
+        let (place, advice) = (self.place.clone(), "importing again is safe");
+        let replies = replies.map_err(|_| Error::Timeout { place: place.clone(), limit: self.limit, advice })?;
+        replies.map_err(|cause: io::Error| Error::Broken { place, cause: cause.to_string(), advice })
     }
 
     /// The error for a reply that is one.

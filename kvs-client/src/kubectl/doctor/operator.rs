@@ -3,6 +3,7 @@
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
+use crate::cluster::name_of;
 use crate::kubectl::case::{Case, Finding};
 use crate::kubectl::collect::Collected;
 
@@ -24,7 +25,7 @@ pub(super) fn find(case: &Case<'_>, seen: &Collected) -> Option<Finding> {
         "an operator is running but does not manage this store: it serves another namespace, or is too old to read it";
     let next = match seen.operators.as_deref() {
         Ok([operator, ..]) => {
-            format!("kubectl --namespace {} logs deployment/{}", namespace(operator), name(operator))
+            format!("kubectl --namespace {} logs deployment/{}", namespace(operator), name_of(operator))
         }
         _ => LIST.to_owned(),
     };
@@ -40,7 +41,7 @@ fn down(case: &Case<'_>, seen: &Collected) -> Option<(String, String)> {
     };
     match (seen.operators.as_deref(), seen.leases.as_deref()) {
         (Ok([first, others @ ..]), _) if !is_available(first) && !others.iter().any(is_available) => {
-            let (namespace, name) = (namespace(first), name(first));
+            let (namespace, name) = (namespace(first), name_of(first));
             let next = match first["spec"]["replicas"].as_i64() {
                 Some(0) => format!("kubectl --namespace {namespace} scale deployment {name} --replicas 2"),
                 _ => format!("kubectl --namespace {namespace} describe deployment {name}"),
@@ -51,14 +52,11 @@ fn down(case: &Case<'_>, seen: &Collected) -> Option<(String, String)> {
             let install = "helm install kvs-operator charts/kvs-operator --namespace kvs-system --create-namespace";
             Some(("there is no Deployment and no Lease of kvs-operator".to_owned(), install.to_owned()))
         }
-        (_, Ok(leases @ [_, ..])) => {
-            let newest = leases.iter().filter_map(renewed).max();
-            match newest {
-                Some(newest) if seen.now.as_second() - newest.as_second() <= LEASE_LIMIT_S => None,
-                Some(newest) => Some((format!("the Lease kvs-operator was last renewed at {newest}"), LIST.to_owned())),
-                None => Some(("no operator holds the Lease kvs-operator".to_owned(), LIST.to_owned())),
-            }
-        }
+        (_, Ok(leases @ [_, ..])) => match leases.iter().filter_map(renewed).max() {
+            Some(newest) if seen.now.as_second() - newest.as_second() <= LEASE_LIMIT_S => None,
+            Some(newest) => Some((format!("the Lease kvs-operator was last renewed at {newest}"), LIST.to_owned())),
+            None => Some(("no operator holds the Lease kvs-operator".to_owned(), LIST.to_owned())),
+        },
         (Ok(_), _) => None,
         (Err(_), _) => unseen(case, seen).map(|unseen| (unseen, LIST.to_owned())),
     }
@@ -77,10 +75,6 @@ fn unseen(case: &Case<'_>, seen: &Collected) -> Option<String> {
     let times = changes.filter_map(|entry| entry["time"].as_str()?.parse::<Timestamp>().ok());
     let age = seen.now.as_second() - times.chain([created]).max()?.as_second();
     (age > UNSEEN_LIMIT_S).then(|| format!("the store was changed {age} s ago, and no operator has read it since"))
-}
-
-fn name(object: &Value) -> &str {
-    object["metadata"]["name"].as_str().unwrap_or_default()
 }
 
 fn namespace(object: &Value) -> &str {

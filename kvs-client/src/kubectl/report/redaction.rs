@@ -36,18 +36,11 @@ impl Redaction {
     pub(super) fn learn(&mut self, value: &[u8]) {
         let text = String::from_utf8_lossy(value);
         let whole = text.trim();
-        let mut learn = |secret: &str, shortest: usize| {
-            if secret.len() >= shortest {
-                self.secrets.push(secret.to_owned());
-            }
-        };
-        learn(whole, SHORTEST_VALUE_BYTES);
-        learn(&STANDARD.encode(value), SHORTEST_VALUE_BYTES);
-        learn(&STANDARD.encode(whole), SHORTEST_VALUE_BYTES);
-        learn(URL_SAFE_NO_PAD.encode(whole).as_str(), SHORTEST_VALUE_BYTES);
-        whole.lines().for_each(|line| learn(line.trim(), SHORTEST_PART_BYTES));
-        let ends = |letter: char| letter.is_whitespace() || "\"'{}[],:".contains(letter);
-        whole.split(ends).for_each(|word| learn(word, SHORTEST_PART_BYTES));
+        let forms = [whole.to_owned(), STANDARD.encode(value), STANDARD.encode(whole), URL_SAFE_NO_PAD.encode(whole)];
+        self.secrets.extend(forms.into_iter().filter(|form| form.len() >= SHORTEST_VALUE_BYTES));
+        let words = whole.split(|letter: char| letter.is_whitespace() || "\"'{}[],:".contains(letter));
+        let parts = whole.lines().map(str::trim).chain(words);
+        self.secrets.extend(parts.filter(|part| part.len() >= SHORTEST_PART_BYTES).map(str::to_owned));
         self.secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
         self.secrets.dedup();
     }
@@ -55,13 +48,8 @@ impl Redaction {
     /// Removes all secrets from a text.
     pub(super) fn of_text(&self, text: &str) -> String {
         let pattern = Regex::new(PATTERN).expect("the pattern is a regular expression");
-        let mut text = pattern.replace_all(text, format!("${{1}}{REMOVED}")).into_owned();
-        for secret in &self.secrets {
-            if text.contains(secret.as_str()) {
-                text = text.replace(secret.as_str(), REMOVED);
-            }
-        }
-        text
+        let text = pattern.replace_all(text, format!("${{1}}{REMOVED}")).into_owned();
+        self.secrets.iter().fold(text, |text, secret| text.replace(secret, REMOVED))
     }
 }
 

@@ -12,7 +12,7 @@ use crate::connection::Connection;
 use crate::effect::Effect;
 use crate::error::Error;
 use crate::kubernetes::ClusterAccess;
-use crate::output::{Format, Output};
+use crate::output::Output;
 use crate::security::Security;
 use crate::session::{Session, Target};
 use crate::store::Store;
@@ -238,7 +238,7 @@ async fn an_import_sends_nothing_again_to_a_server_that_is_silent_for_a_while() 
         taken
     });
     let flags = ImportFlags { file: Some(file), ..ImportFlags::default() };
-    crate::import::run(&mut session, flags, Output { format: Format::Text }).await.unwrap();
+    crate::import::run(&mut session, flags, Output::Text).await.unwrap();
     let expected = (0..LINES).map(|number| format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{number}\"}}}}"));
     assert!(serving.await.unwrap()[1..] == expected.collect::<Vec<_>>(), "each line is sent once, in order");
 }
