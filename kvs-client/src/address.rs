@@ -60,14 +60,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_and_hosts_are_read_back_as_written() {
+    fn addresses_round_trip_through_text() {
         for text in ["127.0.0.1:4000", "[::1]:4000", "localhost:4000", "quickstart.default.svc.cluster.local:1"] {
             assert_eq!(text.parse::<Address>().map(|address| address.to_string()).as_deref(), Ok(text));
         }
     }
 
     #[test]
-    fn what_is_no_address_is_refused() {
+    fn invalid_addresses_are_rejected() {
         let wrong = [
             "",
             ":",

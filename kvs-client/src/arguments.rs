@@ -9,8 +9,8 @@ mod connection;
 mod data;
 mod expiry;
 mod kubectl;
+mod parser;
 mod prompt_line;
-mod reading;
 mod transfer;
 
 use std::ffi::OsString;
@@ -27,7 +27,7 @@ pub(crate) use connection::ConnectionFlags;
 pub(crate) use data::{DataCommand, SetOptions};
 pub(crate) use expiry::time_left;
 pub(crate) use kubectl::{
-    BackupsFlags, ChangeFlags, KubectlCommand, LogsFlags, RepairFlags, ReportFlags, RestoreFlags, StoreFlags,
+    ChangeFlags, KubectlBackupFlags, KubectlCommand, LogsFlags, RepairFlags, ReportFlags, RestoreFlags, StoreFlags,
 };
 pub(crate) use prompt_line::PromptLine;
 pub(crate) use transfer::{ExportFlags, FileFormat, ImportFlags, RedisFlags};
@@ -56,9 +56,9 @@ impl Arguments {
         let arguments: Vec<OsString> = arguments.into_iter().collect();
         let program = arguments.first().and_then(|program| Path::new(program).file_stem());
         if program.is_none_or(|name| name != PLUGIN) {
-            return reading::parse(Self::command, &arguments);
+            return parser::parse(Self::command, &arguments);
         }
-        let Some(CommandLine { connection, output, command }) = reading::parse(plugin_command, &arguments)? else {
+        let Some(CommandLine { connection, output, command }) = parser::parse(plugin_command, &arguments)? else {
             return Ok(None);
         };
         Ok(Some(Self { connection, output, command: Command::Kubectl { command } }))
@@ -85,9 +85,8 @@ fn plugin_command() -> clap::Command {
     command.name(PLUGIN).bin_name("kubectl kvs").about("Manage KvsStores")
 }
 
-/// The format of an error about a command line that can't be parsed: the one that the arguments ask for, else the one
-/// in the environment variable.
-pub(crate) fn format_of_mistake(words: &[OsString], variable: impl Fn(&str) -> Option<String>) -> Output {
+/// The output format for an error in the command line itself: from the arguments, else from `KVS_OUTPUT`.
+pub(crate) fn error_format(words: &[OsString], variable: impl Fn(&str) -> Option<String>) -> Output {
     let words: Vec<&str> = words.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--").collect();
     let value = words.iter().enumerate().find_map(|(place, word)| match *word {
         // The flag of `bench`.
@@ -127,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn the_plugins_command_line_is_consistent_and_hides_what_it_has_no_use_for() {
+    fn plugin_command_line_is_consistent_and_hides_server_flags() {
         plugin_command().debug_assert();
         let help = plugin_command().render_long_help().to_string();
         assert!(help.contains("Usage: kubectl kvs") && help.contains("--kubeconfig"), "{help}");
@@ -135,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flag_wins_over_a_variable_and_a_variable_over_the_default() {
+    fn flags_override_the_environment_which_overrides_defaults() {
         let both = [("KVS_ADDR", "10.0.0.1:1"), ("KVS_STORE", "shop/orders")];
         assert_eq!(target("get k", &[]).unwrap(), "127.0.0.1:4000");
         assert_eq!(target("get k", &[("KVS_ADDR", "")]).unwrap(), "127.0.0.1:4000");
@@ -147,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_that_fight_are_refused() {
+    fn conflicting_flags_are_rejected() {
         for line in ["get k --addr localhost:5 --store a/b", "--addr localhost:5 get k --store a/b"] {
             assert!(target(line, &[]).unwrap_err().contains("two different servers"), "{line}");
         }
@@ -159,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_is_told_as_its_line_asks_for_answers() {
+    fn usage_errors_use_the_requested_output_format() {
         let variable = |name: &str| (name == "KVS_OUTPUT").then(|| "json".to_owned());
         for (line, expected) in [
             ("get", Output::Json),
@@ -173,14 +172,14 @@ mod tests {
             ("set -- -o text", Output::Json),
         ] {
             let words: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
-            assert_eq!(format_of_mistake(&words, variable), expected, "{line}");
+            assert_eq!(error_format(&words, variable), expected, "{line}");
         }
-        assert_eq!(format_of_mistake(&["bench".into(), "--json".into()], |_| None), Output::Json);
-        assert_eq!(format_of_mistake(&["get".into()], |_| None), Output::Text);
+        assert_eq!(error_format(&["bench".into(), "--json".into()], |_| None), Output::Json);
+        assert_eq!(error_format(&["get".into()], |_| None), Output::Text);
     }
 
     #[test]
-    fn numbers_below_zero_are_keys_and_values() {
+    fn negative_numbers_are_valid_keys_and_values() {
         let Command::Data(DataCommand::Set { key, value, .. }) = parse("set -1 -2.5").unwrap().unwrap().command else {
             panic!("a set")
         };
@@ -189,7 +188,7 @@ mod tests {
 
     /// Every flag of every command, with its environment variable as the help shows it.
     #[test]
-    fn every_flag_has_a_variable() {
+    fn every_flag_has_an_environment_variable() {
         fn check(command: &clap::Command, seen: &mut usize) {
             for argument in command.get_arguments() {
                 let Some(flag) = argument.get_long().filter(|flag| !matches!(*flag, "help" | "version")) else {

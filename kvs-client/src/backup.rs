@@ -1,27 +1,27 @@
 //! `backup`: receives a backup of a running store into a directory, from which `kvs-server restore` creates a store.
 //!
 //! Invariants: a directory gets the requested name only when its backup is complete, matches the server's checksums and
-//! is durable, with its own checksum file beside it. Until then it is called FOLDER.partial. The server chooses the
+//! is durable, with its own checksum file beside it. Until then its name is DIR.partial. The server chooses the
 //! names of the files, but no name can lead out of the directory. An older backup is removed only after the new one is
 //! complete.
 //!
-//! | killed after ..              | leaves ..                                                                   |
+//! | killed after                 | leaves                                                                      |
 //! |------------------------------|-----------------------------------------------------------------------------|
-//! | FOLDER.partial is created    | that directory, which the next run empties and fills again                  |
-//! | FOLDER.sha256 is written     | the same, and a checksum file without a backup, which the next run replaces |
-//! | FOLDER.partial is renamed    | the backup; `--reuse` reports it, a run without the flag fails              |
+//! | DIR.partial is created    | that directory, which the next run empties and fills again                  |
+//! | DIR.sha256 is written     | the same, and a checksum file without a backup, which the next run replaces |
+//! | DIR.partial is renamed    | the backup; `--reuse` reports it, a run without the flag fails              |
 //! | an older backup is renamed   | NAME.removing, which the next run with `--remove NAME` deletes              |
 
+mod existing;
 mod job;
-mod kept;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 
+use existing::{CompletedBackup, is_plain};
 use job::JobOptions;
-use kept::{Made, is_plain};
 use kvs_protocol::backup_record::{BackupReport, CHECKSUMS_SUFFIX, Checksums, to_hex};
 use kvs_protocol::{Answer, BackupEnd, BackupPart, Request, Verb};
 use ring::digest::{Context, SHA256, digest};
@@ -30,7 +30,7 @@ use serde_json::json;
 use crate::arguments::BackupFlags;
 use crate::connection::broken;
 use crate::error::{Error, cannot_write};
-use crate::files::{parent_of, sync, with_suffix, write_whole};
+use crate::files::{parent_of, sync, with_suffix, write_atomically};
 use crate::output::Output;
 use crate::session::Session;
 
@@ -39,54 +39,54 @@ const LOCK_NAME: &str = "LOCK";
 
 /// Receives a backup.
 pub(crate) async fn run(session: &mut Session, flags: BackupFlags, output: Output) -> Result<(), Error> {
-    let made = make(session, &flags).await;
+    let backup = make(session, &flags).await;
     if let Some(path) = &flags.termination_log {
-        let said = made.as_ref().map_or_else(Error::as_json, |made| json!(made));
-        fs::write(path, format!("{said}\n")).map_err(|error| cannot_write(path, &error))?;
+        let message = backup.as_ref().map_or_else(Error::as_json, |backup| json!(backup));
+        fs::write(path, format!("{message}\n")).map_err(|error| cannot_write(path, &error))?;
     }
-    let made = made?;
-    let BackupReport { folder: name, files, bytes, .. } = &made.report;
+    let backup = backup?;
+    let BackupReport { folder: name, files, bytes, .. } = &backup.report;
     let text = format!(
         "backed up into {name}: {files} files of {bytes} bytes; `kvs-server restore --from {name} --data-dir DIR` makes a store of it"
     );
-    output.report(&text, &json!(made))
+    output.report(&text, &json!(backup))
 }
 
-async fn make(session: &mut Session, flags: &BackupFlags) -> Result<Made, Error> {
-    let BackupFlags { folder, remove, .. } = flags;
+async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBackup, Error> {
+    let BackupFlags { directory, remove, .. } = flags;
     let options = JobOptions::read(|name| std::env::var(name).ok());
     if flags.parents {
-        make_parents(folder)?;
+        make_parents(directory)?;
     }
-    let mut made = if flags.reuse && folder.exists() {
-        Made::existing(folder)?
-    } else if let Some(existing) = options.existing(folder) {
-        let mut made = Made::existing(&existing)?;
-        made.kept = remove.iter().filter(|name| parent_of(folder).join(name).exists()).cloned().collect();
-        return Ok(made);
+    let mut backup = if flags.reuse && directory.exists() {
+        CompletedBackup::existing(directory)?
+    } else if let Some(existing) = options.existing(directory) {
+        let mut backup = CompletedBackup::existing(&existing)?;
+        backup.kept = remove.iter().filter(|name| parent_of(directory).join(name).exists()).cloned().collect();
+        return Ok(backup);
     } else if options.existing_only {
-        let place = parent_of(folder).display();
+        let place = parent_of(directory).display();
         return Err(Error::Data(format!(
-            "{place} holds no backup of this name, and none can be made, because the store is missing or waits for \
-             this backup"
+            "{place} holds no backup of this name; a new backup is impossible, because the store is missing or \
+             is waiting to be restored from this backup"
         )));
     } else {
-        let mut receiving = Receiving::begin(folder)?;
-        let report = receive(session, &mut receiving).await.and_then(|end| receiving.finish(&end));
+        let mut incoming = PartialBackup::begin(directory)?;
+        let report = receive(session, &mut incoming).await.and_then(|end| incoming.finish(&end));
         // An incomplete backup is useless.
-        Made::new(report.inspect_err(|_| drop(fs::remove_dir_all(&receiving.partial)))?, folder)
+        CompletedBackup::new(report.inspect_err(|_| drop(fs::remove_dir_all(&incoming.partial)))?, directory)
     };
     for name in remove {
-        if options.same_store && kept::is_of_another_store(folder, name, made.store_id.as_deref()) {
-            made.kept.push(name.clone());
+        if options.same_store && existing::is_of_another_store(directory, name, backup.store_id.as_deref()) {
+            backup.kept.push(name.clone());
         } else {
-            kept::remove(folder, name)?;
+            existing::remove(directory, name)?;
         }
     }
-    Ok(made)
+    Ok(backup)
 }
 
-async fn receive(session: &mut Session, receiving: &mut Receiving) -> Result<BackupEnd, Error> {
+async fn receive(session: &mut Session, incoming: &mut PartialBackup) -> Result<BackupEnd, Error> {
     // The ping waits for a store that is starting. If the server closes the connection, the ping's error says what the
     // server may require, such as TLS.
     session.call(Verb::Ping).await?;
@@ -102,8 +102,8 @@ async fn receive(session: &mut Session, receiving: &mut Receiving) -> Result<Bac
         let part = tokio::time::timeout(limit, connection.receiver.receive()).await;
         let part = part.map_err(|_| Error::Timeout { place: place.clone(), limit, advice })?.map_err(failed)?;
         match part.body {
-            Ok(Answer::Part(BackupPart::File(name))) => receiving.file(&name)?,
-            Ok(Answer::Part(BackupPart::Data(bytes))) => receiving.data(&bytes)?,
+            Ok(Answer::Part(BackupPart::File(name))) => incoming.file(&name)?,
+            Ok(Answer::Part(BackupPart::Data(bytes))) => incoming.data(&bytes)?,
             Ok(Answer::Part(BackupPart::End(end))) => return Ok(end),
             Ok(_) => return Err(session.unexpected("backup")),
             Err(error) => return Err(Error::Refused { place, error }),
@@ -112,14 +112,14 @@ async fn receive(session: &mut Session, receiving: &mut Receiving) -> Result<Bac
 }
 
 /// A backup in progress.
-struct Receiving {
-    folder: PathBuf,
+struct PartialBackup {
+    directory: PathBuf,
     partial: PathBuf,
-    /// The lock that keeps other processes from making the same backup. The lock file is deleted before the backup is
+    /// The lock that excludes other processes from this directory. The lock file is deleted before the backup is
     /// complete.
     _lock: File,
     file: Option<ReceivedFile>,
-    sums: BTreeMap<String, String>,
+    checksums: BTreeMap<String, String>,
     bytes: u64,
     crc32c: u32,
 }
@@ -129,22 +129,22 @@ struct ReceivedFile {
     name: String,
     path: PathBuf,
     file: BufWriter<File>,
-    sum: Context,
+    checksum: Context,
 }
 
-impl Receiving {
-    fn begin(folder: &Path) -> Result<Self, Error> {
-        if folder.exists() {
-            let name = folder.display();
+impl PartialBackup {
+    fn begin(directory: &Path) -> Result<Self, Error> {
+        if directory.exists() {
+            let name = directory.display();
             return Err(Error::Data(format!("{name} exists; name a new directory for the backup")));
         }
-        let partial = with_suffix(folder, ".partial");
+        let partial = with_suffix(directory, ".partial");
         match fs::create_dir(&partial) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(cannot_write(&partial, &error)),
             _ => {}
         }
-        let (folder, _lock) = (folder.to_owned(), hold(&partial)?);
-        Ok(Self { folder, partial, _lock, file: None, sums: BTreeMap::new(), bytes: 0, crc32c: 0 })
+        let (directory, _lock) = (directory.to_owned(), lock_and_clear(&partial)?);
+        Ok(Self { directory, partial, _lock, file: None, checksums: BTreeMap::new(), bytes: 0, crc32c: 0 })
     }
 
     fn file(&mut self, name: &str) -> Result<(), Error> {
@@ -154,33 +154,33 @@ impl Receiving {
         }
         let path = self.partial.join(name);
         let file = BufWriter::new(File::create_new(&path).map_err(|error| cannot_write(&path, &error))?);
-        self.file = Some(ReceivedFile { name: name.to_owned(), path, file, sum: Context::new(&SHA256) });
+        self.file = Some(ReceivedFile { name: name.to_owned(), path, file, checksum: Context::new(&SHA256) });
         Ok(())
     }
 
     fn data(&mut self, bytes: &[u8]) -> Result<(), Error> {
-        let Some(ReceivedFile { path, file, sum, .. }) = &mut self.file else {
+        let Some(ReceivedFile { path, file, checksum, .. }) = &mut self.file else {
             return Err(Error::Data("the server sent data without a file name; no backup was made".into()));
         };
         file.write_all(bytes).map_err(|error| cannot_write(path, &error))?;
-        sum.update(bytes);
+        checksum.update(bytes);
         self.bytes += u64::try_from(bytes.len()).expect("a length fits 64 bits");
         self.crc32c = crc32c::crc32c_append(self.crc32c, bytes);
         Ok(())
     }
 
     fn end_file(&mut self) -> Result<(), Error> {
-        let Some(ReceivedFile { name, path, file, sum }) = self.file.take() else { return Ok(()) };
+        let Some(ReceivedFile { name, path, file, checksum }) = self.file.take() else { return Ok(()) };
         let written = file.into_inner().map_err(io::IntoInnerError::into_error).and_then(|file| file.sync_all());
         written.map_err(|error| cannot_write(&path, &error))?;
-        self.sums.insert(name, to_hex(sum.finish().as_ref()));
+        self.checksums.insert(name, to_hex(checksum.finish().as_ref()));
         Ok(())
     }
 
     /// Checks the totals that the server sent, writes the checksum file and renames the directory.
     fn finish(&mut self, end: &BackupEnd) -> Result<BackupReport, Error> {
         self.end_file()?;
-        let files = u64::try_from(self.sums.len()).expect("a count fits 64 bits");
+        let files = u64::try_from(self.checksums.len()).expect("a count fits 64 bits");
         if (files, self.bytes, self.crc32c) != (end.files, end.bytes, end.crc32c) {
             return Err(Error::Data(format!(
                 "the backup arrived damaged: {files} files of {} bytes with checksum {:08x}, want {} of {} with \
@@ -188,25 +188,25 @@ impl Receiving {
                 self.bytes, self.crc32c, end.files, end.bytes, end.crc32c
             )));
         }
-        let name = self.folder.file_name().unwrap_or_default().to_string_lossy();
-        let sums = Checksums(std::mem::take(&mut self.sums)).to_text(&name);
-        let sha256 = to_hex(digest(&SHA256, sums.as_bytes()).as_ref());
-        let checksums = with_suffix(&self.folder, CHECKSUMS_SUFFIX);
-        write_whole(&checksums, sums.as_bytes()).map_err(|error| cannot_write(&checksums, &error))?;
+        let name = self.directory.file_name().unwrap_or_default().to_string_lossy();
+        let checksums = Checksums(std::mem::take(&mut self.checksums)).to_text(&name);
+        let sha256 = to_hex(digest(&SHA256, checksums.as_bytes()).as_ref());
+        let checksum_file = with_suffix(&self.directory, CHECKSUMS_SUFFIX);
+        write_atomically(&checksum_file, checksums.as_bytes()).map_err(|error| cannot_write(&checksum_file, &error))?;
         let named = fs::remove_file(self.partial.join(LOCK_NAME))
             .and_then(|()| sync(&self.partial))
-            // Make the name of the checksum file durable before that of the backup.
-            .and_then(|()| sync(parent_of(&self.folder)))
-            .and_then(|()| fs::rename(&self.partial, &self.folder))
-            .and_then(|()| sync(parent_of(&self.folder)));
-        named.map_err(|error| cannot_write(&self.folder, &error))?;
+            // The checksum file's name must be durable before the backup's name.
+            .and_then(|()| sync(parent_of(&self.directory)))
+            .and_then(|()| fs::rename(&self.partial, &self.directory))
+            .and_then(|()| sync(parent_of(&self.directory)));
+        named.map_err(|error| cannot_write(&self.directory, &error))?;
         let (bytes, last_sequence) = (self.bytes, end.last_sequence);
-        Ok(BackupReport { folder: self.folder.display().to_string(), files, bytes, last_sequence, sha256 })
+        Ok(BackupReport { folder: self.directory.display().to_string(), files, bytes, last_sequence, sha256 })
     }
 }
 
-/// Locks the directory of a backup in progress, and deletes what an interrupted backup left in it.
-fn hold(partial: &Path) -> Result<File, Error> {
+/// Locks the directory of a backup in progress, and deletes the files of an interrupted backup.
+fn lock_and_clear(partial: &Path) -> Result<File, Error> {
     let failed = |error| cannot_write(partial, &error);
     let path = partial.join(LOCK_NAME);
     let lock = OpenOptions::new().create(true).truncate(false).write(true).open(&path).map_err(failed)?;
@@ -228,11 +228,11 @@ fn hold(partial: &Path) -> Result<File, Error> {
 }
 
 /// Creates the missing parent directories, and makes each durable before the next one.
-fn make_parents(folder: &Path) -> Result<(), Error> {
-    let missing: Vec<&Path> = parent_of(folder).ancestors().take_while(|path| !path.exists()).collect();
+fn make_parents(directory: &Path) -> Result<(), Error> {
+    let missing: Vec<&Path> = parent_of(directory).ancestors().take_while(|path| !path.exists()).collect();
     for path in missing.into_iter().rev().filter(|path| !path.as_os_str().is_empty()) {
-        let made = fs::create_dir(path).and_then(|()| sync(parent_of(path)));
-        made.map_err(|error| cannot_write(path, &error))?;
+        let backup = fs::create_dir(path).and_then(|()| sync(parent_of(path)));
+        backup.map_err(|error| cannot_write(path, &error))?;
     }
     Ok(())
 }
@@ -247,73 +247,73 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_has_its_name_when_its_sums_are_right() {
+    fn a_backup_gets_its_final_name_only_if_checksums_match() {
         let here = tempfile::tempdir().unwrap();
-        let folder = here.path().join("monday");
-        for (sums, is_right) in [(end(2, b"abd"), false), (end(1, b"abc"), false), (end(2, b"abc"), true)] {
-            let mut receiving = Receiving::begin(&folder).unwrap();
-            receiving.file("1.log").unwrap();
-            receiving.data(b"ab").unwrap();
-            receiving.file("MANIFEST").unwrap();
-            receiving.data(b"c").unwrap();
-            assert_eq!(receiving.finish(&sums).is_ok(), is_right);
-            assert_eq!(folder.exists(), is_right);
-            let _ = fs::remove_dir_all(&receiving.partial);
+        let directory = here.path().join("monday");
+        for (checksums, is_right) in [(end(2, b"abd"), false), (end(1, b"abc"), false), (end(2, b"abc"), true)] {
+            let mut incoming = PartialBackup::begin(&directory).unwrap();
+            incoming.file("1.log").unwrap();
+            incoming.data(b"ab").unwrap();
+            incoming.file("MANIFEST").unwrap();
+            incoming.data(b"c").unwrap();
+            assert_eq!(incoming.finish(&checksums).is_ok(), is_right);
+            assert_eq!(directory.exists(), is_right);
+            let _ = fs::remove_dir_all(&incoming.partial);
         }
-        assert_eq!(fs::read(folder.join("1.log")).unwrap(), b"ab");
-        assert!(!folder.join(LOCK_NAME).exists(), "the lock file is not part of the backup");
-        assert!(Receiving::begin(&folder).is_err(), "nothing is overwritten");
+        assert_eq!(fs::read(directory.join("1.log")).unwrap(), b"ab");
+        assert!(!directory.join(LOCK_NAME).exists(), "the lock file is not part of the backup");
+        assert!(PartialBackup::begin(&directory).is_err(), "nothing is overwritten");
     }
 
     #[test]
-    fn a_server_can_not_write_elsewhere() {
+    fn file_names_from_the_server_cannot_escape_the_directory() {
         let here = tempfile::tempdir().unwrap();
-        let mut receiving = Receiving::begin(&here.path().join("a/..").join("backup")).err();
-        assert!(receiving.take().is_some(), "missing parent directories are not created");
-        let mut receiving = Receiving::begin(&here.path().join("backup")).unwrap();
-        assert!(receiving.data(b"a").is_err());
+        let mut incoming = PartialBackup::begin(&here.path().join("a/..").join("backup")).err();
+        assert!(incoming.take().is_some(), "missing parent directories are not created");
+        let mut incoming = PartialBackup::begin(&here.path().join("backup")).unwrap();
+        assert!(incoming.data(b"a").is_err());
         for name in ["", ".", "..", "../a", "/etc/passwd", "a/b", "a\0b"] {
-            assert!(receiving.file(name).is_err(), "{name:?}");
+            assert!(incoming.file(name).is_err(), "{name:?}");
         }
-        receiving.file("a").unwrap();
-        assert!(receiving.file("a").is_err(), "an earlier file is not overwritten");
+        incoming.file("a").unwrap();
+        assert!(incoming.file("a").is_err(), "an earlier file is not overwritten");
     }
 
-    fn receive(folder: &Path) -> Result<BackupReport, Error> {
-        let mut receiving = Receiving::begin(folder)?;
-        receiving.file("MANIFEST")?;
-        receiving.data(b"abc")?;
-        receiving.finish(&end(1, b"abc"))
+    fn receive(directory: &Path) -> Result<BackupReport, Error> {
+        let mut incoming = PartialBackup::begin(directory)?;
+        incoming.file("MANIFEST")?;
+        incoming.data(b"abc")?;
+        incoming.finish(&end(1, b"abc"))
     }
 
     #[test]
-    fn what_a_killed_run_left_is_cleared_and_one_under_way_is_not() {
+    fn a_partial_backup_is_cleared_unless_it_is_locked() {
         let here = tempfile::tempdir().unwrap();
-        let folder = here.path().join("monday");
-        let mut cut_off = Receiving::begin(&folder).unwrap();
+        let directory = here.path().join("monday");
+        let mut cut_off = PartialBackup::begin(&directory).unwrap();
         cut_off.file("MANIFEST").unwrap();
-        let error = Receiving::begin(&folder).err().unwrap().to_string();
+        let error = PartialBackup::begin(&directory).err().unwrap().to_string();
         assert!(error.contains("is in progress"), "{error}");
         drop(cut_off);
         assert!(here.path().join("monday.partial/MANIFEST").exists());
-        receive(&folder).unwrap();
+        receive(&directory).unwrap();
         assert!(!here.path().join("monday.partial").exists());
     }
 
     #[test]
-    fn a_backup_is_known_again_and_a_damaged_one_is_not() {
+    fn verification_accepts_an_intact_backup_and_rejects_a_damaged_one() {
         let here = tempfile::tempdir().unwrap();
-        let folder = here.path().join("monday");
-        let made = receive(&folder).unwrap();
-        assert_eq!(kept::report(&folder).unwrap(), BackupReport { last_sequence: 0, ..made.clone() });
-        let sums = fs::read(here.path().join("monday.sha256")).unwrap();
-        assert_eq!(to_hex(digest(&SHA256, &sums).as_ref()), made.sha256);
-        fs::write(folder.join("MANIFEST"), "abd").unwrap();
-        assert!(kept::report(&folder).unwrap_err().to_string().contains("MANIFEST"));
+        let directory = here.path().join("monday");
+        let backup = receive(&directory).unwrap();
+        assert_eq!(existing::report(&directory).unwrap(), BackupReport { last_sequence: 0, ..backup.clone() });
+        let checksums = fs::read(here.path().join("monday.sha256")).unwrap();
+        assert_eq!(to_hex(digest(&SHA256, &checksums).as_ref()), backup.sha256);
+        fs::write(directory.join("MANIFEST"), "abd").unwrap();
+        assert!(existing::report(&directory).unwrap_err().to_string().contains("MANIFEST"));
     }
 
     #[test]
-    fn an_older_backup_goes_and_nothing_else() {
+    fn remove_deletes_only_an_older_backup() {
         let here = tempfile::tempdir().unwrap();
         let (old, new) = (here.path().join("monday"), here.path().join("tuesday"));
         receive(&old).unwrap();
@@ -322,11 +322,11 @@ mod tests {
         fs::create_dir(&other).unwrap();
         fs::write(other.join("cat"), "").unwrap();
         for name in ["tuesday", "..", "", "../photos", "photos"] {
-            assert!(kept::remove(&new, name).is_err(), "{name}");
+            assert!(existing::remove(&new, name).is_err(), "{name}");
         }
         assert!(other.join("cat").exists());
-        kept::remove(&new, "monday").unwrap();
-        kept::remove(&new, "monday").unwrap();
+        existing::remove(&new, "monday").unwrap();
+        existing::remove(&new, "monday").unwrap();
         let mut left: Vec<_> = fs::read_dir(here.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         left.sort();
         assert_eq!(left, ["photos", "tuesday", "tuesday.sha256"]);

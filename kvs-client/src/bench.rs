@@ -7,14 +7,14 @@
 //!   the time at which a request was due, not from when it was sent. So a stall counts for every request that was due
 //!   during it, as it would for users. A closed loop omits these requests (coordinated omission).
 //!
-//! Invariants: only the benchmark's own keys are touched. Latencies are those of requests that were due during the
+//! Invariants: only the benchmark's own keys are touched. Latencies cover the requests that were due during the
 //! measurement; throughput counts the responses that arrived during it.
 
-mod lane;
-mod pace;
 mod plan;
+mod rate_limiter;
 mod report;
 mod stats;
+mod worker;
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -28,9 +28,9 @@ use crate::error::Error;
 use crate::output::{self, Output};
 use crate::session::Session;
 
-use lane::Lane;
 use plan::Requests;
 use stats::Stats;
+use worker::Worker;
 
 /// The interval between updates of the live line.
 const LIVE: Duration = Duration::from_secs(1);
@@ -42,7 +42,7 @@ pub(crate) async fn run(session: &mut Session, flags: BenchFlags, output: Output
         return Err(Error::Usage(conflict.into()));
     }
     session.call(Verb::Ping).await?;
-    let filled = if flags.reads > 0 { call_all(session, plan::filling(&flags)).await } else { Ok(()) };
+    let filled = if flags.reads > 0 { call_all(session, plan::set_batches(&flags)).await } else { Ok(()) };
     // During the measurement, only the measured connections are open.
     session.disconnect();
     let measured = match filled {
@@ -50,10 +50,10 @@ pub(crate) async fn run(session: &mut Session, flags: BenchFlags, output: Output
         Err(error) => Err(error),
     };
     // Remove the keys even after an error, so that a store that was too small for them does not stay full.
-    let emptied = if flags.keep { Ok(()) } else { call_all(session, plan::emptying(&flags)).await };
+    let removed = if flags.keep { Ok(()) } else { call_all(session, plan::remove_batches(&flags)).await };
     let (stats, place) = (measured?, session.place());
     output.report(&report::text(&place, &flags, &stats), &report::json(&place, &flags, &stats))?;
-    emptied
+    removed
 }
 
 /// Sends one batch after the other, and stops at the first error.
@@ -73,30 +73,30 @@ async fn measure(session: &mut Session, flags: &BenchFlags) -> Result<Stats, Err
     let begin = Instant::now();
     let measured = begin + Duration::from_secs(flags.warmup);
     let stats = Rc::new(RefCell::new(Stats::new(measured)));
-    let mut lanes = Vec::new();
+    let mut workers = Vec::new();
     let mut tasks = Vec::new();
     for (number, connection) in (0..).zip(connections) {
-        let lane = Rc::new(Lane::new(flags));
+        let worker = Rc::new(Worker::new(flags));
         let requests = Requests::new(flags, number);
-        tasks.push(tokio::task::spawn_local(Rc::clone(&lane).run(connection, requests, Rc::clone(&stats))));
-        lanes.push(lane);
+        tasks.push(tokio::task::spawn_local(Rc::clone(&worker).run(connection, requests, Rc::clone(&stats))));
+        workers.push(worker);
     }
     let end = measured + Duration::from_secs(flags.duration);
-    let pacing = async {
-        let dropped = if let Some(rate) = flags.rate { pace::run(rate, begin, end, &lanes).await } else { 0 };
+    let rate_limiting = async {
+        let dropped = if let Some(rate) = flags.rate { rate_limiter::run(rate, begin, end, &workers).await } else { 0 };
         tokio::time::sleep_until(end.into()).await;
         dropped
     };
     let unsent = tokio::select! {
-        unsent = pacing => unsent,
-        () = show(&stats) => unreachable!("the live line is redrawn until the end"),
+        unsent = rate_limiting => unsent,
+        () = draw_live_line(&stats) => unreachable!("the live line is redrawn until the end"),
         // Before the end, a worker returns only because its connection broke.
         (ended, ..) = futures::future::select_all(tasks.iter_mut()) => {
             ended.map_err(panicked)??;
             return Err(Error::Data("a connection of the benchmark ended early".into()));
         }
     };
-    let unsent = unsent + lanes.iter().map(|lane| lane.end()).sum::<u64>();
+    let unsent = unsent + workers.iter().map(|worker| worker.end()).sum::<u64>();
     stats.borrow_mut().end(unsent);
     let (place, limit) = (session.target_name(), session.retry().limit);
     let advice = "the server accepted requests and stopped responding";
@@ -111,7 +111,7 @@ fn panicked(error: tokio::task::JoinError) -> Error {
 }
 
 /// Redraws the live line on a terminal until it is dropped.
-async fn show(stats: &RefCell<Stats>) {
+async fn draw_live_line(stats: &RefCell<Stats>) {
     if !output::is_redrawable(&std::io::stderr()) {
         return std::future::pending().await;
     }

@@ -27,8 +27,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::connection::Stream;
 use crate::error::Error;
-use crate::kubernetes::{ClusterAccess, ClusterError, Right};
-use crate::output::say;
+use crate::kubernetes::{ClusterAccess, ClusterError, Permission};
+use crate::output::print_info;
 
 use port::ForwardedPort;
 
@@ -58,14 +58,14 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Creates a client for a namespace, by default that of the kubeconfig's context. This sends no request.
+    /// Creates a client for a namespace, by default the namespace of the kubeconfig's context. This sends no request.
     pub(crate) async fn connect(
         access: &ClusterAccess,
         namespace: Option<String>,
         timeout: Duration,
     ) -> Result<Self, ClusterError> {
-        // Two dependencies could each install a default TLS provider, so it is chosen here. An error means that it was
-        // installed before.
+        // Two dependencies could each install a default TLS provider, so the provider is chosen here. An error means
+        // that a provider is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let unusable = |error: &dyn StdError| ClusterError::Kubeconfig(with_sources(error));
         let options = KubeConfigOptions { context: access.context.clone(), ..KubeConfigOptions::default() };
@@ -80,7 +80,7 @@ impl Cluster {
         remove_needless_proxy(&mut config);
         let client = Client::try_from(config).map_err(|error| match error {
             kube::Error::ProxyProtocolUnsupported { .. } => {
-                ClusterError::Kubeconfig("a proxy is http, https or socks5".to_owned())
+                ClusterError::Kubeconfig("the proxy must use http, https or socks5".to_owned())
             }
             error => unusable(&error),
         })?;
@@ -96,12 +96,12 @@ impl Cluster {
     /// Makes a call with the time limit of `--timeout`.
     pub(crate) async fn call<T>(
         &self,
-        right: Right,
+        permission: Permission,
         work: impl Future<Output = Result<T, kube::Error>>,
     ) -> Result<T, ClusterError> {
         match timeout(self.timeout, work).await {
-            Ok(result) => result.map_err(|error| from_api(right, &self.namespace, error)),
-            Err(_elapsed) => Err(ClusterError::Silent { right, limit: self.timeout }),
+            Ok(result) => result.map_err(|error| from_api(permission, &self.namespace, error)),
+            Err(_elapsed) => Err(ClusterError::Timeout { permission, limit: self.timeout }),
         }
     }
 
@@ -119,22 +119,22 @@ impl Cluster {
 
     /// Reads a store or a backup.
     pub(crate) async fn get(&self, kind: Kind, name: &str) -> Result<Value, ClusterError> {
-        self.call(Right::namespaced("get", kind.1, GROUP), self.objects(kind).0.get(name)).await.map(json)
+        self.call(Permission::namespaced("get", kind.1, GROUP), self.objects(kind).0.get(name)).await.map(json)
     }
 
     /// Creates a store or a backup.
     pub(crate) async fn create(&self, kind: Kind, name: &str, spec: Value) -> Result<Value, ClusterError> {
         let (api, resource) = self.objects(kind);
         let object = DynamicObject::new(name, &resource).data(serde_json::json!({"spec": spec}));
-        let right = Right::namespaced("create", kind.1, GROUP);
-        self.call(right, api.create(&PostParams::default(), &object)).await.map(json)
+        let permission = Permission::namespaced("create", kind.1, GROUP);
+        self.call(permission, api.create(&PostParams::default(), &object)).await.map(json)
     }
 
     /// Merges fields into a store with a merge patch.
     pub(crate) async fn patch_store(&self, name: &str, fields: &Value) -> Result<Value, ClusterError> {
         let parameters = PatchParams { field_manager: Some(FIELD_MANAGER.into()), ..PatchParams::default() };
-        let (stores, right) = (self.objects(STORE).0, Right::namespaced("patch", STORE.1, GROUP));
-        self.call(right, stores.patch(name, &parameters, &Patch::Merge(fields))).await.map(json)
+        let (stores, permission) = (self.objects(STORE).0, Permission::namespaced("patch", STORE.1, GROUP));
+        self.call(permission, stores.patch(name, &parameters, &Patch::Merge(fields))).await.map(json)
     }
 
     /// The API of a built-in resource in this namespace.
@@ -148,8 +148,8 @@ impl Cluster {
         K: k8s_openapi::Resource + Resource + Clone + Debug + DeserializeOwned + Serialize,
     {
         let is_cluster_wide = api.namespace().is_none();
-        let right = Right { verb: "list", resource: K::URL_PATH_SEGMENT, group: K::GROUP, is_cluster_wide };
-        Ok(self.call(right, api.list(&parameters.limit(MAX_OBJECTS))).await?.items.iter().map(json).collect())
+        let permission = Permission { verb: "list", resource: K::URL_PATH_SEGMENT, group: K::GROUP, is_cluster_wide };
+        Ok(self.call(permission, api.list(&parameters.limit(MAX_OBJECTS))).await?.items.iter().map(json).collect())
     }
 
     /// Lists the pods that match a label selector, sorted by name.
@@ -162,7 +162,7 @@ impl Cluster {
     /// Forwards a port of a pod. The API server may accept this for a pod that has just died; then the stream ends or
     /// fails.
     pub(crate) async fn forward(&self, pod: &str, port: u16) -> Result<Box<dyn Stream>, ClusterError> {
-        let forwarded = self.call(Right::FORWARD, self.api::<Pod>().portforward(pod, &[port])).await;
+        let forwarded = self.call(Permission::FORWARD, self.api::<Pod>().portforward(pod, &[port])).await;
         let failed = |cause| ClusterError::Forward { pod: pod.to_owned(), cause };
         let mut forwarded = forwarded.map_err(|error| match error {
             ClusterError::Api { cause, .. } => failed(cause),
@@ -174,28 +174,29 @@ impl Cluster {
         Ok(Box::new(ForwardedPort::new(stream, failure.boxed())))
     }
 
-    /// Polls until `look` returns a result. At a terminal, prints each new intermediate state once.
+    /// Calls `poll` until it returns a result instead of an intermediate state. On a terminal, prints each new
+    /// intermediate state once.
     pub(crate) async fn wait_for<T>(
         &self,
         awaited: &str,
         limit: Duration,
         next: &str,
-        mut look: impl AsyncFnMut() -> Result<Result<T, String>, Error>,
+        mut poll: impl AsyncFnMut() -> Result<Result<T, String>, Error>,
     ) -> Result<T, Error> {
         let deadline = Instant::now() + limit;
-        let mut said = String::new();
+        let mut last_state = String::new();
         loop {
-            let seen = match look().await? {
+            let state = match poll().await? {
                 Ok(found) => return Ok(found),
-                Err(seen) => seen,
+                Err(state) => state,
             };
-            if seen != said && std::io::stderr().is_terminal() {
-                say(&format!("waiting: {seen}"));
+            if state != last_state && std::io::stderr().is_terminal() {
+                print_info(&format!("waiting: {state}"));
             }
-            said = seen;
+            last_state = state;
             if Instant::now() + POLL >= deadline {
                 let (awaited, next) = (awaited.to_owned(), next.to_owned());
-                return Err(ClusterError::NotYet { awaited, seen: said, limit, next }.into());
+                return Err(ClusterError::NotYet { awaited, state: last_state, limit, next }.into());
             }
             sleep(POLL).await;
         }
@@ -217,28 +218,28 @@ fn remove_needless_proxy(config: &mut Config) {
 }
 
 /// Converts an error of the API server, or of the connection to it.
-fn from_api(right: Right, namespace: &str, error: kube::Error) -> ClusterError {
-    let no_right = |message| ClusterError::NoRight { right, place: right.place(namespace), message };
+fn from_api(permission: Permission, namespace: &str, error: kube::Error) -> ClusterError {
+    let forbidden = |message| ClusterError::Forbidden { permission, place: permission.place(namespace), message };
     let status = match error {
         kube::Error::Api(status) => status,
         kube::Error::UpgradeConnection(UpgradeConnectionError::ProtocolSwitch(status))
             if matches!(status.as_u16(), 401 | 403) =>
         {
-            return no_right(format!("HTTP {status}"));
+            return forbidden(format!("HTTP {status}"));
         }
-        error => return ClusterError::Api { right, cause: with_sources(&error) },
+        error => return ClusterError::Api { permission, cause: with_sources(&error) },
     };
     match status.code {
-        401 | 403 => no_right(status.message.clone()),
+        401 | 403 => forbidden(status.message.clone()),
         // Errors from the API server have a reason, except for an unknown resource type.
         404 if status.reason == "NotFound" => {
             let name = status.details.as_ref().map(|details| details.name.as_str()).unwrap_or_default();
-            let what = format!("{} {name}", right.kind());
-            ClusterError::NotFound { what, namespace: namespace.to_owned(), plural: right.resource }
+            let what = format!("{} {name}", permission.kind());
+            ClusterError::NotFound { what, namespace: namespace.to_owned(), plural: permission.resource }
         }
-        404 => ClusterError::NotInstalled { plural: right.resource },
-        400 | 409 | 422 => ClusterError::Refused { right, message: status.message.clone() },
-        code => ClusterError::Api { right, cause: format!("{} (HTTP {code})", status.message) },
+        404 => ClusterError::NotInstalled { plural: permission.resource },
+        400 | 409 | 422 => ClusterError::Refused { permission, message: status.message.clone() },
+        code => ClusterError::Api { permission, cause: format!("{} (HTTP {code})", status.message) },
     }
 }
 
@@ -304,11 +305,11 @@ impl Condition {
     /// Returns the Ready condition if the store is ready. Otherwise returns the operator's explanation.
     pub(crate) fn ready(store: &Value) -> Result<Self, String> {
         let ready = Self::current(store, "Ready")?;
-        if ready.holds { Ok(ready) } else { Err(ready.words()) }
+        if ready.holds { Ok(ready) } else { Err(ready.summary()) }
     }
 
     /// The reason and the message as one sentence.
-    pub(crate) fn words(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         match (self.reason.as_str(), self.message.as_str()) {
             ("", message) => message.to_owned(),
             (reason, "") => reason.to_owned(),
@@ -338,16 +339,16 @@ mod tests {
             "status": "Failure", "code": code, "reason": reason, "message": "words", "details": {"name": "orders"},
         }))
         .unwrap();
-        from_api(Right::namespaced("get", STORE.1, GROUP), "shop", kube::Error::Api(Box::new(status)))
+        from_api(Permission::namespaced("get", STORE.1, GROUP), "shop", kube::Error::Api(Box::new(status)))
     }
 
     #[test]
-    fn the_api_servers_answer_becomes_what_to_do() {
-        let words = api(403, "Forbidden").to_string();
-        assert!(words.contains("`get` on kvsstores.kvs.aryavarth.io in namespace shop"), "{words}");
-        let words = api(404, "NotFound").to_string();
-        assert!(words.contains("no KvsStore orders in namespace shop"), "{words}");
-        assert!(matches!(api(401, "Unauthorized"), ClusterError::NoRight { .. }));
+    fn api_status_codes_map_to_errors_with_advice() {
+        let summary = api(403, "Forbidden").to_string();
+        assert!(summary.contains("`get` on kvsstores.kvs.aryavarth.io in namespace shop"), "{summary}");
+        let summary = api(404, "NotFound").to_string();
+        assert!(summary.contains("no KvsStore orders in namespace shop"), "{summary}");
+        assert!(matches!(api(401, "Unauthorized"), ClusterError::Forbidden { .. }));
         assert!(matches!(api(404, "Failed to parse error data"), ClusterError::NotInstalled { .. }));
         assert!(matches!(api(422, "Invalid"), ClusterError::Refused { .. }));
         assert!(matches!(api(503, "ServiceUnavailable"), ClusterError::Api { .. }));
@@ -355,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn the_status_says_which_pods_are_the_stores() {
+    fn the_pod_selector_comes_from_the_status_or_the_default_labels() {
         assert_eq!(selector(&json!({"status": {"selector": "a=b"}}), "orders"), "a=b");
         assert!(selector(&json!({}), "orders").contains("app.kubernetes.io/instance=orders"));
     }

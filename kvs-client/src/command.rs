@@ -77,7 +77,7 @@ async fn exists(session: &mut Session, key: Vec<u8>, output: Output) -> Result<(
         return Err(session.unexpected("exists"));
     };
     output.report(&exists.to_string(), &about(&key, "exists", exists))?;
-    if exists { Ok(()) } else { Err(Error::Said(1)) }
+    if exists { Ok(()) } else { Err(Error::Reported(1)) }
 }
 
 async fn scan(session: &mut Session, mut scan: Scan, limit: Option<u64>, output: Output) -> Result<(), Error> {
@@ -121,7 +121,7 @@ async fn changes_of_input(mut input: Input) -> Result<Vec<Change>, Error> {
     while input.read_until(b'\n', &mut line).await.map_err(|error| cannot_read(INPUT_NAME, &error))? > 0 {
         batch.read_line(&line).map_err(Error::Data)?;
         if batch.changes().len() > MAX_BATCH_CHANGES {
-            let cause = format!("a batch has at most {MAX_BATCH_CHANGES} changes; `import` takes more lines");
+            let cause = format!("a batch has at most {MAX_BATCH_CHANGES} changes; use `import` for more");
             return Err(Error::Data(batch.error(&cause)));
         }
         line.clear();
@@ -161,7 +161,7 @@ pub(crate) async fn check(session: &mut Session, output: Output) -> Result<(), E
 /// An error for a server that returns wrong data.
 fn wrong_data(session: &Session, cause: &str) -> Error {
     let place = session.place();
-    Error::Data(format!("{place} {cause}; store nothing there, and have `kvs-server verify` check its data"))
+    Error::Data(format!("{place} {cause}; stop writing to this server, and check its data with `kvs-server verify`"))
 }
 
 #[cfg(test)]
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn the_words_of_a_batch_are_changes() {
+    fn batch_arguments_parse_into_changes() {
         let set = |key: &str, value: &str| Change::Set { key: key.into(), value: value.into() };
         let all = changes("set a 1 rm set set rm rm").unwrap();
         assert_eq!(all, [set("a", "1"), Change::Remove { key: b"set".to_vec() }, set("rm", "rm")]);

@@ -42,7 +42,7 @@ impl Connection {
         options: &ConnectOptions,
         place: String,
     ) -> Result<Self, Error> {
-        let stream = options.secure(stream, host).await.map_err(|cause| not_secured(&place, &cause))?;
+        let stream = options.secure(stream, host).await.map_err(|cause| handshake_error(&place, &cause))?;
         let (reader, writer) = tokio::io::split(Box::new(stream) as Box<dyn Stream>);
         let (sender, receiver) = (RequestSender::new(writer), ResponseReceiver::new(reader));
         let mut connection = Self { sender, receiver, place, opened: Instant::now() };
@@ -65,9 +65,8 @@ impl Connection {
         })
     }
 
-    /// Whether the peer has neither closed the connection nor sent anything unexpected, as far as can be checked
-    /// without waiting.
-    pub(crate) fn is_quiet(&mut self) -> bool {
+    /// Whether the connection is still open and has no unread data. This check does not block.
+    pub(crate) fn is_idle(&mut self) -> bool {
         self.receiver.receive().now_or_never().is_none()
     }
 
@@ -77,13 +76,13 @@ impl Connection {
     }
 }
 
-/// The error for a failed TLS handshake. An error of the peer's data or certificate is distinguished from a broken
+/// The error for a failed TLS handshake. Distinguishes invalid data or an invalid certificate from a broken
 /// stream.
-fn not_secured(place: &str, cause: &io::Error) -> Error {
+fn handshake_error(place: &str, cause: &io::Error) -> Error {
     match cause.kind() {
-        _ if shows_authority(cause) => Error::Security(format!(
+        _ if is_ca_certificate(cause) => Error::Security(format!(
             "no TLS with {place}: its certificate is marked as a CA certificate; create one with openssl's \
-             `-addext basicConstraints=critical,CA:FALSE`, or have one signed by an authority"
+             `-addext basicConstraints=critical,CA:FALSE`, or use a certificate that a CA has signed"
         )),
         io::ErrorKind::InvalidData | io::ErrorKind::InvalidInput => Error::Security(format!(
             "no TLS with {place}: {cause}; check --tls-ca and --tls-server-name, and whether that port speaks TLS"
@@ -94,7 +93,7 @@ fn not_secured(place: &str, cause: &io::Error) -> Error {
 
 /// Whether the server's certificate was refused because it is marked as a CA, which is openssl's default for
 /// self-signed certificates.
-fn shows_authority(cause: &io::Error) -> bool {
+fn is_ca_certificate(cause: &io::Error) -> bool {
     let Some(InvalidCertificate(CertificateError::Other(OtherError(cause)))) = tls_error(cause) else {
         return false;
     };

@@ -12,12 +12,12 @@ use crate::kubernetes::ClusterError;
 /// The exit codes, as `--help` lists them.
 pub(crate) const EXIT_CODES: &str = "\
 Exit codes:
-  0  done (a get of a missing key too)
+  0  success (including a get of a missing key)
   1  key not found (but 0 for get), or a condition such as --if-missing does not hold
   2  wrong arguments
   3  cannot connect, or the connection broke
   4  not allowed: token, role or certificate
-  5  no answer in time
+  5  no response in time
   6  the server refused (busy, no space, closing)
   7  wrong data: bad input, over a limit, or damaged on the server's disk
   8  Kubernetes: no access, no such store, no ready pod; doctor: something is wrong
@@ -44,9 +44,9 @@ pub(crate) enum Error {
 
     /// The error was printed already; only the exit code remains.
     #[error("the error was printed already")]
-    Said(u8),
+    Reported(u8),
 
-    /// No server answers at the address.
+    /// No server listens at the address.
     #[error("cannot connect to {place}: {cause}; is kvs-server running there? (--addr names another address)")]
     Connect { place: String, cause: io::Error },
 
@@ -83,7 +83,7 @@ pub(crate) enum Error {
     Cluster(#[from] ClusterError),
 
     /// The output could not be written.
-    #[error("cannot write to standard output: {0}; check where it leads")]
+    #[error("cannot write to standard output: {0}; check the file or pipe that it is redirected to")]
     Output(#[source] io::Error),
 
     /// The user pressed Ctrl-C.
@@ -113,7 +113,7 @@ impl Error {
         match self {
             Self::KeyNotFound | Self::KeysNotFound(_) => (ErrorCode::KeyNotFound.as_str(), 1),
             Self::Condition(_) => ("condition", 1),
-            Self::Said(exit) => ("said", *exit),
+            Self::Reported(exit) => ("said", *exit),
             Self::Usage(_) => ("usage", 2),
             Self::Connect { .. } => ("connect", 3),
             Self::Broken { .. } => ("broken", 3),
@@ -153,11 +153,11 @@ pub(crate) fn is_about_data(code: ErrorCode) -> bool {
     matches!(code, TooLarge | InvalidRequest | Malformed | WrongValue | Corruption)
 }
 
-/// Advice for a refusal whose message can't know how the client was called.
+/// Advice that the server's message lacks, because the advice depends on the client's flags.
 const fn advice_of(code: ErrorCode) -> &'static str {
     match code {
         ErrorCode::Unauthenticated => "; give the server's token with --token-file FILE",
-        ErrorCode::Forbidden => "; use a token or a certificate whose role is higher",
+        ErrorCode::Forbidden => "; use a token or a certificate with a higher role",
         ErrorCode::ShuttingDown => "; try again when it is back",
         _ => "",
     }
@@ -179,7 +179,7 @@ mod tests {
             Error::AfterSending(error) => has_row(error),
             // These errors need no advice.
             Error::KeyNotFound | Error::KeysNotFound(_) | Error::Condition(_) => false,
-            Error::Said(_) | Error::Interrupted => false,
+            Error::Reported(_) | Error::Interrupted => false,
             // Their messages are written where the errors are created.
             Error::Usage(_) | Error::Security(_) | Error::Cluster(_) => false,
         }
@@ -207,9 +207,9 @@ mod tests {
                 "do this",
             ),
             (refused(ErrorCode::Unauthenticated), "a cause", "here", "--token-file"),
-            (refused(ErrorCode::Forbidden), "a cause", "here", "whose role is higher"),
+            (refused(ErrorCode::Forbidden), "a cause", "here", "with a higher role"),
             (refused(ErrorCode::ShuttingDown), "a cause", "here", "try again"),
-            (Error::Output(cause()), "a cause", "standard output", "check where it leads"),
+            (Error::Output(cause()), "a cause", "standard output", "check the file or pipe that it is redirected to"),
             (Error::Runtime(cause()), "a cause", "cannot start", "try again"),
         ] {
             let line = error.to_string();

@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_terminal_obeys_is_shown() {
+    fn control_characters_are_escaped() {
         assert_eq!(line("plain, äöü, 漢字"), "plain, äöü, 漢字");
         assert_eq!(line("\u{1b}]0;title\u{7}\r\n"), "\\u{1b}]0;title\\u{7}\\r\\n");
         assert_eq!(line("a\u{202e}b\u{9b}c"), "a\\u{202e}b\\u{9b}c");
@@ -97,13 +97,13 @@ mod tests {
     }
 
     #[test]
-    fn bytes_are_told_apart() {
+    fn escaped_bytes_are_unambiguous() {
         assert_eq!(bytes(b"a\\n\n\xff\x00"), "a\\\\n\\n\\xff\\u{0}");
         assert_ne!(bytes(b"\\xff"), bytes(b"\xff"));
     }
 
     #[test]
-    fn json_stays_the_same_value() {
+    fn escaped_json_parses_to_the_same_value() {
         let text = serde_json::to_string("a\u{9b}\u{202e}\u{1b}").unwrap();
         let shown = json(&text);
         assert!(!shown.chars().any(is_dangerous), "{shown}");
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn text_of_several_lines_is_harmless_and_a_colour_is_not() {
+    fn newlines_and_tabs_are_harmless_but_escape_sequences_are_not() {
         assert!(is_harmless(b"two\nlines\twith a tab"));
         assert_eq!(lines("two\nlines\t\u{9b}31m\r"), "two\nlines\t\\u{9b}31m\\r");
         assert!(!is_harmless(b"\x1b[31mred"));

@@ -1,9 +1,9 @@
 //! `export`: writes all entries of a store into a file or a pipe, in a format that `import` reads.
 //!
-//! Invariants: a file gets its name only when it is complete and durable; until then it is called FILE.partial. No
+//! Invariants: a file gets its name only when it is complete and durable; until then its name is FILE.partial. No
 //! existing file is replaced. A key that exists during the whole export is written exactly once. A restart of the
 //! server invalidates its cursors: then an export into a file starts again, and an export into a pipe fails, because
-//! its output can't be taken back.
+//! its output was already consumed.
 
 use std::fs::TryLockError;
 use std::io::{self, IsTerminal as _, SeekFrom};
@@ -22,14 +22,14 @@ use crate::arguments::{ExportFlags, FileFormat};
 use crate::error::{Error, cannot_write};
 use crate::escape;
 use crate::files::{rename_new, with_suffix};
-use crate::output::{Output, say};
+use crate::output::{Output, print_info};
 use crate::progress::Progress;
 use crate::resume::Checkpoint;
 use crate::scan::Scan;
 use crate::session::Session;
 
 /// How often an export into a file starts again after a restart of the server.
-const MAX_BEGINNINGS: u32 = 5;
+const MAX_ATTEMPTS: u32 = 5;
 /// The first record of a CSV file.
 const COLUMNS: [&str; 3] = ["key", "value", "encoding"];
 
@@ -49,7 +49,7 @@ pub(crate) async fn run(session: &mut Session, flags: ExportFlags, output: Outpu
             let what = format!("export {} of '{}'", format.name(), escape::bytes(&prefix));
             target.resume(what, session.target_name(), session.store_id().await?).await?;
         } else {
-            target.begin_anew().await?;
+            target.restart().await?;
         }
         target
     };
@@ -64,7 +64,9 @@ pub(crate) async fn run(session: &mut Session, flags: ExportFlags, output: Outpu
     result?;
     if format == FileFormat::Csv && export.expiring > 0 {
         let expiring = export.expiring;
-        say(&format!("{expiring} of these keys expire, which CSV does not record; JSON lines do (--format jsonl)"));
+        print_info(&format!(
+            "{expiring} of these keys expire, which CSV does not record; JSON lines do (--format jsonl)"
+        ));
     }
     if export.target.file.is_some() { export.progress.report(output) } else { Ok(()) }
 }
@@ -81,7 +83,7 @@ struct Export {
 
 impl Export {
     async fn run(&mut self, session: &mut Session) -> Result<(), Error> {
-        for _ in 0..MAX_BEGINNINGS {
+        for _ in 0..MAX_ATTEMPTS {
             match self.scan(session).await {
                 // The server rejects a cursor that its predecessor issued.
                 Err(error @ Error::Refused { error: WireError { code: ErrorCode::InvalidRequest, .. }, .. }) => {
@@ -91,16 +93,16 @@ impl Export {
                             "the server was restarted during the export ({error}); {advice}"
                         )));
                     }
-                    say("the server was restarted during the export; starting again");
+                    print_info("the server was restarted during the export; starting again");
                     self.progress.restart();
                     self.expiring = 0;
-                    self.target.begin_anew().await?;
+                    self.target.restart().await?;
                 }
                 Err(error) => return Err(error),
                 Ok(()) => return self.target.finish().await,
             }
         }
-        Err(Error::Data(format!("the server was restarted {MAX_BEGINNINGS} times during the export; try again later")))
+        Err(Error::Data(format!("the server was restarted {MAX_ATTEMPTS} times during the export; try again later")))
     }
 
     async fn scan(&mut self, session: &mut Session) -> Result<(), Error> {
@@ -142,7 +144,7 @@ fn encode(format: FileFormat, entries: &[Entry], is_first: bool) -> Vec<u8> {
                     _ => write([&STANDARD.encode(key), &STANDARD.encode(value), "base64"]),
                 }
             }
-            writer.flush().expect("memory takes everything");
+            writer.flush().expect("writing to memory can't fail");
         }
     }
     written
@@ -181,7 +183,7 @@ impl Target {
     fn partial(file: PathBuf) -> Result<Self, Error> {
         if file.try_exists().map_err(|error| cannot_write(&file, &error))? {
             let name = file.display();
-            return Err(Error::Data(format!("{name} exists; name a file that does not, or `-` for standard output")));
+            return Err(Error::Data(format!("{name} exists; name a new file, or `-` for standard output")));
         }
         let output = File::from_std(lock(&with_suffix(&file, ".partial"))?);
         Ok(Self { output, is_terminal: false, file: Some(file), keys: 0, checkpoint: None })
@@ -195,14 +197,14 @@ impl Target {
         let (bytes, lines) = (checkpoint.state.bytes, checkpoint.state.lines);
         let length = self.output.metadata().await.map_err(|error| self.failed(error))?.len();
         if bytes == 0 || length < bytes {
-            return self.begin_anew().await;
+            return self.restart().await;
         }
         self.keys = lines;
-        say(&format!("continuing after {lines} keys in {}", with_suffix(file, ".partial").display()));
+        print_info(&format!("continuing after {lines} keys in {}", with_suffix(file, ".partial").display()));
         self.truncate(bytes).await
     }
 
-    async fn begin_anew(&mut self) -> Result<(), Error> {
+    async fn restart(&mut self) -> Result<(), Error> {
         self.keys = 0;
         if let Some(checkpoint) = &mut self.checkpoint {
             (checkpoint.state.bytes, checkpoint.state.lines, checkpoint.state.cursor) = (0, 0, None);
@@ -252,7 +254,7 @@ impl Target {
         let partial = with_suffix(file, ".partial");
         rename_new(&partial, file).map_err(|error| {
             let (file, partial) = (file.display(), partial.display());
-            Error::Data(format!("cannot write {file}: {error}; what was exported is in {partial}"))
+            Error::Data(format!("cannot write {file}: {error}; the exported data is in {partial}"))
         })?;
         self.checkpoint.as_ref().map_or(Ok(()), Checkpoint::remove)
     }
@@ -280,8 +282,8 @@ fn lock(partial: &Path) -> Result<std::fs::File, Error> {
             let name = partial.display();
             return Err(Error::Data(format!("another export into {name} is in progress; wait until it ends")));
         }
-        // Another export may have renamed the file since it was opened. Former versions could leave a second name of a
-        // complete file.
+        // Another export may have renamed the file since it was opened. If an older client was killed, the
+        // partial file can be a hard link to a complete export, which must not be overwritten.
         let locked = file.metadata().map_err(failed)?;
         let is_there = std::fs::metadata(partial).is_ok_and(|there| there.ino() == locked.ino());
         match locked.nlink() {

@@ -22,12 +22,12 @@ pub(crate) fn parent_of(path: &Path) -> &Path {
 }
 
 /// Makes the names in a directory durable with an fsync.
-pub(crate) fn sync(folder: &Path) -> io::Result<()> {
-    File::open(folder).and_then(|folder| folder.sync_all())
+pub(crate) fn sync(directory: &Path) -> io::Result<()> {
+    File::open(directory).and_then(|directory| directory.sync_all())
 }
 
 /// Writes a file under a temporary name, and renames it once it is durable.
-pub(crate) fn write_whole(path: &Path, bytes: &[u8]) -> io::Result<()> {
+pub(crate) fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let new = with_suffix(path, ".new");
     let mut file = File::create(&new)?;
     file.write_all(bytes)?;
@@ -48,11 +48,11 @@ pub(crate) fn rename_new(from: &Path, to: &Path) -> io::Result<()> {
 
 /// Removes a file, if it exists.
 pub(crate) fn remove(path: &Path) -> io::Result<()> {
-    gone(fs::remove_file(path))
+    ignore_missing(fs::remove_file(path))
 }
 
 /// Ignores the error for a file that does not exist.
-pub(crate) fn gone(result: io::Result<()>) -> io::Result<()> {
+pub(crate) fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
     match result {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
         _ => Ok(()),

@@ -2,8 +2,8 @@
 //!
 //! Invariants:
 //! * Keys are set in the order of the lines, so the last line of a key wins. After a `busy` response, all lines from
-//!   there on are sent again, once every response has arrived. A server that stops responding may still store what it
-//!   received: nothing is sent again before its connection ends or another server has replaced it.
+//!   there on are sent again, once every response has arrived. A server that stops responding may still store the
+//!   lines that it received, so nothing is sent again until the connection closes or a new server has started.
 //! * A line is counted when its response has arrived. Everything before a checkpoint is stored.
 //! * Responses are read while the import waits for input, so a refusal is reported at once. Waiting for input does not
 //!   count towards the time limit.
@@ -21,7 +21,7 @@ use kvs_protocol::{Answer, ErrorCode, Response, WireError};
 use crate::arguments::ImportFlags;
 use crate::connection::Connection;
 use crate::error::{Error, is_about_data};
-use crate::output::{Output, say};
+use crate::output::{Output, print_info};
 use crate::progress::Progress;
 use crate::resume::Checkpoint;
 use crate::retry::Retry;
@@ -75,14 +75,14 @@ impl Import {
             }
             // A server closes idle connections, and the input may pause for any time. Such a pause does not count
             // towards the time limit.
-            let again = matches!(error, Error::Broken { .. }) || session.is_worth_retrying(&error, true);
+            let again = matches!(error, Error::Broken { .. }) || session.should_retry(&error, true);
             if !again || !retry.pause().await {
                 break Err(error);
             }
             // If a node vanishes, its connections are never closed. So check whether a new server has started.
             if matches!(error, Error::Timeout { .. })
                 && let Some(silent) = &connection
-                && session.has_begun_since(silent.opened, &retry).await
+                && session.has_started_since(silent.opened, &retry).await
             {
                 connection = None;
             }
@@ -90,7 +90,7 @@ impl Import {
         self.progress.finish();
         self.source.report();
         if self.kept > 0 {
-            say(&format!("{} of these keys existed already and kept their values", self.kept));
+            print_info(&format!("{} of these keys existed already and kept their values", self.kept));
         }
         if let Some(checkpoint) = &mut self.checkpoint {
             if result.is_ok() {
@@ -99,7 +99,7 @@ impl Import {
                 && let Err(error) = checkpoint.write()
             {
                 // Print this error separately, because the error that ended the import is printed last.
-                say(&error.to_string());
+                print_info(&error.to_string());
             }
         }
         result.map_err(|error| self.with_count(error))?;
@@ -120,8 +120,8 @@ impl Import {
                 connection.insert(session.take_connection(retry).await?)
             }
         };
-        let limit = session.answer_limit(retry, true);
-        let whole_limit = session.answer_limit(&session.retry(), true);
+        let limit = session.response_timeout(retry, true);
+        let whole_limit = session.response_timeout(&session.retry(), true);
         let mut link = Link { connection, limit, whole_limit, due: None, retry };
         // After a `busy`, the server may have stopped responding before all responses arrived.
         if self.window.is_postponed() {
@@ -130,7 +130,7 @@ impl Import {
         }
         loop {
             if let Err(error) = self.send(&mut link).await {
-                return Err(self.hear_last_words(error, &mut link).await);
+                return Err(self.drain_responses(error, &mut link).await);
             }
             if self.window.is_empty() {
                 return Ok(());
@@ -148,7 +148,7 @@ impl Import {
         loop {
             if let Some(entry) = self.window.next_unsent() {
                 let sent = link.send(&entry.request).await;
-                // Mark the line even after an error: the server may have received and answered a part of what was sent.
+                // Mark the line even after an error: the server may have received and answered some of the requests.
                 self.window.mark_sent();
                 sent?;
                 continue;
@@ -175,13 +175,13 @@ impl Import {
     /// Reads the responses that arrived before sending failed. A server that stops reading because a line is too long
     /// reports this before it closes the connection. Without that response, the import would send the same line until
     /// the time limit.
-    async fn hear_last_words(&mut self, error: Error, link: &mut Link<'_>) -> Error {
+    async fn drain_responses(&mut self, error: Error, link: &mut Link<'_>) -> Error {
         if matches!(error, Error::Broken { .. }) {
             while self.window.is_awaiting()
                 && let Ok(response) = link.receive().await
             {
                 // A temporary refusal needs no handling: the line is sent again anyway.
-                self.judge(response, link);
+                self.apply_response(response, link);
             }
         }
         error
@@ -210,7 +210,7 @@ impl Import {
     /// Handles a response. After a `busy`, waits for all other responses, because all lines from there on are sent
     /// again.
     async fn take(&mut self, response: Response, link: &mut Link<'_>) -> Result<(), Error> {
-        let Some(busy) = self.judge(response, link) else { return Ok(()) };
+        let Some(busy) = self.apply_response(response, link) else { return Ok(()) };
         self.receive_all(link).await?;
         Err(busy)
     }
@@ -218,20 +218,20 @@ impl Import {
     /// Handles all pending responses.
     async fn receive_all(&mut self, link: &mut Link<'_>) -> Result<(), Error> {
         while self.window.is_awaiting() {
-            self.judge(link.receive().await?, link);
+            self.apply_response(link.receive().await?, link);
         }
         Ok(())
     }
 
-    /// Applies a response to its line. Returns the refusal if the same line can be accepted later.
-    fn judge(&mut self, response: Response, link: &mut Link<'_>) -> Option<Error> {
+    /// Applies a response to its line. Returns the error if it is temporary, so that the line can be sent again.
+    fn apply_response(&mut self, response: Response, link: &mut Link<'_>) -> Option<Error> {
         match response.body {
             Ok(answer) => {
                 if let Some(entry) = self.window.confirm() {
                     self.kept += u64::from(answer == Answer::Bool(false));
                     self.progress.count(entry.end.bytes);
                     link.restart();
-                    self.note(&entry);
+                    self.update_checkpoint(&entry);
                 }
             }
             Err(error) if is_temporary(error.code) => {
@@ -248,7 +248,7 @@ impl Import {
     }
 
     /// Records in the checkpoint that everything up to the end of this line is stored.
-    fn note(&mut self, entry: &Entry) {
+    fn update_checkpoint(&mut self, entry: &Entry) {
         let Some(checkpoint) = self.checkpoint.as_mut().filter(|_| !self.was_refused) else { return };
         let Position { lines, bytes, checksum } = entry.end;
         (checkpoint.state.lines, checkpoint.state.bytes, checkpoint.state.checksum) = (lines, bytes, Some(checksum));

@@ -1,10 +1,9 @@
 //! `kubectl kvs`: manages the KvsStores of a cluster through its API server. The same as `kvs-client kubectl`.
 //!
-//! Invariants: the commands use the permissions of the calling user, and each needs only its own. An error names the
-//! missing permission. No output contains the value of a Secret.
+//! Invariants: the commands use the permissions of the calling user, and each command needs only the permissions for
+//! its own calls. An error names the missing permission. No output contains the value of a Secret.
 
 mod backup;
-mod case;
 mod change;
 mod collect;
 mod doctor;
@@ -13,6 +12,7 @@ mod repair;
 mod report;
 mod restore;
 mod status;
+mod store_view;
 
 use std::time::Duration;
 
@@ -39,9 +39,9 @@ pub(crate) async fn run(
         KubectlCommand::Backup(flags) => backup::run(cluster, flags, output).await,
         KubectlCommand::Restore(flags) => restore::run(cluster, flags, output).await,
         KubectlCommand::Repair(flags) => repair::run(cluster, flags, output).await,
-        KubectlCommand::Hibernate(flags) => change::HIBERNATE.carry_out(cluster, flags, output).await,
-        KubectlCommand::Resume(flags) => change::RESUME.carry_out(cluster, flags, output).await,
-        KubectlCommand::Pause(flags) => change::PAUSE.carry_out(cluster, flags, output).await,
-        KubectlCommand::Unpause(flags) => change::UNPAUSE.carry_out(cluster, flags, output).await,
+        KubectlCommand::Hibernate(flags) => change::HIBERNATE.run(cluster, flags, output).await,
+        KubectlCommand::Resume(flags) => change::RESUME.run(cluster, flags, output).await,
+        KubectlCommand::Pause(flags) => change::PAUSE.run(cluster, flags, output).await,
+        KubectlCommand::Unpause(flags) => change::UNPAUSE.run(cluster, flags, output).await,
     }
 }

@@ -49,7 +49,7 @@ pub(crate) struct ClusterAccess {
 
 /// The permission for a call, as an administrator grants it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Right {
+pub(crate) struct Permission {
     pub(crate) verb: &'static str,
     pub(crate) resource: &'static str,
     /// The API group; empty for the core group.
@@ -58,7 +58,7 @@ pub(crate) struct Right {
     pub(crate) is_cluster_wide: bool,
 }
 
-impl Right {
+impl Permission {
     pub(crate) const GET_SECRET: Self = Self::namespaced("get", "secrets", "");
     pub(crate) const FORWARD: Self = Self::namespaced("create", "pods/portforward", "");
 
@@ -84,7 +84,7 @@ impl Right {
     }
 }
 
-impl fmt::Display for Right {
+impl fmt::Display for Permission {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { verb, resource, group, .. } = self;
         match *group {
@@ -101,19 +101,19 @@ pub(crate) enum ClusterError {
     #[cfg(not(feature = "kubernetes"))]
     #[error(
         "this kvs-client was built without Kubernetes support, which --store and the kubectl commands need; \
-         `cargo build --release -p kvs-client` builds one with it"
+         `cargo build --release -p kvs-client` builds a client with this support"
     )]
     NotBuilt,
 
-    /// The kubeconfig is missing or invalid. The user must name another.
+    /// The kubeconfig is missing or invalid. The user must name another kubeconfig.
     #[error(
         "no access to a cluster: {0}; name a kubeconfig with --kubeconfig FILE or KUBECONFIG, a context with --context NAME"
     )]
     Kubeconfig(String),
 
     /// The user lacks a permission, which an administrator must grant.
-    #[error("not allowed: this needs {right} {place}; ask the cluster's administrator for it ({message})")]
-    NoRight { right: Right, place: String, message: String },
+    #[error("not allowed: this needs {permission} {place}; ask the cluster's administrator for it ({message})")]
+    Forbidden { permission: Permission, place: String, message: String },
 
     /// The object does not exist.
     #[error(
@@ -126,19 +126,19 @@ pub(crate) enum ClusterError {
     NotInstalled { plural: &'static str },
 
     /// The API server refused a write.
-    #[error("the API server refused to {right}: {message}")]
-    Refused { right: Right, message: String },
+    #[error("the API server refused to {permission}: {message}")]
+    Refused { permission: Permission, message: String },
 
     /// The API server is unreachable, or failed.
-    #[error("cannot {right}: {cause}; check the cluster with `kubectl get nodes`")]
-    Api { right: Right, cause: String },
+    #[error("cannot {permission}: {cause}; check the cluster with `kubectl get nodes`")]
+    Api { permission: Permission, cause: String },
 
     /// The API server does not respond.
-    #[error("cannot {right}: no response from the API server within {} s; check the cluster with `kubectl get nodes`, or raise --timeout", limit.as_secs())]
-    Silent { right: Right, limit: Duration },
+    #[error("cannot {permission}: no response from the API server within {} s; check the cluster with `kubectl get nodes`, or raise --timeout", limit.as_secs())]
+    Timeout { permission: Permission, limit: Duration },
 
     /// A Secret for TLS or for the token does not match the store's spec. Flags can replace the Secret.
-    #[error("Secret {secret} in namespace {namespace} {cause}; --tls-ca and --token-file can stand in for it")]
+    #[error("Secret {secret} in namespace {namespace} {cause}; use --tls-ca and --token-file instead of the Secret")]
     Secret { namespace: String, secret: String, cause: String },
 
     /// The store has no ready pod. Wait, or repair the store.
@@ -151,8 +151,8 @@ pub(crate) enum ClusterError {
     Forward { pod: String, cause: String },
 
     /// The operation is still in progress at the end of the wait.
-    #[error("not within {} s: {awaited}; {seen}; it continues, and `{next}` shows its progress", limit.as_secs())]
-    NotYet { awaited: String, seen: String, limit: Duration, next: String },
+    #[error("not within {} s: {awaited}; {state}; the operation continues, and `{next}` shows its progress", limit.as_secs())]
+    NotYet { awaited: String, state: String, limit: Duration, next: String },
 
     /// The object is in the wrong state for the command. The message says what to do first.
     #[error("{0}")]
@@ -163,7 +163,7 @@ impl ClusterError {
     /// The exit code, as listed by `--help`.
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
-            Self::NotYet { .. } | Self::Silent { .. } => 5,
+            Self::NotYet { .. } | Self::Timeout { .. } => 5,
             _ => 8,
         }
     }
@@ -174,14 +174,14 @@ impl ClusterError {
     }
 
     /// Whether this error can be temporary, if an earlier call succeeded.
-    pub(crate) fn can_pass(&self) -> bool {
-        self.is_interruption() || matches!(self, Self::Api { .. } | Self::Silent { .. })
+    pub(crate) fn may_be_temporary(&self) -> bool {
+        self.is_interruption() || matches!(self, Self::Api { .. } | Self::Timeout { .. })
     }
 
     /// A short reason why a part could not be read, for a result that omits the part.
     pub(crate) fn short(&self) -> String {
         match self {
-            Self::NoRight { right, place, .. } => format!("this needs {right} {place}"),
+            Self::Forbidden { permission, place, .. } => format!("this needs {permission} {place}"),
             error => error.to_string(),
         }
     }
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_is_not_ready_is_named_with_the_reason_and_the_next_command() {
+    fn the_not_ready_error_has_the_reason_and_the_next_command() {
         let store = "shop/orders".parse().unwrap();
         assert_eq!(
             ClusterError::NotReady { store, reason: "a cause".into() }.to_string(),

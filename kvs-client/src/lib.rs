@@ -26,11 +26,11 @@ mod bench;
 mod cluster;
 mod command;
 mod connection;
-mod effect;
 mod error;
 mod escape;
 mod export;
 mod files;
+mod idempotency;
 mod import;
 mod interrupt;
 #[cfg(feature = "kubernetes")]
@@ -54,7 +54,7 @@ use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use arguments::{Arguments, Command, format_of_mistake};
+use arguments::{Arguments, Command, error_format};
 use error::Error;
 use interrupt::interruptible;
 use output::Output;
@@ -64,9 +64,9 @@ use value::Input;
 /// Runs one command and returns its exit code, as listed by `--help`.
 pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     let words: Vec<OsString> = arguments.into_iter().collect();
-    let format = format_of_mistake(&words, |name| std::env::var(name).ok());
+    let format = error_format(&words, |name| std::env::var(name).ok());
     let parsed = Arguments::parse(words.clone());
-    let arguments = match parsed.or_else(|mistake| prompt_of(words).map(Some).ok_or(mistake)) {
+    let arguments = match parsed.or_else(|error| prompt_of(words).map(Some).ok_or(error)) {
         Ok(Some(arguments)) => arguments,
         Ok(None) => return ExitCode::SUCCESS,
         Err(error) => return report(&error, format),
@@ -131,8 +131,8 @@ fn history_file(flag: Option<PathBuf>) -> Option<PathBuf> {
     if let Some(file) = flag {
         return Some(file).filter(|file| !file.as_os_str().is_empty());
     }
-    let folder = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|folder| folder.is_absolute());
-    let state = folder("XDG_STATE_HOME").or_else(|| Some(folder("HOME")?.join(".local/state")))?;
+    let directory = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|directory| directory.is_absolute());
+    let state = directory("XDG_STATE_HOME").or_else(|| Some(directory("HOME")?.join(".local/state")))?;
     Some(state.join("kvs-client/history"))
 }
 
@@ -140,7 +140,7 @@ fn history_file(flag: Option<PathBuf>) -> Option<PathBuf> {
 fn report(error: &Error, format: Output) -> ExitCode {
     match error {
         Error::Output(cause) if cause.kind() == io::ErrorKind::BrokenPipe => return ExitCode::SUCCESS,
-        error => output::complain(error, format),
+        error => output::print_error(error, format),
     }
     ExitCode::from(error.exit_code())
 }

@@ -33,13 +33,13 @@ pub(crate) fn completion(shell: Shell) -> Result<(), Error> {
 }
 
 /// Prints the manual page, or writes one for each command into a directory.
-pub(crate) fn pages(folder: Option<&Path>) -> Result<(), Error> {
+pub(crate) fn pages(directory: Option<&Path>) -> Result<(), Error> {
     let command = Arguments::command();
-    let Some(folder) = folder else {
+    let Some(directory) = directory else {
         let mut page = Vec::new();
         Man::new(command).render(&mut page).map_err(Error::Output)?;
         return output::write(&[&page]);
     };
-    let written = std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(command, folder));
-    written.map_err(|error| cannot_write(folder, &error))
+    let written = std::fs::create_dir_all(directory).and_then(|()| clap_mangen::generate_to(command, directory));
+    written.map_err(|error| cannot_write(directory, &error))
 }

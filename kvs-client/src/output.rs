@@ -30,7 +30,7 @@ use crate::escape;
 /// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Output {
-    /// For people: one line, or the value and a newline
+    /// For users: one line, or the value and a newline
     Text,
     /// For programs: one JSON object a line
     Json,
@@ -51,7 +51,9 @@ impl Output {
             (Self::Text, None) => write(&[b"Key not found\n"]),
             (Self::Text, Some(value)) if io::stdout().is_terminal() && !escape::is_harmless(value) => {
                 write(&[escape::bytes(value).as_bytes(), b"\n"])?;
-                say("the value holds bytes that are not plain text, shown with \\ (`-o raw` prints them)");
+                print_info(
+                    "the value holds bytes that are not plain text, which are shown escaped (`-o raw` prints them unchanged)",
+                );
                 Ok(())
             }
             (Self::Text, Some(value)) => write(&[value, b"\n"]),
@@ -120,24 +122,24 @@ pub(crate) fn write(parts: &[&[u8]]) -> Result<(), Error> {
 }
 
 /// Prints an error on standard error.
-pub(crate) fn complain(error: &Error, format: Output) {
+pub(crate) fn print_error(error: &Error, format: Output) {
     match error {
-        Error::Said(_) => {}
-        error if format == Output::Json => say_line(&escape::json(&error.as_json().to_string())),
-        // Scripts rely on the exact text `Key not found`. Every other error is printed with its origin.
-        Error::KeyNotFound => say_line(&error.to_string()),
-        error => say(&error.to_string()),
+        Error::Reported(_) => {}
+        error if format == Output::Json => print_line(&escape::json(&error.as_json().to_string())),
+        // Scripts rely on the exact text `Key not found`. Every other error is printed after the program's name.
+        Error::KeyNotFound => print_line(&error.to_string()),
+        error => print_info(&error.to_string()),
     }
 }
 
 /// Prints a message on standard error.
-pub(crate) fn say(text: &str) {
-    say_line(&format!("kvs-client: {}", escape::line(text)));
+pub(crate) fn print_info(text: &str) {
+    print_line(&format!("kvs-client: {}", escape::line(text)));
 }
 
-fn say_line(line: &str) {
+fn print_line(line: &str) {
     end_redrawn();
-    // If standard error is closed, there is no other place to report that.
+    // If standard error is closed, the failure can't be reported.
     let _ = writeln!(io::stderr(), "{line}");
 }
 

@@ -18,7 +18,7 @@ const REDRAW: Duration = Duration::from_millis(200);
 /// The interval between plain lines.
 const PLAIN: Duration = Duration::from_secs(10);
 /// The number of keys between two reads of the clock: small enough for values of a megabyte each.
-const KEYS_BETWEEN_LOOKS: u64 = 16;
+const KEYS_PER_CLOCK_READ: u64 = 16;
 /// The width of the bar in characters. With its numbers it fits 80 columns.
 const BAR_CHARACTERS: u64 = 20;
 
@@ -58,7 +58,7 @@ impl Progress {
         self.keys += 1;
         self.share.done = done;
         let interval = if self.has_bar { REDRAW } else { PLAIN };
-        if self.keys.is_multiple_of(KEYS_BETWEEN_LOOKS) && self.shown.elapsed() >= interval {
+        if self.keys.is_multiple_of(KEYS_PER_CLOCK_READ) && self.shown.elapsed() >= interval {
             self.shown = Instant::now();
             self.show(&self.line());
         }
@@ -105,7 +105,7 @@ impl Progress {
         if self.has_bar {
             output::redraw(line);
         } else {
-            // If standard error is closed, there is no other place to report that.
+            // If standard error is closed, the failure can't be reported.
             let _ = writeln!(std::io::stderr(), "{line}");
         }
     }
@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_rest_takes_as_long_as_the_rate_of_this_run_says() {
+    fn remaining_time_uses_the_rate_of_this_run() {
         let share = Share { total: Some(1_000), start: 500, done: 750 };
         assert_eq!(share.percent(), Some(75));
         assert_eq!(share.time_left(Duration::from_secs(10)), Some(Duration::from_secs(10)));
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_begins_anew_has_its_own_rate() {
+    fn restart_resets_the_count_and_the_clock() {
         let mut progress = Progress::new("exported", 0, None);
         progress.count(1);
         let anew = Instant::now();

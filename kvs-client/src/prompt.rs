@@ -24,20 +24,20 @@ use crate::command;
 use crate::error::{Error, cannot_read};
 use crate::escape;
 use crate::interrupt::interruptible;
-use crate::output::{self, Output, complain};
+use crate::output::{self, Output, print_error};
 use crate::session::Session;
 use crate::value::{INPUT_NAME, Input, standard_input};
 
-use completion::{KeysWanted, Offers};
+use completion::{KeyRequest, Suggester};
 use editor::{Editor, Read};
 
 /// The commands that end the prompt.
-const LAST_WORDS: [&str; 2] = ["quit", "exit"];
+const QUIT_COMMANDS: [&str; 2] = ["quit", "exit"];
 /// The commands that change the store.
 const CHANGES: [&str; 6] = ["set", "rm", "expire", "add", "clear", "batch"];
 /// After a failure to write a result, the time limit for finding changes in the remaining lines. The input may pause,
 /// or be endless.
-const LAST_LOOK: Duration = Duration::from_secs(1);
+const LOOKAHEAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Reads and runs lines until the input ends.
 pub(crate) async fn run(mut session: Session, history: Option<PathBuf>, output: Output) -> Result<(), Error> {
@@ -74,14 +74,14 @@ impl Prompt {
         let name = escape::line(&session.target_name());
         output::write(&[format!("{name}: `help` lists the commands, Ctrl-D ends\n").as_bytes()])?;
         // A capacity of one is enough: the editor waits for each completion.
-        let (wishes, mut wanted) = mpsc::channel::<KeysWanted>(1);
-        let mut editor = Editor::new(Offers::new(wishes), format!("{name}> "), history)?;
+        let (requests, mut pending) = mpsc::channel::<KeyRequest>(1);
+        let mut editor = Editor::new(Suggester::new(requests), format!("{name}> "), history)?;
         loop {
             let mut reading = spawn_blocking(move || (editor.read(), editor));
             let (read, returned) = loop {
                 tokio::select! {
                     done = &mut reading => break done.map_err(|error| Error::Runtime(std::io::Error::other(error)))?,
-                    Some(wish) = wanted.recv() => wish.answer(&mut session).await,
+                    Some(request) = pending.recv() => request.answer(&mut session).await,
                 }
             };
             editor = returned;
@@ -91,7 +91,7 @@ impl Prompt {
                     Ok(Next::End) => return Ok(()),
                     Err(error @ Error::Interrupted) => {
                         self.fail(&error, self.output);
-                        editor.forget_typed()?;
+                        editor.discard_buffered_input()?;
                     }
                     Err(error) => return Err(error),
                 },
@@ -132,9 +132,9 @@ impl Prompt {
                 Ok(Next::Line) => {}
                 Ok(Next::End) => break,
                 Err(error @ Error::Output(_)) => {
-                    // If the reader of the output closed it, that is not an error. If changes are skipped because of
-                    // it, that is one.
-                    if timeout(LAST_LOOK, has_change(&mut lines)).await.unwrap_or(false) {
+                    // A closed output pipe is an error only if the remaining lines, which are skipped, contain a
+                    // change.
+                    if timeout(LOOKAHEAD_TIMEOUT, has_change(&mut lines)).await.unwrap_or(false) {
                         let cause = format!("{error}; the lines from {} on were not run", number + 1);
                         self.fail(&Error::Data(cause), self.output);
                     } else if !matches!(&error, Error::Output(cause) if cause.kind() == ErrorKind::BrokenPipe) {
@@ -147,14 +147,14 @@ impl Prompt {
                 Err(error) => return Err(error),
             }
         }
-        self.exit.map_or(Ok(()), |exit| Err(Error::Said(exit)))
+        self.exit.map_or(Ok(()), |exit| Err(Error::Reported(exit)))
     }
 
     /// Runs one line. Errors of the line are printed; only errors that end the prompt are returned.
     async fn line(&mut self, line: &str, session: &mut Session) -> Result<Next, Error> {
         let parsed = match words::split(line) {
             Ok(words) if words.is_empty() => Ok(None),
-            Ok(words) if is_last(&words) => return Ok(Next::End),
+            Ok(words) if is_quit(&words) => return Ok(Next::End),
             Ok(words) => PromptLine::parse(words),
             Err(cause) => Err(Error::Usage(cause)),
         };
@@ -173,19 +173,19 @@ impl Prompt {
     }
 
     fn fail(&mut self, error: &Error, output: Output) {
-        complain(error, output);
+        print_error(error, output);
         self.exit.get_or_insert(error.exit_code());
     }
 }
 
-/// The error for a line that is not UTF-8. `others` says what happened to other lines.
+/// The error for a line that is not UTF-8. `others` is the end of the message about the other pasted lines.
 fn no_text(others: &str) -> Error {
-    Error::Usage(format!("the line is not UTF-8{others}; write each other byte as \\xNN"))
+    Error::Usage(format!("the line is not UTF-8{others}; write each invalid byte as \\xNN"))
 }
 
 /// Whether a line ends the prompt.
-fn is_last(words: &[(OsString, bool)]) -> bool {
-    matches!(words, [(word, _)] if LAST_WORDS.iter().any(|last| word == last))
+fn is_quit(words: &[(OsString, bool)]) -> bool {
+    matches!(words, [(word, _)] if QUIT_COMMANDS.iter().any(|last| word == last))
 }
 
 /// Whether one of the remaining lines may change the store. Flags can precede the command's name.
@@ -197,11 +197,11 @@ async fn has_change(lines: &mut Lines<impl AsyncBufRead + Unpin>) -> bool {
             Ok(None) | Err(_) => return false,
         };
         let words = words::split(&line).unwrap_or_default();
-        if is_last(&words) {
+        if is_quit(&words) {
             return false;
         }
-        // Parsing every line would take too long, so first check for the names of the commands. A key can have such a
-        // name too.
+        // Parsing every line would take too long, so first check for the names of the commands. A key can be named like
+        // a command, so a match must still be parsed.
         let is_named = words.iter().any(|(word, _)| CHANGES.iter().any(|change| word == change));
         if is_named && matches!(PromptLine::parse(words), Ok(Some(line)) if line.command.is_change()) {
             return true;

@@ -1,6 +1,6 @@
 //! `Checkpoint`: the progress of an import or export, in a file beside the data, from which another run continues.
 //!
-//! Invariants: the checkpoint never claims more than was done, and repeating the work after it has the same result. The
+//! Invariants: the checkpoint never claims more than was done, and the work after the checkpoint is safe to repeat. The
 //! file is complete or absent, even after a crash. A checkpoint is refused if it belongs to another store or if the
 //! data has changed since.
 
@@ -35,8 +35,8 @@ pub(crate) struct State {
     pub(crate) bytes: u64,
     /// The completed part of the data file, in lines.
     pub(crate) lines: u64,
-    /// Import: the CRC-32C of the completed part. Former versions wrote a field `file` instead: null for an export,
-    /// which is accepted, and another type for an import, which is refused.
+    /// Import: the CRC-32C of the completed part. Older clients write the field `file` instead. Their export
+    /// checkpoints have null there and are accepted; their import checkpoints have another type and are rejected.
     #[serde(alias = "file")]
     pub(crate) checksum: Option<u32>,
     /// Export: the cursor of the next page.
@@ -76,13 +76,16 @@ impl Checkpoint {
     pub(crate) fn write(&mut self) -> Result<(), Error> {
         self.written = Instant::now();
         let text = serde_json::to_string(&self.state).expect("numbers and text have a JSON form") + "\n";
-        files::write_whole(&self.path, text.as_bytes()).map_err(|error| cannot_write(&self.path, &error))
+        files::write_atomically(&self.path, text.as_bytes()).map_err(|error| cannot_write(&self.path, &error))
     }
 
     /// Removes the file after all work is done.
     pub(crate) fn remove(&self) -> Result<(), Error> {
         files::remove(&self.path).map_err(|error| {
-            Error::Data(format!("all is done, but cannot remove {}: {error}; remove it yourself", self.path.display()))
+            Error::Data(format!(
+                "the transfer is complete, but cannot remove {}: {error}; remove it yourself",
+                self.path.display()
+            ))
         })
     }
 }
@@ -125,42 +128,42 @@ fn check_same_work(path: &Path, found: State, first: State) -> Result<State, Err
 mod tests {
     use super::*;
 
-    fn open(folder: &Path, what: &str, place: &str, id: Option<&str>) -> Result<Checkpoint, String> {
-        let opened = Checkpoint::open(&folder.join("data"), what.into(), place.into(), id.map(str::to_owned));
+    fn open(directory: &Path, what: &str, place: &str, id: Option<&str>) -> Result<Checkpoint, String> {
+        let opened = Checkpoint::open(&directory.join("data"), what.into(), place.into(), id.map(str::to_owned));
         opened.map_err(|error| error.to_string())
     }
 
     #[test]
     fn a_checkpoint_is_read_back_and_removed() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut checkpoint = open(folder.path(), "import jsonl", "here", Some("a")).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let mut checkpoint = open(directory.path(), "import jsonl", "here", Some("a")).unwrap();
         (checkpoint.state.bytes, checkpoint.state.lines, checkpoint.state.checksum) = (10, 2, Some(30));
         checkpoint.write().unwrap();
-        assert_eq!(open(folder.path(), "import jsonl", "here", Some("a")).unwrap().state, checkpoint.state);
-        assert!(open(folder.path(), "import jsonl", "here", None).is_ok(), "an older server does not report its id");
+        assert_eq!(open(directory.path(), "import jsonl", "here", Some("a")).unwrap().state, checkpoint.state);
+        assert!(open(directory.path(), "import jsonl", "here", None).is_ok(), "an older server does not report its id");
         for (what, place, id, words) in [
             ("import csv", "here", "a", "belongs to another run"),
             ("import jsonl", "there", "a", "belongs to another run"),
             ("import jsonl", "here", "b", "belongs to another store"),
         ] {
-            let error = open(folder.path(), what, place, Some(id)).err().unwrap();
+            let error = open(directory.path(), what, place, Some(id)).err().unwrap();
             assert!(error.contains(words) && error.contains("data.resume"), "{error}");
         }
         checkpoint.remove().unwrap();
         checkpoint.remove().unwrap();
-        assert_eq!(open(folder.path(), "import jsonl", "here", None).unwrap().state.bytes, 0);
+        assert_eq!(open(directory.path(), "import jsonl", "here", None).unwrap().state.bytes, 0);
     }
 
     #[test]
-    fn a_file_of_former_versions_is_read_if_it_is_of_an_export() {
-        let folder = tempfile::tempdir().unwrap();
+    fn old_format_checkpoints_are_accepted_only_for_exports() {
+        let directory = tempfile::tempdir().unwrap();
         let old = r#"{"what":"import jsonl","place":"here","bytes":10,"lines":2,"file":[20,30],"cursor":null}"#;
         for text in ["{", old] {
-            fs::write(folder.path().join("data.resume"), text).unwrap();
-            let error = open(folder.path(), "import jsonl", "here", None).err().unwrap();
+            fs::write(directory.path().join("data.resume"), text).unwrap();
+            let error = open(directory.path(), "import jsonl", "here", None).err().unwrap();
             assert!(error.contains("is not a checkpoint") && error.contains("to start again"), "{error}");
         }
-        fs::write(folder.path().join("data.resume"), old.replace("[20,30]", "null")).unwrap();
-        assert_eq!(open(folder.path(), "import jsonl", "here", None).unwrap().state.lines, 2);
+        fs::write(directory.path().join("data.resume"), old.replace("[20,30]", "null")).unwrap();
+        assert_eq!(open(directory.path(), "import jsonl", "here", None).unwrap().state.lines, 2);
     }
 }

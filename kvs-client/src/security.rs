@@ -63,7 +63,7 @@ impl Security {
     /// Secrets.
     pub(crate) fn options_with(&self, secrets: Secrets, host: Option<&str>) -> Result<ConnectOptions, Error> {
         let Self { tls_ca, tls_cert, tls_key, tls_server_name, token_file } = self;
-        let token = token_file.as_deref().map(token_of).transpose()?.or(secrets.token);
+        let token = token_file.as_deref().map(read_token).transpose()?.or(secrets.token);
         let authorities = match (tls_ca, secrets.authorities) {
             (Some(file), _) => read_certificates(file)?,
             (None, Some(authorities)) => authorities,
@@ -88,7 +88,7 @@ impl Security {
 }
 
 /// Parses a token from a file or a Secret, without the final newline that editors add.
-pub(crate) fn token_of_bytes(bytes: &[u8]) -> Result<Token, &'static str> {
+pub(crate) fn parse_token(bytes: &[u8]) -> Result<Token, &'static str> {
     let token = bytes.trim_ascii();
     match token.len() {
         0 => Err("holds no token"),
@@ -100,7 +100,7 @@ pub(crate) fn token_of_bytes(bytes: &[u8]) -> Result<Token, &'static str> {
 
 /// Parses a token from a store's Secret, which holds either a single token or the server's token file. In a token file,
 /// a token with write access is preferred to a read-only one. An entry that has only a SHA-256 can't be used.
-pub(crate) fn token_of_secret(bytes: &[u8]) -> Result<Token, &'static str> {
+pub(crate) fn parse_token_file(bytes: &[u8]) -> Result<Token, &'static str> {
     #[derive(Deserialize)]
     struct File {
         tokens: Vec<Entry>,
@@ -112,16 +112,16 @@ pub(crate) fn token_of_secret(bytes: &[u8]) -> Result<Token, &'static str> {
     }
     // Some editors add a byte order mark, which the server ignores too.
     let bytes = without_byte_order_mark(bytes);
-    let alone = token_of_bytes(bytes);
+    let alone = parse_token(bytes);
     // Don't return the parser's error, because it could quote a token.
     let Ok(File { mut tokens }) = serde_yaml::from_slice(bytes) else { return alone };
     tokens.sort_by_key(|entry| entry.role != "write");
     let token = tokens.into_iter().find_map(|entry| entry.token).ok_or("holds no token that can be sent")?;
-    token_of_bytes(token.as_bytes())
+    parse_token(token.as_bytes())
 }
 
-/// Reads a file that has nothing but a password. Any bytes are allowed, except a newline at the end.
-pub(crate) fn password_of(file: &Path) -> Result<Token, Error> {
+/// Reads a file that contains only a password. Any bytes are allowed, except a newline at the end.
+pub(crate) fn read_password(file: &Path) -> Result<Token, Error> {
     let bytes = read(file)?;
     match bytes.strip_suffix(b"\n").unwrap_or(&bytes) {
         b"" => Err(Error::Security(format!("{} holds no password", file.display()))),
@@ -129,9 +129,9 @@ pub(crate) fn password_of(file: &Path) -> Result<Token, Error> {
     }
 }
 
-fn token_of(file: &Path) -> Result<Token, Error> {
-    // The file can have the format of the server's token file, too, as a Secret can.
-    token_of_secret(&read(file)?).map_err(|cause| Error::Security(format!("{} {cause}", file.display())))
+fn read_token(file: &Path) -> Result<Token, Error> {
+    // Like a Secret, the file can hold a single token or the server's token file.
+    parse_token_file(&read(file)?).map_err(|cause| Error::Security(format!("{} {cause}", file.display())))
 }
 
 fn read(file: &Path) -> Result<Vec<u8>, Error> {
@@ -144,7 +144,10 @@ fn read_certificates(file: &Path) -> Result<Vec<u8>, Error> {
     let first = CertificateDer::pem_slice_iter(&bytes).next();
     match first {
         Some(Ok(_)) => Ok(bytes),
-        _ => Err(Error::Security(format!("{} holds no certificate as PEM; name the file that does", file.display()))),
+        _ => Err(Error::Security(format!(
+            "{} holds no certificate as PEM; name a file with a certificate",
+            file.display()
+        ))),
     }
 }
 
@@ -154,25 +157,25 @@ mod tests {
 
     #[test]
     fn a_token_is_one_word() {
-        assert_eq!(token_of_bytes(b" secret\n"), Ok(Token::new("secret")));
+        assert_eq!(parse_token(b" secret\n"), Ok(Token::new("secret")));
         for wrong in [&b""[..], b"\n", b"two words", &[b'x'; MAX_TOKEN_BYTES + 1]] {
-            let error = token_of_bytes(wrong).unwrap_err();
+            let error = parse_token(wrong).unwrap_err();
             assert!(!error.contains("two words"), "{error}");
         }
     }
 
     #[test]
-    fn a_secret_holds_a_token_or_the_servers_file() {
-        assert_eq!(token_of_secret(b"secret\n"), Ok(Token::new("secret")));
-        assert_eq!(token_of_secret("\u{feff}secret\r\n".as_bytes()), Ok(Token::new("secret")));
+    fn a_secret_holds_a_token_or_a_token_file() {
+        assert_eq!(parse_token_file(b"secret\n"), Ok(Token::new("secret")));
+        assert_eq!(parse_token_file("\u{feff}secret\r\n".as_bytes()), Ok(Token::new("secret")));
         let file = b"tokens:\n- {name: a, role: read, token: reader}\n- {name: b, role: write, sha256: 00}\n\
                      - {name: c, role: write, token: writer}\n";
-        assert_eq!(token_of_secret(file), Ok(Token::new("writer")));
-        assert!(token_of_secret(b"tokens: [{name: b, role: write, sha256: 00}]").is_err());
+        assert_eq!(parse_token_file(file), Ok(Token::new("writer")));
+        assert!(parse_token_file(b"tokens: [{name: b, role: write, sha256: 00}]").is_err());
     }
 
     #[test]
-    fn flags_that_miss_another_are_refused() {
+    fn incomplete_flags_and_unusable_files_are_rejected() {
         let file = Some(PathBuf::from("/nonexistent"));
         let alone = Security { tls_cert: file.clone(), ..Security::default() };
         assert!(alone.options().unwrap_err().to_string().contains("go with --tls-ca"));

@@ -3,11 +3,11 @@
 //! Invariants:
 //! * A call takes the connection out of the session until its response has arrived. Cancelling a call closes the
 //!   connection, because the next response would belong to the cancelled request.
-//! * A request is sent again only if the first sending can't have had an effect (the server refused it), or if sending
-//!   it twice has the same effect: every verb but `rm`, `take`, `add` and changes with a condition.
+//! * A request is sent again only if the server refused it, or if it is idempotent. `rm`, `take`, `add` and conditional
+//!   changes are not idempotent.
 //! * A change is not sent again while a server that stopped responding may still apply the first copy: applied late, it
 //!   would overwrite newer writes.
-//! * An error says whether the change may have been made.
+//! * An error says whether the change may have been applied.
 //!
 //! For a plain address, there is one attempt, so that a wrong address is reported at once. Only an idle connection,
 //! which the server may have closed, is reopened. For a store, the client retries until the time limit, because
@@ -24,18 +24,18 @@ use kvs_protocol::{Answer, ClientError, ConnectOptions, ErrorCode, Info, Request
 
 use crate::address::Address;
 use crate::connection::{Connection, broken};
-use crate::effect::Effect;
 use crate::error::Error;
+use crate::idempotency::Idempotency;
 use crate::kubernetes::ClusterError;
 use crate::retry::Retry;
 use crate::store::Store;
 
 /// The initial time to wait for a response through a forwarded port before looking for the pod again: if a node
 /// vanishes, its connections are not closed.
-const FORWARDED_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// The maximum idle time of a connection that is reused. Firewalls and load balancers forget idle connections after
+const FORWARDED_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The maximum idle time of a connection that is reused. Firewalls and load balancers drop idle connections after
 /// minutes, often without closing them, and a request on such a connection would wait until the time limit.
-const TRUSTED_SILENCE: Duration = Duration::from_secs(60);
+const MAX_IDLE_TIME: Duration = Duration::from_secs(60);
 
 /// The server or store that a command connects to.
 #[derive(Clone)]
@@ -51,21 +51,21 @@ pub(crate) struct Session {
     timeout: Duration,
     connection: Option<Connection>,
     /// The time of the connection's last response.
-    last_answer: Instant,
+    last_response: Instant,
     /// Whether the current connection has received a response.
-    is_proven: bool,
+    is_verified: bool,
     /// Whether any connection has received a response.
-    was_answered: bool,
+    has_ever_responded: bool,
     /// Whether the last request was sent but not answered, so that the server may have applied it, or may still do so.
     is_unanswered: bool,
-    /// Whether a connection was opened before. If so, an error is a temporary interruption rather than a wrong name.
+    /// Whether a connection was opened before. After that, an API error counts as temporary, not as a wrong name.
     was_connected: bool,
     /// The time to wait for a response through a forwarded port. It doubles after each timeout; otherwise a large value
     /// could never arrive over a slow connection.
-    forwarded_limit: Duration,
+    forwarded_timeout: Duration,
     /// The reason why the last attempt could not connect. It is more informative than the error of an attempt that runs
     /// out of time.
-    obstacle: Option<ClusterError>,
+    last_connect_error: Option<ClusterError>,
 }
 
 impl Session {
@@ -74,13 +74,13 @@ impl Session {
             target,
             timeout,
             connection: None,
-            last_answer: Instant::now(),
-            is_proven: false,
-            was_answered: false,
+            last_response: Instant::now(),
+            is_verified: false,
+            has_ever_responded: false,
             is_unanswered: false,
             was_connected: false,
-            forwarded_limit: FORWARDED_ANSWER_TIMEOUT,
-            obstacle: None,
+            forwarded_timeout: FORWARDED_RESPONSE_TIMEOUT,
+            last_connect_error: None,
         }
     }
 
@@ -130,9 +130,9 @@ impl Session {
         Retry::new(self.timeout)
     }
 
-    /// Opens a connection for a caller that sends and receives by itself.
+    /// Opens a connection for a caller that pipelines or streams without `call`.
     pub(crate) async fn take_connection(&mut self, retry: &Retry) -> Result<Connection, Error> {
-        self.leave_closed(Effect::Same);
+        self.drop_stale_connection(Idempotency::Idempotent);
         self.take_or_connect(retry).await
     }
 
@@ -152,13 +152,13 @@ impl Session {
             Target::Store(store) => {
                 let connecting = within(retry, &place, store.connect(self.timeout)).await;
                 if let Ok(Err(Error::Cluster(error))) = &connecting {
-                    self.obstacle = Some(error.clone());
+                    self.last_connect_error = Some(error.clone());
                 }
-                connecting.map_err(|timeout| self.obstacle.take().map_or(timeout, Error::Cluster))??
+                connecting.map_err(|timeout| self.last_connect_error.take().map_or(timeout, Error::Cluster))??
             }
         };
-        self.obstacle = None;
-        self.is_proven = false;
+        self.last_connect_error = None;
+        self.is_verified = false;
         self.was_connected = true;
         Ok(connection)
     }
@@ -168,7 +168,7 @@ impl Session {
     fn with_hint(&self, error: Error) -> Error {
         match (error, &self.target) {
             (Error::Broken { place, cause, advice }, Target::Address { options, .. })
-                if options.tls.is_none() && !self.was_answered =>
+                if options.tls.is_none() && !self.has_ever_responded =>
             {
                 Error::Broken { place, cause: format!("{cause} (if it uses TLS, add --tls-ca FILE)"), advice }
             }
@@ -183,91 +183,99 @@ impl Session {
 
     /// Sends a request and waits for its response. Retries if that is safe and useful.
     pub(crate) async fn call(&mut self, verb: Verb) -> Result<Answer, Error> {
-        let effect = Effect::of(&verb);
+        let idempotency = Idempotency::of(&verb);
         let request = Request::from(verb);
         let mut retry = self.retry();
-        // The error of the previous attempt, and whether it says that the change may have been made.
-        let mut known = None;
+        // The error of the previous attempt, and whether it says that the change may have been applied.
+        let mut previous_error = None;
         // Whether an earlier attempt may have made the change.
-        let mut may_be_done = false;
+        let mut may_be_applied = false;
         loop {
-            self.leave_closed(effect);
-            let is_short = retry.left() < FORWARDED_ANSWER_TIMEOUT;
-            let was_silent = self.connection.is_some();
-            let answered = match self.find_somebody(effect, &retry).await {
-                Ok(()) => self.attempt(&request, effect, &retry).await,
+            self.drop_stale_connection(idempotency);
+            let is_near_deadline = retry.left() < FORWARDED_RESPONSE_TIMEOUT;
+            let is_reused = self.connection.is_some();
+            let answered = match self.ping_if_unverified(idempotency, &retry).await {
+                Ok(()) => self.attempt(&request, idempotency, &retry).await,
                 Err(error) => Err(error),
             };
             let Err(error) = answered else { return answered };
             // A request that was not sent can be retried, even if it is not idempotent.
-            let is_repeatable = effect.is_repeatable() || !self.is_unanswered;
-            let is_open = self.is_unanswered && effect != Effect::Nothing;
+            let is_repeatable = idempotency.is_repeatable() || !self.is_unanswered;
+            let is_change_unanswered = self.is_unanswered && idempotency != Idempotency::ReadOnly;
             let is_closed = matches!(error, Error::Broken { .. }) && self.connection.is_none();
-            if was_silent && is_closed && is_repeatable {
+            if is_reused && is_closed && is_repeatable {
                 // The server may have closed the idle connection. The next connection is new, so this happens only
                 // once.
-                may_be_done |= is_open;
+                may_be_applied |= is_change_unanswered;
                 continue;
             }
-            if !self.is_worth_retrying(&error, is_repeatable) || !retry.pause().await {
-                let (error, says_so) = match known {
+            if !self.should_retry(&error, is_repeatable) || !retry.pause().await {
+                let (error, reports_change) = match previous_error {
                     // If the last attempt had little time and timed out, return the more informative error of the
                     // previous attempt. But if the last attempt sent a change, return its error, because the change may
                     // have been made.
-                    Some(known) if is_short && !is_open && matches!(error, Error::Timeout { .. }) => known,
-                    _ => (error, is_open),
+                    Some(previous_error)
+                        if is_near_deadline && !is_change_unanswered && matches!(error, Error::Timeout { .. }) =>
+                    {
+                        previous_error
+                    }
+                    _ => (error, is_change_unanswered),
                 };
-                return Err(if may_be_done && !says_so { Error::AfterSending(Box::new(error)) } else { error });
+                return Err(if may_be_applied && !reports_change {
+                    Error::AfterSending(Box::new(error))
+                } else {
+                    error
+                });
             }
-            may_be_done |= is_open;
-            known = Some((error, is_open));
+            may_be_applied |= is_change_unanswered;
+            previous_error = Some((error, is_change_unanswered));
         }
     }
 
     /// Drops a connection on which a request could be lost: one that the server has closed, or one that was idle for
     /// too long. An idle connection to a pod is still used for reads: they are retried within seconds, and tab
     /// completion can't wait for another forwarded port.
-    fn leave_closed(&mut self, effect: Effect) {
-        let is_trusted = effect == Effect::Nothing && matches!(self.target, Target::Store(_));
-        let is_old = !is_trusted && self.last_answer.elapsed() > TRUSTED_SILENCE;
-        let is_closed = self.connection.as_mut().is_some_and(|connection| !connection.is_quiet());
+    fn drop_stale_connection(&mut self, idempotency: Idempotency) {
+        let may_be_idle = idempotency == Idempotency::ReadOnly && matches!(self.target, Target::Store(_));
+        let is_old = !may_be_idle && self.last_response.elapsed() > MAX_IDLE_TIME;
+        let is_closed = self.connection.as_mut().is_some_and(|connection| !connection.is_idle());
         if is_old || is_closed {
             self.disconnect();
         }
     }
 
     /// Pings a pod before a request that can't be repeated. The API server also forwards the port of a pod that has
-    /// just died; if a removal were lost there, it could not be told from one that was made.
-    async fn find_somebody(&mut self, effect: Effect, retry: &Retry) -> Result<(), Error> {
-        let is_known = self.connection.is_some() && self.is_proven;
-        if effect.is_repeatable() || is_known || matches!(self.target, Target::Address { .. }) {
+    /// just died; a removal that is lost there would be indistinguishable from a removal that was applied.
+    async fn ping_if_unverified(&mut self, idempotency: Idempotency, retry: &Retry) -> Result<(), Error> {
+        let is_known = self.connection.is_some() && self.is_verified;
+        if idempotency.is_repeatable() || is_known || matches!(self.target, Target::Address { .. }) {
             return Ok(());
         }
-        let answered = self.attempt(&Verb::Ping.into(), Effect::Nothing, retry).await;
+        let answered = self.attempt(&Verb::Ping.into(), Idempotency::ReadOnly, retry).await;
         // The lost request was only a ping, so no change can have been made.
         self.is_unanswered = false;
         answered.map(|_| ())
     }
 
-    async fn attempt(&mut self, request: &Request, effect: Effect, retry: &Retry) -> Result<Answer, Error> {
+    async fn attempt(&mut self, request: &Request, idempotency: Idempotency, retry: &Retry) -> Result<Answer, Error> {
         self.is_unanswered = false;
         let mut connection = self.take_or_connect(retry).await?;
         let place = connection.place.clone();
         let began = Instant::now();
-        let result = match self.exchange(&mut connection, request, effect, retry).await {
+        let result = match self.exchange(&mut connection, request, idempotency, retry).await {
             Some(Ok(response)) => response.body.map_err(|error| Error::Refused { place, error }),
-            Some(Err(error)) => Err(self.with_hint(broken(place, &error, effect.advice()))),
-            None => Err(Error::Timeout { place, limit: retry.limit, advice: effect.advice() }),
+            Some(Err(error)) => Err(self.with_hint(broken(place, &error, idempotency.advice()))),
+            None => Err(Error::Timeout { place, limit: retry.limit, advice: idempotency.advice() }),
         };
         self.is_unanswered = !matches!(&result, Ok(_) | Err(Error::Refused { .. }));
-        self.is_proven |= !self.is_unanswered;
-        self.was_answered |= self.is_proven;
+        self.is_verified |= !self.is_unanswered;
+        self.has_ever_responded |= self.is_verified;
         if !self.is_unanswered && !is_closing(&result) {
             self.connection = Some(connection);
-            self.last_answer = Instant::now();
-            if began.elapsed() < FORWARDED_ANSWER_TIMEOUT {
+            self.last_response = Instant::now();
+            if began.elapsed() < FORWARDED_RESPONSE_TIMEOUT {
                 // The server responds quickly again, so restore the initial limit.
-                self.forwarded_limit = self.forwarded_limit.min(FORWARDED_ANSWER_TIMEOUT);
+                self.forwarded_timeout = self.forwarded_timeout.min(FORWARDED_RESPONSE_TIMEOUT);
             }
         }
         result
@@ -278,17 +286,17 @@ impl Session {
         &mut self,
         connection: &mut Connection,
         request: &Request,
-        effect: Effect,
+        idempotency: Idempotency,
         retry: &Retry,
     ) -> Option<Result<Response, ClientError>> {
         let opened = connection.opened;
         let mut exchange = std::pin::pin!(connection.exchange(request));
-        let limit = self.answer_limit(retry, effect.is_repeatable());
+        let limit = self.response_timeout(retry, idempotency.is_repeatable());
         if let Ok(answered) = tokio::time::timeout(limit, exchange.as_mut()).await {
             return Some(answered);
         }
-        self.forwarded_limit = self.forwarded_limit.saturating_mul(2);
-        if effect != Effect::Same {
+        self.forwarded_timeout = self.forwarded_timeout.saturating_mul(2);
+        if idempotency != Idempotency::Idempotent {
             return None;
         }
         // A server that stopped responding may still apply the change after newer writes. This is impossible once
@@ -296,35 +304,35 @@ impl Session {
         let mut other = self.another();
         tokio::select! {
             answered = exchange => Some(answered),
-            true = Box::pin(other.begins_after(opened, Retry::new(retry.left()))) => None,
+            true = Box::pin(other.wait_for_successor(opened, Retry::new(retry.left()))) => None,
             () = tokio::time::sleep(retry.left()) => None,
         }
     }
 
     /// The time to wait for one response.
-    pub(crate) fn answer_limit(&self, retry: &Retry, idempotent: bool) -> Duration {
+    pub(crate) fn response_timeout(&self, retry: &Retry, idempotent: bool) -> Duration {
         match self.target {
-            Target::Store(_) if idempotent => retry.left().min(self.forwarded_limit),
+            Target::Store(_) if idempotent => retry.left().min(self.forwarded_timeout),
             _ => retry.left(),
         }
     }
 
     /// Whether the server started after this moment. Only one server at a time can open the store's data, so requests
     /// to its predecessor can't have any further effect. Also returns `false` if no server responds.
-    pub(crate) async fn has_begun_since(&mut self, moment: Instant, retry: &Retry) -> bool {
+    pub(crate) async fn has_started_since(&mut self, moment: Instant, retry: &Retry) -> bool {
         let request = Request::from(Verb::Info { section: Some("server".to_owned()) });
-        self.leave_closed(Effect::Nothing);
+        self.drop_stale_connection(Idempotency::ReadOnly);
         // Read the clock before the request, so that a server that was running at that moment never seems to be
         // younger.
         let age_s = moment.elapsed().as_secs();
-        let Ok(Answer::Info(info)) = self.attempt(&request, Effect::Nothing, retry).await else { return false };
+        let Ok(Answer::Info(info)) = self.attempt(&request, Idempotency::ReadOnly, retry).await else { return false };
         let uptime_s = info.get("server", "uptimeSeconds").and_then(serde_json::Value::as_u64);
         uptime_s.is_some_and(|uptime_s| uptime_s < age_s)
     }
 
     /// Waits for a server that started after this moment; `false` if there is none before the time limit.
-    async fn begins_after(&mut self, moment: Instant, mut retry: Retry) -> bool {
-        while !self.has_begun_since(moment, &retry).await {
+    async fn wait_for_successor(&mut self, moment: Instant, mut retry: Retry) -> bool {
+        while !self.has_started_since(moment, &retry).await {
             if !retry.pause().await {
                 return false;
             }
@@ -333,7 +341,7 @@ impl Session {
     }
 
     /// Whether another attempt is safe and can succeed.
-    pub(crate) fn is_worth_retrying(&self, error: &Error, idempotent: bool) -> bool {
+    pub(crate) fn should_retry(&self, error: &Error, idempotent: bool) -> bool {
         let is_store = matches!(self.target, Target::Store(_));
         match error {
             Error::Refused { error, .. } => match error.code {
@@ -344,7 +352,7 @@ impl Session {
                 _ => false,
             },
             Error::Broken { .. } | Error::Timeout { .. } => is_store && idempotent,
-            Error::Cluster(error) => error.is_interruption() || (self.was_connected && error.can_pass()),
+            Error::Cluster(error) => error.is_interruption() || (self.was_connected && error.may_be_temporary()),
             _ => false,
         }
     }
@@ -357,7 +365,7 @@ fn is_closing(result: &Result<Answer, Error>) -> bool {
 }
 
 async fn within<T>(retry: &Retry, place: &str, connecting: impl Future<Output = T>) -> Result<T, Error> {
-    let advice = "check the address and the network between";
+    let advice = "check the address and the network";
     let connected = tokio::time::timeout(retry.left(), connecting).await;
     connected.map_err(|_| Error::Timeout { place: place.to_owned(), limit: retry.limit, advice })
 }

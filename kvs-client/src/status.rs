@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sections_are_lines_that_no_server_can_break() {
+    fn each_section_is_one_escaped_line() {
         let sections = json!({"server": {"engine": "kvs\n\u{1b}[2J", "uptimeSeconds": 7}, "store": {}});
         let info: Info = serde_json::from_value(sections).unwrap();
         assert_eq!(describe(&info), "\nserver: engine kvs\\n\\u{1b}[2J, uptimeSeconds 7\nstore: ");

@@ -5,7 +5,7 @@
 //! connection.
 
 #[cfg(feature = "kubernetes")]
-mod reach;
+mod connect;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod secrets;
 
@@ -17,7 +17,7 @@ use crate::cluster::Cluster;
 use crate::connection::Connection;
 use crate::error::Error;
 use crate::kubernetes::{ClusterAccess, StoreName};
-use crate::output::say;
+use crate::output::print_info;
 use crate::security::Security;
 
 /// A store and the access to its cluster.
@@ -30,7 +30,7 @@ pub(crate) struct Store {
     #[cfg(feature = "kubernetes")]
     cluster: Option<Cluster>,
     /// The last printed reason for waiting, so that each reason is printed once.
-    said: Option<String>,
+    last_reason: Option<String>,
 }
 
 impl Store {
@@ -41,7 +41,7 @@ impl Store {
             security,
             #[cfg(feature = "kubernetes")]
             cluster: None,
-            said: None,
+            last_reason: None,
         }
     }
 
@@ -52,9 +52,10 @@ impl Store {
         if let Err(Error::Cluster(error)) = &result
             && error.is_interruption()
             && std::io::stderr().is_terminal()
-            && self.said.replace(error.to_string()) != self.said
+            && self.last_reason != Some(error.to_string())
         {
-            say(&format!("waiting: {error}"));
+            self.last_reason = Some(error.to_string());
+            print_info(&format!("waiting: {error}"));
         }
         result
     }
@@ -68,7 +69,7 @@ impl Store {
                 self.cluster.insert(Cluster::connect(&self.access, namespace, limit).await?)
             }
         };
-        reach::connect(cluster, &self.name, &self.security).await
+        connect::connect(cluster, &self.name, &self.security).await
     }
 
     #[cfg(not(feature = "kubernetes"))]

@@ -43,7 +43,7 @@ pub(crate) async fn read(argument: OsString, literal: bool, input: &mut Input) -
             let path = OsStr::from_bytes(path);
             let name = path.to_string_lossy();
             // A value such as `@name` may be meant as text.
-            let hint = "a value @FILE is that file's bytes, --literal takes it as it is";
+            let hint = "@FILE reads the value from a file, so add --literal to store the text itself";
             let file = File::open(path).await.map_err(|error| format!("cannot read '{name}': {error}; {hint}"));
             read_bounded(file.map_err(Error::Data)?, &name).await
         }
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_meant_no_file_is_told_of_literal() {
+    async fn a_missing_value_file_error_mentions_literal() {
         for argument in ["@nobody-has-this-file", "@"] {
             let error = read(argument.into(), false, &mut Input::Prompt).await.unwrap_err().to_string();
             assert!(error.contains(&format!("'{}'", &argument[1..])) && error.contains("--literal"), "{error}");

@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 use support::{Outcome, Server, client, run};
 
 fn server() -> (Server, tempfile::TempDir) {
-    let folder = tempfile::tempdir().unwrap();
-    (Server::start(&folder.path().join("data")), folder)
+    let directory = tempfile::tempdir().unwrap();
+    (Server::start(&directory.path().join("data")), directory)
 }
 
 fn with_input(server: &Server, arguments: &[&str], input: &[u8]) -> Outcome {
@@ -33,8 +33,8 @@ fn objects(outcome: &Outcome) -> Vec<Value> {
 }
 
 #[test]
-fn every_command_speaks_json() {
-    let (server, folder) = server();
+fn every_command_has_json_output() {
+    let (server, directory) = server();
     let json = |arguments: &[&str]| objects(&server.run(arguments.iter().chain(&["-o", "json"])));
     assert_eq!(json(&["set", "k", "v"]), [json!({"key": "k", "set": true})]);
     assert_eq!(json(&["get", "k"]), [json!({"key": "k", "found": true, "value": "v"})]);
@@ -43,7 +43,7 @@ fn every_command_speaks_json() {
     assert_eq!(json(&["scan", "--values"]), [json!({"key": "k", "value": "v"})]);
     assert_eq!(json(&["count"]), [json!({"count": 1})]);
     assert_eq!(json(&["batch", "set", "a", "1", "rm", "k"]), [json!({"changes": 2})]);
-    let file = folder.path().join("keys.jsonl");
+    let file = directory.path().join("keys.jsonl");
     for (verb, word) in [("export", "exported"), ("import", "imported")] {
         // The progress is printed to standard error even if the result is JSON.
         let outcome = server.run([verb, file.to_str().unwrap(), "-o", "json"]);
@@ -59,13 +59,13 @@ fn every_command_speaks_json() {
     let error: Value = serde_json::from_str(missing.assert_fails(1)).unwrap();
     assert_eq!(error, json!({"error": {"code": "key_not_found", "message": "Key not found", "exit": 1}}));
     let absent = server.run(["exists", "a", "-o", "json"]);
-    absent.assert_says(1, "{\"exists\":false,\"key\":\"a\"}\n");
+    absent.assert_exits(1, "{\"exists\":false,\"key\":\"a\"}\n");
 }
 
 #[test]
-fn bytes_that_are_no_text_are_base64_in_json_and_themselves_in_raw() {
-    let (server, folder) = server();
-    let file = folder.path().join("value");
+fn binary_values_are_base64_in_json_and_unchanged_in_raw() {
+    let (server, directory) = server();
+    let file = directory.path().join("value");
     fs::write(&file, [0xff, 0, b'\n']).unwrap();
     let value = format!("@{}", file.display());
     server.run(["set", "k", &value]).assert_prints("");
@@ -81,10 +81,10 @@ fn bytes_that_are_no_text_are_base64_in_json_and_themselves_in_raw() {
 
 #[test]
 fn values_come_from_files_and_standard_input() {
-    let (server, folder) = server();
+    let (server, directory) = server();
     assert_eq!(with_input(&server, &["set", "k", "-"], b"from a pipe\n").code, Some(0));
     server.run(["get", "k"]).assert_prints("from a pipe\n\n");
-    let file = folder.path().join("value");
+    let file = directory.path().join("value");
     fs::write(&file, "from a file").unwrap();
     server.run(["set", "k", &format!("@{}", file.display())]).assert_prints("");
     server.run(["get", "k"]).assert_prints("from a file\n");
@@ -100,7 +100,7 @@ fn values_come_from_files_and_standard_input() {
 }
 
 #[test]
-fn watching_shows_what_happens_between_two_looks() {
+fn status_watch_shows_the_activity_of_each_interval() {
     let (server, _folder) = server();
     server.run(["set", "k", "v"]).assert_prints("");
     let mut watching =
@@ -124,9 +124,9 @@ fn watching_shows_what_happens_between_two_looks() {
 }
 
 #[test]
-fn the_slow_log_shows_where_the_time_of_each_request_went() {
-    let folder = tempfile::tempdir().unwrap();
-    let server = Server::start_with(&folder.path().join("data"), &["--limits-slow-request-ms", "1"]);
+fn the_slow_log_shows_the_duration_of_each_step() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = Server::start_with(&directory.path().join("data"), &["--limits-slow-request-ms", "1"]);
     // The value is so large that its write takes at least a millisecond, even on a fast disk.
     let value = "v".repeat(1_000_000);
     with_input(&server, &["set", "secret-key", "-"], value.as_bytes()).assert_prints("");
@@ -147,9 +147,9 @@ fn the_slow_log_shows_where_the_time_of_each_request_went() {
 }
 
 #[test]
-fn exists_answers_by_its_exit_code_too() {
+fn exists_exits_with_1_for_a_missing_key() {
     let (server, _folder) = server();
-    server.run(["exists", "k"]).assert_says(1, "false\n");
+    server.run(["exists", "k"]).assert_exits(1, "false\n");
     server.run(["set", "k", ""]).assert_prints("");
     server.run(["exists", "k"]).assert_prints("true\n");
 }
@@ -187,7 +187,7 @@ fn a_batch_is_all_or_nothing() {
         with_input(&server, &["batch"], b"{\"set\":{\"key\":\"d\",\"value\":\"4\"}}\n{\"get\":{\"key\":\"c\"}}\n");
     let line = wrong.assert_fails(7);
     assert!(line.contains("standard input:2: want {\"set\"") && line.ends_with("nothing was changed"), "{line}");
-    server.run(["exists", "d"]).assert_says(1, "false\n");
+    server.run(["exists", "d"]).assert_exits(1, "false\n");
     assert!(server.run(["batch", "put", "a", "1"]).assert_fails(2).contains("found 'put'"));
     assert!(server.run(["batch", "set", "a"]).assert_fails(2).contains("no VALUE"));
     // Values have the same sources as for `set`.
@@ -205,7 +205,7 @@ fn a_batch_is_all_or_nothing() {
 }
 
 #[test]
-fn a_variable_stands_for_each_flag() {
+fn environment_variables_replace_flags() {
     let (server, _folder) = server();
     run(server.client(["set", "k", "@x"]).env("KVS_SET_LITERAL", "1")).assert_prints("");
     run(server.client(["get", "k"]).env("KVS_OUTPUT", "raw")).assert_prints("@x");

@@ -9,8 +9,8 @@ use serde_json::Value;
 use support::{Server, fake, run};
 
 fn server() -> (Server, tempfile::TempDir) {
-    let folder = tempfile::tempdir().unwrap();
-    (Server::start(&folder.path().join("data")), folder)
+    let directory = tempfile::tempdir().unwrap();
+    (Server::start(&directory.path().join("data")), directory)
 }
 
 fn bench(server: &Server, flags: &str) -> Value {
@@ -21,7 +21,7 @@ fn bench(server: &Server, flags: &str) -> Value {
 }
 
 #[test]
-fn a_closed_loop_counts_its_answers_and_cleans_up() {
+fn a_closed_loop_counts_responses_and_removes_its_keys() {
     let (server, _folder) = server();
     server.run(["set", "mine", "1"]).assert_prints("");
     let result = bench(&server, "--connections 4 --pipeline 4 --reads 50");
@@ -57,7 +57,7 @@ fn an_open_loop_keeps_its_rate() {
 /// The server stalls for half a second. A closed loop would measure one slow response, while hundreds of users would be
 /// affected.
 #[test]
-fn an_open_loop_feels_a_stall_as_its_users_do() {
+fn an_open_loop_counts_a_stall_for_every_due_request() {
     let mut answered = 0;
     let (addr, _lines) = fake::answer_lines(move |_| {
         answered += 1;
@@ -78,7 +78,7 @@ fn an_open_loop_feels_a_stall_as_its_users_do() {
 
 /// The responses during the measurement belong to requests that were due before it began.
 #[test]
-fn a_server_that_is_behind_has_a_rate_all_the_same() {
+fn an_overloaded_server_still_has_a_throughput() {
     let (addr, _lines) = fake::answer_lines(|_| {
         std::thread::sleep(Duration::from_millis(1));
         Some(r#"{"ok":null}"#)
@@ -90,7 +90,7 @@ fn a_server_that_is_behind_has_a_rate_all_the_same() {
 }
 
 #[test]
-fn refusals_are_counted_and_a_table_is_for_people() {
+fn the_text_report_counts_failed_requests() {
     let mut asked = 0;
     let (addr, _lines) = fake::answer_lines(move |_| {
         asked += 1;
@@ -123,7 +123,7 @@ fn a_store_that_is_too_small_for_the_keys_is_not_left_full() {
 }
 
 #[test]
-fn what_was_measured_is_told_where_the_keys_can_not_be_removed() {
+fn the_result_is_printed_even_if_cleanup_fails() {
     let (addr, _lines) = fake::answer_lines(|line| {
         let refusal = r#"{"error":{"code":"internal","message":"words"}}"#;
         Some(if line.contains("\"rm\"") { refusal } else { r#"{"ok":null}"# })
@@ -136,7 +136,7 @@ fn what_was_measured_is_told_where_the_keys_can_not_be_removed() {
 }
 
 #[test]
-fn flags_that_fight_are_refused() {
+fn conflicting_flags_are_rejected() {
     let outcome = run(&mut support::client(["bench", "--rate", "10", "--pipeline", "2"]));
     assert!(outcome.assert_fails(2).contains("--pipeline needs a closed loop"), "{}", outcome.errors);
 }

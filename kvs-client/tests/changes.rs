@@ -1,4 +1,4 @@
-//! Tests the commands that change keys depending on what they hold: expiry, conditions, counters, several keys.
+//! Tests the commands that change keys depending on their values: expiry, conditions, counters, several keys.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;
@@ -10,12 +10,12 @@ use serde_json::{Value, json};
 use support::{Server, run, until};
 
 fn server() -> (Server, tempfile::TempDir) {
-    let folder = tempfile::tempdir().unwrap();
-    (Server::start(&folder.path().join("data")), folder)
+    let directory = tempfile::tempdir().unwrap();
+    (Server::start(&directory.path().join("data")), directory)
 }
 
 #[test]
-fn a_key_expires_when_it_is_told_to() {
+fn ttl_and_expire_set_when_a_key_expires() {
     let (server, _folder) = server();
     server.run(["set", "k", "v", "--ttl", "15m"]).assert_prints("");
     assert!(server.run(["ttl", "k"]).text().starts_with("14m "));
@@ -37,7 +37,7 @@ fn a_key_expires_when_it_is_told_to() {
 }
 
 #[test]
-fn a_condition_that_does_not_hold_is_told_with_exit_code_1() {
+fn a_failed_condition_exits_with_1() {
     let (server, _folder) = server();
     server.run(["set", "k", "1", "--if-present"]).assert_fails(1);
     server.run(["set", "k", "1", "--if-missing"]).assert_prints("");
@@ -54,7 +54,7 @@ fn a_condition_that_does_not_hold_is_told_with_exit_code_1() {
 }
 
 #[test]
-fn several_keys_are_removed_and_the_missing_ones_named() {
+fn rm_removes_several_keys_and_lists_the_missing_ones() {
     let (server, _folder) = server();
     server.run(["batch", "set", "a", "1", "set", "b", "2", "set", "c", "3"]).assert_prints("");
     assert_eq!(server.run(["rm", "a", "nobody", "b", "x y"]).assert_fails(1), "kvs-client: Key not found: nobody, x y");
@@ -75,7 +75,7 @@ fn numbers_are_added_up() {
 }
 
 #[test]
-fn a_prefix_is_cleared_once_that_is_confirmed() {
+fn clear_removes_keys_only_with_yes() {
     let (server, _folder) = server();
     server.run(["batch", "set", "a/1", "1", "set", "a/2", "2", "set", "b", "3"]).assert_prints("");
     let told = server.run(["clear", "--prefix", "a/"]);
@@ -90,9 +90,9 @@ fn a_prefix_is_cleared_once_that_is_confirmed() {
 }
 
 #[test]
-fn an_export_keeps_the_expiry_and_an_import_skips_what_has_expired() {
-    let (server, folder) = server();
-    let (lines, table) = (folder.path().join("all.jsonl"), folder.path().join("all.csv"));
+fn export_keeps_expiry_and_import_skips_expired_entries() {
+    let (server, directory) = server();
+    let (lines, table) = (directory.path().join("all.jsonl"), directory.path().join("all.csv"));
     server.run(["set", "k", "v", "--ttl", "1h"]).assert_prints("");
     assert_eq!(server.run(["export".as_ref(), lines.as_os_str()]).code, Some(0));
     let entry: Value = serde_json::from_str(&fs::read_to_string(&lines).unwrap()).unwrap();
@@ -113,9 +113,9 @@ fn an_export_keeps_the_expiry_and_an_import_skips_what_has_expired() {
 }
 
 #[test]
-fn the_prompt_has_these_commands_too() {
-    let (server, folder) = server();
-    let script = folder.path().join("script");
+fn the_prompt_runs_expiry_counter_and_clear_commands() {
+    let (server, directory) = server();
+    let script = directory.path().join("script");
     fs::write(&script, "set k 5 --ttl 1h\nadd k -7\nexpire k never\nttl k\nclear --prefix k --yes\nrm k x\n").unwrap();
     let outcome = run(server.client(["repl"]).stdin(fs::File::open(&script).unwrap()));
     assert_eq!((outcome.code, outcome.text()), (Some(1), "-2\nnever\nremoved all keys that begin with 'k'\n"));

@@ -1,4 +1,4 @@
-//! The command-line contract, case by case, with real processes.
+//! Tests the output and exit codes of the basic commands, with real processes.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;
@@ -11,12 +11,12 @@ use support::fake;
 use support::{Outcome, Server, client, run};
 
 fn server() -> (Server, tempfile::TempDir) {
-    let folder = tempfile::tempdir().unwrap();
-    (Server::start(&folder.path().join("data")), folder)
+    let directory = tempfile::tempdir().unwrap();
+    (Server::start(&directory.path().join("data")), directory)
 }
 
 #[test]
-fn set_get_and_rm_as_the_contract_says() {
+fn set_get_and_rm_have_the_specified_output() {
     let (server, _folder) = server();
     server.run(["get", "key"]).assert_prints("Key not found\n");
     server.run(["set", "key", "value"]).assert_prints("");
@@ -29,7 +29,7 @@ fn set_get_and_rm_as_the_contract_says() {
 }
 
 #[test]
-fn keys_and_values_are_any_bytes_that_an_argument_can_be() {
+fn keys_and_values_can_be_any_argument_bytes() {
     let (server, _folder) = server();
     let binary: Vec<u8> = (1..=255).collect();
     let values =
@@ -53,7 +53,7 @@ fn keys_and_values_are_any_bytes_that_an_argument_can_be() {
 }
 
 #[test]
-fn a_flag_or_a_variable_names_the_server_anywhere_in_the_line() {
+fn addr_is_accepted_at_any_position_and_from_the_environment() {
     let (server, _folder) = server();
     let addr = server.addr.to_string();
     let host = format!("localhost:{}", server.addr.port());
@@ -64,8 +64,8 @@ fn a_flag_or_a_variable_names_the_server_anywhere_in_the_line() {
     run(&mut client(["get", &format!("--addr={addr}"), "key"])).assert_prints("value\n");
     run(&mut client(["get", "key", "--addr", &host])).assert_prints("value\n");
     server.run(["get", "key"]).assert_prints("value\n");
-    let nobody = fake::nobody().to_string();
-    server.run(["get", "key", "--addr", &nobody]).assert_fails(3);
+    let unused = fake::unused_address().to_string();
+    server.run(["get", "key", "--addr", &unused]).assert_fails(3);
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn wrong_arguments_are_one_line_and_exit_code_2() {
 }
 
 #[test]
-fn wrong_arguments_are_an_object_where_answers_are() {
+fn usage_errors_are_json_if_the_output_is_json() {
     let is_usage = |outcome: &Outcome| {
         let error: serde_json::Value = serde_json::from_str(outcome.assert_fails(2)).unwrap();
         assert_eq!((&error["error"]["code"], &error["error"]["exit"]), (&"usage".into(), &2.into()), "{error}");
@@ -131,13 +131,13 @@ fn help_and_version_go_to_standard_output() {
 }
 
 #[test]
-fn a_server_that_is_not_there_is_one_line_and_exit_code_3() {
-    let nobody = fake::nobody().to_string();
+fn an_unreachable_server_gives_one_line_and_exit_code_3() {
+    let unused = fake::unused_address().to_string();
     let commands: [&[&str]; 4] = [&["set", "key", "value"], &["get", "key"], &["rm", "key"], &["check"]];
     for command in commands {
-        let outcome = run(client(command).args(["--addr", &nobody]));
+        let outcome = run(client(command).args(["--addr", &unused]));
         let line = outcome.assert_fails(3);
-        assert!(line.contains(&nobody) && line.contains("Connection refused") && line.contains("--addr"), "{line}");
+        assert!(line.contains(&unused) && line.contains("Connection refused") && line.contains("--addr"), "{line}");
     }
     // A host name can't contain two dots in a row, so this sends no DNS query.
     let outcome = run(&mut client(["get", "key", "--addr", "no..host:4000"]));
@@ -145,7 +145,7 @@ fn a_server_that_is_not_there_is_one_line_and_exit_code_3() {
 }
 
 #[test]
-fn what_is_no_server_of_ours_is_named_as_such() {
+fn a_peer_with_another_protocol_is_reported() {
     let (addr, _lines) = fake::answer_lines(|_| Some("HTTP/1.1 400 Bad Request"));
     let outcome = run(&mut client(["get", "key", "--addr", &addr.to_string()]));
     assert!(outcome.assert_fails(3).contains("not an Aryavarth KVS server"), "{}", outcome.errors);
@@ -156,7 +156,7 @@ fn what_is_no_server_of_ours_is_named_as_such() {
 }
 
 #[test]
-fn a_connection_that_breaks_says_what_is_not_known() {
+fn a_broken_connection_reports_that_the_outcome_is_unknown() {
     let (addr, lines) = fake::answer_lines(|_| None);
     let addr = addr.to_string();
     let outcome = run(&mut client(["set", "key", "value", "--addr", &addr]));
@@ -167,7 +167,7 @@ fn a_connection_that_breaks_says_what_is_not_known() {
 }
 
 #[test]
-fn a_server_that_does_not_answer_is_not_waited_for_forever() {
+fn an_unresponsive_server_times_out() {
     let mut kept = Vec::new();
     let addr = fake::listen(move |stream| kept.push(stream));
     let outcome = run(&mut client(["get", "key", "--timeout", "1", "--addr", &addr.to_string()]));
@@ -175,7 +175,7 @@ fn a_server_that_does_not_answer_is_not_waited_for_forever() {
 }
 
 #[test]
-fn a_busy_server_is_asked_again_and_other_refusals_are_reported() {
+fn busy_is_retried_and_other_errors_are_reported() {
     let mut asked = 0;
     let (addr, lines) = fake::answer_lines(move |_| {
         asked += 1;
@@ -192,7 +192,7 @@ fn a_busy_server_is_asked_again_and_other_refusals_are_reported() {
 }
 
 #[test]
-fn a_last_attempt_without_an_answer_does_not_hide_what_is_known() {
+fn a_final_timeout_keeps_the_earlier_error_unless_a_write_was_sent() {
     for (command, code, words) in [("get", 6, "too much to do"), ("rm", 5, "the key may have been removed")] {
         let mut asked = 0;
         let (addr, _lines) = fake::answer_lines(move |_| {
@@ -211,7 +211,7 @@ fn a_last_attempt_without_an_answer_does_not_hide_what_is_known() {
 }
 
 #[test]
-fn a_key_over_the_limit_is_refused_by_name() {
+fn an_oversized_key_error_has_the_size_and_the_limit() {
     let (server, _folder) = server();
     let outcome = server.run(["set", &"k".repeat(65_537), "value"]);
     let line = outcome.assert_fails(7);
@@ -220,7 +220,7 @@ fn a_key_over_the_limit_is_refused_by_name() {
 }
 
 #[test]
-fn check_proves_that_a_server_takes_and_gives_back() {
+fn check_passes_on_a_working_server() {
     let (server, _folder) = server();
     let outcome = server.run(["check"]);
     assert_eq!((outcome.code, outcome.errors.as_str()), (Some(0), ""));
@@ -230,7 +230,7 @@ fn check_proves_that_a_server_takes_and_gives_back() {
 }
 
 #[test]
-fn check_finds_a_server_that_forgets_or_changes() {
+fn check_detects_lost_and_changed_values() {
     let (addr, lines) = fake::answer_lines(|_| Some(r#"{"ok":null}"#));
     let outcome = run(&mut client(["check", "--addr", &addr.to_string()]));
     assert!(outcome.assert_fails(7).contains("another value"), "{}", outcome.errors);
@@ -245,7 +245,7 @@ fn check_finds_a_server_that_forgets_or_changes() {
 }
 
 #[test]
-fn a_reader_that_went_away_is_no_error() {
+fn a_closed_output_pipe_is_not_an_error() {
     let (server, _folder) = server();
     server.run(["set", "key", &"x".repeat(100_000)]).assert_prints("");
     let mut child = server.client(["get", "key"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();

@@ -10,9 +10,9 @@ use support::{Server, client, run};
 const DOCUMENT: &str = include_str!("../../docs/client.md");
 
 #[test]
-fn every_example_happens_as_it_is_written() {
-    let folder = tempfile::tempdir().unwrap();
-    let server = Server::start(&folder.path().join("data"));
+fn every_example_prints_the_documented_output() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = Server::start(&directory.path().join("data"));
     let here = tempfile::tempdir().unwrap();
     let programs = Path::new(env!("CARGO_BIN_EXE_kvs-client")).parent().unwrap();
     let path = std::env::join_paths(

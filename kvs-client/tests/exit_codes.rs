@@ -22,9 +22,9 @@ fn every_exit_code_is_reached() {
     let help = run(&mut client(["--help"]));
     let listed = help.text().split_once("Exit codes:\n").unwrap().1;
     let listed: Vec<i32> = listed.lines().map_while(|line| line.split_whitespace().next()?.parse().ok()).collect();
-    let folder = tempfile::tempdir().unwrap();
-    let server = Server::start(&folder.path().join("data"));
-    let nobody = fake::nobody().to_string();
+    let directory = tempfile::tempdir().unwrap();
+    let server = Server::start(&directory.path().join("data"));
+    let unused = fake::unused_address().to_string();
     let refusal = |code: &str| {
         let line = format!("{{\"error\":{{\"code\":\"{code}\",\"message\":\"words\"}}}}");
         let line: &'static str = line.leak();
@@ -41,7 +41,7 @@ fn every_exit_code_is_reached() {
     check(1, "Key not found", &mut server.client(["rm", "nobody"]));
     check(1, "", &mut server.client(["exists", "nobody"]));
     check(2, "similar subcommand", &mut client(["imprt", "k"]));
-    check(3, "cannot connect", &mut client(["get", "k", "--addr", &nobody]));
+    check(3, "cannot connect", &mut client(["get", "k", "--addr", &unused]));
     check(4, "words", &mut client(["get", "k", "--addr", &refusal("unauthenticated")]));
     check(4, "words", &mut client(["get", "k", "--addr", &refusal("forbidden")]));
     check(5, "within 1 s", &mut client(["get", "k", "--timeout", "1", "--addr", &silent.to_string()]));
@@ -53,11 +53,11 @@ fn every_exit_code_is_reached() {
     }
     let forgetful =
         fake::answer_lines(|line| Some(if line.starts_with(r#"{"get""#) { r#"{"ok":"x"}"# } else { r#"{"ok":null}"# }));
-    check(7, "store nothing there", &mut client(["check", "--addr", &forgetful.0.to_string()]));
-    check(7, "cannot read /nonexistent", &mut client(["import", "/nonexistent", "--addr", &nobody]));
+    check(7, "stop writing to this server", &mut client(["check", "--addr", &forgetful.0.to_string()]));
+    check(7, "cannot read /nonexistent", &mut client(["import", "/nonexistent", "--addr", &unused]));
     // Without Kubernetes support, the client fails for another reason with the same exit code.
     check(8, "kube", &mut client(["get", "k", "--store", "a/b", "--kubeconfig", "/nonexistent"]));
-    assert_eq!(listed, [0, 1, 2, 3, 4, 5, 6, 7, 8, 130], "a code that is listed and not checked here");
+    assert_eq!(listed, [0, 1, 2, 3, 4, 5, 6, 7, 8, 130], "--help lists an exit code that this test does not check");
 }
 
 /// Sends SIGINT as soon as the command has installed its handler.
@@ -72,7 +72,7 @@ fn interrupt(child: &Child) {
 }
 
 #[test]
-fn an_interrupted_command_says_so() {
+fn an_interrupted_command_prints_a_message_and_exits_with_130() {
     let (sender, accepted) = std::sync::mpsc::channel();
     let addr = fake::listen(move |stream| sender.send(stream).unwrap());
     for arguments in [&["get", "k"][..], &["set", "k", "-"], &["repl"]] {
@@ -90,7 +90,7 @@ fn an_interrupted_command_says_so() {
 }
 
 #[test]
-fn an_interruption_ends_all_lines_of_a_file() {
+fn an_interruption_skips_the_remaining_input_lines() {
     let (sender, accepted) = std::sync::mpsc::channel();
     let addr = fake::listen(move |stream| sender.send(stream).unwrap());
     let mut command = client(["repl", "--addr", &addr.to_string()]);

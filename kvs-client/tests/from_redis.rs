@@ -16,11 +16,11 @@ const DOCUMENT: &str = include_str!("../../docs/redis-migration.md");
 const PASSWORD: &str = "p@ss/word";
 
 fn servers(settings: &[&str]) -> (Redis, Server, tempfile::TempDir) {
-    let folder = tempfile::tempdir().unwrap();
-    (Redis::start(folder.path(), settings), Server::start(&folder.path().join("data")), folder)
+    let directory = tempfile::tempdir().unwrap();
+    (Redis::start(directory.path(), settings), Server::start(&directory.path().join("data")), directory)
 }
 
-/// Runs an import, and returns what it says.
+/// Runs an import, and returns its standard error.
 fn import(server: &Server, arguments: &[&str]) -> String {
     let Outcome { code, output, errors } = server.run(["import"].iter().chain(arguments));
     assert_eq!((code, output.as_slice()), (Some(0), &b""[..]), "{errors}");
@@ -28,9 +28,9 @@ fn import(server: &Server, arguments: &[&str]) -> String {
 }
 
 #[test]
-fn strings_arrive_with_their_expiry_and_other_types_are_named() {
+fn strings_are_copied_with_expiry_and_other_types_are_counted() {
     const KEYS: usize = 12_000;
-    let (redis, server, folder) = servers(&[]);
+    let (redis, server, directory) = servers(&[]);
     let mut commands = String::new();
     for number in 0..KEYS {
         writeln!(commands, "SET key/{number} value-{number}").unwrap();
@@ -52,7 +52,7 @@ fn strings_arrive_with_their_expiry_and_other_types_are_named() {
     assert_eq!(server.run(["get", "session", "-o", "raw"]).output, [0xff, 0, b'\n']);
     assert!(server.run(["ttl", "session"]).text().starts_with("16m "), "1000 seconds are 16m 40s");
 
-    // A second run copies what has changed, and keeps newer values if it is told to.
+    // A second run copies the changes. With --if-missing, it keeps the existing values.
     redis.run("SET key/1 newer\nSET another one");
     server.run(["set", "key/2", "written here"]).assert_prints("");
     let told = import(&server, &["--from-redis", &addr, "--if-missing"]);
@@ -63,16 +63,16 @@ fn strings_arrive_with_their_expiry_and_other_types_are_named() {
     server.run(["get", "key/1"]).assert_prints("newer\n");
     server.run(["get", "key/2"]).assert_prints("value-2\n");
 
-    let other = Server::start(&folder.path().join("other"));
+    let other = Server::start(&directory.path().join("other"));
     assert!(import(&other, &["--from-redis", &addr, "--prefix", "*"]).starts_with("imported 1 keys"));
     other.run(["get", "*"]).assert_prints("star\n");
 }
 
 #[test]
 fn user_password_and_database_come_from_the_address_a_file_or_a_variable() {
-    let (redis, server, folder) = servers(&["--requirepass", PASSWORD]);
+    let (redis, server, directory) = servers(&["--requirepass", PASSWORD]);
     redis.run(&format!("AUTH {PASSWORD}\nSET zero 0\nSELECT 3\nSET three 3"));
-    let (addr, file) = (redis.addr, folder.path().join("password"));
+    let (addr, file) = (redis.addr, directory.path().join("password"));
     fs::write(&file, format!("{PASSWORD}\n")).unwrap();
     let told = import(&server, &["--from-redis", &format!("redis://default:p%40ss%2fword@{addr}/3")]);
     assert!(told.contains("database 0 has keys") && !told.contains("database 3"), "{told}");
@@ -92,7 +92,7 @@ fn user_password_and_database_come_from_the_address_a_file_or_a_variable() {
 }
 
 #[test]
-fn a_node_of_a_redis_cluster_gives_its_keys() {
+fn keys_are_copied_from_a_redis_cluster_node() {
     let (redis, server, _folder) = servers(&["--cluster-enabled", "yes"]);
     redis.run("CLUSTER ADDSLOTSRANGE 0 16383");
     support::until("the cluster works", || redis.run("CLUSTER INFO").contains("cluster_state:ok").then_some(()));
@@ -102,8 +102,8 @@ fn a_node_of_a_redis_cluster_gives_its_keys() {
 
 /// Runs the examples of docs/redis-migration.md, and its program that copies the data back.
 #[test]
-fn the_documented_way_from_redis_and_back_works() {
-    let (redis, server, folder) = servers(&[]);
+fn the_documented_migration_from_redis_and_back_works() {
+    let (redis, server, directory) = servers(&[]);
     redis.run("SET a 1\nSET b 2 EX 950\nSET c 3\nRPUSH l 1");
     let port = redis.addr.port().to_string();
     for Example { line, command, printed } in examples(DOCUMENT) {
@@ -120,7 +120,7 @@ fn the_documented_way_from_redis_and_back_works() {
     let program = DOCUMENT.split_once("```python\n").unwrap().1.split_once("```").unwrap().0;
     let program = program.replace("4000", &server.addr.port().to_string());
     let program = program.replace("redis.example", "127.0.0.1").replace("6379", &port);
-    let file = folder.path().join("back.py");
+    let file = directory.path().join("back.py");
     fs::write(&file, program).unwrap();
     redis.run("FLUSHALL");
     let Some(python) = python_with_redis() else { return };
@@ -136,15 +136,15 @@ fn python_with_redis() -> Option<PathBuf> {
 }
 
 #[test]
-fn what_is_no_redis_is_named() {
-    let folder = tempfile::tempdir().unwrap();
-    let server = Server::start(&folder.path().join("data"));
-    let nobody = fake::nobody().to_string();
-    let outcome = server.run(["import", "--from-redis", &nobody]);
-    assert!(outcome.assert_fails(3).contains(&format!("Redis at {nobody}")), "{outcome:?}");
+fn an_unreachable_or_non_redis_source_is_reported() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = Server::start(&directory.path().join("data"));
+    let unused = fake::unused_address().to_string();
+    let outcome = server.run(["import", "--from-redis", &unused]);
+    assert!(outcome.assert_fails(3).contains(&format!("Redis at {unused}")), "{outcome:?}");
     let (other, _lines) = fake::answer_lines(|_| Some("HTTP/1.1 400 Bad Request"));
     let outcome = server.run(["import", "--from-redis", &other.to_string()]);
     assert!(outcome.assert_fails(3).contains("does not speak Redis"), "{outcome:?}");
     server.run(["import", "--from-redis", "http://host"]).assert_fails(2);
-    server.run(["import", "file", "--from-redis", &nobody]).assert_fails(2);
+    server.run(["import", "file", "--from-redis", &unused]).assert_fails(2);
 }

@@ -13,12 +13,12 @@ use std::thread;
 use std::time::Duration;
 
 use kvs_protocol::{Answer, Client, Verb};
-use support::{Outcome, PATIENCE, Server, client, fake, poll, run, until};
+use support::{Outcome, Server, TIMEOUT, client, fake, poll, run, until};
 
 /// A server, and a temporary directory for its data and the files of a test.
 fn server() -> (Server, tempfile::TempDir) {
-    let folder = tempfile::tempdir().unwrap();
-    (Server::start(&folder.path().join("data")), folder)
+    let directory = tempfile::tempdir().unwrap();
+    (Server::start(&directory.path().join("data")), directory)
 }
 
 /// Reads the values of these keys in one pipeline.
@@ -56,10 +56,10 @@ fn keys(count: usize) -> impl Iterator<Item = Vec<u8>> {
 }
 
 #[test]
-fn every_line_of_a_file_arrives() {
+fn every_line_of_a_file_is_stored() {
     const KEYS: usize = 12_000;
-    let (server, folder) = server();
-    let file = folder.path().join("keys.jsonl");
+    let (server, directory) = server();
+    let file = directory.path().join("keys.jsonl");
     write_lines(&file, KEYS);
     let outcome = server.run(["import".as_ref(), file.as_os_str()]);
     assert_eq!((outcome.code, outcome.text()), (Some(0), ""), "{}", outcome.errors);
@@ -72,9 +72,9 @@ fn every_line_of_a_file_arrives() {
 }
 
 #[test]
-fn bytes_that_are_no_text_arrive() {
-    let (server, folder) = server();
-    let file = folder.path().join("keys.jsonl");
+fn binary_keys_and_values_are_stored() {
+    let (server, directory) = server();
+    let file = directory.path().join("keys.jsonl");
     fs::write(&file, "\n{\"key64\":\"AP8=\",\"value64\":\"/wA=\"}\n\n{\"key\":\"empty\",\"value64\":\"\"}").unwrap();
     assert_eq!(server.run(["import".as_ref(), file.as_os_str()]).code, Some(0));
     let found = get_all(&server, [vec![0, 0xff], b"empty".to_vec()].into_iter());
@@ -83,8 +83,8 @@ fn bytes_that_are_no_text_arrive() {
 
 #[test]
 fn the_last_line_of_a_key_wins() {
-    let (server, folder) = server();
-    let file = folder.path().join("keys.jsonl");
+    let (server, directory) = server();
+    let file = directory.path().join("keys.jsonl");
     let lines: String =
         (0..9_000).map(|number| format!("{{\"key\":\"{}\",\"value\":\"{number}\"}}\n", number % 3)).collect();
     fs::write(&file, lines).unwrap();
@@ -94,7 +94,7 @@ fn the_last_line_of_a_key_wins() {
 }
 
 #[test]
-fn a_pipe_is_read_as_it_comes() {
+fn lines_are_stored_while_the_pipe_is_open() {
     let (server, _folder) = server();
     let mut child = server.client(["import", "-"]).stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut input = child.stdin.take().unwrap();
@@ -124,9 +124,9 @@ fn import_slowly(server: &Server, arguments: &[&str], write: impl FnOnce(&mut st
 
 /// The input pauses for longer than the server's idle timeout and the client's response timeout.
 #[test]
-fn a_pipe_may_be_slower_than_every_deadline() {
-    let folder = tempfile::tempdir().unwrap();
-    let server = Server::start_with(&folder.path().join("data"), &["--limits-idle-deadline-ms", "200"]);
+fn pauses_of_the_input_do_not_time_out() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = Server::start_with(&directory.path().join("data"), &["--limits-idle-deadline-ms", "200"]);
     let outcome = import_slowly(&server, &["import", "-", "--timeout", "1"], |input| {
         for number in 0..3 {
             if number > 0 {
@@ -143,7 +143,7 @@ fn a_pipe_may_be_slower_than_every_deadline() {
 }
 
 #[test]
-fn a_refusal_is_told_while_the_pipe_is_still_open() {
+fn a_rejected_line_is_reported_while_the_pipe_is_open() {
     let (server, _folder) = server();
     let too_long = "v".repeat(1024 * 1024 + 1);
     let outcome = import_slowly(&server, &["import", "-"], |input| {
@@ -153,7 +153,7 @@ fn a_refusal_is_told_while_the_pipe_is_still_open() {
         let open = input.as_fd().try_clone_to_owned().unwrap();
         thread::spawn(move || {
             let _open = open;
-            thread::sleep(PATIENCE * 2);
+            thread::sleep(TIMEOUT * 2);
         });
     });
     assert_eq!(outcome.code, Some(7), "{}", outcome.errors);
@@ -166,11 +166,11 @@ fn a_refusal_is_told_while_the_pipe_is_still_open() {
 
 /// The parser must not count the quotes of a record again for each line: that would take hours here.
 #[test]
-fn a_value_of_many_lines_is_read_once() {
+fn a_value_of_many_lines_is_parsed_in_linear_time() {
     const LINES: usize = 4 * 1024 * 1024;
-    let folder = tempfile::tempdir().unwrap();
-    let server = Server::start_with(&folder.path().join("data"), &["--max-value-bytes", "8388608"]);
-    let file = folder.path().join("lines.csv");
+    let directory = tempfile::tempdir().unwrap();
+    let server = Server::start_with(&directory.path().join("data"), &["--max-value-bytes", "8388608"]);
+    let file = directory.path().join("lines.csv");
     fs::write(&file, format!("key,value\nk,\"{}\"\nlast,v\n", "\n".repeat(LINES))).unwrap();
     let mut child = server.client(["import".as_ref(), file.as_os_str()]).stderr(Stdio::null()).spawn().unwrap();
     let ended = poll(|| child.try_wait().unwrap());
@@ -181,9 +181,9 @@ fn a_value_of_many_lines_is_read_once() {
 }
 
 #[test]
-fn a_wrong_line_is_named_and_what_came_before_it_is_stored() {
-    let (server, folder) = server();
-    let file = folder.path().join("keys.jsonl");
+fn an_invalid_line_is_reported_and_earlier_lines_are_stored() {
+    let (server, directory) = server();
+    let file = directory.path().join("keys.jsonl");
     write_lines(&file, 3_000);
     let mut text = fs::read_to_string(&file).unwrap();
     text.push_str("{\"key\":\"a\"}\n{\"key\":\"after\",\"value\":\"not read\"}\n");
@@ -198,9 +198,9 @@ fn a_wrong_line_is_named_and_what_came_before_it_is_stored() {
 }
 
 #[test]
-fn a_line_that_the_server_refuses_is_named_with_the_limit() {
-    let (server, folder) = server();
-    let file = folder.path().join("keys.jsonl");
+fn an_oversized_line_is_reported_with_the_limit() {
+    let (server, directory) = server();
+    let file = directory.path().join("keys.jsonl");
     let too_long = "v".repeat(1024 * 1024 + 1);
     fs::write(&file, format!("{{\"key\":\"a\",\"value\":\"b\"}}\n{{\"key\":\"long\",\"value\":\"{too_long}\"}}\n"))
         .unwrap();
@@ -214,7 +214,7 @@ fn a_line_that_the_server_refuses_is_named_with_the_limit() {
 }
 
 #[test]
-fn a_line_of_which_the_server_reads_no_more_is_named_as_well() {
+fn a_line_is_reported_if_the_server_closes_in_the_middle_of_it() {
     let addr = fake::listen(|mut stream| {
         // The first request is a ping, and the client waits for its response.
         let _ = BufReader::new(&stream).read_line(&mut String::new());
@@ -226,8 +226,8 @@ fn a_line_of_which_the_server_reads_no_more_is_named_as_well() {
             stream.write_all(format!("{refusal}\n").as_bytes()).unwrap();
         }
     });
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("keys.jsonl");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("keys.jsonl");
     fs::write(&file, format!("{{\"key\":\"long\",\"value\":\"{}\"}}\n", "v".repeat(16 * 1024 * 1024))).unwrap();
     let outcome =
         run(client(["import".as_ref(), file.as_os_str()]).args(["--timeout", "2", "--addr", &addr.to_string()]));
@@ -237,7 +237,7 @@ fn a_line_of_which_the_server_reads_no_more_is_named_as_well() {
 }
 
 #[test]
-fn a_file_that_is_not_there_is_one_line() {
+fn a_missing_file_gives_one_error_line() {
     let outcome = run(&mut client(["import", "/nonexistent/keys.jsonl"]));
     assert!(outcome.assert_fails(7).contains("cannot read /nonexistent/keys.jsonl"), "{}", outcome.errors);
 }
@@ -250,8 +250,8 @@ fn after_a_busy_line_the_rest_is_sent_again_in_order() {
         // The first request is a ping.
         Some(if answered == 4 { r#"{"error":{"code":"busy","message":"too much to do"}}"# } else { r#"{"ok":null}"# })
     });
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("keys.jsonl");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("keys.jsonl");
     let text: String = (1..=5).map(|number| format!("{{\"key\":\"k\",\"value\":\"{number}\"}}\n")).collect();
     fs::write(&file, text).unwrap();
     let outcome = run(client(["import".as_ref(), file.as_os_str()]).args(["--addr", &addr.to_string()]));
@@ -263,11 +263,11 @@ fn after_a_busy_line_the_rest_is_sent_again_in_order() {
 }
 
 #[test]
-fn a_server_that_dies_meanwhile_is_named_and_importing_again_completes() {
+fn a_server_crash_is_reported_and_a_second_import_completes() {
     const KEYS: usize = 10_000;
-    let (server, folder) = server();
+    let (server, directory) = server();
     let addr = server.addr.to_string();
-    let file = folder.path().join("keys.jsonl");
+    let file = directory.path().join("keys.jsonl");
     write_lines(&file, KEYS);
     let mut child = server.client(["import", "-"]).stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut input = child.stdin.take().unwrap();
@@ -284,7 +284,7 @@ fn a_server_that_dies_meanwhile_is_named_and_importing_again_completes() {
     assert_eq!(output.status.code(), Some(3), "{errors}");
     assert!(errors.lines().last().unwrap().contains(&addr), "{errors}");
 
-    let server = Server::start_at(&folder.path().join("data"), &addr);
+    let server = Server::start_at(&directory.path().join("data"), &addr);
     assert_eq!(server.run(["import".as_ref(), file.as_os_str()]).code, Some(0));
     assert!(get_all(&server, keys(KEYS)).iter().all(Option::is_some));
 }

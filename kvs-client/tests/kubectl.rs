@@ -16,14 +16,14 @@ const CANARY: &str = "canary-of-a-token-0123";
 
 struct Setup {
     cluster: Cluster,
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
 impl Setup {
     fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let cluster = Cluster::start(None);
-        cluster.write_kubeconfig(&folder.path().join("kubeconfig"));
+        cluster.write_kubeconfig(&directory.path().join("kubeconfig"));
         cluster.state().objects = vec![
             ("/persistentvolumeclaims?", 200, list("PersistentVolumeClaimList", &json!([]))),
             ("/shop/events?", 200, list("EventList", &json!([]))),
@@ -36,13 +36,13 @@ impl Setup {
                 json!({"kind": "Status", "code": 403, "reason": "Forbidden", "message": "no"}),
             ),
         ];
-        Self { cluster, folder }
+        Self { cluster, directory }
     }
 
     fn command(&self, line: &str) -> Command {
         let mut command = client(["kubectl"]);
         command.args(line.split_whitespace()).args(["--namespace", "shop", "--kubeconfig"]);
-        command.arg(self.folder.path().join("kubeconfig")).current_dir(self.folder.path());
+        command.arg(self.directory.path().join("kubeconfig")).current_dir(self.directory.path());
         command
     }
 
@@ -51,7 +51,7 @@ impl Setup {
     }
 
     /// Sets a condition for the current spec, as the operator does.
-    fn says(&self, name: &str, status: &str, reason: &str) {
+    fn set_condition(&self, name: &str, status: &str, reason: &str) {
         let mut state = self.cluster.state();
         let store = state.store.as_mut().unwrap();
         let generation = store["metadata"]["generation"].clone();
@@ -61,7 +61,7 @@ impl Setup {
     }
 
     /// Hibernates the store.
-    fn put_to_sleep(&self) {
+    fn hibernate(&self) {
         {
             let mut state = self.cluster.state();
             state.pods = Vec::new();
@@ -69,7 +69,7 @@ impl Setup {
             store["spec"] = json!({"desiredState": "Hibernated"});
             store["status"]["image"] = "registry/kvs-server:1".into();
         }
-        self.says("Available", "False", "Hibernated");
+        self.set_condition("Available", "False", "Hibernated");
     }
 
     fn writes(&self) -> Vec<(String, Value)> {
@@ -95,11 +95,11 @@ fn operator() -> Value {
 }
 
 #[test]
-fn kubectl_finds_it_by_its_name() {
+fn the_program_runs_as_a_plugin_if_named_kubectl_kvs() {
     let setup = Setup::new();
-    let plugin = setup.folder.path().join("kubectl-kvs");
+    let plugin = setup.directory.path().join("kubectl-kvs");
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_kvs-client"), &plugin).unwrap();
-    let kubeconfig = setup.folder.path().join("kubeconfig");
+    let kubeconfig = setup.directory.path().join("kubeconfig");
     let mut command = Command::new(&plugin);
     command.args(["status", "orders", "-n", "shop", "--kubeconfig"]).arg(&kubeconfig);
     let outcome = run(&mut command);
@@ -115,7 +115,7 @@ fn kubectl_finds_it_by_its_name() {
 }
 
 #[test]
-fn a_status_is_an_object_for_programs() {
+fn status_has_json_output() {
     let setup = Setup::new();
     setup.cluster.state().store = Some(store("False", "SecretMissing", "Secret auth does not exist"));
     let outcome = setup.run("status orders -o json");
@@ -134,7 +134,7 @@ fn a_change_is_one_patch_and_waits_for_its_condition() {
         let setup = Setup::new();
         let child = setup.command(&format!("{verb} orders")).stdout(Stdio::piped()).spawn().unwrap();
         until("the spec is patched", || (!setup.writes().is_empty()).then_some(()));
-        setup.says(condition.0, condition.1, condition.2);
+        setup.set_condition(condition.0, condition.1, condition.2);
         let output = child.wait_with_output().unwrap();
         assert!(output.status.success());
         let text = String::from_utf8(output.stdout).unwrap();
@@ -150,7 +150,7 @@ fn a_change_is_one_patch_and_waits_for_its_condition() {
 }
 
 #[test]
-fn a_wait_has_an_end_and_can_be_left_out() {
+fn waiting_times_out_and_no_wait_skips_it() {
     let setup = Setup::new();
     let outcome = setup.run("hibernate orders --wait 1");
     let line = outcome.assert_fails(5);
@@ -165,7 +165,7 @@ fn a_wait_has_an_end_and_can_be_left_out() {
 }
 
 #[test]
-fn who_may_not_is_told_which_right_is_missing() {
+fn errors_name_the_missing_permission_or_resource() {
     for (line, part, right) in [
         ("status orders", "kvsstores", "`get` on kvsstores.kvs.aryavarth.io in namespace shop"),
         ("logs orders", "/pods?", "`list` on pods in namespace shop"),
@@ -202,13 +202,13 @@ fn the_logs_of_both_runs_are_printed_in_order() {
 }
 
 #[test]
-fn the_doctor_names_the_cause_and_what_it_could_not_look_at() {
+fn doctor_lists_the_cause_and_the_unreadable_parts() {
     let setup = Setup::new();
     setup.run("doctor orders").assert_prints(
-        "shop/orders: no problems found\nnot checked: the definition of KvsStore (this needs `get` on \
+        "shop/orders: no problems found\nnot checked: the CRD of KvsStore (this needs `get` on \
          customresourcedefinitions.apiextensions.k8s.io in the whole cluster)\n",
     );
-    setup.put_to_sleep();
+    setup.hibernate();
     let outcome = setup.run("doctor orders -o json");
     assert_eq!(outcome.code, Some(8), "{}", outcome.errors);
     let object: Value = serde_json::from_str(outcome.text()).unwrap();
@@ -217,9 +217,9 @@ fn the_doctor_names_the_cause_and_what_it_could_not_look_at() {
 }
 
 #[test]
-fn the_doctor_does_not_wait_for_an_answer_that_does_not_come() {
+fn doctor_times_out_on_an_unresponsive_api_server() {
     let setup = Setup::new();
-    setup.put_to_sleep();
+    setup.hibernate();
     // The API server returns the store and does not respond to any later request.
     setup.cluster.state().answers = Some(1);
     let begin = Instant::now();
@@ -230,7 +230,7 @@ fn the_doctor_does_not_wait_for_an_answer_that_does_not_come() {
 }
 
 #[test]
-fn a_report_holds_everything_but_what_is_secret() {
+fn a_report_has_all_files_and_no_secrets() {
     let setup = Setup::new();
     {
         let mut server = pod(true);
@@ -257,9 +257,9 @@ fn a_report_holds_everything_but_what_is_secret() {
     }
     let outcome = setup.run("report orders");
     assert_eq!(outcome.code, Some(0), "{}", outcome.errors);
-    let folder = setup.folder.path().join("orders-report");
+    let directory = setup.directory.path().join("orders-report");
     let mut names = Vec::new();
-    for entry in std::fs::read_dir(&folder).unwrap() {
+    for entry in std::fs::read_dir(&directory).unwrap() {
         let path = entry.unwrap().path();
         let text = std::fs::read_to_string(&path).unwrap();
         assert!(!text.contains(CANARY) && !text.contains("Y2FuYXJ5"), "{}: {text}", path.display());
@@ -270,21 +270,21 @@ fn a_report_holds_everything_but_what_is_secret() {
     {
         assert!(names.iter().any(|found| found == name), "{name} is not among {names:?}");
     }
-    let log = std::fs::read_to_string(folder.join("log-orders-0.txt")).unwrap();
+    let log = std::fs::read_to_string(directory.join("log-orders-0.txt")).unwrap();
     assert_eq!(log, "a line with [removed] in it\nauthorization: Bearer [removed]\n");
-    assert!(std::fs::read_to_string(folder.join("missing.txt")).unwrap().contains("customresourcedefinitions"));
-    assert!(std::fs::read_to_string(folder.join("versions.txt")).unwrap().contains("v1.36.3"));
+    assert!(std::fs::read_to_string(directory.join("missing.txt")).unwrap().contains("customresourcedefinitions"));
+    assert!(std::fs::read_to_string(directory.join("versions.txt")).unwrap().contains("v1.36.3"));
     let again = setup.run("report orders");
     assert!(again.assert_fails(7).contains("name a new directory"), "{}", again.errors);
 }
 
 #[test]
-fn a_repair_shows_what_is_lost_and_changes_nothing_unless_told_to() {
+fn repair_prints_the_losses_and_writes_only_with_yes() {
     let setup = Setup::new();
     assert!(setup.run("repair orders --yes").assert_fails(8).contains("is not hibernated"));
     assert_eq!(setup.writes(), [], "a running store is not changed");
 
-    setup.put_to_sleep();
+    setup.hibernate();
     let plan = json!({"savedKeys": 21, "records": 24, "withoutManifest": false, "repaired": {"keys": 21}, "losses": [{
         "kind": "damagedRecord", "file": "data/1.log", "offset": 7, "bytes": 60, "reason": "the checksum differs",
         "keys": [{"key": "key-05", "was_removal": false, "then": "missing"}], "others": false,
@@ -328,9 +328,9 @@ fn a_repair_shows_what_is_lost_and_changes_nothing_unless_told_to() {
 }
 
 #[test]
-fn a_repair_whose_pod_is_gone_is_not_waited_for() {
+fn repair_fails_at_once_if_its_job_failed_without_a_pod() {
     let setup = Setup::new();
-    setup.put_to_sleep();
+    setup.hibernate();
     let job = json!({"metadata": {"name": "orders-repair-1"}, "status": {"failed": 1}});
     setup.cluster.state().objects.push(("/apis/batch/v1/namespaces/shop/jobs", 200, job));
     setup.cluster.state().objects.push(("job-name", 200, list("PodList", &json!([]))));
@@ -341,7 +341,7 @@ fn a_repair_whose_pod_is_gone_is_not_waited_for() {
 }
 
 #[test]
-fn a_backup_is_asked_for_and_waited_for() {
+fn backup_and_restore_create_resources_and_report_the_result() {
     let backup = |condition: &str| {
         json!({"apiVersion": "kvs.aryavarth.io/v1alpha1", "kind": "KvsBackup", "metadata": {"name": "monday"},
                "spec": {"storeRef": {"name": "orders"}},

@@ -53,7 +53,7 @@ fn each_shell_has_a_script_that_names_every_command() {
 /// Each new shell loads the completion script, in any directory and with any `KVS_*` variables, so the script must not
 /// depend on either.
 #[test]
-fn what_is_wrong_with_a_server_keeps_nobody_from_scripts_and_pages() {
+fn completion_and_man_ignore_invalid_connection_settings() {
     for arguments in [&["completion", "bash"][..], &["man"]] {
         let mut command = client(arguments);
         command.env("KVS_TOKEN_FILE", "/nonexistent").env("KVS_ADDR", "nonsense");
@@ -64,8 +64,8 @@ fn what_is_wrong_with_a_server_keeps_nobody_from_scripts_and_pages() {
 
 #[test]
 fn bash_completes_commands_and_flags() {
-    let folder = tempfile::tempdir().unwrap();
-    let script = folder.path().join("completion");
+    let directory = tempfile::tempdir().unwrap();
+    let script = directory.path().join("completion");
     fs::write(&script, run(&mut client(["completion", "bash"])).output).unwrap();
     let complete = |words: &str, current: usize| {
         let line = format!(
@@ -84,7 +84,7 @@ fn bash_completes_commands_and_flags() {
     assert_eq!(complete("kvs-client --output = js", 3), "json\n");
     for (shell, arguments) in [("zsh", "-n"), ("fish", "--no-execute")] {
         need(shell);
-        let script = folder.path().join(shell);
+        let script = directory.path().join(shell);
         fs::write(&script, run(&mut client(["completion", shell])).output).unwrap();
         assert!(Command::new(shell).arg(arguments).arg(&script).status().unwrap().success(), "{shell}");
     }
@@ -95,8 +95,8 @@ fn every_command_has_a_manual_page() {
     let page = run(&mut client(["man"]));
     assert_eq!((page.code, page.errors.as_str()), (Some(0), ""));
     assert!(page.text().contains(".TH kvs-client 1") && page.text().contains("Exit codes"), "{}", page.text());
-    let folder = tempfile::tempdir().unwrap();
-    let pages = folder.path().join("man1");
+    let directory = tempfile::tempdir().unwrap();
+    let pages = directory.path().join("man1");
     run(client(["man", "--dir"]).arg(&pages)).assert_prints("");
     for command in COMMANDS.iter().filter(|command| **command != "help") {
         let file = pages.join(format!("kvs-client-{command}.1"));

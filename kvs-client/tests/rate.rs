@@ -53,13 +53,13 @@ fn raw(server: &Server, keys: usize) -> Duration {
 #[test]
 fn an_import_is_as_fast_as_the_protocol() {
     let keys = if is_full() { MANY_KEYS } else { FEW_KEYS };
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("keys.jsonl");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("keys.jsonl");
     fs::write(&file, lines(keys, "", "")).unwrap();
     let mut shares = Vec::new();
     // Alternate between the two, so that a change in the machine's speed affects both.
     for round in 0..if is_full() { 3 } else { 1 } {
-        let fresh = |name: &str| Server::start(&folder.path().join(format!("{name} {round}")));
+        let fresh = |name: &str| Server::start(&directory.path().join(format!("{name} {round}")));
         let raw = raw(&fresh("raw"), keys);
         let server = fresh("import");
         let begin = Instant::now();

@@ -28,11 +28,11 @@ struct Checkout(tempfile::TempDir);
 
 impl Checkout {
     fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         for name in ["Makefile", "Cargo.toml", "tests"] {
-            symlink(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(name), folder.path().join(name)).unwrap();
+            symlink(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(name), directory.path().join(name)).unwrap();
         }
-        let (built, tools) = (folder.path().join("target/quick"), folder.path().join("tools"));
+        let (built, tools) = (directory.path().join("target/quick"), directory.path().join("tools"));
         fs::create_dir_all(&built).unwrap();
         for program in ["kvs-client", "kvs-server"] {
             symlink(programs().join(program), built.join(program)).unwrap();
@@ -40,7 +40,7 @@ impl Checkout {
         fs::create_dir(&tools).unwrap();
         fs::write(tools.join("cargo"), "#!/bin/sh\n[ \"$1\" = build ]\n").unwrap();
         fs::set_permissions(tools.join("cargo"), fs::Permissions::from_mode(0o755)).unwrap();
-        Self(folder)
+        Self(directory)
     }
 
     fn path(&self) -> &Path {
@@ -66,23 +66,23 @@ fn free_address() -> SocketAddr {
 }
 
 /// Runs lines in a shell with a clean environment. Returns the output, including errors.
-fn shell(folder: &Path, addr: &str, lines: &str) -> String {
-    let script = folder.join("script");
+fn shell(directory: &Path, addr: &str, lines: &str) -> String {
+    let script = directory.join("script");
     fs::write(&script, format!("exec 2>&1\n{lines}")).unwrap();
-    let printed = folder.join("printed");
+    let printed = directory.join("printed");
     let mut shell = Command::new("bash");
     shell
         .args(["--norc", "script"])
-        .current_dir(folder)
+        .current_dir(directory)
         .stdin(Stdio::null())
         .stdout(fs::File::create(&printed).unwrap());
-    let path = format!("{}:{}", folder.join("tools").display(), std::env::var("PATH").unwrap());
+    let path = format!("{}:{}", directory.join("tools").display(), std::env::var("PATH").unwrap());
     shell.env_clear().env("PATH", path).env("LC_ALL", "C").env("KVS_ADDR", addr);
     let mut shell = shell.spawn().unwrap();
     let ended = poll(|| shell.try_wait().unwrap());
     let _ = shell.kill();
     let printed = fs::read_to_string(&printed).unwrap();
-    let log = fs::read_to_string(folder.join("kvs-server.log")).unwrap_or_default();
+    let log = fs::read_to_string(directory.join("kvs-server.log")).unwrap_or_default();
     assert!(ended.is_some(), "the shell waits for something: {printed}\n{log}");
     printed
 }
@@ -95,18 +95,18 @@ fn without_names(text: &str) -> String {
 }
 
 #[test]
-fn the_tour_shows_what_it_says_and_the_store_can_be_looked_after() {
-    let folder = Checkout::new();
+fn the_documented_tour_and_maintenance_commands_work() {
+    let directory = Checkout::new();
     let addr = free_address();
     let first_command = README.split_once("```sh\n").unwrap().1.lines().next().unwrap();
-    let printed = shell(folder.path(), &addr.to_string(), first_command);
+    let printed = shell(directory.path(), &addr.to_string(), first_command);
     assert!(printed.contains("greeting is \"hello\""), "{printed}");
     let examples = examples(INSTALL);
     assert!(examples.len() > 8, "the tour has {} commands", examples.len());
     let typed = |Example { command, .. }: &Example| format!("echo; echo '{MARK}'\n{command}\n");
     let lines: String = examples.iter().map(typed).collect();
     let lines = lines.replace("127.0.0.1/4000", &format!("127.0.0.1/{}", addr.port()));
-    let printed = shell(folder.path(), &addr.to_string(), &lines);
+    let printed = shell(directory.path(), &addr.to_string(), &lines);
     let mark = format!("\n{MARK}\n");
     let found: Vec<&str> = printed.split(&mark).skip(1).collect();
     assert_eq!(found.len(), examples.len(), "{printed}");
@@ -119,15 +119,15 @@ fn the_tour_shows_what_it_says_and_the_store_can_be_looked_after() {
     assert!(INSTALL.contains(stop));
     // The server keeps its data directory until it has exited.
     let wait = "until target/quick/kvs-server stats --data-dir kvs; do sleep 0.1; done";
-    shell(folder.path(), &addr.to_string(), &format!("{stop}; rm kvs-server.pid; {wait}"));
-    let other = Server::start(&folder.path().join("other"));
+    shell(directory.path(), &addr.to_string(), &format!("{stop}; rm kvs-server.pid; {wait}"));
+    let other = Server::start(&directory.path().join("other"));
     let lines = COMMANDS.split_once("\n## kvs-server\n").unwrap().1;
     let lines = lines.split_once("```sh\n").unwrap().1.split_once("```").unwrap().0;
     assert!(lines.lines().count() >= 7, "{lines}");
     for line in lines.lines() {
         let line = line.replace("other:4000", &other.addr.to_string()).replace(" /backups", " backups");
         let command = format!("set -euo pipefail; PATH=target/quick:$PATH\n{line}\necho 'all well'");
-        let printed = shell(folder.path(), &addr.to_string(), &command);
+        let printed = shell(directory.path(), &addr.to_string(), &command);
         assert!(printed.ends_with("all well\n"), "docs/client.md: {line}\n{printed}");
     }
     other.run(["get", "k"]).assert_prints("v\n");
@@ -135,9 +135,9 @@ fn the_tour_shows_what_it_says_and_the_store_can_be_looked_after() {
 
 #[test]
 fn make_run_starts_one_server_and_names_the_port_that_is_in_use() {
-    let (folder, addr) = (Checkout::new(), free_address().to_string());
+    let (directory, addr) = (Checkout::new(), free_address().to_string());
     for starts in [true, false] {
-        let printed = shell(folder.path(), &addr, "make run");
+        let printed = shell(directory.path(), &addr, "make run");
         assert_eq!(printed.contains("start the server"), starts, "{printed}");
         assert!(printed.contains("greeting is \"hello\""), "{printed}");
     }

@@ -20,29 +20,29 @@ const READER: &str = "token-of-a-reader-only";
 
 /// The files of a CA, a server certificate and a client certificate.
 struct Certificates {
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
 impl Certificates {
     fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let mut params = CertificateParams::new(Vec::new()).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-        fs::write(folder.path().join("ca.crt"), authority.pem()).unwrap();
+        fs::write(directory.path().join("ca.crt"), authority.pem()).unwrap();
         for (name, hosts) in [("server", &["localhost", "127.0.0.1", "orders.shop.svc"][..]), ("client", &["somebody"])]
         {
             let hosts: Vec<String> = hosts.iter().map(|host| (*host).to_owned()).collect();
             let key = KeyPair::generate().unwrap();
             let certificate = CertificateParams::new(hosts).unwrap().signed_by(&key, &authority).unwrap();
-            fs::write(folder.path().join(format!("{name}.crt")), certificate.pem()).unwrap();
-            fs::write(folder.path().join(format!("{name}.key")), key.serialize_pem()).unwrap();
+            fs::write(directory.path().join(format!("{name}.crt")), certificate.pem()).unwrap();
+            fs::write(directory.path().join(format!("{name}.key")), key.serialize_pem()).unwrap();
         }
-        Self { folder }
+        Self { directory }
     }
 
     fn file(&self, name: &str) -> String {
-        self.folder.path().join(name).to_str().unwrap().to_owned()
+        self.directory.path().join(name).to_str().unwrap().to_owned()
     }
 
     /// A server with TLS, and with tokens or client certificates.
@@ -53,8 +53,8 @@ impl Certificates {
 }
 
 /// Writes the server's token file.
-fn tokens(folder: &Path) -> PathBuf {
-    let file = folder.join("tokens.yaml");
+fn tokens(directory: &Path) -> PathBuf {
+    let file = directory.join("tokens.yaml");
     let writer = format!("{{name: w, role: write, token: {CANARY}}}");
     let reader = format!("{{name: r, role: read, token: {READER}}}");
     fs::write(&file, format!("tokens:\n- {reader}\n- {writer}\n")).unwrap();
@@ -64,10 +64,10 @@ fn tokens(folder: &Path) -> PathBuf {
 #[test]
 fn a_token_and_tls_come_from_flags_and_variables() {
     let certificates = Certificates::new();
-    let folder = tempfile::tempdir().unwrap();
-    let flags = ["--auth-tokens".to_owned(), tokens(folder.path()).to_str().unwrap().to_owned()];
-    let server = certificates.server(&folder.path().join("data"), &flags);
-    let (writer, reader) = (folder.path().join("writer"), folder.path().join("reader"));
+    let directory = tempfile::tempdir().unwrap();
+    let flags = ["--auth-tokens".to_owned(), tokens(directory.path()).to_str().unwrap().to_owned()];
+    let server = certificates.server(&directory.path().join("data"), &flags);
+    let (writer, reader) = (directory.path().join("writer"), directory.path().join("reader"));
     fs::write(&writer, format!("{CANARY}\n")).unwrap();
     fs::write(&reader, READER).unwrap();
     let ca = certificates.file("ca.crt");
@@ -97,10 +97,10 @@ fn a_token_and_tls_come_from_flags_and_variables() {
 
 /// The environment variable may be meant for another server.
 #[test]
-fn a_token_for_a_server_that_asks_for_none_says_what_to_do() {
-    let folder = tempfile::tempdir().unwrap();
-    let server = Server::start(&folder.path().join("data"));
-    let token = folder.path().join("token");
+fn a_token_for_a_server_without_authentication_gives_advice() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = Server::start(&directory.path().join("data"));
+    let token = directory.path().join("token");
     fs::write(&token, CANARY).unwrap();
     let outcome = run(server.client(["get", "k"]).env("KVS_TOKEN_FILE", &token));
     let line = outcome.assert_fails(4);
@@ -109,9 +109,9 @@ fn a_token_for_a_server_that_asks_for_none_says_what_to_do() {
 
 /// Other users of a machine can see the arguments of a process, and its own user can see its environment.
 #[test]
-fn a_token_shows_nowhere_while_a_command_waits() {
-    let folder = tempfile::tempdir().unwrap();
-    let token = folder.path().join("token");
+fn the_token_is_absent_from_arguments_environment_and_output() {
+    let directory = tempfile::tempdir().unwrap();
+    let token = directory.path().join("token");
     fs::write(&token, format!("{CANARY}\n")).unwrap();
     // A server that accepts the token and never responds.
     let (sender, streams) = std::sync::mpsc::channel();
@@ -143,10 +143,10 @@ fn a_token_shows_nowhere_while_a_command_waits() {
 }
 
 #[test]
-fn a_server_is_believed_by_its_certificate_only() {
+fn tls_requires_a_trusted_certificate_with_the_right_name() {
     let certificates = Certificates::new();
-    let folder = tempfile::tempdir().unwrap();
-    let server = certificates.server(&folder.path().join("data"), &[]);
+    let directory = tempfile::tempdir().unwrap();
+    let server = certificates.server(&directory.path().join("data"), &[]);
     let stranger = Certificates::new().file("ca.crt");
     let other = Certificates::new();
     for (ca, name) in [(other.file("ca.crt"), "localhost"), (certificates.file("ca.crt"), "another.example")] {
@@ -154,29 +154,29 @@ fn a_server_is_believed_by_its_certificate_only() {
         assert!(outcome.assert_fails(4).contains("no TLS with 127.0.0.1"), "{}", outcome.errors);
     }
     let outcome = server.run(["get", "k", "--tls-ca", &stranger]);
-    assert!(outcome.assert_fails(4).contains("cannot read"), "its folder is gone: {}", outcome.errors);
+    assert!(outcome.assert_fails(4).contains("cannot read"), "its directory was deleted: {}", outcome.errors);
     let ca = certificates.file("ca.crt");
     server.run(["get", "k", "--tls-ca", &ca, "--tls-server-name", "localhost"]).assert_prints("Key not found\n");
     // The server does not respond to plain TCP.
     let plain = server.run(["get", "k"]);
     assert!(plain.assert_fails(3).contains("if it uses TLS, add --tls-ca FILE"), "{}", plain.errors);
-    let lines = folder.path().join("lines.jsonl");
+    let lines = directory.path().join("lines.jsonl");
     fs::write(&lines, "{\"key\":\"k\",\"value\":\"v\"}\n").unwrap();
-    for (verb, path) in [("import", lines), ("backup", folder.path().join("backup"))] {
+    for (verb, path) in [("import", lines), ("backup", directory.path().join("backup"))] {
         let outcome = server.run([verb.as_ref(), path.as_os_str()]);
         assert!(outcome.assert_fails(3).contains("if it uses TLS, add --tls-ca FILE"), "{}", outcome.errors);
     }
     // Conversely, a server without TLS does not accept a TLS connection.
-    let plain = Server::start(&folder.path().join("plain"));
+    let plain = Server::start(&directory.path().join("plain"));
     let outcome = plain.run(["get", "k", "--tls-ca", &ca]);
     assert!(outcome.assert_fails(4).contains("whether that port speaks TLS"), "{}", outcome.errors);
 }
 
 /// By default, openssl marks a self-signed certificate as a CA certificate.
 #[test]
-fn a_certificate_of_an_authority_says_how_to_make_one_of_a_server() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+fn a_ca_certificate_on_the_server_is_rejected_with_advice() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = |name: &str| directory.path().join(name).to_str().unwrap().to_owned();
     let (certificate, key) = (file("tls.crt"), file("tls.key"));
     let ask = |is_ca: IsCa, data: &str| {
         let pair = KeyPair::generate().unwrap();
@@ -184,7 +184,7 @@ fn a_certificate_of_an_authority_says_how_to_make_one_of_a_server() {
         params.is_ca = is_ca;
         fs::write(&certificate, params.self_signed(&pair).unwrap().pem()).unwrap();
         fs::write(&key, pair.serialize_pem()).unwrap();
-        let server = Server::start_with(&folder.path().join(data), &["--tls-cert", &certificate, "--tls-key", &key]);
+        let server = Server::start_with(&directory.path().join(data), &["--tls-cert", &certificate, "--tls-key", &key]);
         server.run(["get", "k", "--tls-ca", &certificate])
     };
     ask(IsCa::ExplicitNoCa, "one").assert_prints("Key not found\n");
@@ -193,12 +193,12 @@ fn a_certificate_of_an_authority_says_how_to_make_one_of_a_server() {
 }
 
 #[test]
-fn a_client_shows_its_certificate() {
+fn the_client_presents_its_certificate() {
     let certificates = Certificates::new();
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let ca = certificates.file("ca.crt");
     let flags = ["--tls-client-ca".to_owned(), ca.clone()];
-    let server = certificates.server(&folder.path().join("data"), &flags);
+    let server = certificates.server(&directory.path().join("data"), &flags);
     let (certificate, key) = (certificates.file("client.crt"), certificates.file("client.key"));
     let shown = ["check", "--tls-ca", &ca, "--tls-cert", &certificate, "--tls-key", &key];
     assert_eq!(server.run(shown).code, Some(0));
@@ -209,9 +209,9 @@ fn a_client_shows_its_certificate() {
 }
 
 /// A cluster with a store that has this spec.
-fn cluster(server: &Server, spec: Value, folder: &Path) -> Cluster {
+fn cluster(server: &Server, spec: Value, directory: &Path) -> Cluster {
     let cluster = Cluster::start(Some(server.addr));
-    cluster.write_kubeconfig(&folder.join("kubeconfig"));
+    cluster.write_kubeconfig(&directory.join("kubeconfig"));
     let mut object = store("True", "AllReady", "all members are ready");
     object["spec"] = spec;
     cluster.state().store = Some(object);
@@ -224,21 +224,21 @@ fn fields<const N: usize>(fields: [(&str, String); N]) -> BTreeMap<String, Strin
 
 #[test]
 #[cfg_attr(not(feature = "kubernetes"), ignore = "the client reaches no store")]
-fn a_store_says_itself_what_it_takes() {
+fn credentials_come_from_the_secrets_of_a_store() {
     let certificates = Certificates::new();
-    let folder = tempfile::tempdir().unwrap();
-    let tokens = tokens(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let tokens = tokens(directory.path());
     let flags = ["--auth-tokens".to_owned(), tokens.to_str().unwrap().to_owned()];
-    let server = certificates.server(&folder.path().join("data"), &flags);
+    let server = certificates.server(&directory.path().join("data"), &flags);
     let spec = json!({
         "tls": {"mode": "Server", "secretName": "orders-tls"},
         "auth": {"mode": "Token", "tokenSecretRef": {"name": "orders-auth", "key": "tokens.yaml"}},
     });
-    let cluster = cluster(&server, spec, folder.path());
+    let cluster = cluster(&server, spec, directory.path());
     let text = |name: &str| fs::read_to_string(certificates.file(name)).unwrap();
     let authority = fields([("ca.crt", text("ca.crt"))]);
     cluster.state().secrets.insert("orders-tls".into(), authority);
-    let kubeconfig = folder.path().join("kubeconfig");
+    let kubeconfig = directory.path().join("kubeconfig");
     let ask = |arguments: &[&str]| run(client(arguments).args(["--store", STORE, "--kubeconfig"]).arg(&kubeconfig));
 
     let missing = ask(&["get", "k"]);
@@ -263,7 +263,7 @@ fn a_store_says_itself_what_it_takes() {
     let refused = ask(&["get", "k"]);
     assert!(refused.assert_fails(8).contains("may not be read: this needs `get` on secrets"), "{}", refused.errors);
     // A flag replaces a Secret that the user may not read.
-    let reader = folder.path().join("reader");
+    let reader = directory.path().join("reader");
     fs::write(&reader, READER).unwrap();
     let (ca, reader) = (certificates.file("ca.crt"), reader.to_str().unwrap());
     ask(&["get", "k", "--tls-ca", &ca, "--token-file", reader]).assert_prints("v\n");

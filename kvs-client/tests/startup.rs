@@ -28,9 +28,9 @@ fn median(command: &mut Command) -> Duration {
 }
 
 #[test]
-fn a_command_starts_at_once() {
-    let folder = tempfile::tempdir().unwrap();
-    let server = Server::start(&folder.path().join("data"));
+fn a_command_starts_quickly() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = Server::start(&directory.path().join("data"));
     server.run(["set", "k", "v"]).assert_prints("");
     for (name, mut command) in [("--version", client(["--version"])), ("get", server.client(["get", "k"]))] {
         let median = median(&mut command);

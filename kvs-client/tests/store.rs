@@ -18,21 +18,21 @@ use support::{Outcome, Server, client, run, until};
 struct Setup {
     cluster: Cluster,
     server: Option<Server>,
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
 impl Setup {
     fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let server = Server::start(&folder.path().join("data"));
+        let directory = tempfile::tempdir().unwrap();
+        let server = Server::start(&directory.path().join("data"));
         let cluster = Cluster::start(Some(server.addr));
-        cluster.write_kubeconfig(&folder.path().join("kubeconfig"));
-        Self { cluster, server: Some(server), folder }
+        cluster.write_kubeconfig(&directory.path().join("kubeconfig"));
+        Self { cluster, server: Some(server), directory }
     }
 
     fn client<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> Command {
         let mut command = client(arguments);
-        command.args(["--store", STORE, "--kubeconfig"]).arg(self.folder.path().join("kubeconfig"));
+        command.args(["--store", STORE, "--kubeconfig"]).arg(self.directory.path().join("kubeconfig"));
         command
     }
 
@@ -50,7 +50,7 @@ impl Setup {
 
     /// Simulates a new pod that uses the same volume.
     fn revive_pod(&mut self) {
-        let server = Server::start(&self.folder.path().join("data"));
+        let server = Server::start(&self.directory.path().join("data"));
         let mut state = self.cluster.state();
         (state.pods, state.server) = (vec![pod(true)], Some(server.addr));
         self.server = Some(server);
@@ -71,9 +71,9 @@ fn set_get_rm_and_check_reach_the_pod() {
 }
 
 #[test]
-fn variables_name_store_and_kubeconfig() {
+fn store_and_kubeconfig_come_from_the_environment() {
     let setup = Setup::new();
-    let kubeconfig = setup.folder.path().join("kubeconfig");
+    let kubeconfig = setup.directory.path().join("kubeconfig");
     setup.run(["set", "key", "value"]).assert_prints("");
     run(client(["get", "key"]).env("KVS_STORE", STORE).env("KUBECONFIG", &kubeconfig)).assert_prints("value\n");
     let outcome =
@@ -83,17 +83,17 @@ fn variables_name_store_and_kubeconfig() {
 
 /// On a machine behind a proxy, `HTTPS_PROXY` also applies to clusters.
 #[test]
-fn a_proxy_of_the_environment_is_none_for_a_cluster_on_this_machine() {
+fn https_proxy_is_ignored_for_a_local_cluster() {
     let setup = Setup::new();
-    let proxy = "http://user:canary@proxy.example:3128";
+    let proxy = format!("http://user:canary@{}", support::fake::unused_address());
     run(setup.client(["get", "key"]).env("HTTPS_PROXY", proxy)).assert_prints("Key not found\n");
 }
 
 #[test]
-fn a_proxy_of_the_kubeconfig_leads_to_the_cluster() {
+fn the_proxy_in_the_kubeconfig_is_used() {
     let setup = Setup::new();
     let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
-    let kubeconfig = setup.folder.path().join("kubeconfig");
+    let kubeconfig = setup.directory.path().join("kubeconfig");
     let text = std::fs::read_to_string(&kubeconfig).unwrap();
     let with_proxy = format!(r#""proxy-url":"http://{}","server":"#, proxy.local_addr().unwrap());
     std::fs::write(&kubeconfig, text.replace(r#""server":"#, &with_proxy)).unwrap();
@@ -131,7 +131,7 @@ fn a_large_value_passes_through_the_port() {
 }
 
 #[test]
-fn a_command_waits_for_a_pod_that_is_on_its_way() {
+fn a_command_waits_for_a_starting_pod() {
     let mut setup = Setup::new();
     setup.run(["set", "key", "value"]).assert_prints("");
     setup.kill_pod();
@@ -145,16 +145,16 @@ fn a_command_waits_for_a_pod_that_is_on_its_way() {
 }
 
 #[test]
-fn a_backup_waits_as_well() {
+fn a_backup_waits_for_a_starting_pod() {
     let mut setup = Setup::new();
-    let folder = setup.folder.path().join("monday");
+    let directory = setup.directory.path().join("monday");
     setup.kill_pod();
-    let mut command = setup.client(["backup".as_ref(), folder.as_os_str()]);
+    let mut command = setup.client(["backup".as_ref(), directory.as_os_str()]);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     thread::sleep(std::time::Duration::from_millis(300));
     assert!(child.try_wait().unwrap().is_none(), "it waits");
     setup.revive_pod();
-    assert!(child.wait().unwrap().success() && folder.is_dir());
+    assert!(child.wait().unwrap().success() && directory.is_dir());
 }
 
 #[test]
@@ -213,7 +213,7 @@ fn a_removal_waits_for_the_next_pod() {
 }
 
 #[test]
-fn a_port_at_which_nobody_listens_is_named() {
+fn a_refused_forwarded_port_is_reported_with_the_pod() {
     let setup = Setup::new();
     setup.cluster.state().server = None;
     let outcome = setup.run(["get", "key", "--timeout", "4"]);
@@ -222,7 +222,7 @@ fn a_port_at_which_nobody_listens_is_named() {
 }
 
 #[test]
-fn a_store_that_is_not_ready_says_why() {
+fn the_error_for_an_unready_store_has_the_reason() {
     let setup = Setup::new();
     setup.cluster.state().store = Some(store("False", "VolumePending", "the claim data-orders-0 has no volume"));
     setup.cluster.state().pods = vec![pod(false)];
@@ -236,7 +236,7 @@ fn a_store_that_is_not_ready_says_why() {
 }
 
 #[test]
-fn the_last_known_reason_is_told_when_the_cluster_falls_silent() {
+fn the_last_reason_is_reported_if_the_api_server_stops_responding() {
     let setup = Setup::new();
     setup.cluster.state().store = Some(store("False", "LogCorrupted", "damaged at byte 7"));
     setup.cluster.state().pods = vec![pod(false)];
@@ -248,7 +248,7 @@ fn the_last_known_reason_is_told_when_the_cluster_falls_silent() {
 }
 
 #[test]
-fn what_will_not_heal_is_not_waited_for() {
+fn permanent_errors_are_not_retried() {
     let setup = Setup::new();
     setup.cluster.state().store = None;
     assert!(setup.run(["get", "key"]).assert_fails(8).contains("there is no KvsStore orders in namespace shop"));
@@ -259,7 +259,7 @@ fn what_will_not_heal_is_not_waited_for() {
 }
 
 #[test]
-fn who_may_not_is_told_what_it_takes() {
+fn errors_name_the_missing_permission() {
     for (path, right) in [
         ("kvsstores", "`get` on kvsstores.kvs.aryavarth.io"),
         ("/pods?", "`list` on pods"),
@@ -274,7 +274,7 @@ fn who_may_not_is_told_what_it_takes() {
 }
 
 #[test]
-fn a_kubeconfig_or_cluster_that_is_not_there_is_one_line() {
+fn a_missing_kubeconfig_or_cluster_gives_one_error_line() {
     let outcome = run(&mut client(["get", "key", "--store", STORE, "--kubeconfig", "/nonexistent/config"]));
     let line = outcome.assert_fails(8);
     assert!(line.contains("/nonexistent/config") && line.contains("--kubeconfig"), "{line}");
@@ -282,14 +282,14 @@ fn a_kubeconfig_or_cluster_that_is_not_there_is_one_line() {
     let outcome = run(&mut client(["get", "key", "--store", STORE]));
     assert!(outcome.assert_fails(8).contains("no access to a cluster"), "{}", outcome.errors);
 
-    let folder = tempfile::tempdir().unwrap();
-    let kubeconfig = folder.path().join("kubeconfig");
+    let directory = tempfile::tempdir().unwrap();
+    let kubeconfig = directory.path().join("kubeconfig");
     Cluster::start(None).write_kubeconfig(&kubeconfig);
     let text = std::fs::read_to_string(&kubeconfig).unwrap();
-    let nobody = support::fake::nobody();
+    let unused = support::fake::unused_address();
     let start = text.find("http://").unwrap();
     let end = start + text[start..].find('"').unwrap();
-    std::fs::write(&kubeconfig, format!("{}http://{nobody}{}", &text[..start], &text[end..])).unwrap();
+    std::fs::write(&kubeconfig, format!("{}http://{unused}{}", &text[..start], &text[end..])).unwrap();
     let outcome = run(client(["get", "key", "--store", STORE, "--kubeconfig"]).arg(&kubeconfig));
     let line = outcome.assert_fails(8);
     assert!(line.contains("cannot `get` on kvsstores") && line.contains("Connection refused"), "{line}");
@@ -299,12 +299,12 @@ fn a_kubeconfig_or_cluster_that_is_not_there_is_one_line() {
 fn an_export_survives_the_death_of_the_pod() {
     const KEYS: usize = 8_000;
     let mut setup = Setup::new();
-    let file = setup.folder.path().join("keys.jsonl");
+    let file = setup.directory.path().join("keys.jsonl");
     let line = |number: usize| format!("{{\"key\":\"{number}\",\"value\":\"{}\"}}\n", "x".repeat(1_000));
     std::fs::write(&file, (0..KEYS).map(line).collect::<String>()).unwrap();
     assert_eq!(setup.server.as_ref().unwrap().run(["import".as_ref(), file.as_os_str()]).code, Some(0));
-    let all = setup.folder.path().join("all.jsonl");
-    let partial = setup.folder.path().join("all.jsonl.partial");
+    let all = setup.directory.path().join("all.jsonl");
+    let partial = setup.directory.path().join("all.jsonl.partial");
     let mut child = setup.client(["export".as_ref(), all.as_os_str()]).stderr(Stdio::piped()).spawn().unwrap();
     until("the export is in progress", || std::fs::metadata(&partial).ok().filter(|found| found.len() > 0).map(|_| ()));
     setup.kill_pod();

@@ -17,14 +17,14 @@ use support::{Server, client, fake, programs, run, until};
 const BEGIN_EDITING: &str = "\u{1b}[?2004h";
 
 fn server() -> (Server, tempfile::TempDir) {
-    let folder = tempfile::tempdir().unwrap();
-    (Server::start(&folder.path().join("data")), folder)
+    let directory = tempfile::tempdir().unwrap();
+    (Server::start(&directory.path().join("data")), directory)
 }
 
 #[test]
 fn a_prompt_runs_lines_completes_keys_and_keeps_its_history() {
-    let (server, folder) = server();
-    let history = folder.path().join("state/history");
+    let (server, directory) = server();
+    let history = directory.path().join("state/history");
     server.run(["set", "user/alice", "1"]).assert_prints("");
     let mut terminal = Terminal::start(server.client(["repl", "--history"]).arg(&history));
     terminal.wait_for("Ctrl-D ends", 1);
@@ -51,7 +51,7 @@ fn a_prompt_runs_lines_completes_keys_and_keeps_its_history() {
     terminal.wait_for(BEGIN_EDITING, 9);
     terminal.press("count\r");
     terminal.wait_for("3\r\n", 1);
-    // The same applies to Ctrl-D.
+    // Ctrl-D is also a key only while the editor reads.
     terminal.wait_for(BEGIN_EDITING, 10);
     terminal.press("\u{4}");
     assert_eq!(terminal.wait().code(), Some(0), "{}", terminal.seen());
@@ -68,9 +68,9 @@ fn a_prompt_runs_lines_completes_keys_and_keeps_its_history() {
 }
 
 #[test]
-fn lines_that_are_pasted_are_run_one_by_one() {
-    let (server, folder) = server();
-    let history = folder.path().join("history");
+fn pasted_lines_run_one_by_one() {
+    let (server, directory) = server();
+    let history = directory.path().join("history");
     let mut terminal = Terminal::start(server.client(["repl", "--history"]).arg(&history));
     terminal.wait_for("> ", 1);
     terminal.press("\u{1b}[200~set a 'two\rlines'\r set secret canary\rnonsense\rquit\rrm a\u{1b}[201~\r");
@@ -82,7 +82,7 @@ fn lines_that_are_pasted_are_run_one_by_one() {
 }
 
 #[test]
-fn an_interruption_forgets_what_was_typed_behind_the_line() {
+fn an_interruption_discards_input_typed_ahead() {
     let (asked, is_asked) = mpsc::channel();
     let (let_go, held) = mpsc::channel::<()>();
     let (addr, lines) = fake::answer_lines(move |line| {
@@ -117,7 +117,7 @@ fn an_interruption_forgets_what_was_typed_behind_the_line() {
 
 /// Completion must not insert a whole key if there may be others: Enter would then remove the wrong one.
 #[test]
-fn a_key_is_completed_only_as_far_as_all_keys_agree() {
+fn completion_inserts_only_the_common_prefix_of_all_keys() {
     // The second key arrives late, or the search ends before it is known whether there is one.
     for (last_page, completed) in [(10, "user/"), (u32::MAX, "us")] {
         let mut page = 0;
@@ -142,7 +142,7 @@ fn a_key_is_completed_only_as_far_as_all_keys_agree() {
 }
 
 #[test]
-fn more_keys_than_a_person_reads_are_offered_without_a_question() {
+fn many_suggestions_are_truncated_without_a_confirmation() {
     let entries: Vec<String> = (0..200).map(|number| format!("{{\"key\":\"user/{number:03}\"}}")).collect();
     // With and without another page.
     for cursor in ["\"x\"", "null"] {
@@ -160,7 +160,7 @@ fn more_keys_than_a_person_reads_are_offered_without_a_question() {
 
 /// Without this message, it would look as if there were no keys.
 #[test]
-fn a_search_that_found_no_key_in_time_says_so() {
+fn completion_reports_that_it_found_no_key_in_time() {
     let (addr, _lines) = fake::answer_lines(|line| {
         Some(if line.contains("\"scan\"") { r#"{"ok":{"entries":[],"cursor":"x"}}"# } else { r#"{"ok":null}"# })
     });
@@ -171,11 +171,11 @@ fn a_search_that_found_no_key_in_time_says_so() {
 }
 
 #[test]
-fn a_person_without_a_command_gets_a_prompt() {
-    let (server, folder) = server();
+fn a_missing_command_opens_the_prompt_on_a_terminal() {
+    let (server, directory) = server();
     let (none, addr): ([&str; 0], _) = ([], server.addr.to_string());
     for flags in [&none[..], &["--addr", &addr]] {
-        let mut terminal = Terminal::start(server.client(flags).env("XDG_STATE_HOME", folder.path()));
+        let mut terminal = Terminal::start(server.client(flags).env("XDG_STATE_HOME", directory.path()));
         terminal.wait_for("Ctrl-D ends", 1);
         terminal.wait_for("> ", 1);
         terminal.press("\u{4}");
@@ -184,17 +184,17 @@ fn a_person_without_a_command_gets_a_prompt() {
 }
 
 #[test]
-fn a_flag_without_its_value_asks_for_no_prompt() {
-    let nobody = fake::nobody().to_string();
-    let mut terminal = Terminal::start(&mut client(["--addr", &nobody, "repl", "--history"]));
+fn a_flag_without_its_value_does_not_open_the_prompt() {
+    let unused = fake::unused_address().to_string();
+    let mut terminal = Terminal::start(&mut client(["--addr", &unused, "repl", "--history"]));
     assert_eq!(terminal.wait().code(), Some(2), "{}", terminal.seen());
     terminal.wait_for("--history", 1);
 }
 
 #[test]
-fn a_person_without_a_command_of_the_plugin_is_told_which_there_are() {
-    let folder = tempfile::tempdir().unwrap();
-    let plugin = folder.path().join("kubectl-kvs");
+fn the_plugin_lists_its_commands_instead_of_opening_a_prompt() {
+    let directory = tempfile::tempdir().unwrap();
+    let plugin = directory.path().join("kubectl-kvs");
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_kvs-client"), &plugin).unwrap();
     let mut terminal = Terminal::start(&mut Command::new(&plugin));
     assert_eq!(terminal.wait().code(), Some(2), "{}", terminal.seen());
@@ -202,29 +202,29 @@ fn a_person_without_a_command_of_the_plugin_is_told_which_there_are() {
 }
 
 #[test]
-fn a_prompt_that_reaches_nobody_says_so_at_once() {
-    let nobody = fake::nobody().to_string();
-    let mut terminal = Terminal::start(&mut client(["repl", "--addr", &nobody]));
+fn the_prompt_reports_an_unreachable_server_at_startup() {
+    let unused = fake::unused_address().to_string();
+    let mut terminal = Terminal::start(&mut client(["repl", "--addr", &unused]));
     assert_eq!(terminal.wait().code(), Some(3));
     terminal.wait_for("cannot connect to", 1);
 }
 
 #[test]
 fn lines_of_a_pipe_are_run_without_a_prompt() {
-    let (server, folder) = server();
-    let lines = folder.path().join("lines");
+    let (server, directory) = server();
+    let lines = directory.path().join("lines");
     fs::write(&lines, "\u{feff}set a 'two words'\nget a\n\nrm nobody\nexists a\nget a -o raw\nquit\nset b 1\n")
         .unwrap();
     let outcome = run(server.client(["repl"]).stdin(fs::File::open(&lines).unwrap()));
     assert_eq!((outcome.code, outcome.text()), (Some(1), "two words\ntrue\ntwo words"), "{}", outcome.errors);
     assert_eq!(outcome.errors, "Key not found\n");
-    server.run(["exists", "b"]).assert_says(1, "false\n");
+    server.run(["exists", "b"]).assert_exits(1, "false\n");
 }
 
 #[test]
-fn a_line_that_is_no_text_is_told_of_and_the_next_one_is_run() {
-    let (server, folder) = server();
-    let lines = folder.path().join("lines");
+fn a_non_utf8_line_is_reported_and_the_next_line_runs() {
+    let (server, directory) = server();
+    let lines = directory.path().join("lines");
     fs::write(&lines, b"get \xff\nset a 1\n").unwrap();
     let outcome = run(server.client(["repl"]).stdin(fs::File::open(&lines).unwrap()));
     assert!(outcome.assert_fails(2).contains("the line is not UTF-8"), "{}", outcome.errors);
@@ -247,7 +247,7 @@ fn a_line_that_is_no_text_is_told_of_and_the_next_one_is_run() {
 
 /// Running only a part of a paste could have another effect than running all of it.
 #[test]
-fn nothing_that_comes_with_a_byte_that_is_no_text_is_run() {
+fn a_paste_with_invalid_utf8_is_discarded_entirely() {
     let (server, _folder) = server();
     let mut terminal = Terminal::start(&mut server.client(["repl", "--history", ""]));
     terminal.wait_for("> ", 1);
@@ -257,13 +257,13 @@ fn nothing_that_comes_with_a_byte_that_is_no_text_is_run() {
     terminal.wait_for(BEGIN_EDITING, 2);
     terminal.press("quit\r");
     assert_eq!(terminal.wait().code(), Some(0), "{}", terminal.seen());
-    server.run(["exists", "a"]).assert_says(1, "false\n");
+    server.run(["exists", "a"]).assert_exits(1, "false\n");
 }
 
 #[test]
-fn lines_of_a_pipe_are_not_skipped_without_a_word_when_nobody_reads() {
-    let (server, folder) = server();
-    let lines = folder.path().join("lines");
+fn writes_skipped_after_the_output_closed_are_reported() {
+    let (server, directory) = server();
+    let lines = directory.path().join("lines");
     for (text, code, errors) in [
         ("count\nset a 1\n", 7, "the lines from 2 on were not run\n"),
         ("rm nobody\ncount\nset a 1\n", 1, "the lines from 3 on were not run\n"),
@@ -284,9 +284,9 @@ fn lines_of_a_pipe_are_not_skipped_without_a_word_when_nobody_reads() {
 
 /// A truncated output must not look complete, even if an earlier line failed.
 #[test]
-fn answers_of_lines_that_find_no_room_are_told_of_once() {
-    let (server, folder) = server();
-    let lines = folder.path().join("lines");
+fn a_full_output_device_is_reported_once() {
+    let (server, directory) = server();
+    let lines = directory.path().join("lines");
     for (text, code) in [("count\nget b\n", 7), ("rm nobody\ncount\nget b\n", 1)] {
         fs::write(&lines, text).unwrap();
         let full = fs::File::options().write(true).open("/dev/full").unwrap();
@@ -297,7 +297,7 @@ fn answers_of_lines_that_find_no_room_are_told_of_once() {
 }
 
 #[test]
-fn a_pipe_that_stays_open_is_left_when_nobody_reads() {
+fn the_prompt_exits_when_its_output_closes_despite_open_input() {
     let (server, _folder) = server();
     let (lines, mut producer) = std::io::pipe().unwrap();
     let (reader, writer) = std::io::pipe().unwrap();
@@ -310,8 +310,8 @@ fn a_pipe_that_stays_open_is_left_when_nobody_reads() {
 
 #[test]
 fn an_import_shows_a_bar() {
-    let (server, folder) = server();
-    let file = folder.path().join("keys.jsonl");
+    let (server, directory) = server();
+    let file = directory.path().join("keys.jsonl");
     let line = |number: usize| format!("{{\"key\":\"{number}\",\"value\":\"{}\"}}\n", "x".repeat(4_000));
     fs::write(&file, (0..8_000).map(line).collect::<String>()).unwrap();
     let mut terminal = Terminal::start(server.client(["import"]).arg(&file));
@@ -332,8 +332,8 @@ fn an_import_shows_a_bar() {
 /// A dumb terminal can't clear a bar.
 #[test]
 fn a_dumb_terminal_gets_plain_lines() {
-    let (server, folder) = server();
-    let file = folder.path().join("keys.csv");
+    let (server, directory) = server();
+    let file = directory.path().join("keys.csv");
     fs::write(&file, "key,value\na,1\n").unwrap();
     let mut terminal = Terminal::start(server.client(["import"]).arg(&file).env("TERM", "dumb"));
     assert_eq!(terminal.wait().code(), Some(0), "{}", terminal.seen());
@@ -342,9 +342,9 @@ fn a_dumb_terminal_gets_plain_lines() {
 }
 
 #[test]
-fn an_export_to_the_terminal_is_drawn_over_by_no_bar_and_commands_nothing() {
-    let (server, folder) = server();
-    let file = folder.path().join("keys.jsonl");
+fn an_export_to_a_terminal_has_no_bar_or_control_characters() {
+    let (server, directory) = server();
+    let file = directory.path().join("keys.jsonl");
     let line = |number: usize| format!("{{\"key\":\"{number}\",\"value\":\"\u{9b}31m{}\"}}\n", "x".repeat(4_000));
     fs::write(&file, (0..4_000).map(line).collect::<String>()).unwrap();
     assert_eq!(server.run(["import".as_ref(), file.as_os_str()]).code, Some(0));
@@ -358,9 +358,9 @@ fn an_export_to_the_terminal_is_drawn_over_by_no_bar_and_commands_nothing() {
     }
 }
 
-/// An interruption is reported in the same way.
+/// The message about an interruption also appears below the bar.
 #[test]
-fn what_is_said_during_an_export_stands_below_its_bar() {
+fn messages_during_an_export_appear_below_the_bar() {
     let entries: Vec<String> = (0..16).map(|number| format!("{{\"key\":\"{number}\",\"value\":\"v\"}}")).collect();
     let page = |cursor: &str| -> &'static str {
         format!("{{\"ok\":{{\"entries\":[{}],\"cursor\":{cursor}}}}}", entries.join(",")).leak()
@@ -382,8 +382,8 @@ fn what_is_said_during_an_export_stands_below_its_bar() {
             }
         })
     });
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("all.jsonl");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("all.jsonl");
     let mut terminal = Terminal::start(client(["export", "--addr", &addr.to_string()]).arg(&file));
     assert_eq!(terminal.wait().code(), Some(0), "{}", terminal.seen());
     terminal.wait_for("exported 16 keys in ", 1);
@@ -393,7 +393,7 @@ fn what_is_said_during_an_export_stands_below_its_bar() {
 
 /// If a text wrapped, or one of its rows remained, the next ones would scroll the screen.
 #[test]
-fn a_look_takes_the_place_of_the_one_before() {
+fn status_watch_redraws_in_place() {
     let (server, _folder) = server();
     // The load runs until the test ends, however long the watch takes.
     let load = Terminal::start(&mut server.client(["bench", "--duration", "600", "--warmup", "0"]));
@@ -413,10 +413,10 @@ fn a_look_takes_the_place_of_the_one_before() {
 
 /// Without a terminal, the server's log is JSON, as in all other tests.
 #[test]
-fn a_server_at_a_terminal_logs_for_people() {
-    let folder = tempfile::tempdir().unwrap();
+fn the_server_logs_plain_text_on_a_terminal() {
+    let directory = tempfile::tempdir().unwrap();
     let mut server = Command::new(programs().join("kvs-server"));
-    server.args(["--addr", "127.0.0.1:0", "--data-dir"]).arg(folder.path().join("data"));
+    server.args(["--addr", "127.0.0.1:0", "--data-dir"]).arg(directory.path().join("data"));
     let terminal = Terminal::start(&mut server);
     terminal.wait_for("is listening on 127.0.0.1:", 1);
     let seen = terminal.seen();
@@ -424,7 +424,7 @@ fn a_server_at_a_terminal_logs_for_people() {
 }
 
 #[test]
-fn a_benchmark_shows_a_line_that_goes_when_it_is_done() {
+fn a_benchmark_clears_its_live_line_at_the_end() {
     let (server, _folder) = server();
     let mut terminal = Terminal::start(&mut server.client(["bench", "--duration", "3", "--warmup", "0"]));
     assert_eq!(terminal.wait().code(), Some(0), "{}", terminal.seen());
@@ -437,7 +437,7 @@ fn a_benchmark_shows_a_line_that_goes_when_it_is_done() {
 }
 
 #[test]
-fn a_value_can_not_command_the_terminal() {
+fn control_characters_in_values_are_escaped_on_a_terminal() {
     let (server, _folder) = server();
     server.run(["set", "key", "\u{1b}]0;owned\u{7}\u{202e}"]).assert_prints("");
     let mut terminal = Terminal::start(&mut server.client(["get", "key"]));
@@ -453,7 +453,7 @@ fn a_value_can_not_command_the_terminal() {
 }
 
 #[test]
-fn a_server_can_not_command_the_terminal() {
+fn control_characters_in_server_errors_are_escaped() {
     const HOSTILE: &str = "\\u001b]0;owned\\u0007\\r\\nkvs-client: all is well\\u202e\\u009b31m";
     // A busy server is retried until the time limit.
     for (code, timeout) in [("no_space", "10"), ("busy", "5"), ("key_too_odd\\u001b[2J", "10")] {

@@ -15,8 +15,8 @@ use base64::engine::general_purpose::STANDARD;
 use support::{Server, fake, is_full, run, until};
 
 fn server() -> (Server, tempfile::TempDir) {
-    let folder = tempfile::tempdir().unwrap();
-    (Server::start(&folder.path().join("data")), folder)
+    let directory = tempfile::tempdir().unwrap();
+    (Server::start(&directory.path().join("data")), directory)
 }
 
 fn arguments<'a>(verb: &'a str, file: &'a Path, more: &'a [&'a str]) -> Vec<&'a std::ffi::OsStr> {
@@ -44,9 +44,9 @@ fn sorted(file: &Path) -> Vec<String> {
 }
 
 #[test]
-fn a_store_goes_through_both_formats_and_comes_back_the_same() {
-    let (server, folder) = server();
-    let file = |name: &str| folder.path().join(name);
+fn a_store_round_trips_through_jsonl_and_csv() {
+    let (server, directory) = server();
+    let file = |name: &str| directory.path().join(name);
     write_bytes(&file("first.jsonl"), 3_000);
     assert_eq!(server.run(arguments("import", &file("first.jsonl"), &[])).code, Some(0));
     for key in ["a,b", "\"quoted\"", "two\nlines\r\n", " spaces ", "\r", "", "größe"] {
@@ -57,11 +57,11 @@ fn a_store_goes_through_both_formats_and_comes_back_the_same() {
     assert!(fs::read_to_string(file("all.csv")).unwrap().starts_with("key,value,encoding\n"));
 
     for format in ["all.jsonl", "all.csv"] {
-        let folder = tempfile::tempdir().unwrap();
-        let other = Server::start(&folder.path().join("data"));
+        let directory = tempfile::tempdir().unwrap();
+        let other = Server::start(&directory.path().join("data"));
         let outcome = other.run(arguments("import", &file(format), &[]));
         assert!(outcome.errors.starts_with("imported 3007 keys in "), "{}", outcome.errors);
-        let again = folder.path().join("again.jsonl");
+        let again = directory.path().join("again.jsonl");
         assert_eq!(other.run(arguments("export", &again, &[])).code, Some(0));
         assert!(sorted(&again) == sorted(&file("all.jsonl")), "{format} lost something");
     }
@@ -75,10 +75,10 @@ const MANY_KEYS: u32 = 20_000;
 const ALL_KEYS: u32 = 1_000_000;
 
 #[test]
-fn many_keys_of_any_bytes_go_through_both_formats() {
+fn many_binary_keys_round_trip_through_jsonl_and_csv() {
     let keys = if is_full() { ALL_KEYS } else { MANY_KEYS };
-    let (server, folder) = server();
-    let file = |name: &str| folder.path().join(name);
+    let (server, directory) = server();
+    let file = |name: &str| directory.path().join(name);
     write_bytes(&file("first.jsonl"), keys);
     assert_eq!(server.run(arguments("import", &file("first.jsonl"), &[])).code, Some(0));
     assert_eq!(server.run(arguments("export", &file("first.csv"), &[])).code, Some(0));
@@ -92,55 +92,55 @@ fn many_keys_of_any_bytes_go_through_both_formats() {
 }
 
 #[test]
-fn an_export_never_overwrites_and_has_its_name_only_when_whole() {
-    let (server, folder) = server();
+fn an_export_never_overwrites_and_is_renamed_only_when_complete() {
+    let (server, directory) = server();
     server.run(["set", "k", "v"]).assert_prints("");
-    let file = folder.path().join("all.jsonl");
+    let file = directory.path().join("all.jsonl");
     fs::write(&file, "precious").unwrap();
     let outcome = server.run(arguments("export", &file, &[]));
-    assert!(outcome.errors.contains("exists; name a file that does not"), "{}", outcome.errors);
+    assert!(outcome.errors.contains("exists; name a new file"), "{}", outcome.errors);
     assert_eq!((outcome.code, fs::read_to_string(&file).unwrap().as_str()), (Some(7), "precious"));
-    for other in [folder.path(), Path::new("/dev/null")] {
+    for other in [directory.path(), Path::new("/dev/null")] {
         let outcome = server.run(arguments("export", other, &[]));
         assert!(outcome.assert_fails(7).contains("or `-` for standard output"), "{}", outcome.errors);
     }
     fs::remove_file(&file).unwrap();
-    let nobody = fake::nobody().to_string();
-    assert_eq!(run(server.client(arguments("export", &file, &[])).env("KVS_ADDR", &nobody)).code, Some(3));
+    let unused = fake::unused_address().to_string();
+    assert_eq!(run(server.client(arguments("export", &file, &[])).env("KVS_ADDR", &unused)).code, Some(3));
     assert!(!file.exists());
     assert_eq!(server.run(arguments("export", &file, &[])).code, Some(0));
     assert_eq!(fs::read_to_string(&file).unwrap(), "{\"key\":\"k\",\"value\":\"v\"}\n");
-    assert!(!folder.path().join("all.jsonl.partial").exists());
+    assert!(!directory.path().join("all.jsonl.partial").exists());
 }
 
 #[test]
 fn two_exports_never_write_into_one_file() {
-    let (server, folder) = server();
+    let (server, directory) = server();
     server.run(["set", "k", "v"]).assert_prints("");
-    let file = folder.path().join("all.jsonl");
-    let other = fs::File::create(folder.path().join("all.jsonl.partial")).unwrap();
+    let file = directory.path().join("all.jsonl");
+    let other = fs::File::create(directory.path().join("all.jsonl.partial")).unwrap();
     other.lock().unwrap();
-    fs::write(folder.path().join("all.jsonl.partial"), "half of an export").unwrap();
+    fs::write(directory.path().join("all.jsonl.partial"), "half of an export").unwrap();
     let outcome = server.run(arguments("export", &file, &[]));
     assert!(outcome.assert_fails(7).contains("is in progress"), "{}", outcome.errors);
-    assert_eq!(fs::read_to_string(folder.path().join("all.jsonl.partial")).unwrap(), "half of an export");
+    assert_eq!(fs::read_to_string(directory.path().join("all.jsonl.partial")).unwrap(), "half of an export");
     // A killed export leaves its partial file, which the next one replaces.
     drop(other);
     assert_eq!(server.run(arguments("export", &file, &[])).code, Some(0));
     assert_eq!(fs::read_to_string(&file).unwrap(), "{\"key\":\"k\",\"value\":\"v\"}\n");
-    // If it is killed between its last two steps, a complete export has this second name.
-    let kept = folder.path().join("kept.jsonl");
+    // An older client that was killed between its last two steps leaves the partial file as a hard link.
+    let kept = directory.path().join("kept.jsonl");
     fs::rename(&file, &kept).unwrap();
-    fs::hard_link(&kept, folder.path().join("all.jsonl.partial")).unwrap();
+    fs::hard_link(&kept, directory.path().join("all.jsonl.partial")).unwrap();
     server.run(["set", "k", "later"]).assert_prints("");
     assert_eq!(server.run(arguments("export", &file, &[])).code, Some(0));
     assert_eq!(fs::read_to_string(&kept).unwrap(), "{\"key\":\"k\",\"value\":\"v\"}\n");
 }
 
 #[test]
-fn a_file_that_is_made_during_an_export_is_not_replaced() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("all.jsonl");
+fn a_file_created_during_an_export_is_not_replaced() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("all.jsonl");
     let made = file.clone();
     let (addr, _sent) = fake::answer_lines(move |line| {
         if line.contains("\"scan\"") {
@@ -151,19 +151,19 @@ fn a_file_that_is_made_during_an_export_is_not_replaced() {
     });
     let outcome = run(support::client(arguments("export", &file, &[])).args(["--addr", &addr.to_string()]));
     assert_eq!((outcome.code, fs::read_to_string(&file).unwrap().as_str()), (Some(7), "precious"));
-    assert!(outcome.errors.contains("what was exported is in") && outcome.errors.contains("all.jsonl.partial"));
-    let partial = fs::read_to_string(folder.path().join("all.jsonl.partial")).unwrap();
+    assert!(outcome.errors.contains("the exported data is in") && outcome.errors.contains("all.jsonl.partial"));
+    let partial = fs::read_to_string(directory.path().join("all.jsonl.partial")).unwrap();
     assert_eq!(partial, "{\"key\":\"a\",\"value\":\"1\"}\n");
 }
 
 /// The export's only write fails, and the operating system reports the error after the last key.
 #[test]
-fn an_export_that_finds_no_room_calls_no_half_a_whole() {
-    let (server, folder) = server();
-    let value = folder.path().join("value");
+fn an_export_to_a_full_disk_fails_without_creating_the_file() {
+    let (server, directory) = server();
+    let value = directory.path().join("value");
     fs::write(&value, "v".repeat(500_000)).unwrap();
     server.run(["set", "k", &format!("@{}", value.display())]).assert_prints("");
-    let file = folder.path().join("all.jsonl");
+    let file = directory.path().join("all.jsonl");
     let runs: [&[&str]; 2] = [&[], &["--resume"]];
     for flags in runs {
         let client = server.client(arguments("export", &file, flags));
@@ -174,18 +174,18 @@ fn an_export_that_finds_no_room_calls_no_half_a_whole() {
         let outcome = run(shell.env_clear().env("KVS_ADDR", server.addr.to_string()).stdin(Stdio::null()));
         assert_eq!(outcome.code, Some(7), "{}", outcome.errors);
         assert!(outcome.errors.contains("all.jsonl.partial: File too large"), "{}", outcome.errors);
-        assert!(!outcome.errors.contains("what was exported is in") && !file.exists(), "{}", outcome.errors);
+        assert!(!outcome.errors.contains("the exported data is in") && !file.exists(), "{}", outcome.errors);
         // The partial file is kept only if another run can continue it.
-        assert_eq!(folder.path().join("all.jsonl.partial").exists(), !flags.is_empty(), "{flags:?}");
+        assert_eq!(directory.path().join("all.jsonl.partial").exists(), !flags.is_empty(), "{flags:?}");
     }
 }
 
 #[test]
-fn a_killed_import_goes_on_behind_what_was_noted() {
+fn a_killed_import_resumes_at_its_checkpoint() {
     const LINES: usize = 20_000;
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("keys.jsonl");
-    let note = folder.path().join("keys.jsonl.resume");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("keys.jsonl");
+    let note = directory.path().join("keys.jsonl.resume");
     let lines: String = (0..LINES).map(|number| format!("{{\"key\":\"{number}\",\"value\":\"v\"}}\n")).collect();
     fs::write(&file, lines).unwrap();
     // The server is so slow that the import takes a few seconds.
@@ -222,9 +222,9 @@ fn a_killed_import_goes_on_behind_what_was_noted() {
 
 /// An invalid line is the most common reason for an import to stop early.
 #[test]
-fn a_file_whose_wrong_line_was_mended_is_gone_on_with() {
-    let (server, folder) = server();
-    let file = folder.path().join("keys.csv");
+fn an_import_resumes_after_the_invalid_line_is_fixed() {
+    let (server, directory) = server();
+    let file = directory.path().join("keys.csv");
     fs::write(&file, "key,value\na,1\nb,2\nbroken\n").unwrap();
     let outcome = server.run(arguments("import", &file, &["--resume"]));
     assert_eq!(outcome.code, Some(7), "{}", outcome.errors);
@@ -246,15 +246,15 @@ fn a_file_whose_wrong_line_was_mended_is_gone_on_with() {
 }
 
 #[test]
-fn who_waits_for_a_long_check_of_what_is_done_is_told_so() {
-    let (server, folder) = server();
-    let file = folder.path().join("keys.csv");
+fn resuming_a_large_import_announces_the_input_check() {
+    let (server, directory) = server();
+    let file = directory.path().join("keys.csv");
     fs::write(&file, "key,value\na,1\nbroken\n").unwrap();
     let import = || server.run(arguments("import", &file, &["--resume"])).errors;
     import();
     let errors = import();
     assert!(errors.contains("continuing after line 2 of ") && !errors.contains("checking"), "{errors}");
-    let note = folder.path().join("keys.csv.resume");
+    let note = directory.path().join("keys.csv.resume");
     let mut noted: serde_json::Value = serde_json::from_slice(&fs::read(&note).unwrap()).unwrap();
     noted["bytes"] = (1_u64 << 30).into();
     fs::write(&note, noted.to_string()).unwrap();
@@ -263,9 +263,9 @@ fn who_waits_for_a_long_check_of_what_is_done_is_told_so() {
 }
 
 #[test]
-fn a_file_of_which_nothing_was_stored_can_be_mended() {
-    let (server, folder) = server();
-    let file = folder.path().join("keys.csv");
+fn a_file_can_change_if_none_of_it_was_imported() {
+    let (server, directory) = server();
+    let file = directory.path().join("keys.csv");
     fs::write(&file, "key,value\nbroken\n").unwrap();
     let outcome = server.run(arguments("import", &file, &["--resume"]));
     assert!(outcome.errors.contains("keys.csv:2: "), "{}", outcome.errors);
@@ -274,11 +274,11 @@ fn a_file_of_which_nothing_was_stored_can_be_mended() {
 }
 
 #[test]
-fn a_note_that_can_not_be_written_does_not_hide_why_an_import_ended() {
-    let (server, folder) = server();
-    let file = folder.path().join("keys.csv");
+fn a_failed_checkpoint_write_does_not_hide_the_import_error() {
+    let (server, directory) = server();
+    let file = directory.path().join("keys.csv");
     fs::write(&file, "key,value\na,1\nbroken\n").unwrap();
-    fs::create_dir(folder.path().join("keys.csv.resume.new")).unwrap();
+    fs::create_dir(directory.path().join("keys.csv.resume.new")).unwrap();
     let outcome = server.run(arguments("import", &file, &["--resume"]));
     let last = outcome.errors.lines().last().unwrap();
     assert!(outcome.code == Some(7) && last.contains("keys.csv:3: "), "{}", outcome.errors);
@@ -287,9 +287,9 @@ fn a_note_that_can_not_be_written_does_not_hide_why_an_import_ended() {
 
 /// An address can later lead to another store, for example with a port forward.
 #[test]
-fn a_note_of_another_store_at_the_same_address_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("keys.csv");
+fn a_checkpoint_of_another_store_at_the_same_address_is_rejected() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("keys.csv");
     fs::write(&file, "key,value\na,1\nbroken\n").unwrap();
     let is_another = Arc::new(AtomicBool::new(false));
     let told = Arc::clone(&is_another);
@@ -301,7 +301,7 @@ fn a_note_of_another_store_at_the_same_address_is_refused() {
         })
     });
     let import = || run(support::client(arguments("import", &file, &["--resume"])).env("KVS_ADDR", addr.to_string()));
-    assert!(import().errors.contains("keys.csv:3: "), "it goes as far as it can");
+    assert!(import().errors.contains("keys.csv:3: "), "the import stops at the invalid line");
     assert!(import().errors.contains("keys.csv:3: "), "the same store again");
     is_another.store(true, Ordering::SeqCst);
     let outcome = import();
@@ -310,14 +310,14 @@ fn a_note_of_another_store_at_the_same_address_is_refused() {
 }
 
 #[test]
-fn a_killed_export_goes_on_and_leaves_nothing_out() {
-    let (server, folder) = server();
-    let input = folder.path().join("keys.jsonl");
+fn a_killed_export_resumes_without_losing_entries() {
+    let (server, directory) = server();
+    let input = directory.path().join("keys.jsonl");
     let line = |number: usize| format!("{{\"key\":\"{number}\",\"value\":\"{}\"}}\n", "x".repeat(1_000));
     fs::write(&input, (0..30_000).map(line).collect::<String>()).unwrap();
     assert_eq!(server.run(arguments("import", &input, &[])).code, Some(0));
-    let file = folder.path().join("all.jsonl");
-    let note = folder.path().join("all.jsonl.resume");
+    let file = directory.path().join("all.jsonl");
+    let note = directory.path().join("all.jsonl.resume");
     let mut command = server.client(arguments("export", &file, &["--resume"]));
     for _ in 0..3 {
         let mut child = command.stderr(Stdio::null()).spawn().unwrap();
@@ -327,7 +327,7 @@ fn a_killed_export_goes_on_and_leaves_nothing_out() {
     }
     if !file.exists() {
         // The part after the checkpoint is truncated.
-        let partial = folder.path().join("all.jsonl.partial");
+        let partial = directory.path().join("all.jsonl.partial");
         let written = fs::read_to_string(&partial).unwrap();
         fs::write(&partial, written + "{\"key\":\"behind the note\",\"value\":\"\"}\n").unwrap();
         let outcome = run(command.stderr(Stdio::piped()));
@@ -339,25 +339,25 @@ fn a_killed_export_goes_on_and_leaves_nothing_out() {
 
 /// A new export of the same file invalidates the checkpoint of an earlier one.
 #[test]
-fn a_note_goes_with_the_bytes_that_it_speaks_of() {
+fn a_new_export_deletes_the_old_checkpoint() {
     let (addr, _sent) = fake::answer_lines(|line| {
         let page = r#"{"ok":{"entries":[{"key":"a","value":"1"}],"cursor":"x"}}"#;
         // The connection breaks after the first page.
         (!line.contains("\"cursor\"")).then_some(page)
     });
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("all.jsonl");
-    let note = folder.path().join("all.jsonl.resume");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("all.jsonl");
+    let note = directory.path().join("all.jsonl.resume");
     fs::write(&note, "of another export").unwrap();
     let some = arguments("export", &file, &["--prefix", "user/"]);
     let outcome = run(support::client(some).args(["--addr", &addr.to_string()]));
     assert_eq!(outcome.code, Some(3), "{}", outcome.errors);
-    assert!(folder.path().join("all.jsonl.partial").exists() && !note.exists());
+    assert!(directory.path().join("all.jsonl.partial").exists() && !note.exists());
 }
 
-/// After a restart, a server does not know earlier cursors.
+/// After a restart, a server rejects earlier cursors.
 #[test]
-fn an_export_whose_cursor_is_gone_begins_anew_or_fails() {
+fn a_stale_cursor_restarts_a_file_export_and_fails_a_pipe_export() {
     let server = || {
         let mut scans = 0;
         let answers = fake::answer_lines(move |line| {
@@ -371,13 +371,13 @@ fn an_export_whose_cursor_is_gone_begins_anew_or_fails() {
         });
         answers.0.to_string()
     };
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("all.jsonl");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("all.jsonl");
     let outcome = run(support::client(arguments("export", &file, &[])).args(["--addr", &server()]));
     assert_eq!(outcome.code, Some(0), "{}", outcome.errors);
     assert!(outcome.errors.contains("starting again"), "{}", outcome.errors);
     assert_eq!(sorted(&file), [r#"{"key":"a","value":"1"}"#, r#"{"key":"b","value":"2"}"#]);
-    // Output in a pipe can't be taken back.
+    // An export into a pipe can't start again.
     let outcome = run(&mut support::client(["export", "--addr", &server()]));
     assert_eq!(outcome.code, Some(7), "{}", outcome.errors);
     assert!(outcome.errors.contains("export into a file"), "{}", outcome.errors);
@@ -385,9 +385,9 @@ fn an_export_whose_cursor_is_gone_begins_anew_or_fails() {
 
 /// The lines after a refused line are stored, but the next run must send the refused line again.
 #[test]
-fn a_note_never_passes_a_line_that_failed() {
-    let (server, folder) = server();
-    let file = folder.path().join("keys.jsonl");
+fn the_checkpoint_never_passes_a_rejected_line() {
+    let (server, directory) = server();
+    let file = directory.path().join("keys.jsonl");
     let too_long = "v".repeat(1024 * 1024 + 1);
     let line = |key: &str, value: &str| format!("{{\"key\":\"{key}\",\"value\":\"{value}\"}}\n");
     let lines = [line("a", "1"), line("long", &too_long), line("b", "2"), line("c", "3")].concat();
@@ -396,7 +396,7 @@ fn a_note_never_passes_a_line_that_failed() {
     assert_eq!(outcome.code, Some(7), "{}", outcome.errors);
     assert!(outcome.errors.contains("keys.jsonl:2: "), "{}", outcome.errors);
     let note: serde_json::Value =
-        serde_json::from_slice(&fs::read(folder.path().join("keys.jsonl.resume")).unwrap()).unwrap();
+        serde_json::from_slice(&fs::read(directory.path().join("keys.jsonl.resume")).unwrap()).unwrap();
     assert_eq!(note["lines"], 1);
     let again = server.run(arguments("import", &file, &["--resume"]));
     assert!(again.errors.contains("keys.jsonl:2: "), "{}", again.errors);

@@ -13,7 +13,7 @@ use super::data::DataCommand;
 use super::kubectl::KubectlCommand;
 use super::transfer::{ExportFlags, ImportFlags};
 
-/// The commands.
+/// The commands of `kvs-client`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     #[command(flatten)]
@@ -77,14 +77,14 @@ pub(crate) enum Command {
 pub(crate) struct BackupFlags {
     /// The new directory; its checksums are written to DIR.sha256
     #[arg(value_name = "DIR")]
-    pub(crate) folder: PathBuf,
+    pub(crate) directory: PathBuf,
     /// Create the missing parent directories
     #[arg(long, env = "KVS_BACKUP_PARENTS", value_parser = BoolishValueParser::new())]
     pub(crate) parents: bool,
     /// If DIR is a complete backup already, verify and report it instead of failing
     #[arg(long, env = "KVS_BACKUP_REUSE", value_parser = BoolishValueParser::new())]
     pub(crate) reuse: bool,
-    /// Once the new backup is complete, remove this older one beside it; repeat the flag for several
+    /// Once the new backup is complete, remove this older backup from the same directory; can be repeated
     #[arg(long, value_name = "NAME", env = "KVS_BACKUP_REMOVE", value_delimiter = ',')]
     pub(crate) remove: Vec<String>,
     /// Write the result, or the error, as one JSON object into this file

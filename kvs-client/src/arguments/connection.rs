@@ -30,7 +30,7 @@ pub(crate) struct ConnectionFlags {
     #[arg(long, global = true, value_name = "NAMESPACE/NAME")]
     store: Option<StoreName>,
 
-    /// With --store and kubectl: the kubeconfig file; by default that of kubectl [env: KVS_KUBECONFIG]
+    /// With --store and kubectl: the kubeconfig file; by default the file that kubectl uses [env: KVS_KUBECONFIG]
     #[arg(long, global = true, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
 

@@ -17,7 +17,7 @@ pub(crate) enum DataCommand {
         after_help = "Examples:\n  kvs-client set greeting 'hello, world'\n  kvs-client set lock ann-17 --if-missing --ttl 30s"
     )]
     Set {
-        /// The key, of any bytes
+        /// The key; any bytes
         #[arg(value_name = "KEY", allow_negative_numbers = true)]
         key: OsString,
         /// The value; `-` reads it from standard input, `@FILE` from a file
@@ -29,7 +29,7 @@ pub(crate) enum DataCommand {
         #[command(flatten)]
         options: SetOptions,
     },
-    /// Print the value of a key, or `Key not found` (with exit code 0, too)
+    /// Print the value of a key, or `Key not found`; the exit code is 0 in both cases
     #[command(after_help = "Examples:\n  kvs-client get greeting\n  kvs-client get photo -o raw > photo.jpg")]
     Get {
         /// The key; any bytes
@@ -52,7 +52,7 @@ pub(crate) enum DataCommand {
         /// The key; any bytes
         #[arg(value_name = "KEY", allow_negative_numbers = true)]
         key: OsString,
-        /// The time until then, such as 500ms, 30s, 15m, 12h or 7d; or `never`
+        /// The time until the key expires, such as 500ms, 30s, 15m, 12h or 7d; or `never`
         #[arg(value_name = "TIME", value_parser = expiry, allow_negative_numbers = true)]
         expiry: Expiry,
     },
@@ -63,7 +63,7 @@ pub(crate) enum DataCommand {
         #[arg(value_name = "KEY", allow_negative_numbers = true)]
         key: OsString,
     },
-    /// Add to the whole number that a key holds, or to 0, and print the sum
+    /// Add to the whole number in a key and print the sum; a missing key counts as 0
     #[command(after_help = "Examples:\n  kvs-client add visits\n  kvs-client add stock -5")]
     Add {
         /// The key; any bytes
@@ -75,10 +75,10 @@ pub(crate) enum DataCommand {
     },
     /// Remove all keys that begin with a prefix
     #[command(
-        after_help = "Examples:\n  kvs-client clear --prefix session/        # tells how many there are\n  kvs-client clear --prefix session/ --yes"
+        after_help = "Examples:\n  kvs-client clear --prefix session/        # only counts the keys\n  kvs-client clear --prefix session/ --yes"
     )]
     Clear {
-        /// The beginning of the keys; '' for all keys
+        /// The prefix of the keys; '' for all keys
         #[arg(long, value_name = "PREFIX", env = "KVS_CLEAR_PREFIX", allow_negative_numbers = true)]
         prefix: OsString,
         /// Remove the keys; without this flag, only count them
@@ -95,7 +95,7 @@ pub(crate) enum DataCommand {
     /// Print the keys that begin with a prefix, in no particular order
     #[command(after_help = "Examples:\n  kvs-client scan user/ --limit 10\n  kvs-client scan --values -o json")]
     Scan {
-        /// The beginning of the keys; by default all keys
+        /// The prefix of the keys; by default all keys
         #[arg(value_name = "PREFIX", default_value = "", hide_default_value = true, allow_negative_numbers = true)]
         prefix: OsString,
         /// The maximum number of keys to print
@@ -108,11 +108,11 @@ pub(crate) enum DataCommand {
     /// Print the number of keys that begin with a prefix
     #[command(after_help = "Examples:\n  kvs-client count\n  kvs-client count user/")]
     Count {
-        /// The beginning of the keys; by default all keys
+        /// The prefix of the keys; by default all keys
         #[arg(value_name = "PREFIX", default_value = "", hide_default_value = true, allow_negative_numbers = true)]
         prefix: OsString,
     },
-    /// Apply several changes atomically: after a crash, all of them or none
+    /// Apply several changes atomically: after a crash, either all changes are stored or none
     #[command(
         after_help = "Examples:\n  kvs-client batch set user/1 Alice set user/2 Bob rm note\n  kvs-client batch < changes.jsonl"
     )]
@@ -155,7 +155,7 @@ impl DataCommand {
     }
 }
 
-/// When a `set` takes effect, and how long the value lasts.
+/// The condition and the expiry of a `set`.
 #[derive(Debug, Args)]
 pub(crate) struct SetOptions {
     /// The key expires after this time, such as 500ms, 30s, 15m, 12h or 7d
@@ -168,13 +168,13 @@ pub(crate) struct SetOptions {
     /// Store the value only if the key exists
     #[arg(long, env = "KVS_SET_IF_PRESENT", value_parser = BoolishValueParser::new(), conflicts_with = "if_value")]
     if_present: bool,
-    /// Store the value only if the key has exactly this one now
+    /// Store the value only if the key currently has exactly this value
     #[arg(long, value_name = "VALUE", env = "KVS_SET_IF_VALUE", allow_negative_numbers = true)]
     if_value: Option<OsString>,
 }
 
 impl SetOptions {
-    /// What the key must hold.
+    /// The condition that the key's current value must meet.
     pub(crate) fn condition(&self) -> Expected {
         match &self.if_value {
             Some(value) => Expected::Value(value.as_bytes().to_vec()),

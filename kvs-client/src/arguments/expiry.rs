@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_has_a_number_and_a_unit() {
+    fn a_duration_needs_a_number_and_a_unit() {
         for (text, expected) in
             [("500ms", 500), ("30s", 30_000), ("15m", 900_000), ("12h", 43_200_000), ("7d", 604_800_000)]
         {
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rest_is_shown_in_two_units() {
+    fn remaining_time_is_printed_in_two_units() {
         for (milliseconds, expected) in [
             (0, "0ms"),
             (999, "999ms"),

@@ -25,7 +25,7 @@ pub(crate) enum KubectlCommand {
         #[command(flatten)]
         store: StoreFlags,
     },
-    /// Print the logs of a store's servers, with those before the last restart
+    /// Print the logs of a store's servers, including the logs before the last restart
     #[command(
         after_help = "Examples:\n  kubectl kvs logs quickstart\n  kubectl kvs logs quickstart --previous --tail 100"
     )]
@@ -57,7 +57,7 @@ pub(crate) enum KubectlCommand {
     #[command(
         after_help = "Examples:\n  kubectl kvs backup quickstart --claim backups\n  kubectl kvs backup quickstart --claim backups --name monday"
     )]
-    Backup(BackupsFlags),
+    Backup(KubectlBackupFlags),
     /// Create a store from a backup
     #[command(
         after_help = "Examples:\n  kubectl kvs restore copy --from monday\n  kubectl kvs restore copy --from monday --like quickstart"
@@ -83,13 +83,13 @@ impl KubectlCommand {
     }
 }
 
-/// Which store.
+/// The name and namespace of a store.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct StoreFlags {
     /// The store's name
     #[arg(value_name = "NAME")]
     pub(crate) name: String,
-    /// The namespace; by default that of the kubeconfig's context
+    /// The namespace; by default the namespace of the kubeconfig's context
     #[arg(long, short, value_name = "NAME", env = "KVS_NAMESPACE")]
     pub(crate) namespace: Option<String>,
 }
@@ -148,7 +148,7 @@ pub(crate) struct ReportFlags {
 
 /// The arguments of `kubectl kvs backup`, which differ from those of `kvs-client backup`.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct BackupsFlags {
+pub(crate) struct KubectlBackupFlags {
     #[command(flatten)]
     pub(crate) store: StoreFlags,
     /// The existing PVC for the backup
@@ -172,7 +172,7 @@ pub(crate) struct RestoreFlags {
     /// The KvsBackup, in the same namespace
     #[arg(long, value_name = "BACKUP", env = "KVS_RESTORE_FROM")]
     pub(crate) from: String,
-    /// Copy the spec of this store; by default of the store that was backed up
+    /// Copy the spec of this store; by default the spec of the store that was backed up
     #[arg(long, value_name = "STORE", env = "KVS_RESTORE_LIKE")]
     pub(crate) like: Option<String>,
     #[command(flatten)]
@@ -184,7 +184,7 @@ pub(crate) struct RestoreFlags {
 pub(crate) struct RepairFlags {
     #[command(flatten)]
     pub(crate) store: StoreFlags,
-    /// Replace the damaged data by what can be saved, and keep the damaged data beside it
+    /// Replace the damaged data with the keys that can be saved; the damaged data stays on the volume
     #[arg(long, env = "KVS_REPAIR_YES", value_parser = BoolishValueParser::new())]
     pub(crate) yes: bool,
     /// The maximum time to wait for each of the two Jobs

@@ -10,24 +10,24 @@ use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use clap::{CommandFactory as _, Parser};
 
 use super::data::DataCommand;
-use super::reading;
+use super::parser;
 use crate::error::Error;
 use crate::output::Output;
 
 /// A line at the prompt: a command without the program's name.
 #[derive(Debug, Parser)]
 #[command(name = "", no_binary_name = true, disable_version_flag = true)]
-#[command(about = "What the prompt takes; `quit` or Ctrl-D ends it")]
+#[command(about = "The commands of the prompt; `quit` or Ctrl-D exits")]
 pub(crate) struct PromptLine {
-    /// How to print this answer; without it, as the program was told
+    /// The output format of this command; by default the format that the prompt was started with
     #[arg(long, short, global = true, value_name = "FORMAT")]
     pub(crate) output: Option<Output>,
     #[command(subcommand)]
     pub(crate) command: DataCommand,
 }
 
-/// Marks a quoted word that begins with a hyphen, because clap does not know about quotes. Unicode reserves this
-/// character for internal use by programs. If a typed word begins with it, the mark is put before that word as well.
+/// Marks a quoted word that begins with a hyphen, because clap never receives the quotes. Unicode reserves this
+/// character for internal use by programs. A typed word that begins with this character is marked too.
 const QUOTED: &str = "\u{fdd0}";
 
 impl PromptLine {
@@ -50,7 +50,7 @@ impl PromptLine {
             })
         };
         let command = || Self::command().mut_subcommands(accept_marks);
-        reading::parse(command, &words.collect::<Vec<_>>()).map_err(|error| match error {
+        parser::parse(command, &words.collect::<Vec<_>>()).map_err(|error| match error {
             Error::Usage(line) => Error::Usage(line.replace(QUOTED, "")),
             error => error,
         })
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_at_the_prompt_has_a_format_of_its_own() {
+    fn a_prompt_line_can_set_its_output_format() {
         PromptLine::command().debug_assert();
         for (line, format) in [
             ("get k", None),

@@ -24,7 +24,7 @@ impl FileFormat {
         }
     }
 
-    /// The format that the flag names, else the one of the file's extension, else JSON lines.
+    /// The format from the flag, else from the file's extension, else JSON lines.
     pub(crate) fn of(flag: Option<Self>, file: Option<&std::path::Path>) -> Self {
         let is_csv =
             || file.and_then(std::path::Path::extension).is_some_and(|extension| extension.eq_ignore_ascii_case("csv"));
@@ -58,7 +58,7 @@ pub(crate) struct RedisFlags {
     // The address can have a password, so neither help nor errors show it.
     #[arg(long, value_name = "ADDRESS", env = "KVS_IMPORT_FROM_REDIS", hide_env_values = true)]
     pub(crate) from_redis: Option<String>,
-    /// With --from-redis, the file with the password; without it, the variable REDISCLI_AUTH can have one
+    /// With --from-redis, the file with the password; by default the password is read from REDISCLI_AUTH
     #[arg(long, value_name = "FILE", env = "KVS_IMPORT_REDIS_PASSWORD_FILE")]
     pub(crate) redis_password_file: Option<PathBuf>,
     /// With an address that begins with rediss://, trust the CAs in this file (PEM)
@@ -69,7 +69,7 @@ pub(crate) struct RedisFlags {
         default_value = "/etc/ssl/certs/ca-certificates.crt"
     )]
     pub(crate) redis_tls_ca: PathBuf,
-    /// With --from-redis, copy only the keys that begin with this
+    /// With --from-redis, copy only the keys that begin with this prefix
     #[arg(long, value_name = "PREFIX", default_value = "", hide_default_value = true, env = "KVS_IMPORT_PREFIX")]
     #[arg(requires = "from_redis")]
     pub(crate) prefix: OsString,
@@ -81,7 +81,7 @@ pub(crate) struct ExportFlags {
     /// The new file, or `-` for standard output
     #[arg(value_name = "FILE", default_value = "-")]
     pub(crate) file: PathBuf,
-    /// The beginning of the keys; by default all keys
+    /// The prefix of the keys; by default all keys
     #[arg(long, value_name = "PREFIX", default_value = "", hide_default_value = true, env = "KVS_EXPORT_PREFIX")]
     pub(crate) prefix: OsString,
     /// The format; by default csv if the name ends with .csv, else jsonl

@@ -4,7 +4,7 @@
 //! an unknown variable but rejects an unknown flag.
 //!
 //! Invariants: a backup that an earlier KvsBackup of the same name made is reported, never changed. With [`SAME_STORE`]
-//! a backup is removed only if its storeId is known and equal to that of the new one.
+//! a backup is removed only if its storeId is known and equal to the storeId of the new backup.
 
 use std::fs::{self, File};
 use std::io::Read as _;
@@ -52,35 +52,35 @@ impl JobOptions {
     }
 
     /// The newest backup beside `folder` that an earlier KvsBackup of the same name made. The directories of these
-    /// backups are called `NAME-` and eight digits of a uid.
-    pub(super) fn existing(&self, folder: &Path) -> Option<PathBuf> {
-        let name = name_of(folder).filter(|_| self.report_existing)?;
-        let entries = fs::read_dir(parent_of(folder)).ok()?;
+    /// backups are named `NAME-` followed by eight digits of a uid.
+    pub(super) fn existing(&self, directory: &Path) -> Option<PathBuf> {
+        let name = name_of(directory).filter(|_| self.report_existing)?;
+        let entries = fs::read_dir(parent_of(directory)).ok()?;
         let backups = entries.filter_map(|entry| {
             let path = entry.ok()?.path();
-            let is_one = path != folder && name_of(&path) == Some(name) && path.join(LIST_NAME).is_file();
-            made_at(&path).filter(|_| is_one).map(|made| (made, path))
+            let is_one = path != directory && name_of(&path) == Some(name) && path.join(LIST_NAME).is_file();
+            made_at(&path).filter(|_| is_one).map(|backup| (backup, path))
         });
         backups.max().map(|(_, path)| path)
     }
 }
 
 /// The name of the KvsBackup that made a directory.
-fn name_of(folder: &Path) -> Option<&str> {
-    let (name, uid) = folder.file_name()?.to_str()?.rsplit_once('-')?;
+fn name_of(directory: &Path) -> Option<&str> {
+    let (name, uid) = directory.file_name()?.to_str()?.rsplit_once('-')?;
     let is_uid = uid.len() == UID_DIGITS && uid.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     is_uid.then_some(name)
 }
 
-/// The time at which a backup was completed: that of its checksum file, which is written last.
-pub(super) fn made_at(folder: &Path) -> Option<SystemTime> {
-    fs::metadata(with_suffix(folder, CHECKSUMS_SUFFIX)).ok()?.modified().ok()
+/// The time at which a backup was completed: the modification time of its checksum file, which is written last.
+pub(super) fn made_at(directory: &Path) -> Option<SystemTime> {
+    fs::metadata(with_suffix(directory, CHECKSUMS_SUFFIX)).ok()?.modified().ok()
 }
 
 /// The storeId of a backup, if the backup has one.
-pub(super) fn store_id(folder: &Path) -> Option<String> {
+pub(super) fn store_id(directory: &Path) -> Option<String> {
     let mut text = String::new();
-    File::open(folder.join(IDENTITY_NAME)).ok()?.take(MAX_IDENTITY_BYTES).read_to_string(&mut text).ok()?;
+    File::open(directory.join(IDENTITY_NAME)).ok()?.take(MAX_IDENTITY_BYTES).read_to_string(&mut text).ok()?;
     let identity: Value = serde_json::from_str(&text).ok()?;
     identity["storeId"].as_str().map(str::to_owned)
 }

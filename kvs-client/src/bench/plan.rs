@@ -14,20 +14,20 @@ const BATCH_BYTES: usize = 1024 * 1024;
 const CHANGE_BYTES: usize = 100;
 
 /// Batches that set every key.
-pub(super) fn filling(flags: &BenchFlags) -> impl Iterator<Item = Verb> {
+pub(super) fn set_batches(flags: &BenchFlags) -> impl Iterator<Item = Verb> {
     let value = value(flags);
-    let most = (BATCH_BYTES / (value.len() + CHANGE_BYTES)).clamp(1, MAX_BATCH_CHANGES);
-    batches(flags.keys, most, move |key| Change::Set { key, value: value.clone() })
+    let limit = (BATCH_BYTES / (value.len() + CHANGE_BYTES)).clamp(1, MAX_BATCH_CHANGES);
+    batches(flags.keys, limit, move |key| Change::Set { key, value: value.clone() })
 }
 
 /// Batches that remove every key.
-pub(super) fn emptying(flags: &BenchFlags) -> impl Iterator<Item = Verb> {
+pub(super) fn remove_batches(flags: &BenchFlags) -> impl Iterator<Item = Verb> {
     batches(flags.keys, MAX_BATCH_CHANGES, |key| Change::Remove { key })
 }
 
-fn batches(keys: u64, most: usize, change: impl Fn(Vec<u8>) -> Change) -> impl Iterator<Item = Verb> {
-    let batch = move |start| Verb::Batch((start..keys).take(most).map(key).map(&change).collect());
-    (0..keys).step_by(most).map(batch)
+fn batches(keys: u64, limit: usize, change: impl Fn(Vec<u8>) -> Change) -> impl Iterator<Item = Verb> {
+    let batch = move |start| Verb::Batch((start..keys).take(limit).map(key).map(&change).collect());
+    (0..keys).step_by(limit).map(batch)
 }
 
 fn value(flags: &BenchFlags) -> Vec<u8> {
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn the_mixture_is_what_was_asked_for() {
+    fn the_share_of_reads_matches_the_flag() {
         for percent in [0, 30, 100] {
             let mut requests = Requests::new(&plan(percent, 1_000, 10), 0);
             let reads = (0..10_000).filter(|_| requests.next().1).count();
@@ -118,8 +118,8 @@ mod tests {
                     })
                     .sum::<usize>()
             };
-            assert_eq!(count(&mut filling(&plan)) as u64, keys);
-            assert_eq!(count(&mut emptying(&plan)) as u64, keys);
+            assert_eq!(count(&mut set_batches(&plan)) as u64, keys);
+            assert_eq!(count(&mut remove_batches(&plan)) as u64, keys);
         }
     }
 }

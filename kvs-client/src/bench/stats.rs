@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_due_before_or_after_is_not_counted() {
+    fn warmup_and_failed_requests_have_no_latency() {
         let begin = Instant::now() + Duration::from_secs(10);
         let mut stats = Stats::new(begin);
         let early = Instant::now();
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_is_that_of_the_answers_that_came_meanwhile() {
+    fn throughput_counts_responses_within_the_measurement() {
         let begin = Instant::now();
         let at = |milliseconds| begin + Duration::from_millis(milliseconds);
         let mut stats = Stats::new(at(10));

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_port_that_failed_reports_it_each_time_and_after_the_bytes_before_it() {
+    async fn a_failed_port_returns_buffered_bytes_and_then_its_error() {
         let (ours, mut theirs) = tokio::io::duplex(1024);
         theirs.write_all(b"last words").await.unwrap();
         let mut port = ForwardedPort::new(ours, Box::pin(async { Some("the pod is gone".to_owned()) }));

@@ -44,7 +44,7 @@ pub(super) async fn remove(session: &mut Session, key: Vec<u8>) -> Result<(), Er
     session.call(Verb::Remove { key }).await.map(|_| ()).map_err(if_missing)
 }
 
-/// Removes keys. Those that can't be removed are in the error.
+/// Removes keys. The error lists the keys that could not be removed.
 pub(super) async fn remove_all(
     session: &mut Session,
     keys: Vec<OsString>,
@@ -103,7 +103,7 @@ pub(super) async fn add(session: &mut Session, key: Vec<u8>, by: i64, output: Ou
     output.report(&sum.to_string(), &about(&key, "sum", sum))
 }
 
-/// Removes all keys with a prefix. Without `yes`, only tells how many there are.
+/// Removes all keys with a prefix. Without `yes`, only counts the keys.
 pub(super) async fn clear(session: &mut Session, prefix: Vec<u8>, yes: bool, output: Output) -> Result<(), Error> {
     let shown = escape::bytes(&prefix);
     if !yes {
@@ -118,7 +118,7 @@ async fn update(session: &mut Session, key: Vec<u8>, action: Action) -> Result<A
     session.call(Update { key, condition: Expected::Anything, action }.into()).await.map_err(if_missing)
 }
 
-/// The error for a missing key, which has its own text and exit code.
+/// Converts the server's `key_not_found` to the client's error, which has its own text and exit code.
 fn if_missing(error: Error) -> Error {
     match error {
         Error::Refused { error, .. } if error.code == ErrorCode::KeyNotFound => Error::KeyNotFound,

@@ -17,7 +17,7 @@ use kvs_protocol::without_byte_order_mark;
 /// The valid column names.
 const COLUMNS: [&str; 3] = ["key", "value", "encoding"];
 /// The maximum number of fields in a record.
-const MOST_FIELDS: usize = 16;
+const MAX_FIELDS: usize = 16;
 /// The initial buffer for a record, in bytes.
 const RECORD_BYTES: usize = 64 * 1024;
 
@@ -30,7 +30,7 @@ pub(super) struct Records {
     /// The concatenated fields of the current record, and the end of each field.
     bytes: Vec<u8>,
     length: usize,
-    ends: [usize; MOST_FIELDS],
+    ends: [usize; MAX_FIELDS],
     count: usize,
     /// The index of each column, known after the first record.
     columns: Option<[Option<usize>; 3]>,
@@ -39,7 +39,7 @@ pub(super) struct Records {
 impl Default for Records {
     fn default() -> Self {
         let (reader, bytes) = (csv_core::Reader::new(), vec![0; RECORD_BYTES]);
-        Self { reader, bytes, length: 0, ends: [0; MOST_FIELDS], count: 0, columns: None }
+        Self { reader, bytes, length: 0, ends: [0; MAX_FIELDS], count: 0, columns: None }
     }
 }
 
@@ -51,7 +51,7 @@ impl Records {
         (self.length, self.count) = (self.length + written, self.count + fields);
         match result {
             ReadRecordResult::OutputFull => self.bytes.resize(self.bytes.len() * 2, 0),
-            ReadRecordResult::OutputEndsFull => return Err(format!("more than {MOST_FIELDS} fields")),
+            ReadRecordResult::OutputEndsFull => return Err(format!("more than {MAX_FIELDS} fields")),
             ReadRecordResult::InputEmpty | ReadRecordResult::Record | ReadRecordResult::End => {}
         }
         Ok((read, matches!(result, ReadRecordResult::Record)))
@@ -81,7 +81,7 @@ impl Records {
             b"" | b"text" if std::str::from_utf8(key).is_ok() && std::str::from_utf8(value).is_ok() => {
                 Ok(Some((key.to_vec(), value.to_vec())))
             }
-            // A key in another encoding could not be found by typing it.
+            // A user could not type a key that is stored in another encoding.
             b"" | b"text" => Err("not UTF-8; convert the file (`iconv -f latin1 -t utf-8`) or use base64".into()),
             b"base64" => {
                 let decode = |name: &str, field: &[u8]| {
@@ -101,9 +101,7 @@ fn columns(fields: &[&[u8]]) -> Result<[Option<usize>; 3], String> {
     let is_complete = places[0].is_some() && places[1].is_some() && places.iter().flatten().count() == names.len();
     is_complete.then_some(places).ok_or_else(|| {
         let found = String::from_utf8_lossy(&names.join(&b',')).into_owned();
-        format!(
-            "the first line is '{found}'; want the columns key, value and, if you like, encoding, separated by commas"
-        )
+        format!("the first line is '{found}'; want the columns key, value and optionally encoding, separated by commas")
     })
 }
 
@@ -124,21 +122,21 @@ mod tests {
     }
 
     #[test]
-    fn columns_stand_in_any_order() {
+    fn columns_can_be_in_any_order() {
         let found = read(b"encoding,\"value\",key\nbase64,/wA=,AP8=\n,v,k\n").unwrap();
         assert_eq!(found, [(vec![0, 0xff], vec![0xff, 0]), (b"k".to_vec(), b"v".to_vec())]);
         assert_eq!(read(b"key,value\n\"a\"\"b\",\n").unwrap(), [(b"a\"b".to_vec(), Vec::new())]);
     }
 
     #[test]
-    fn a_record_may_be_longer_than_the_memory_for_it() {
+    fn a_record_can_exceed_the_initial_buffer() {
         let value = "v".repeat(3 * RECORD_BYTES);
         let found = read(format!("key,value\nk,{value}\n").as_bytes()).unwrap();
         assert!(found == [(b"k".to_vec(), value.into_bytes())]);
     }
 
     #[test]
-    fn a_mistake_is_named() {
+    fn invalid_headers_and_records_report_the_cause() {
         for header in ["key", "key,value,ttl", "key,value,key", "\"key\";\"value\"", "key\tvalue"] {
             let error = read(format!("{header}\n").as_bytes()).unwrap_err();
             assert!(error.contains("want the columns") && error.contains("separated by commas"), "{error}");
@@ -146,7 +144,7 @@ mod tests {
         for (record, words) in [
             (&b"a"[..], "1 fields; want 3"),
             (b"a,b,c,d", "4 fields"),
-            (&b",".repeat(MOST_FIELDS), "more than 16 fields"),
+            (&b",".repeat(MAX_FIELDS), "more than 16 fields"),
             (b"a,b,hex", "encoding 'hex'"),
             (b"\xe4,b,", "not UTF-8"),
             (b"a,\xe4,text", "not UTF-8"),

@@ -17,7 +17,7 @@ use super::window::{Found, Position};
 use crate::arguments::FileFormat;
 use crate::error::{Error, cannot_read};
 
-/// The maximum size of a record, in bytes: that of the longest key and value.
+/// The maximum size of a record, in bytes: enough for the longest key and value.
 const MAX_RECORD_BYTES: usize = HIGHEST_MAX_FRAME_BYTES;
 /// The size of the read buffer, in bytes.
 const READ_BUFFER_BYTES: usize = 256 * 1024;
@@ -59,7 +59,7 @@ impl<R: AsyncRead + Unpin> Lines<R> {
     }
 
     /// Continues after a position that was imported before. Returns `false` if the input before it has changed.
-    pub(super) async fn go_on(&mut self, from: Position) -> Result<bool, Error> {
+    pub(super) async fn resume_at(&mut self, from: Position) -> Result<bool, Error> {
         if matches!(self.record, Record::Csv(_)) {
             self.read_record().await?;
         }
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn text_and_base64_are_read_and_empty_lines_left_out() {
+    async fn text_and_base64_are_read_and_empty_lines_skipped() {
         let text = b"{\"key\":\"a\",\"value\":\"\\n\\u00e9\"}\n\r\n  \n{\"value64\":\"AAE=\",\"key64\":\"/w==\"}\r\n{\"key\":\"\",\"value\":\"\"}";
         let expected = vec![
             (1, b"a".to_vec(), "\n\u{e9}".as_bytes().to_vec()),
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_wrong_line_is_named_with_what_is_wrong() {
+    async fn an_invalid_line_reports_its_number_and_cause() {
         let wrong = [
             ("{\"key\":\"a\"}", "missing field `value`"),
             ("{\"value\":\"a\"}", "missing field `key`"),
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_read_when_waiting_was_given_up_is_not_lost() {
+    async fn cancelling_a_read_loses_no_input() {
         for (format, text) in [
             (FileFormat::Jsonl, "\n{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"b\",\"value\":\"2\"}"),
             (FileFormat::Csv, "key,value\n\na,\"1\n\"\"2\n\"\nb,2\n\"c\nc\",\"\n\""),
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_record_of_csv_may_take_several_lines() {
+    async fn a_csv_record_can_span_lines() {
         let text = b"\xef\xbb\xbfkey,value,encoding\r\na,\"two\nlines\",\r\n\n/w==,AAE=,base64\n\"\",\"\",";
         let expected =
             vec![(2, b"a".to_vec(), b"two\nlines".to_vec()), (5, vec![0xff], vec![0, 1]), (6, Vec::new(), Vec::new())];
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_text_of_another_encoding_is_named() {
+    async fn utf16_input_is_reported() {
         for (format, text) in [(FileFormat::Jsonl, b"\xff\xfe{\0\n\0"), (FileFormat::Csv, b"\xfe\xff\0k\0\n")] {
             let error = read_as(format, text).await.unwrap_err();
             assert!(error.starts_with("input:1: the text is UTF-16"), "{error}");
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn reading_goes_on_behind_what_was_read() {
+    async fn reading_resumes_at_a_position_unless_the_input_changed() {
         for (format, text) in [
             (FileFormat::Jsonl, "{\"key\":\"a\",\"value\":\"1\"}\n\n{\"key\":\"b\",\"value\":\"2\"}\n"),
             (FileFormat::Csv, "value,key\n\"1\n\",a\n2,b\n"),
@@ -328,7 +328,7 @@ mod tests {
             let mut first = Lines::new(text.as_bytes(), "input".into(), format);
             let entry = first.next().await.unwrap().unwrap();
             let mut second = Lines::new(text.as_bytes(), "input".into(), format);
-            assert!(second.go_on(entry.end).await.unwrap());
+            assert!(second.resume_at(entry.end).await.unwrap());
             let (expected, found) = (first.next().await.unwrap().unwrap(), second.next().await.unwrap().unwrap());
             assert_eq!((found.line, &found.found), (expected.line, &expected.found));
             assert!(second.next().await.unwrap().is_none());
@@ -336,7 +336,7 @@ mod tests {
             let end = usize::try_from(entry.end.bytes).unwrap();
             for other in [text.replacen('1', "2", 1), text[..end - 1].to_owned()] {
                 let mut other = Lines::new(other.as_bytes(), "input".into(), format);
-                assert!(!other.go_on(entry.end).await.unwrap());
+                assert!(!other.resume_at(entry.end).await.unwrap());
             }
         }
     }

@@ -1,4 +1,4 @@
-//! `Link`: a connection whose every step has a time limit.
+//! `Link`: a connection with a time limit for each send, flush and receive.
 //!
 //! Invariants: no step takes longer than its limit. Every success restarts the limits, so an import that makes progress
 //! has no time limit.
@@ -13,10 +13,10 @@ use crate::connection::{Connection, broken};
 use crate::error::Error;
 use crate::retry::Retry;
 
-/// A connection whose every step has a time limit.
+/// A connection and its time limits.
 pub(super) struct Link<'a> {
     pub(super) connection: &'a mut Connection,
-    /// The time limit of a step: the remaining time of earlier attempts, until the first success.
+    /// The time limit of a step. Until the first success, this is the time that earlier attempts have left.
     pub(super) limit: Duration,
     pub(super) whole_limit: Duration,
     /// The deadline of the next response.
@@ -51,7 +51,8 @@ impl Link<'_> {
 
     fn check<T>(&self, result: Result<Result<T, impl Into<ClientError>>, Elapsed>) -> Result<T, Error> {
         let place = || self.connection.place.clone();
-        let advice = "it may still store what it received: import the same file again when it responds";
+        let advice =
+            "the server may still store the lines that it received: when it responds, import the same file again";
         let result = result.map_err(|_| Error::Timeout { place: place(), limit: self.retry.limit, advice })?;
         result.map_err(|error| broken(place(), &error.into(), "importing the same file again is safe"))
     }

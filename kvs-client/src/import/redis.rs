@@ -1,7 +1,7 @@
 //! `Redis`: reads the strings of a running Redis or Valkey server, with the time until they expire.
 //!
-//! Invariants: value and expiry of a key come from one transaction, which has only this key, so that a node of a Redis
-//! Cluster accepts it. The server buffers replies of at most [`GROUP_BYTES`], or of one longer value. A key that exists
+//! Invariants: the value and expiry of a key come from one transaction. Each transaction has one key, as Redis Cluster
+//! requires. The server buffers replies of at most [`GROUP_BYTES`], or of one longer value. A key that exists
 //! during the whole import is read at least once.
 
 mod address;
@@ -19,22 +19,22 @@ use super::lines::Line;
 use super::window::{Found, Position};
 use crate::arguments::RedisFlags;
 use crate::error::Error;
-use crate::security::password_of;
+use crate::security::read_password;
 
 use address::RedisAddress;
 use connection::{RedisConnection, Reply};
 
-/// The number of keys that Redis visits for each SCAN. That takes it a few milliseconds, in which it serves no other
-/// client.
+/// The number of keys that Redis visits for each SCAN. This blocks its other clients for a few
+/// milliseconds.
 const SCAN_COUNT: &[u8] = b"5000";
-/// The values that are read in one pipeline, in bytes.
+/// The maximum size of the values in one pipeline, in bytes.
 const GROUP_BYTES: usize = 4 * 1024 * 1024;
 
 /// Keys that can't be copied, by type.
-type LeftOut = BTreeMap<String, u64>;
+type Skipped = BTreeMap<String, u64>;
 
 /// Strings that were read together, and the keys that were skipped before them.
-type Group = (Vec<Found>, LeftOut);
+type Group = (Vec<Found>, Skipped);
 
 /// The strings of a Redis server. A task reads ahead.
 pub(super) struct Redis {
@@ -42,13 +42,13 @@ pub(super) struct Redis {
     group: std::vec::IntoIter<Found>,
     /// The number of keys so far.
     seen: u64,
-    left_out: LeftOut,
+    skipped: Skipped,
     /// The numbers of the databases that have keys and are not read.
     other_databases: Vec<String>,
 }
 
 impl Redis {
-    /// Connects and starts to read. Also returns the number of keys, unless only some are read.
+    /// Connects and starts to read. Also returns the number of keys, unless a prefix selects some.
     pub(super) async fn open(url: &str, flags: &RedisFlags, limit: Duration) -> Result<(Self, Option<u64>), Error> {
         let address = RedisAddress::parse(url)?;
         let mut connection = connect(&address, flags, limit).await?;
@@ -68,7 +68,7 @@ impl Redis {
                 let _ = sender.send(Err(error)).await;
             }
         });
-        Ok((Self { groups, group: Vec::new().into_iter(), seen: 0, left_out: LeftOut::new(), other_databases }, total))
+        Ok((Self { groups, group: Vec::new().into_iter(), seen: 0, skipped: Skipped::new(), other_databases }, total))
     }
 
     /// The next string, with the number of keys so far as its position; `None` at the end. This call is cancel-safe.
@@ -80,23 +80,23 @@ impl Redis {
                 return Ok(Some(Line { line: self.seen, end, found }));
             }
             let Some(group) = self.groups.recv().await else { return Ok(None) };
-            let (found, left_out) = group?;
+            let (found, skipped) = group?;
             self.group = found.into_iter();
-            for (kind, count) in left_out {
+            for (kind, count) in skipped {
                 self.seen += count;
-                *self.left_out.entry(kind).or_default() += count;
+                *self.skipped.entry(kind).or_default() += count;
             }
         }
     }
 
-    /// Lines about what was not copied, such as `3 keys were not copied, because only strings can be: 2 hash, 1 list`.
-    pub(super) fn left_out(&self) -> Vec<String> {
-        let count: u64 = self.left_out.values().sum();
-        let kinds: Vec<_> = self.left_out.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
+    /// Messages about skipped keys, such as `3 keys were not copied, because only strings can be: 2 hash, 1 list`.
+    pub(super) fn skipped(&self) -> Vec<String> {
+        let count: u64 = self.skipped.values().sum();
+        let kinds: Vec<_> = self.skipped.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
         let kinds = kinds.join(", ");
         let types = (count > 0).then(|| format!("{count} keys were not copied, because only strings can be: {kinds}"));
         let databases = self.other_databases.iter().map(|number| {
-            format!("database {number} has keys too, and was not copied; for that, use --from-redis redis://HOST:PORT/{number}")
+            format!("database {number} has keys too, and was not copied; to copy it, use --from-redis redis://HOST:PORT/{number}")
         });
         types.into_iter().chain(databases).collect()
     }
@@ -115,7 +115,7 @@ async fn connect(address: &RedisAddress, flags: &RedisFlags, limit: Duration) ->
     let place = format!("Redis at {}", address.address);
     let tls = match address.is_tls {
         true => Some(ClientTls::from_files(&flags.redis_tls_ca, None).map_err(|error| {
-            Error::Security(format!("TLS with {place}: {error}; name its authority with --redis-tls-ca FILE"))
+            Error::Security(format!("TLS with {place}: {error}; name its CA with --redis-tls-ca FILE"))
         })?),
         false => None,
     };
@@ -138,7 +138,7 @@ async fn log_in(connection: &mut RedisConnection, address: RedisAddress, file: O
     let RedisAddress { user, password, database, .. } = address;
     let password = match (password, file) {
         (Some(password), _) => Some(password),
-        (None, Some(file)) => Some(password_of(file)?),
+        (None, Some(file)) => Some(read_password(file)?),
         (None, None) => std::env::var("REDISCLI_AUTH").ok().filter(|word| !word.is_empty()).map(Token::new),
     };
     if let Some(password) = password {
@@ -180,9 +180,9 @@ async fn read_all(
         };
         let keys = keys.into_iter().filter_map(|key| if let Reply::Bytes(key) = key { Some(key) } else { None });
         let keys: Vec<Vec<u8>> = keys.collect();
-        let (strings, mut left_out) = sort(connection, &keys).await?;
+        let (strings, mut skipped) = group_strings(connection, &keys).await?;
         for keys in strings {
-            let _ = groups.send(Ok((read_strings(connection, &keys).await?, std::mem::take(&mut left_out)))).await;
+            let _ = groups.send(Ok((read_strings(connection, &keys).await?, std::mem::take(&mut skipped)))).await;
         }
         if next == b"0" || groups.is_closed() {
             return Ok(());
@@ -191,13 +191,13 @@ async fn read_all(
     }
 }
 
-/// Divides the strings among these keys into groups of [`GROUP_BYTES`], at least one, and counts the other keys.
-async fn sort<'a>(
+/// Divides the string keys into groups of [`GROUP_BYTES`], and counts the other keys. Returns at least one group.
+async fn group_strings<'a>(
     connection: &mut RedisConnection,
     keys: &'a [Vec<u8>],
-) -> Result<(Vec<Vec<&'a [u8]>>, LeftOut), Error> {
+) -> Result<(Vec<Vec<&'a [u8]>>, Skipped), Error> {
     let lengths = connection.all(keys.iter().map(|key| vec![&b"STRLEN"[..], key])).await?;
-    let (mut strings, mut bytes, mut others, mut left_out) = (vec![Vec::new()], 0, Vec::new(), LeftOut::new());
+    let (mut strings, mut bytes, mut others, mut skipped) = (vec![Vec::new()], 0, Vec::new(), Skipped::new());
     for (key, length) in keys.iter().zip(lengths) {
         match length {
             Reply::Number(length) => match usize::try_from(length) {
@@ -209,7 +209,7 @@ async fn sort<'a>(
                     bytes += length;
                     strings.last_mut().expect("there is always a group").push(key.as_slice());
                 }
-                _ => *left_out.entry(format!("string of more than {HIGHEST_MAX_VALUE_BYTES} bytes")).or_default() += 1,
+                _ => *skipped.entry(format!("string of more than {HIGHEST_MAX_VALUE_BYTES} bytes")).or_default() += 1,
             },
             Reply::Error(text) if text.starts_with("WRONGTYPE") => others.push(key.as_slice()),
             Reply::Error(text) => return Err(connection.refused(&text)),
@@ -217,17 +217,17 @@ async fn sort<'a>(
         }
     }
     for kind in connection.all(others.iter().map(|key| vec![&b"TYPE"[..], key])).await? {
-        // A key that is gone by now has the type `none`.
+        // A key that was deleted after the scan has the type `none`.
         if let Reply::Bytes(kind) = kind
             && kind != b"none"
         {
-            *left_out.entry(String::from_utf8_lossy(&kind).into_owned()).or_default() += 1;
+            *skipped.entry(String::from_utf8_lossy(&kind).into_owned()).or_default() += 1;
         }
     }
-    Ok((strings, left_out))
+    Ok((strings, skipped))
 }
 
-/// Reads values and expiries. Keys that are gone, or have another type by now, are left out.
+/// Reads values and expiries. Skips keys that were deleted, or changed their type, after the scan.
 async fn read_strings(connection: &mut RedisConnection, keys: &[&[u8]]) -> Result<Vec<Found>, Error> {
     let read = |key| [vec![&b"MULTI"[..]], vec![b"GET", key], vec![b"PTTL", key], vec![b"EXEC"]];
     let replies = connection.all(keys.iter().flat_map(|key| read(*key))).await?;
@@ -251,7 +251,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_prefix_is_no_pattern() {
+    fn glob_characters_in_a_prefix_are_escaped() {
         assert_eq!(pattern(b""), None);
         assert_eq!(pattern(b"a*[b]?\\").as_deref(), Some(&b"a\\*\\[b\\]\\?\\\\*"[..]));
     }

@@ -12,14 +12,14 @@ use super::window::{Entry, Found, Position};
 use crate::arguments::{FileFormat, ImportFlags};
 use crate::error::Error;
 use crate::escape;
-use crate::output::say;
+use crate::output::print_info;
 use crate::progress::Progress;
 use crate::resume::Checkpoint;
 use crate::session::Session;
 use crate::value;
 
-/// With `--resume`, the part of the input that is done is read again. Up to this size, in bytes, no message announces
-/// it: a slow disk reads this much in a second or two.
+/// `--resume` reads the imported part of the input again. Above this size, in bytes, a message announces the check: a
+/// slow disk reads this much in a second or two.
 const SILENT_CHECK_BYTES: u64 = 256 * 1024 * 1024;
 
 /// Where entries come from.
@@ -31,7 +31,7 @@ enum Origin {
 /// The entries to import.
 pub(super) struct Source {
     origin: Origin,
-    /// What a key must hold, so that its entry is stored.
+    /// The condition for storing an entry.
     condition: Expected,
     /// The number of entries that have expired.
     expired: u64,
@@ -82,13 +82,13 @@ impl Source {
         }
     }
 
-    /// Tells what was not imported.
+    /// Prints the number of skipped entries.
     pub(super) fn report(&self) {
         if self.expired > 0 {
-            say(&format!("{} entries were skipped, because they have expired", self.expired));
+            print_info(&format!("{} entries were skipped, because they have expired", self.expired));
         }
         if let Origin::Redis(redis) = &self.origin {
-            redis.left_out().iter().for_each(|line| say(line));
+            redis.skipped().iter().for_each(|line| print_info(line));
         }
     }
 }
@@ -111,23 +111,25 @@ async fn open_file(session: &mut Session, flags: &ImportFlags) -> Result<Opened<
         return Ok((lines, Progress::new("imported", 0, total), None));
     }
     if metadata.is_none() {
-        return Err(Error::Usage(format!("--resume needs a file that can be read again, and {name} is none")));
+        return Err(Error::Usage(format!(
+            "--resume needs a file that can be read again, and {name} is not a regular file"
+        )));
     }
     let (what, store_id) = (format!("import {}", format.name()), session.store_id().await?);
     let checkpoint = Checkpoint::open(file, what, session.target_name(), store_id)?;
     let start = checkpoint.state.bytes;
     if start > 0 {
         if start > SILENT_CHECK_BYTES {
-            say(&format!("checking the imported part of {name}"));
+            print_info(&format!("checking the imported part of {name}"));
         }
         let (lines_done, checksum) = (checkpoint.state.lines, checkpoint.state.checksum.unwrap_or_default());
-        if !lines.go_on(Position { lines: lines_done, bytes: start, checksum }).await? {
-            let note = checkpoint.path.display();
+        if !lines.resume_at(Position { lines: lines_done, bytes: start, checksum }).await? {
+            let path = checkpoint.path.display();
             return Err(Error::Data(format!(
-                "the imported part of {name} has changed since {note} was written; remove {note} to start again"
+                "the imported part of {name} has changed since {path} was written; remove {path} to start again"
             )));
         }
-        say(&format!("continuing after line {lines_done} of {name}"));
+        print_info(&format!("continuing after line {lines_done} of {name}"));
     }
     Ok((lines, Progress::new("imported", start, total), Some(checkpoint)))
 }

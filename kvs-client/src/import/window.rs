@@ -1,7 +1,7 @@
 //! `Window`: the lines that were read and not yet completed, in order.
 //!
 //! ```text
-//! [ answered, to be sent again | sent, awaiting an answer | not sent on this connection ]
+//! [ answered, to be sent again | sent, awaiting response  | not sent on this connection ]
 //! 0 ............... answered ........................ sent ......................... len
 //! ```
 //! Answered lines leave the window at the front. After a `busy`, the refused line and all lines after it stay in the
@@ -113,7 +113,7 @@ impl Window {
 
     /// Removes and returns the next answered line, which is stored or was refused permanently.
     pub(super) fn take_answered(&mut self) -> Entry {
-        let entry = self.entries.remove(self.answered).expect("an answer belongs to a line that was sent");
+        let entry = self.entries.remove(self.answered).expect("a response belongs to a line that was sent");
         self.sent -= 1;
         self.bytes -= entry.bytes;
         entry
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_busy_line_all_are_sent_again_but_the_refused() {
+    fn after_busy_later_lines_are_resent_except_rejected_ones() {
         let mut window = window(5);
         (0..5).for_each(|_| window.mark_sent());
         assert!(window.confirm().is_some());

@@ -5,7 +5,7 @@
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::arguments::BackupsFlags;
+use crate::arguments::KubectlBackupFlags;
 use crate::cluster::{BACKUP, Cluster, Condition, STORE};
 use crate::error::Error;
 use crate::escape;
@@ -16,7 +16,7 @@ use crate::output::Output;
 const LONGEST_NAME_BYTES: usize = 48;
 
 /// Creates the KvsBackup and waits for it.
-pub(super) async fn run(cluster: &Cluster, flags: &BackupsFlags, output: Output) -> Result<(), Error> {
+pub(super) async fn run(cluster: &Cluster, flags: &KubectlBackupFlags, output: Output) -> Result<(), Error> {
     let store = &flags.store.name;
     // Check here that the store exists: the operator would only report that it waits for the store.
     cluster.get(STORE, store).await?;
@@ -41,14 +41,14 @@ pub(super) async fn run(cluster: &Cluster, flags: &BackupsFlags, output: Output)
     let status = cluster.wait_for(&format!("backup {place} is complete"), limit, &next, poll).await?;
     let (bytes, path) = (status["sizeBytes"].as_u64().unwrap_or(0), status["path"].as_str().unwrap_or_default());
     let text = format!(
-        "{place} is complete: {bytes} bytes in {path} of volume claim {}; `kubectl kvs restore NEWSTORE --from {name} \
+        "{place} is complete: {bytes} bytes in {path} of PVC {}; `kubectl kvs restore NEWSTORE --from {name} \
          --namespace {}` makes a store of it",
         flags.claim, cluster.namespace
     );
     output.report(&escape::line(&text), &json!({"backup": place, "store": store, "done": true, "status": status}))
 }
 
-fn spec(flags: &BackupsFlags) -> Value {
+fn spec(flags: &KubectlBackupFlags) -> Value {
     let mut volume = json!({"claimName": flags.claim});
     if let Some(path) = &flags.path {
         volume["path"] = path.as_str().into();
@@ -69,7 +69,7 @@ pub(super) fn outcome(backup: &Value) -> Option<Result<(), String>> {
     if Condition::find(backup, "Complete").is_some_and(|complete| complete.holds) {
         return Some(Ok(()));
     }
-    Condition::find(backup, "Failed").filter(|failed| failed.holds).map(|failed| Err(failed.words()))
+    Condition::find(backup, "Failed").filter(|failed| failed.holds).map(|failed| Err(failed.summary()))
 }
 
 /// The operator's message about a backup that was on the volume before this KvsBackup was created.
@@ -79,10 +79,10 @@ fn existing(backup: &Value) -> Option<String> {
 
 /// The progress of a backup.
 fn progress(backup: &Value) -> String {
-    let complete = Condition::find(backup, "Complete").map(|complete| complete.words());
+    let complete = Condition::find(backup, "Complete").map(|complete| complete.summary());
     match complete.filter(|words| !words.is_empty()) {
         Some(words) => words,
-        None if backup["status"]["startedAt"].is_string() => "its Job runs".to_owned(),
+        None if backup["status"]["startedAt"].is_string() => "its Job is running".to_owned(),
         None => "the operator has not started it yet (is kvs-operator running?)".to_owned(),
     }
 }
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_backup_is_called_after_its_store_and_the_time() {
+    fn the_default_backup_name_has_the_store_name_and_time() {
         let now: Timestamp = "2026-03-01T12:00:05Z".parse().unwrap();
         assert_eq!(name_at("orders", now), "orders-20260301-120005");
         let long = name_at(&format!("{}-{}", "x".repeat(31), "y".repeat(16)), now);
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_condition_that_holds_ends_it() {
+    fn a_backup_ends_only_when_complete_or_failed_is_true() {
         let with = |name: &str, status: &str| {
             json!({"status": {"conditions": [
                 {"type": name, "status": status, "reason": "JobFailed", "message": "no space"},

@@ -54,10 +54,10 @@ pub(super) const UNPAUSE: Change = Change {
 
 impl Change {
     /// Sets the field and waits for the condition.
-    pub(super) async fn carry_out(&self, cluster: &Cluster, flags: &ChangeFlags, output: Output) -> Result<(), Error> {
+    pub(super) async fn run(&self, cluster: &Cluster, flags: &ChangeFlags, output: Output) -> Result<(), Error> {
         let (Self { done, field, value, .. }, name) = (self, &flags.store.name);
         let mut store = cluster.get(STORE, name).await?;
-        let is_new = !self.is_asked_for(&store);
+        let is_new = !self.is_in_spec(&store);
         if is_new {
             store = cluster.patch_store(name, &json!({"spec": {*field: value}})).await?;
         }
@@ -70,10 +70,10 @@ impl Change {
         };
         let (awaited, next) = (format!("{place} {done}"), cluster.command("status", name));
         cluster.wait_for(&awaited, limit, &next, async || Ok(self.is_done(&cluster.get(STORE, name).await?))).await?;
-        output.report(&format!("{awaited}{}", if is_new { "" } else { ", as before" }), &object(true))
+        output.report(&format!("{awaited}{}", if is_new { "" } else { " (unchanged)" }), &object(true))
     }
 
-    fn is_asked_for(&self, store: &Value) -> bool {
+    fn is_in_spec(&self, store: &Value) -> bool {
         store.pointer(&format!("/spec/{}", self.field)).and_then(Value::as_str).unwrap_or(self.default) == self.value
     }
 
@@ -85,7 +85,7 @@ impl Change {
             return Ok(());
         }
         // The message of the Ready condition says what to do.
-        Err(Condition::current(store, "Ready").unwrap_or(found).words())
+        Err(Condition::current(store, "Ready").unwrap_or(found).summary())
     }
 }
 
@@ -106,16 +106,16 @@ mod tests {
 
     #[test]
     fn a_field_that_is_absent_has_its_default() {
-        assert!(RESUME.is_asked_for(&json!({"spec": {}})) && UNPAUSE.is_asked_for(&json!({})));
-        assert!(!HIBERNATE.is_asked_for(&json!({"spec": {}})));
-        assert!(PAUSE.is_asked_for(&json!({"spec": {"reconcilePolicy": "Paused"}})));
+        assert!(RESUME.is_in_spec(&json!({"spec": {}})) && UNPAUSE.is_in_spec(&json!({})));
+        assert!(!HIBERNATE.is_in_spec(&json!({"spec": {}})));
+        assert!(PAUSE.is_in_spec(&json!({"spec": {"reconcilePolicy": "Paused"}})));
     }
 
     #[test]
-    fn only_a_condition_of_the_present_spec_says_that_it_is_done() {
-        let asleep = ("Available", "False", "Hibernated");
-        assert_eq!(HIBERNATE.is_done(&store(&json!({}), 3, asleep)), Ok(()));
-        assert!(HIBERNATE.is_done(&store(&json!({}), 4, asleep)).unwrap_err().contains("not processed"));
+    fn only_a_condition_of_the_current_generation_completes_a_change() {
+        let hibernated_store = ("Available", "False", "Hibernated");
+        assert_eq!(HIBERNATE.is_done(&store(&json!({}), 3, hibernated_store)), Ok(()));
+        assert!(HIBERNATE.is_done(&store(&json!({}), 4, hibernated_store)).unwrap_err().contains("not processed"));
         let ending = ("Available", "False", "Hibernating");
         assert_eq!(HIBERNATE.is_done(&store(&json!({}), 3, ending)), Err("Hibernating: words".into()));
         assert!(HIBERNATE.is_done(&json!({})).unwrap_err().contains("kvs-operator"));

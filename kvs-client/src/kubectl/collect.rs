@@ -22,12 +22,12 @@ use tokio::time::timeout;
 
 use crate::cluster::{Cluster, STORE, json, name_of, selector};
 use crate::error::Error;
-use crate::kubernetes::{ClusterError, Right};
+use crate::kubernetes::{ClusterError, Permission};
 
 /// The time limit for each part except the store itself, so that `doctor` completes within five seconds.
 const PART_LIMIT: Duration = Duration::from_secs(3);
 /// The maximum size of a response from a server's admin port, in bytes. Its metrics take a tenth of that.
-const MOST_BYTES: u64 = 4 * 1024 * 1024;
+const MAX_BYTES: u64 = 4 * 1024 * 1024;
 /// The label of the operator's Deployment, whose name depends on the Helm release. Stores have no Deployment.
 const DEPLOYMENT_SELECTOR: &str = "app.kubernetes.io/part-of=aryavarth-kvs";
 /// The name of the operator's Lease.
@@ -35,7 +35,7 @@ const LEASE: &str = "kvs-operator";
 /// The name of the server's container.
 pub(super) const SERVER_CONTAINER: &str = "kvs-server";
 /// The name of the CRD of KvsStore.
-const DEFINITION: &str = "kvsstores.kvs.aryavarth.io";
+const CRD_NAME: &str = "kvsstores.kvs.aryavarth.io";
 
 /// A list of objects, or the reason why it could not be read.
 pub(super) type Part = Result<Vec<Value>, String>;
@@ -45,11 +45,11 @@ pub(super) struct Collected {
     pub(super) now: Timestamp,
     pub(super) store: Value,
     pub(super) pods: Part,
-    pub(super) claims: Part,
+    pub(super) pvcs: Part,
     /// Events about the store, its pod and its PVC.
     pub(super) events: Part,
     pub(super) classes: Part,
-    pub(super) definition: Part,
+    pub(super) crd: Part,
     /// The Deployments of operators.
     pub(super) operators: Part,
     /// The Leases of operators, which they hold for leader election.
@@ -84,30 +84,30 @@ impl Collected {
             cluster.list(cluster.api::<Event>(), ListParams::default().fields(&format!("involvedObject.name={name}")))
         });
         let (resource, group) = ("customresourcedefinitions", "apiextensions.k8s.io");
-        let right = Right { verb: "get", resource, group, is_cluster_wide: true };
+        let permission = Permission { verb: "get", resource, group, is_cluster_wide: true };
         let definitions = Api::<CustomResourceDefinition>::all(client());
-        let definition = cluster.call(right, definitions.get(DEFINITION));
-        let ((pods, servers), claims, events, classes, definition, operators, leases) = tokio::join!(
+        let crd = cluster.call(permission, definitions.get(CRD_NAME));
+        let ((pods, servers), pvcs, events, classes, crd, operators, leases) = tokio::join!(
             pods_with_servers,
             part(cluster.list(cluster.api::<PersistentVolumeClaim>(), named(&format!("data-{name}-0")))),
             part(try_join_all(events).map_ok(|found| found.concat())),
             part(cluster.list(Api::<StorageClass>::all(client()), ListParams::default())),
-            part(definition.map_ok(|found| vec![json(found)])),
+            part(crd.map_ok(|found| vec![json(found)])),
             part(cluster.list(Api::<Deployment>::all(client()), ListParams::default().labels(DEPLOYMENT_SELECTOR))),
             part(cluster.list(Api::<Lease>::all(client()), named(LEASE))),
         );
         let now = Timestamp::now();
-        Ok(Self { now, store, pods, claims, events, classes, definition, operators, leases, servers })
+        Ok(Self { now, store, pods, pvcs, events, classes, crd, operators, leases, servers })
     }
 
     /// Each part, with its file name in a report and its name in a message.
     pub(super) fn parts(&self) -> [(&'static str, &'static str, &Part); 7] {
         [
             ("pods", "pods", &self.pods),
-            ("claims", "volume claims", &self.claims),
+            ("claims", "PVCs", &self.pvcs),
             ("events", "events", &self.events),
             ("classes", "storage classes", &self.classes),
-            ("definition", "the definition of KvsStore", &self.definition),
+            ("definition", "the CRD of KvsStore", &self.crd),
             ("operators", "the operator's Deployment", &self.operators),
             ("leases", "the operator's Lease", &self.leases),
         ]
@@ -116,7 +116,8 @@ impl Collected {
     /// The parts that could not be read, with the reasons.
     pub(super) fn unknown(&self) -> Vec<(&'static str, &str)> {
         let parts = self.parts().into_iter().filter_map(|(_, what, part)| Some((what, part.as_ref().err()?.as_str())));
-        let servers = self.servers.iter().filter_map(|server| Some(("a server's own figures", server.as_ref().err()?)));
+        let servers =
+            self.servers.iter().filter_map(|server| Some(("a server's status and metrics", server.as_ref().err()?)));
         parts.chain(servers.map(|(what, why)| (what, why.as_str()))).collect()
     }
 }
@@ -151,12 +152,12 @@ async fn get(cluster: &Cluster, pod: &str, path: &str) -> Result<String, Cluster
     let talk = async {
         // HTTP/1.0: the response is not chunked and ends with the connection.
         stream.write_all(format!("GET {path} HTTP/1.0\r\nhost: {pod}\r\n\r\n").as_bytes()).await?;
-        (&mut stream).take(MOST_BYTES).read_to_end(&mut answer).await
+        (&mut stream).take(MAX_BYTES).read_to_end(&mut answer).await
     };
     talk.await.map_err(|error| failed(error.to_string()))?;
     let text = String::from_utf8_lossy(&answer);
     match text.split_once("\r\n\r\n") {
         Some((head, body)) if head.split(' ').nth(1) == Some("200") => Ok(body.to_owned()),
-        _ => Err(failed(format!("{path} answers {:?}", text.lines().next().unwrap_or_default()))),
+        _ => Err(failed(format!("{path} responded with {:?}", text.lines().next().unwrap_or_default()))),
     }
 }

@@ -4,10 +4,10 @@
 //! detects problems that no condition can report: no operator is running, Kubernetes refuses a pod, the storage class
 //! does not exist, or a volume is full while the operator can't reach the server.
 //!
-//! Invariants: [`diagnose`] and [`told`] are pure. Each finding has evidence and the next command to type. Parts that
-//! could not be read are listed, so that an empty result is not mistaken for a healthy store.
+//! Invariants: [`diagnose`] and [`from_status`] are pure. Each finding has evidence and the next command to type. Parts
+//! that could not be read are listed, so that an empty result is not mistaken for a healthy store.
 
-mod definition;
+mod crd;
 mod operator;
 #[cfg(test)]
 mod tests;
@@ -15,8 +15,8 @@ mod tests;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::case::{Case, Finding};
 use super::collect::Collected;
+use super::store_view::{Finding, StoreView};
 use crate::cluster::{Cluster, Condition};
 use crate::error::Error;
 use crate::escape;
@@ -27,80 +27,86 @@ use crate::store::secrets::NamedSecrets;
 const FOUND: u8 = 8;
 
 /// The problems of a store, the root cause first. Pure.
-pub(super) fn diagnose(case: &Case<'_>, seen: &Collected) -> Vec<Finding> {
+pub(super) fn diagnose(view: &StoreView<'_>, collected: &Collected) -> Vec<Finding> {
     // Problems that the operator can't detect come first, because they explain what the operator reports.
-    let unseen = [missing_class, refused_pod, full_volume].into_iter().filter_map(|find| find(case, seen));
-    let told = fault(case, seen.events.as_deref().unwrap_or_default()).into_iter().chain(refused_spec(case));
-    let mut faults: Vec<Finding> = unseen.chain(told).collect();
+    let unseen = [missing_class, refused_pod, full_volume].into_iter().filter_map(|find| find(view, collected));
+    let from_status =
+        fault(view, collected.events.as_deref().unwrap_or_default()).into_iter().chain(refused_spec(view));
+    let mut faults: Vec<Finding> = unseen.chain(from_status).collect();
     faults.dedup_by(|later, first| later.cause == first.cause);
-    let care = [definition::find, operator::find].into_iter().filter_map(|find| find(case, seen)).collect();
-    let findings = in_order(case, care, faults);
-    if findings.is_empty() { not_ready(case).into_iter().collect() } else { findings }
+    let management = [crd::find, operator::find].into_iter().filter_map(|find| find(view, collected)).collect();
+    let findings = in_order(view, management, faults);
+    if findings.is_empty() { not_ready(view).into_iter().collect() } else { findings }
 }
 
 /// The problems that the store's own status reports. Pure.
-pub(super) fn told(case: &Case<'_>) -> Vec<Finding> {
-    in_order(case, Vec::new(), fault(case, &[]).into_iter().chain(refused_spec(case)).collect())
+pub(super) fn from_status(view: &StoreView<'_>) -> Vec<Finding> {
+    in_order(view, Vec::new(), fault(view, &[]).into_iter().chain(refused_spec(view)).collect())
 }
 
 /// Orders the findings: faults first, unless the operator is not acting on the spec, which explains everything else.
-fn in_order(case: &Case<'_>, mut care: Vec<Finding>, faults: Vec<Finding>) -> Vec<Finding> {
-    care.extend(paused(case));
-    let hibernated = Vec::from_iter(hibernated(case));
-    let is_left_alone = case.has_pods() == case.is_to_sleep();
-    if is_left_alone { [care, faults, hibernated].concat() } else { [hibernated, faults, care].concat() }
+fn in_order(view: &StoreView<'_>, mut management: Vec<Finding>, faults: Vec<Finding>) -> Vec<Finding> {
+    management.extend(paused(view));
+    let hibernated = Vec::from_iter(hibernated(view));
+    let is_state_unapplied = view.has_pods() == view.wants_hibernation();
+    if is_state_unapplied {
+        [management, faults, hibernated].concat()
+    } else {
+        [hibernated, faults, management].concat()
+    }
 }
 
-fn hibernated(case: &Case<'_>) -> Option<Finding> {
-    let says = match case.has_pods() {
+fn hibernated(view: &StoreView<'_>) -> Option<Finding> {
+    let description = match view.has_pods() {
         false => "the store is hibernated: no member runs, and its data is kept",
         true => "the store is being hibernated, and its members are still running",
     };
     let evidence = "spec.desiredState is Hibernated";
-    case.is_to_sleep().then(|| Finding::new("Hibernated", says, evidence, case.plugin("resume")))
+    view.wants_hibernation().then(|| Finding::new("Hibernated", description, evidence, view.plugin("resume")))
 }
 
-fn paused(case: &Case<'_>) -> Option<Finding> {
-    let says = "the store is paused: the operator repairs and changes nothing";
+fn paused(view: &StoreView<'_>) -> Option<Finding> {
+    let description = "the store is paused: the operator repairs and changes nothing";
     let evidence = "spec.reconcilePolicy is Paused";
-    (case.text("/spec/reconcilePolicy") == "Paused")
-        .then(|| Finding::new("Paused", says, evidence, case.plugin("unpause")))
+    (view.text("/spec/reconcilePolicy") == "Paused")
+        .then(|| Finding::new("Paused", description, evidence, view.plugin("unpause")))
 }
 
 /// The condition Degraded, with the next command for its reason.
-fn fault(case: &Case<'_>, events: &[Value]) -> Option<Finding> {
-    let degraded = case.condition("Degraded").filter(|degraded| degraded.holds)?;
+fn fault(view: &StoreView<'_>, events: &[Value]) -> Option<Finding> {
+    let degraded = view.condition("Degraded").filter(|degraded| degraded.holds)?;
     let poisoned = if degraded.reason == "ServerFailed" { poisoned_before(&degraded, events) } else { None };
     let (reason, message) = match &poisoned {
         Some(message) => ("StorePoisoned", message),
         None => (degraded.reason.as_str(), &degraded.message),
     };
     let (cause, next) = match reason {
-        "LogCorrupted" if case.can_replace_a_member() => (reason, replace_volume(case, message)),
-        "LogCorrupted" => (reason, format!("{} && {}", case.plugin("hibernate"), case.plugin("repair"))),
-        "StorePoisoned" | "ServerFailed" | "CrashLoop" => (reason, case.plugin("logs --previous")),
-        "BackupDamaged" => (reason, case.kubectl("get kvsbackups")),
+        "LogCorrupted" if view.can_replace_a_member() => (reason, replace_volume(view, message)),
+        "LogCorrupted" => (reason, format!("{} && {}", view.plugin("hibernate"), view.plugin("repair"))),
+        "StorePoisoned" | "ServerFailed" | "CrashLoop" => (reason, view.plugin("logs --previous")),
+        "BackupDamaged" => (reason, view.kubectl("get kvsbackups")),
         "Unschedulable" => (reason, "kubectl describe nodes".to_owned()),
-        // These two causes have other names than the reasons of their conditions, for compatibility.
-        "ImagePullFailed" => ("ImageMissing", case.edit()),
+        // For compatibility, these two causes are named differently from their condition reasons.
+        "ImagePullFailed" => ("ImageMissing", view.edit()),
         "NoStorageClass" => ("StorageClassMissing", "kubectl get storageclasses".to_owned()),
-        "VolumeFull" | "WrongEngine" | "ConfigurationRefused" | "OutOfMemory" => (reason, case.edit()),
-        "SecretMissing" | "SecretKeyMissing" | "TokenUnusable" => (reason, create_secret(case, message)),
-        "CertificateExpired" | "CertificateUnusable" | "CertificateMismatch" => (reason, create_secret(case, message)),
-        _ => (reason, case.kubectl(&format!("describe kvsstore {}", case.name))),
+        "VolumeFull" | "WrongEngine" | "ConfigurationRefused" | "OutOfMemory" => (reason, view.edit()),
+        "SecretMissing" | "SecretKeyMissing" | "TokenUnusable" => (reason, create_secret(view, message)),
+        "CertificateExpired" | "CertificateUnusable" | "CertificateMismatch" => (reason, create_secret(view, message)),
+        _ => (reason, view.kubectl(&format!("describe kvsstore {}", view.name))),
     };
-    Some(Finding::new(cause, message, format!("condition Degraded: {}", degraded.words()), next))
+    Some(Finding::new(cause, message, format!("condition Degraded: {}", degraded.summary()), next))
 }
 
-/// The command that gives the member in a message a new volume. The member gets the data from the others.
-fn replace_volume(case: &Case<'_>, message: &str) -> String {
+/// The command that replaces the volume of the member named in a message. The member then copies the data from the
+/// other members.
+fn replace_volume(view: &StoreView<'_>, message: &str) -> String {
     let pod = message.split(':').next().unwrap_or_default();
-    let delete_claim = case.kubectl(&format!("delete pvc data-{pod} --wait=false"));
-    format!("{delete_claim} && {}", case.kubectl(&format!("delete pod {pod}")))
+    let delete_claim = view.kubectl(&format!("delete pvc data-{pod} --wait=false"));
+    format!("{delete_claim} && {}", view.kubectl(&format!("delete pod {pod}")))
 }
 
-/// The message of a failed fsync since the store became degraded. After a restart, the server may only report that it
-/// failed.
+/// The message of a failed fsync since the store became degraded. After a restart, the server's own message may lack
+/// this cause.
 fn poisoned_before(degraded: &Condition, events: &[Value]) -> Option<String> {
     let since = degraded.since?;
     let event = events.iter().find(|event| {
@@ -112,93 +118,96 @@ fn poisoned_before(degraded: &Condition, events: &[Value]) -> Option<String> {
 }
 
 /// The command that creates the Secret named in a message.
-fn create_secret(case: &Case<'_>, message: &str) -> String {
-    let NamedSecrets { certificate, token } = NamedSecrets::of(case.store);
+fn create_secret(view: &StoreView<'_>, message: &str) -> String {
+    let NamedSecrets { certificate, token } = NamedSecrets::of(view.store);
     match (token, certificate) {
         (Some((name, key)), _) if message.contains(&format!("Secret {name}")) => {
-            case.kubectl(&format!("create secret generic {name} --from-file={key}=token.txt"))
+            view.kubectl(&format!("create secret generic {name} --from-file={key}=token.txt"))
         }
-        (_, Some(_)) if !case.text("/spec/tls/issuerRef/name").is_empty() => {
-            case.kubectl(&format!("describe certificate {}", case.name))
+        (_, Some(_)) if !view.text("/spec/tls/issuerRef/name").is_empty() => {
+            view.kubectl(&format!("describe certificate {}", view.name))
         }
         // `create secret tls` has no option for the CA certificate, with which clients verify the server.
-        (_, Some(name)) => case.kubectl(&format!(
+        (_, Some(name)) => view.kubectl(&format!(
             "create secret generic {name} --type=kubernetes.io/tls --from-file=tls.crt --from-file=tls.key --from-file=ca.crt"
         )),
-        (_, None) => case.kubectl("get secrets"),
+        (_, None) => view.kubectl("get secrets"),
     }
 }
 
 /// Detects a running server that refuses writes, even if the operator can't reach the server.
-fn full_volume(case: &Case<'_>, seen: &Collected) -> Option<Finding> {
-    let server = seen.servers.iter().flatten().find(|server| server.status["readOnly"] == true)?;
-    let says = "the volume is full: writes are refused; raise spec.storage.size, or remove keys";
-    Some(Finding::new("VolumeFull", says, format!("{} is read-only", server.pod), case.edit()))
+fn full_volume(view: &StoreView<'_>, collected: &Collected) -> Option<Finding> {
+    let server = collected.servers.iter().flatten().find(|server| server.status["readOnly"] == true)?;
+    let description = "the volume is full: writes are refused; raise spec.storage.size, or remove keys";
+    Some(Finding::new("VolumeFull", description, format!("{} is read-only", server.pod), view.edit()))
 }
 
 /// Detects a pod that the API server refuses. Only an event of the StatefulSet has the reason.
-fn refused_pod(case: &Case<'_>, seen: &Collected) -> Option<Finding> {
+fn refused_pod(view: &StoreView<'_>, collected: &Collected) -> Option<Finding> {
     let is_refusal = |event: &&Value| {
-        event["reason"] == "FailedCreate" && event["involvedObject"]["kind"] == "StatefulSet" && !case.is_to_sleep()
+        event["reason"] == "FailedCreate"
+            && event["involvedObject"]["kind"] == "StatefulSet"
+            && !view.wants_hibernation()
     };
-    let refusals = seen.events.iter().flatten().filter(is_refusal);
+    let refusals = collected.events.iter().flatten().filter(is_refusal);
     let last = refusals.max_by_key(|event| event["lastTimestamp"].as_str().unwrap_or_default())?;
-    let says = "Kubernetes refuses to make the pod: a quota, a policy, or a class that does not exist";
-    let next = case.kubectl(&format!("describe statefulset {}", case.name));
-    (!case.has_pods()).then(|| Finding::new("PodRefused", says, last["message"].as_str().unwrap_or_default(), next))
+    let description = "Kubernetes refuses to create the pod because of a quota, a policy or a missing class";
+    let next = view.kubectl(&format!("describe statefulset {}", view.name));
+    (!view.has_pods())
+        .then(|| Finding::new("PodRefused", description, last["message"].as_str().unwrap_or_default(), next))
 }
 
 /// Detects a PVC that has no volume because its storage class does not exist.
-fn missing_class(_: &Case<'_>, seen: &Collected) -> Option<Finding> {
-    let classes = seen.classes.as_ref().ok()?;
-    let claim = seen.claims.iter().flatten().find(|claim| claim["spec"]["volumeName"].is_null())?;
+fn missing_class(_: &StoreView<'_>, collected: &Collected) -> Option<Finding> {
+    let classes = collected.classes.as_ref().ok()?;
+    let claim = collected.pvcs.iter().flatten().find(|claim| claim["spec"]["volumeName"].is_null())?;
     let class = claim["spec"]["storageClassName"].as_str().filter(|class| !class.is_empty())?;
-    let says = "the storage class does not exist, so there is no volume; delete the store and its PVC, and create the store \
+    let description = "the storage class does not exist, so there is no volume; delete the store and its PVC, and create the store \
                 again with another class";
     let evidence = format!("{} asks for storage class {class}, which does not exist", claim["metadata"]["name"]);
     (!classes.iter().any(|found| found["metadata"]["name"] == class))
-        .then(|| Finding::new("StorageClassMissing", says, evidence, "kubectl get storageclasses".to_owned()))
+        .then(|| Finding::new("StorageClassMissing", description, evidence, "kubectl get storageclasses".to_owned()))
 }
 
 /// Detects a spec that the operator rejects, can't fulfil, or accepts with a security warning.
-fn refused_spec(case: &Case<'_>) -> Option<Finding> {
-    let accepted = case.condition("SpecAccepted").filter(|accepted| !accepted.holds && !accepted.message.is_empty());
-    let resized = || case.condition("StorageResized").filter(|resized| resized.reason == "GrowthRefused");
-    let warning = || case.condition("ConfigurationWarning").filter(|warning| warning.reason == "OpenToNetwork");
+fn refused_spec(view: &StoreView<'_>) -> Option<Finding> {
+    let accepted = view.condition("SpecAccepted").filter(|accepted| !accepted.holds && !accepted.message.is_empty());
+    let resized = || view.condition("StorageResized").filter(|resized| resized.reason == "GrowthRefused");
+    let warning = || view.condition("ConfigurationWarning").filter(|warning| warning.reason == "OpenToNetwork");
     let condition = accepted.or_else(resized).or_else(warning)?;
-    Some(Finding::new(&condition.reason, condition.message.clone(), condition.words(), case.edit()))
+    Some(Finding::new(&condition.reason, condition.message.clone(), condition.summary(), view.edit()))
 }
 
 /// Detects a store that is not Ready for an unknown reason.
-fn not_ready(case: &Case<'_>) -> Option<Finding> {
-    let why = Condition::ready(case.store).err()?;
-    let says = "the store is not Ready yet, and no cause was found";
-    Some(Finding::new("NotReady", says, why, case.plugin("status")))
+fn not_ready(view: &StoreView<'_>) -> Option<Finding> {
+    let why = Condition::ready(view.store).err()?;
+    let description = "the store is not Ready yet, and no cause was found";
+    Some(Finding::new("NotReady", description, why, view.plugin("status")))
 }
 
 /// Reads all parts and prints the findings.
 pub(super) async fn run(cluster: &Cluster, name: &str, output: Output) -> Result<(), Error> {
-    let seen = Collected::read(cluster, name).await?;
-    let findings = diagnose(&Case::new(&seen.store, &cluster.namespace, name), &seen);
-    let text = text(&seen, &findings, &format!("{}/{name}", cluster.namespace));
-    let unknown: Vec<Value> = seen.unknown().iter().map(|(what, why)| json!({"what": what, "why": why})).collect();
+    let collected = Collected::read(cluster, name).await?;
+    let findings = diagnose(&StoreView::new(&collected.store, &cluster.namespace, name), &collected);
+    let text = text(&collected, &findings, &format!("{}/{name}", cluster.namespace));
+    let unknown: Vec<Value> = collected.unknown().iter().map(|(what, why)| json!({"what": what, "why": why})).collect();
     output.report(&text, &json!({"ok": findings.is_empty(), "findings": findings, "notLookedAt": unknown}))?;
     // A hibernated or paused store also gives this exit code, because scripts check whether the store serves.
-    if findings.is_empty() { Ok(()) } else { Err(Error::Said(FOUND)) }
+    if findings.is_empty() { Ok(()) } else { Err(Error::Reported(FOUND)) }
 }
 
 /// The findings as text.
-pub(super) fn text(seen: &Collected, findings: &[Finding], place: &str) -> String {
+pub(super) fn text(collected: &Collected, findings: &[Finding], place: &str) -> String {
     let mut lines = vec![match findings {
         [] => format!("{place}: no problems found"),
-        [first] => format!("{place}: {}", first.says),
-        [first, others @ ..] => format!("{place}: {} (and {} more, below)", first.says, others.len()),
+        [first] => format!("{place}: {}", first.description),
+        [first, others @ ..] => format!("{place}: {} (and {} more, below)", first.description, others.len()),
     }];
-    for (number, Finding { cause, says, evidence, next }) in findings.iter().enumerate() {
-        lines.push(format!("{}. {cause}: {says}", number + 1));
+    for (number, Finding { cause, description, evidence, next }) in findings.iter().enumerate() {
+        lines.push(format!("{}. {cause}: {description}", number + 1));
         lines.push(format!("   seen: {evidence}"));
         lines.push(format!("   next: {next}"));
     }
-    lines.extend(seen.unknown().iter().map(|(what, why)| format!("not checked: {what} ({why})")));
+    lines.extend(collected.unknown().iter().map(|(what, why)| format!("not checked: {what} ({why})")));
     escape::join(&lines)
 }

@@ -11,12 +11,12 @@ use super::collect::SERVER_CONTAINER;
 use crate::arguments::LogsFlags;
 use crate::cluster::{Cluster, STORE, name_of, selector};
 use crate::error::Error;
-use crate::kubernetes::{ClusterError, Right};
+use crate::kubernetes::{ClusterError, Permission};
 use crate::{escape, output};
 
-pub(super) const READ_LOGS: Right = Right::namespaced("get", "pods/log", "");
+pub(super) const READ_LOGS: Permission = Permission::namespaced("get", "pods/log", "");
 /// The maximum size of a log, in bytes. By default, a node keeps less than that.
-const MOST_BYTES: i64 = 64 * 1024 * 1024;
+const MAX_BYTES: i64 = 64 * 1024 * 1024;
 
 /// Prints the logs.
 pub(super) async fn run(cluster: &Cluster, flags: &LogsFlags) -> Result<(), Error> {
@@ -25,7 +25,7 @@ pub(super) async fn run(cluster: &Cluster, flags: &LogsFlags) -> Result<(), Erro
     let pods = cluster.pods(&selector(&store, name)).await?;
     if pods.is_empty() {
         let (namespace, doctor) = (&cluster.namespace, cluster.command("doctor", name));
-        let cause = format!("{namespace}/{name} has no pod and so no log; `{doctor}` says why");
+        let cause = format!("{namespace}/{name} has no pod, so there is no log; `{doctor}` shows the cause");
         return Err(ClusterError::WrongState(cause).into());
     }
     let mut printed = 0;
@@ -66,7 +66,7 @@ pub(super) async fn read(
         container: Some(SERVER_CONTAINER.into()),
         previous,
         tail_lines: Some(lines),
-        limit_bytes: Some(MOST_BYTES),
+        limit_bytes: Some(MAX_BYTES),
         ..LogParams::default()
     };
     match cluster.call(READ_LOGS, cluster.api::<Pod>().logs(pod, &parameters)).await {

@@ -16,26 +16,26 @@ use crate::arguments::RepairFlags;
 use crate::cluster::{Cluster, Condition, STORE, selector};
 use crate::error::Error;
 use crate::escape;
-use crate::kubernetes::{ClusterError, Right};
+use crate::kubernetes::{ClusterError, Permission};
 use crate::output::{self, Output};
 
 /// The mount path of a member's volume, with the data directory in it.
 const DATA_MOUNT: &str = "/var/lib/kvs";
-const DATA_FOLDER: &str = "/var/lib/kvs/data";
+const DATA_DIRECTORY: &str = "/var/lib/kvs/data";
 /// The file from which Kubernetes reads a container's termination message.
 const TERMINATION_LOG: &str = "/dev/termination-log";
 /// The user id and group id of the images.
 const USER_ID: i64 = 65532;
 /// The time for which a finished Job is kept, in seconds, so that its log can be read.
 const KEPT_SECONDS: i64 = 3_600;
-const CREATE_JOB: Right = Right::namespaced("create", "jobs", "batch");
-const GET_JOB: Right = Right::namespaced("get", "jobs", "batch");
+const CREATE_JOB: Permission = Permission::namespaced("create", "jobs", "batch");
+const GET_JOB: Permission = Permission::namespaced("get", "jobs", "batch");
 
 /// The two Jobs of a repair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
-    /// Only reports what a repair would do.
-    Look,
+    /// Reports the plan and writes nothing.
+    DryRun,
     /// Repairs the data.
     Replace,
 }
@@ -46,11 +46,11 @@ pub(super) async fn run(cluster: &Cluster, flags: &RepairFlags, output: Output) 
     let store = cluster.get(STORE, name).await?;
     let pods = cluster.pods(&selector(&store, name)).await?.len();
     let place = format!("{}/{name}", cluster.namespace);
-    if let Some(cause) = obstacle(&store, pods, &cluster.namespace, name) {
+    if let Some(cause) = precondition_error(&store, pods, &cluster.namespace, name) {
         return Err(ClusterError::WrongState(cause).into());
     }
     let limit = Duration::from_secs(flags.wait);
-    let plan = work(cluster, name, job(&store, name, Step::Look), limit).await?;
+    let plan = run_job(cluster, name, job(&store, name, Step::DryRun), limit).await?;
     let is_sound = is_sound(&plan);
     let (resume, repair) = (cluster.command("resume", name), cluster.command("repair", name));
     if !flags.yes || is_sound {
@@ -60,12 +60,12 @@ pub(super) async fn run(cluster: &Cluster, flags: &RepairFlags, output: Output) 
         };
         output.report(&format!("{}\n{advice}", text(&place, &plan)), &object(&place, &plan, None))?;
         // Damaged data gives the same exit code as in `verify`.
-        return if is_sound { Ok(()) } else { Err(Error::Said(7)) };
+        return if is_sound { Ok(()) } else { Err(Error::Reported(7)) };
     }
     if output != Output::Json {
         output::write(&[text(&place, &plan).as_bytes(), b"\n"])?;
     }
-    let done = work(cluster, name, job(&store, name, Step::Replace), limit).await?;
+    let done = run_job(cluster, name, job(&store, name, Step::Replace), limit).await?;
     let keys = done["repaired"]["keys"].as_u64();
     let saved = keys.map_or_else(|| "nothing had to be saved".to_owned(), |keys| format!("saved {keys} keys"));
     let advice =
@@ -74,19 +74,19 @@ pub(super) async fn run(cluster: &Cluster, flags: &RepairFlags, output: Output) 
 }
 
 /// The reason why a store's data can't be repaired now, with what to do first. Pure.
-fn obstacle(store: &Value, pods: usize, namespace: &str, name: &str) -> Option<String> {
+fn precondition_error(store: &Value, pods: usize, namespace: &str, name: &str) -> Option<String> {
     let is_hibernated = Condition::find(store, "Available")
         .is_some_and(|available| available.is_current && available.reason == "Hibernated");
     if store["spec"]["desiredState"] != "Hibernated" || !is_hibernated || pods > 0 {
         return Some(format!(
-            "{namespace}/{name} is not hibernated, and the data of a store that runs can't be repaired; first \
+            "{namespace}/{name} is not hibernated, and a running store can't be repaired; first \
              `kubectl kvs hibernate {name} --namespace {namespace}`"
         ));
     }
     let members = store["status"]["members"].as_array().map_or(0, Vec::len);
     (members > 1).then(|| {
         format!(
-            "{namespace}/{name} has {members} members; this repairs stores of one member. Let the store run: `kubectl kvs doctor \
+            "{namespace}/{name} has {members} members; this command repairs only stores with one member. Resume the store: `kubectl kvs doctor \
              {name} --namespace {namespace}` shows how the other members replace a damaged one. If they have no data, set replicas: 1"
         )
     })
@@ -102,7 +102,7 @@ fn job(store: &Value, name: &str, step: Step) -> Value {
         "app.kubernetes.io/managed-by": "kubectl-kvs",
     });
     let (word, flag) = match step {
-        Step::Look => ("look", "--dry-run"),
+        Step::DryRun => ("look", "--dry-run"),
         Step::Replace => ("replace", "--replace"),
     };
     let (spec, scheduling, status) = (&store["spec"], &store["spec"]["scheduling"], &store["status"]);
@@ -123,7 +123,7 @@ fn job(store: &Value, name: &str, step: Step) -> Value {
         "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": format!("data-{name}-0")}}],
         "containers": [{
             "name": "repair", "image": image, "imagePullPolicy": "IfNotPresent", "resources": spec["resources"],
-            "command": ["/kvs-server", "repair", "--data-dir", DATA_FOLDER, flag, "--json",
+            "command": ["/kvs-server", "repair", "--data-dir", DATA_DIRECTORY, flag, "--json",
                         "--termination-log", TERMINATION_LOG],
             "terminationMessagePath": TERMINATION_LOG,
             "volumeMounts": [{"name": "data", "mountPath": DATA_MOUNT}],
@@ -145,7 +145,7 @@ fn job(store: &Value, name: &str, step: Step) -> Value {
 }
 
 /// Runs the Job of a step to its end and returns its report.
-async fn work(cluster: &Cluster, name: &str, job: Value, limit: Duration) -> Result<Value, Error> {
+async fn run_job(cluster: &Cluster, name: &str, job: Value, limit: Duration) -> Result<Value, Error> {
     let jobs = cluster.api::<Job>();
     let job: Job = serde_json::from_value(job).expect("the fields of a Job");
     let created = cluster.call(CREATE_JOB, jobs.create(&PostParams::default(), &job)).await?;
@@ -189,7 +189,7 @@ fn progress(pod: &Value) -> String {
     let words = [Some(status), Some(waiting), unscheduled].into_iter().flatten().find_map(|object| {
         Some(format!("{} {}", object["reason"].as_str()?, object["message"].as_str().unwrap_or_default()))
     });
-    words.map_or_else(|| "its pod reads the volume".to_owned(), |words| words.trim_end().to_owned())
+    words.map_or_else(|| "its pod is reading the volume".to_owned(), |words| words.trim_end().to_owned())
 }
 
 fn is_sound(plan: &Value) -> bool {
@@ -241,7 +241,7 @@ fn object(place: &str, plan: &Value, done: Option<&Value>) -> Value {
 mod tests {
     use super::*;
 
-    fn asleep() -> Value {
+    fn hibernated_store() -> Value {
         json!({
             "metadata": {"generation": 2},
             "spec": {"desiredState": "Hibernated", "scheduling": {"tolerations": [{"key": "disk"}]}},
@@ -252,22 +252,23 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_is_not_asleep_is_refused() {
-        assert_eq!(obstacle(&asleep(), 0, "shop", "orders"), None);
-        let mut awake = asleep();
+    fn repair_requires_a_hibernated_store() {
+        assert_eq!(precondition_error(&hibernated_store(), 0, "shop", "orders"), None);
+        let mut awake = hibernated_store();
         awake["spec"]["desiredState"] = "Running".into();
-        let mut unseen = asleep();
+        let mut unseen = hibernated_store();
         unseen["metadata"]["generation"] = 3.into();
-        for (store, pods) in [(awake, 0), (unseen, 0), (asleep(), 1)] {
-            let refused = obstacle(&store, pods, "shop", "orders").unwrap();
+        for (store, pods) in [(awake, 0), (unseen, 0), (hibernated_store(), 1)] {
+            let refused = precondition_error(&store, pods, "shop", "orders").unwrap();
             assert!(refused.contains("kubectl kvs hibernate orders --namespace shop"), "{refused}");
         }
     }
 
     #[test]
-    fn the_job_is_restricted_has_no_token_and_is_no_member() {
-        for (step, flag, other) in [(Step::Look, "--dry-run", "--replace"), (Step::Replace, "--replace", "--dry-run")] {
-            let job = job(&asleep(), "orders", step);
+    fn the_job_is_restricted_and_has_no_token_or_member_labels() {
+        for (step, flag, other) in [(Step::DryRun, "--dry-run", "--replace"), (Step::Replace, "--replace", "--dry-run")]
+        {
+            let job = job(&hibernated_store(), "orders", step);
             let pod = &job["spec"]["template"]["spec"];
             assert_eq!(pod["automountServiceAccountToken"], false);
             assert_eq!(pod["securityContext"]["seccompProfile"]["type"], "RuntimeDefault");
@@ -283,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_is_told_line_by_line() {
+    fn the_plan_prints_one_line_for_each_loss() {
         let plan = json!({"savedKeys": 21, "records": 24, "withoutManifest": false, "lossesLeftOut": 2, "losses": [{
             "file": "data/1.log", "offset": 7, "bytes": 60, "reason": "the checksum differs", "others": true,
             "keys": [{"key": "a\u{1b}b", "was_removal": true, "then": "removedKeyComesBack"}],
@@ -299,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_has_not_ended_says_what_it_waits_for() {
+    fn progress_reports_why_a_pod_has_not_finished() {
         assert!(progress(&Value::Null).contains("no pod"));
         let pod = |status: Value| json!({"metadata": {"name": "p"}, "status": status});
         let waiting = pod(json!({"containerStatuses": [{"state": {"waiting": {"reason": "ErrImagePull"}}}]}));
@@ -307,7 +308,7 @@ mod tests {
         let evicted = pod(json!({"phase": "Failed", "reason": "Evicted", "message": "the node has no memory"}));
         assert_eq!(progress(&evicted), "Evicted the node has no memory");
         assert!(
-            progress(&pod(json!({"containerStatuses": [{"state": {"running": {}}}]}))).contains("reads the volume")
+            progress(&pod(json!({"containerStatuses": [{"state": {"running": {}}}]}))).contains("reading the volume")
         );
     }
 }

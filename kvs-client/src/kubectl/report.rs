@@ -1,7 +1,7 @@
 //! `report`: writes a directory with everything that a maintainer needs to diagnose a store.
 //!
 //! Invariants: no byte of a Secret's value is written (see `redaction.rs`). Parts that could not be read are listed,
-//! and the others are complete. The directory is new, and only its owner can read it.
+//! and all other parts are complete. The directory is new, and only its owner can read it.
 
 mod redaction;
 
@@ -14,15 +14,15 @@ use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use kube::api::{ListParams, LogParams};
 use serde_json::{Value, json};
 
-use super::case::Case;
 use super::collect::Collected;
 use super::doctor::{self, diagnose};
 use super::logs::{self, READ_LOGS};
 use super::status;
+use super::store_view::StoreView;
 use crate::arguments::ReportFlags;
 use crate::cluster::{Cluster, name_of};
 use crate::error::Error;
-use crate::kubernetes::{ClusterError, Right};
+use crate::kubernetes::{ClusterError, Permission};
 use crate::output::Output;
 use crate::store::secrets::NamedSecrets;
 
@@ -38,28 +38,28 @@ const MISSING: &str = "missing.txt";
 /// Writes the report.
 pub(super) async fn run(cluster: &Cluster, flags: &ReportFlags, output: Output) -> Result<(), Error> {
     let name = &flags.store.name;
-    let folder = flags.to.clone().unwrap_or_else(|| PathBuf::from(format!("{name}-report")));
-    let seen = Collected::read(cluster, name).await?;
-    let made = fs::DirBuilder::new().mode(0o700).create(&folder);
-    made.map_err(|error| cannot_write(&folder, &error))?;
-    let mut report = Report { folder, redaction: Redaction::default(), files: 0, missing: Vec::new() };
-    report.learn_secrets(cluster, &seen.store).await;
-    report.write_objects(cluster, &seen, name).await?;
-    report.write_logs(cluster, &seen).await?;
+    let directory = flags.to.clone().unwrap_or_else(|| PathBuf::from(format!("{name}-report")));
+    let collected = Collected::read(cluster, name).await?;
+    let made = fs::DirBuilder::new().mode(0o700).create(&directory);
+    made.map_err(|error| cannot_write(&directory, &error))?;
+    let mut report = Report { directory, redaction: Redaction::default(), files: 0, missing: Vec::new() };
+    report.read_secrets(cluster, &collected.store).await;
+    report.write_objects(cluster, &collected, name).await?;
+    report.write_logs(cluster, &collected).await?;
     let (missing, files) = (report.missing.len(), report.files + 1);
     let list = report.missing.join("\n");
     report.write(MISSING, &if list.is_empty() { "nothing".to_owned() } else { list })?;
-    let folder = report.folder.display();
+    let directory = report.directory.display();
     let text = format!(
-        "{folder}: {files} files, without any Secret's value; {missing} parts could not be read ({MISSING}); look \
-         through it before you give it away: names of keys can stand in it"
+        "{directory}: {files} files, without any Secret's value; {missing} parts could not be read ({MISSING}); review \
+         the report before you share it, because it can contain key names"
     );
-    output.report(&text, &json!({"folder": folder.to_string(), "files": files, "missing": report.missing}))
+    output.report(&text, &json!({"folder": directory.to_string(), "files": files, "missing": report.missing}))
 }
 
 /// A report that is being written.
 struct Report {
-    folder: PathBuf,
+    directory: PathBuf,
     redaction: Redaction,
     files: usize,
     missing: Vec<String>,
@@ -68,8 +68,8 @@ struct Report {
 impl Report {
     /// Writes a file. All files are written here, so that every text is redacted.
     fn write(&mut self, name: &str, text: &str) -> Result<(), Error> {
-        let path = self.folder.join(name);
-        let mut text = self.redaction.of_text(text);
+        let path = self.directory.join(name);
+        let mut text = self.redaction.redact(text);
         if !text.ends_with('\n') {
             text.push('\n');
         }
@@ -79,7 +79,7 @@ impl Report {
     }
 
     fn write_object(&mut self, name: &str, mut object: Value) -> Result<(), Error> {
-        redaction::of_object(&mut object);
+        redaction::redact_object(&mut object);
         let text = serde_yaml::to_string(&object).expect("JSON always has a YAML form");
         self.write(name, &text)
     }
@@ -95,60 +95,60 @@ impl Report {
     }
 
     /// Reads the Secrets' values that must be redacted.
-    async fn learn_secrets(&mut self, cluster: &Cluster, store: &Value) {
+    async fn read_secrets(&mut self, cluster: &Cluster, store: &Value) {
         let NamedSecrets { certificate, token } = NamedSecrets::of(store);
         let unknown = "its value is unknown, so the report may contain it";
         for name in certificate.into_iter().chain(token.map(|(name, _)| name)) {
-            match cluster.call(Right::GET_SECRET, cluster.api::<Secret>().get(&name)).await {
-                Ok(secret) => secret.data.into_iter().flatten().for_each(|(_, value)| self.redaction.learn(&value.0)),
+            match cluster.call(Permission::GET_SECRET, cluster.api::<Secret>().get(&name)).await {
+                Ok(secret) => secret.data.into_iter().flatten().for_each(|(_, value)| self.redaction.add(&value.0)),
                 Err(error) => self.missing.push(format!("Secret {name}: {}; {unknown}", error.short())),
             }
         }
     }
 
-    async fn write_objects(&mut self, cluster: &Cluster, seen: &Collected, name: &str) -> Result<(), Error> {
-        let findings = diagnose(&Case::new(&seen.store, &cluster.namespace, name), seen);
-        self.write("doctor.txt", &doctor::text(seen, &findings, &format!("{}/{name}", cluster.namespace)))?;
-        self.write("status.txt", &status::describe(&seen.store, cluster, name))?;
-        self.write_object("store.yaml", seen.store.clone())?;
+    async fn write_objects(&mut self, cluster: &Cluster, collected: &Collected, name: &str) -> Result<(), Error> {
+        let findings = diagnose(&StoreView::new(&collected.store, &cluster.namespace, name), collected);
+        self.write("doctor.txt", &doctor::text(collected, &findings, &format!("{}/{name}", cluster.namespace)))?;
+        self.write("status.txt", &status::describe(&collected.store, cluster, name))?;
+        self.write_object("store.yaml", collected.store.clone())?;
         let managed = format!("app.kubernetes.io/managed-by=kvs-operator,app.kubernetes.io/instance={name}");
         let ours = || ListParams::default().labels(&managed);
         let sets = cluster.list(cluster.api::<StatefulSet>(), ours()).await;
         let maps = cluster.list(cluster.api::<ConfigMap>(), ours()).await;
         let managed = [("statefulsets", sets), ("configuration", maps)];
         let managed = managed.map(|(file, found)| (file, found.map_err(|error| error.short())));
-        let parts = seen.parts().map(|(file, _, part)| (file, part.clone()));
+        let parts = collected.parts().map(|(file, _, part)| (file, part.clone()));
         for (file, part) in parts.into_iter().chain(managed) {
             match part {
                 Ok(objects) => self.write_object(&format!("{file}.yaml"), Value::Array(objects))?,
                 Err(why) => self.missing.push(format!("{file}.yaml: {why}")),
             }
         }
-        for server in &seen.servers {
+        for server in &collected.servers {
             match server {
                 Ok(server) => {
                     self.write_object(&format!("server-{}.yaml", server.pod), server.status.clone())?;
                     self.write(&format!("metrics-{}.txt", server.pod), &server.metrics)?;
                 }
-                Err(why) => self.missing.push(format!("a server's figures and metrics: {why}")),
+                Err(why) => self.missing.push(format!("a server's status and metrics: {why}")),
             }
         }
         let kubernetes = cluster.client.apiserver_version().await.map_or_else(
             |error| format!("unknown ({error})"),
             |version| format!("{} ({})", version.git_version, version.platform),
         );
-        let image = seen.store["status"]["image"].as_str().unwrap_or("unknown");
+        let image = collected.store["status"]["image"].as_str().unwrap_or("unknown");
         let versions = format!("kvs-client {}\nKubernetes {kubernetes}\nserver {image}", env!("CARGO_PKG_VERSION"));
         self.write("versions.txt", &versions)
     }
 
     /// The logs of the store's servers and of the operator.
-    async fn write_logs(&mut self, cluster: &Cluster, seen: &Collected) -> Result<(), Error> {
-        for pod in seen.pods.iter().flatten().map(name_of) {
+    async fn write_logs(&mut self, cluster: &Cluster, collected: &Collected) -> Result<(), Error> {
+        for pod in collected.pods.iter().flatten().map(name_of) {
             self.write_log(&format!("log-{pod}-before.txt"), logs::read(cluster, pod, true, LOG_LINES).await)?;
             self.write_log(&format!("log-{pod}.txt"), logs::read(cluster, pod, false, LOG_LINES).await)?;
         }
-        let operators = seen.operators.iter().flatten();
+        let operators = collected.operators.iter().flatten();
         let mut namespaces: Vec<&str> = operators.filter_map(|found| found["metadata"]["namespace"].as_str()).collect();
         namespaces.dedup();
         for namespace in namespaces {

@@ -1,6 +1,7 @@
 //! `restore`: creates a store from a backup, with the spec of the store that was backed up.
 //!
-//! Invariants: no existing store is changed. The new store is neither hibernated nor paused, even if the old one is.
+//! Invariants: no existing store is changed. The new store is running and managed, even if the old store is
+//! hibernated or paused.
 
 use serde_json::{Value, json};
 
@@ -18,15 +19,15 @@ pub(super) async fn run(cluster: &Cluster, flags: &RestoreFlags, output: Output)
     if outcome(&backup) != Some(Ok(())) {
         let cause = format!(
             "backup {namespace}/{from} is not complete, and a store created from it would never start; `kubectl \
-             --namespace {namespace} get kvsbackups` lists those that are"
+             --namespace {namespace} get kvsbackups` lists the complete backups"
         );
         return Err(ClusterError::WrongState(cause).into());
     }
     let backed_up = backup["spec"]["storeRef"]["name"].as_str().unwrap_or_default();
     let model = cluster.get(STORE, flags.like.as_deref().unwrap_or(backed_up)).await.map_err(|error| match error {
         ClusterError::NotFound { .. } if flags.like.is_none() => ClusterError::WrongState(format!(
-            "the store {namespace}/{backed_up} that was backed up no longer exists, nor does its spec; name another \
-             store whose spec to copy with --like STORE"
+            "the store {namespace}/{backed_up} that was backed up does not exist; copy the spec of another store \
+             with --like STORE"
         )),
         error => error,
     })?;
@@ -60,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_new_store_is_as_the_old_one_but_for_sleep_pause_and_beginning() {
+    fn the_spec_is_copied_except_state_policy_and_bootstrap() {
         let model = json!({"spec": {
             "engine": "kvs", "desiredState": "Hibernated", "reconcilePolicy": "Paused",
             "bootstrap": {"backupRef": {"name": "older"}},

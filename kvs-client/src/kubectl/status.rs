@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::case::Case;
-use super::doctor::told;
+use super::doctor::from_status;
+use super::store_view::StoreView;
 use crate::cluster::{Cluster, Condition, STORE};
 use crate::error::Error;
 use crate::escape;
@@ -29,7 +29,7 @@ fn next(store: &Value, cluster: &Cluster, name: &str) -> String {
     if Condition::ready(store).is_ok() {
         return "nothing".to_owned();
     }
-    let causes = told(&Case::new(store, &cluster.namespace, name));
+    let causes = from_status(&StoreView::new(store, &cluster.namespace, name));
     causes.into_iter().next().map_or_else(|| cluster.command("doctor", name), |cause| cause.next)
 }
 
@@ -57,7 +57,7 @@ fn text(store: &Value, place: &str, next: &str) -> String {
         let kind = condition["type"].as_str().unwrap_or_default();
         let Some(known) = Condition::find(store, kind) else { continue };
         let age = if known.is_current { "" } else { " (of an older spec)" };
-        lines.push(format!("{kind:<21}{:<8}{}{age}", condition["status"].as_str().unwrap_or("-"), known.words()));
+        lines.push(format!("{kind:<21}{:<8}{}{age}", condition["status"].as_str().unwrap_or("-"), known.summary()));
     }
     lines.push(format!("next: {next}"));
     // The status can contain untrusted text, because other programs can write to it.
@@ -69,14 +69,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_of_several_has_a_role() {
+    fn status_shows_the_role_of_a_member() {
         let member = json!({"name": "orders-0", "ready": true, "role": "Leader", "node": "node1"});
         let text = text(&json!({"status": {"members": [member]}}), "shop/orders", "nothing");
         assert!(text.contains("orders-0 ready leader on node1"), "{text}");
     }
 
     #[test]
-    fn a_status_is_lines_that_nobody_can_break() {
+    fn status_text_escapes_control_characters() {
         let store = json!({"metadata": {"generation": 2}, "status": {
             "version": "0.1.0", "image": "registry/kvs-server:0.1.0",
             "endpoints": {"client": "orders.shop.svc:4000"},

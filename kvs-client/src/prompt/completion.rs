@@ -28,13 +28,13 @@ const NONE_YET: &str = "no key found yet";
 /// The page size of the scan for keys: small enough for a fast response over a slow connection.
 const PAGE_KEYS: u64 = 1_000;
 /// The time limit for a completion, so that the user does not notice a delay.
-const PATIENCE: Duration = Duration::from_millis(700);
+const TIMEOUT: Duration = Duration::from_millis(700);
 /// The time after which no further page is requested. The rest of the time limit is for the last page: a timeout during
 /// a request would drop the connection.
-const ASKING: Duration = Duration::from_millis(500);
+const PAGING_TIME: Duration = Duration::from_millis(500);
 
 /// A request for keys with a prefix, sent when the user presses the tab key.
-pub(super) struct KeysWanted {
+pub(super) struct KeyRequest {
     prefix: Vec<u8>,
     reply: SyncSender<Found>,
 }
@@ -42,27 +42,27 @@ pub(super) struct KeysWanted {
 /// The result of the search for keys.
 struct Found {
     keys: Vec<Vec<u8>>,
-    /// Whether the common prefix of these keys is that of all matching keys.
+    /// Whether the scan completed, so that all matching keys have the common prefix of these keys.
     is_certain: bool,
     /// Whether some keys were omitted.
-    are_many: bool,
+    is_truncated: bool,
 }
 
-impl KeysWanted {
+impl KeyRequest {
     /// Searches for the keys and replies, even if no key is found.
     pub(super) async fn answer(self, session: &mut Session) {
-        let (mut keys, mut is_certain, mut are_many) = (Vec::<Vec<u8>>::new(), false, false);
+        let (mut keys, mut is_certain, mut is_truncated) = (Vec::<Vec<u8>>::new(), false, false);
         let typed = self.prefix.len();
-        let looking = async {
+        let search = async {
             let (mut scan, began) = (Scan::new(self.prefix.clone(), false), Instant::now());
-            while began.elapsed() < ASKING {
+            while began.elapsed() < PAGING_TIME {
                 let Ok(page) = scan.next_page(session, PAGE_KEYS).await else { break };
                 is_certain = page.is_none();
                 let Some(page) = page else { break };
                 keys.extend(page.into_iter().map(|entry| entry.key));
                 keys.sort_unstable();
                 if keys.len() > MAX_KEYS {
-                    are_many = true;
+                    is_truncated = true;
                     // The first and the last key have the same common prefix as all of them.
                     keys.drain(MAX_KEYS - 1..keys.len() - 1);
                     if keys[0].get(typed) != keys[MAX_KEYS - 1].get(typed) {
@@ -73,21 +73,21 @@ impl KeysWanted {
             }
         };
         // If the time limit ends a call, its connection is dropped as well.
-        let _ = tokio::time::timeout(PATIENCE, looking).await;
-        let _ = self.reply.try_send(Found { keys, is_certain, are_many });
+        let _ = tokio::time::timeout(TIMEOUT, search).await;
+        let _ = self.reply.try_send(Found { keys, is_certain, is_truncated });
     }
 }
 
 /// Finds suggestions.
 #[derive(Clone)]
-pub(super) struct Offers {
-    wishes: mpsc::Sender<KeysWanted>,
+pub(super) struct Suggester {
+    requests: mpsc::Sender<KeyRequest>,
     /// The names of the commands, with their flags.
     commands: Vec<(String, Vec<String>)>,
 }
 
-impl Offers {
-    pub(super) fn new(wishes: mpsc::Sender<KeysWanted>) -> Self {
+impl Suggester {
+    pub(super) fn new(requests: mpsc::Sender<KeyRequest>) -> Self {
         let flags = |command: &clap::Command| -> Vec<String> {
             command.get_arguments().filter_map(|argument| Some(format!("--{}", argument.get_long()?))).collect()
         };
@@ -98,7 +98,7 @@ impl Offers {
         let mut commands: Vec<_> = line.get_subcommands().map(with_flags).collect();
         commands.extend(["help", "quit"].map(|word| (word.to_owned(), Vec::new())));
         commands.sort_unstable();
-        Self { wishes, commands }
+        Self { requests, commands }
     }
 
     /// The start of the last word in the line, and its completions.
@@ -107,7 +107,7 @@ impl Offers {
         let start = line.len() - word.len();
         let Some(before) = without_flags(&line[..start]) else { return (start, Vec::new()) };
         let begins = |name: &String| name.starts_with(word);
-        let offers: Vec<String> = match before.as_slice() {
+        let suggestions: Vec<String> = match before.as_slice() {
             [] | ["help"] => self.commands.iter().map(|(name, _)| name.clone()).filter(begins).collect(),
             // Quoted words are not completed.
             _ if line.contains(['"', '\'']) => Vec::new(),
@@ -121,29 +121,29 @@ impl Offers {
             ["batch", changes @ ..] if is_key_next(changes) => return (start, self.keys(word)),
             _ => Vec::new(),
         };
-        (start, offers.into_iter().map(offer).collect())
+        (start, suggestions.into_iter().map(suggestion).collect())
     }
 
     fn keys(&self, word: &str) -> Vec<Pair> {
         let Ok(mut prefix) = words::split(word) else { return Vec::new() };
         let prefix = prefix.pop().map(|(prefix, _)| prefix.into_vec()).unwrap_or_default();
         let (reply, answer) = sync_channel(1);
-        if self.wishes.try_send(KeysWanted { prefix, reply }).is_err() {
+        if self.requests.try_send(KeyRequest { prefix, reply }).is_err() {
             return Vec::new();
         }
-        let Ok(Found { keys, is_certain, are_many }) = answer.recv_timeout(PATIENCE * 2) else { return Vec::new() };
+        let Ok(Found { keys, is_certain, is_truncated }) = answer.recv_timeout(TIMEOUT * 2) else { return Vec::new() };
         // The editor inserts the common prefix of all suggestions. If the typed word is one of them, nothing is
         // inserted.
         let last = keys.last().filter(|_| is_certain).map_or_else(|| word.to_owned(), |key| words::quoted(key));
         let note = |text: &str| Pair { display: text.to_owned(), replacement: last.clone() };
         let none = (!is_certain && keys.is_empty()).then(|| note(NONE_YET));
-        let more = (!is_certain || are_many).then(|| note(MORE));
-        keys.iter().map(|key| offer(words::quoted(key))).chain(none).chain(more).collect()
+        let more = (!is_certain || is_truncated).then(|| note(MORE));
+        keys.iter().map(|key| suggestion(words::quoted(key))).chain(none).chain(more).collect()
     }
 }
 
 /// A suggestion that is displayed as it is inserted.
-fn offer(text: String) -> Pair {
+fn suggestion(text: String) -> Pair {
     Pair { display: text.clone(), replacement: text }
 }
 
@@ -175,41 +175,41 @@ fn is_key_next(changes: &[&str]) -> bool {
 mod tests {
     use super::*;
 
-    fn offers(line: &str, keys: &[&str]) -> Vec<String> {
-        let (wishes, mut wanted) = mpsc::channel::<KeysWanted>(1);
+    fn suggestions(line: &str, keys: &[&str]) -> Vec<String> {
+        let (requests, mut pending) = mpsc::channel::<KeyRequest>(1);
         let keys: Vec<String> = keys.iter().map(|key| (*key).to_owned()).collect();
         let store = std::thread::spawn(move || {
-            while let Some(wish) = wanted.blocking_recv() {
-                let found = keys.iter().filter(|key| key.as_bytes().starts_with(&wish.prefix));
+            while let Some(request) = pending.blocking_recv() {
+                let found = keys.iter().filter(|key| key.as_bytes().starts_with(&request.prefix));
                 let keys = found.map(|key| key.clone().into_bytes()).collect();
-                wish.reply.send(Found { keys, is_certain: true, are_many: false }).unwrap();
+                request.reply.send(Found { keys, is_certain: true, is_truncated: false }).unwrap();
             }
         });
-        let found = Offers::new(wishes).of(line).1;
+        let found = Suggester::new(requests).of(line).1;
         store.join().unwrap();
-        found.into_iter().map(|offer| offer.replacement).collect()
+        found.into_iter().map(|suggestion| suggestion.replacement).collect()
     }
 
     #[test]
     fn commands_flags_and_keys_are_offered() {
-        assert_eq!(offers("s", &[]), ["scan", "set", "status"]);
-        assert_eq!(offers("help g", &[]), ["get"]);
-        assert!(offers("scan --l", &[]).contains(&"--limit".to_owned()));
-        assert_eq!(offers("get --o", &[]), ["--output"]);
-        assert_eq!(offers("get us", &["user/1", "user/2", "other"]), ["user/1", "user/2"]);
-        assert_eq!(offers("get ", &["two words"]), ["\"two words\""]);
+        assert_eq!(suggestions("s", &[]), ["scan", "set", "status"]);
+        assert_eq!(suggestions("help g", &[]), ["get"]);
+        assert!(suggestions("scan --l", &[]).contains(&"--limit".to_owned()));
+        assert_eq!(suggestions("get --o", &[]), ["--output"]);
+        assert_eq!(suggestions("get us", &["user/1", "user/2", "other"]), ["user/1", "user/2"]);
+        assert_eq!(suggestions("get ", &["two words"]), ["\"two words\""]);
         for flags in ["-o json", "--output=json", "--values --limit 5"] {
-            assert_eq!(offers(&format!("scan {flags} us"), &["user/1"]), ["user/1"], "{flags}");
+            assert_eq!(suggestions(&format!("scan {flags} us"), &["user/1"]), ["user/1"], "{flags}");
         }
-        assert!(offers("get -o ", &["k"]).is_empty() && offers("set -1 ", &["k"]).is_empty());
+        assert!(suggestions("get -o ", &["k"]).is_empty() && suggestions("set -1 ", &["k"]).is_empty());
         // A no-break space and a full-width space, which take several bytes each.
-        assert_eq!(offers("get\u{a0}us", &["user/1"]), ["user/1"]);
-        assert_eq!(offers("get\u{3000}", &["user/1"]), ["user/1"]);
-        assert_eq!(offers("batch set a 1 rm ", &["k"]), ["k"]);
-        assert_eq!(offers("rm a ", &["k"]), ["k"]);
-        assert_eq!(offers("expire --output json ", &["k"]), ["k"]);
-        assert!(offers("expire k ", &["k"]).is_empty() && offers("set --ttl ", &["k"]).is_empty());
-        assert!(offers("set a ", &["k"]).is_empty(), "values have no completion");
-        assert!(offers("get \"a", &["a"]).is_empty());
+        assert_eq!(suggestions("get\u{a0}us", &["user/1"]), ["user/1"]);
+        assert_eq!(suggestions("get\u{3000}", &["user/1"]), ["user/1"]);
+        assert_eq!(suggestions("batch set a 1 rm ", &["k"]), ["k"]);
+        assert_eq!(suggestions("rm a ", &["k"]), ["k"]);
+        assert_eq!(suggestions("expire --output json ", &["k"]), ["k"]);
+        assert!(suggestions("expire k ", &["k"]).is_empty() && suggestions("set --ttl ", &["k"]).is_empty());
+        assert!(suggestions("set a ", &["k"]).is_empty(), "values have no completion");
+        assert!(suggestions("get \"a", &["a"]).is_empty());
     }
 }

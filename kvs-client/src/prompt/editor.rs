@@ -14,10 +14,10 @@ use rustyline::history::DefaultHistory;
 use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Context, Helper};
 
-use super::completion::Offers;
+use super::completion::Suggester;
 use super::words;
 use crate::error::Error;
-use crate::output::say;
+use crate::output::print_info;
 
 /// The maximum number of lines in the history.
 const MAX_HISTORY_LINES: usize = 1_000;
@@ -38,20 +38,20 @@ pub(super) enum Read {
 
 /// Reads lines from the terminal.
 pub(super) struct Editor {
-    lines: rustyline::Editor<Offers, DefaultHistory>,
+    lines: rustyline::Editor<Suggester, DefaultHistory>,
     prompt: String,
     history: Option<PathBuf>,
 }
 
 impl Editor {
     /// Creates an editor that loads its history from a file and saves it there.
-    pub(super) fn new(offers: Offers, prompt: String, history: Option<PathBuf>) -> Result<Self, Error> {
+    pub(super) fn new(suggestions: Suggester, prompt: String, history: Option<PathBuf>) -> Result<Self, Error> {
         // A line that begins with a space is not saved, so that users can keep secrets out of the history.
         let config = Config::builder().history_ignore_space(true).completion_type(CompletionType::List);
         let config = config.max_history_size(MAX_HISTORY_LINES).and_then(|config| config.history_ignore_dups(true));
         let config = config.map_err(|error| terminal(&error))?.build();
         let mut lines = rustyline::Editor::with_config(config).map_err(|error| terminal(&error))?;
-        lines.set_helper(Some(offers));
+        lines.set_helper(Some(suggestions));
         let mut this = Self { lines, prompt, history };
         this.load();
         Ok(this)
@@ -62,14 +62,14 @@ impl Editor {
         match self.lines.readline(self.prompt.as_str()) {
             Ok(text) => {
                 let lines: Vec<String> = words::lines(&text).into_iter().map(str::to_owned).collect();
-                self.keep(&lines);
+                self.save(&lines);
                 Ok(Read::Lines(lines))
             }
             Err(ReadlineError::Interrupted) => Ok(Read::Cancelled),
             Err(ReadlineError::Eof) => Ok(Read::End),
             Err(ReadlineError::Io(error)) if error.kind() == ErrorKind::InvalidData => {
                 // The editor has already discarded its own buffer.
-                forget_coming().map_err(Error::Runtime)?;
+                discard_pending_input().map_err(Error::Runtime)?;
                 Ok(Read::NoText)
             }
             Err(error) => Err(terminal(&error)),
@@ -77,7 +77,7 @@ impl Editor {
     }
 
     /// Discards the input that the editor has buffered after the last line. Only a new editor has an empty buffer.
-    pub(super) fn forget_typed(&mut self) -> Result<(), Error> {
+    pub(super) fn discard_buffered_input(&mut self) -> Result<(), Error> {
         let config = self.lines.config_mut().clone();
         let history = std::mem::take(self.lines.history_mut());
         let mut lines = rustyline::Editor::with_history(config, history).map_err(|error| terminal(&error))?;
@@ -95,12 +95,12 @@ impl Editor {
         if file.exists()
             && let Err(error) = self.lines.load_history(file)
         {
-            say(&format!("cannot read the history {}: {error}", file.display()));
+            print_info(&format!("cannot read the history {}: {error}", file.display()));
         }
     }
 
     /// Saves the new lines. If this fails, the error is reported once and the history is disabled.
-    fn keep(&mut self, lines: &[String]) {
+    fn save(&mut self, lines: &[String]) {
         for line in lines {
             // Add each line separately, because any of them can begin with a space. This can't fail in memory.
             let _ = self.lines.add_history_entry(line.as_str());
@@ -108,14 +108,14 @@ impl Editor {
         if let Some(file) = &self.history
             && let Err(error) = self.lines.append_history(file)
         {
-            say(&format!("cannot save the history in {}: {error}", file.display()));
+            print_info(&format!("cannot save the history in {}: {error}", file.display()));
             self.history = None;
         }
     }
 }
 
 /// Discards the terminal's input until it pauses.
-fn forget_coming() -> io::Result<()> {
+fn discard_pending_input() -> io::Result<()> {
     let terminal = io::stdin();
     let mode = tcgetattr(&terminal)?;
     // In raw mode, the input is not echoed, has no special characters, and is available before its newline.
@@ -132,15 +132,15 @@ fn terminal(error: &ReadlineError) -> Error {
     Error::Runtime(io::Error::other(format!("the terminal: {error}")))
 }
 
-impl Helper for Offers {}
-impl Highlighter for Offers {}
-impl Validator for Offers {}
+impl Helper for Suggester {}
+impl Highlighter for Suggester {}
+impl Validator for Suggester {}
 
-impl Hinter for Offers {
+impl Hinter for Suggester {
     type Hint = String;
 }
 
-impl Completer for Offers {
+impl Completer for Suggester {
     type Candidate = Pair;
 
     fn complete(&self, line: &str, position: usize, _: &Context<'_>) -> rustyline::Result<(usize, Vec<Pair>)> {

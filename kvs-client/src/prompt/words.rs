@@ -33,7 +33,7 @@ pub(super) fn split(line: &str) -> Result<Vec<(OsString, bool)>, String> {
         }
     }
     if let Some(quote) = quote {
-        return Err(format!("the line ends inside of {quote}; quote twice, or write \\{quote}"));
+        return Err(format!("the line has an unclosed {quote}; close the quote, or write \\{quote}"));
     }
     words.extend(word);
     Ok(words.into_iter().map(|(word, is_quoted)| (OsString::from_vec(word), is_quoted)).collect())
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn unclosed_quotes_and_invalid_escapes_are_rejected() {
         for line in ["'a", "\"a", "a\\", "\\xg0", "\\x1", "\\u{110000}", "\\u41", "\\u{41"] {
             assert!(split(line).is_err(), "{line}");
         }
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_quoted_is_no_flag() {
+    fn a_quoted_word_is_never_a_flag() {
         for key in ["-x", "-h", "--help", "--", "-oraw", "\u{fdd0}-x"] {
             let line = format!("set {} \\-hello -o raw", quoted(key.as_bytes()));
             let line = PromptLine::parse(split(&line).unwrap()).unwrap().expect("no request for help");

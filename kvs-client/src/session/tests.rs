@@ -6,11 +6,11 @@ use kvs_protocol::{Answer, ConnectOptions, Token, Verb};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;
 
-use super::TRUSTED_SILENCE;
+use super::MAX_IDLE_TIME;
 use crate::arguments::ImportFlags;
 use crate::connection::Connection;
-use crate::effect::Effect;
 use crate::error::Error;
+use crate::idempotency::Idempotency;
 use crate::kubernetes::ClusterAccess;
 use crate::output::Output;
 use crate::security::Security;
@@ -36,10 +36,10 @@ async fn slow_at_first(listener: TcpListener) {
 }
 
 /// Sends a response after the first bytes, and closes the connection without reading the rest.
-async fn refuses(listener: TcpListener, said: &'static [u8]) {
+async fn refuses(listener: TcpListener, response: &'static [u8]) {
     let (mut stream, _) = listener.accept().await.expect("a listener accepts");
     stream.read_u8().await.expect("a first byte");
-    stream.write_all(said).await.expect("the client is there");
+    stream.write_all(response).await.expect("the client is there");
 }
 
 /// Responds to one request on each connection, and closes it.
@@ -83,7 +83,7 @@ async fn with_one_connection() -> (Session, tokio::io::DuplexStream) {
 }
 
 #[tokio::test]
-async fn a_connection_that_was_closed_in_silence_is_made_again() {
+async fn an_idle_connection_that_the_server_closed_is_reopened() {
     let (listener, target) = listen(ConnectOptions::default()).await;
     tokio::spawn(answers_once(listener));
     let mut session = Session::new(target, Duration::from_secs(10));
@@ -92,23 +92,23 @@ async fn a_connection_that_was_closed_in_silence_is_made_again() {
     }
     // A removal is safe as well once the client has noticed that the connection is closed, because nothing is sent on
     // it.
-    while session.connection.as_mut().is_some_and(Connection::is_quiet) {
+    while session.connection.as_mut().is_some_and(Connection::is_idle) {
         tokio::task::yield_now().await;
     }
     session.call(Verb::Remove { key: b"k".to_vec() }).await.unwrap();
 }
 
-async fn refused(said: &'static [u8], token: Option<&str>) -> Error {
+async fn refused(response: &'static [u8], token: Option<&str>) -> Error {
     let options = ConnectOptions { token: token.map(Token::new), tls: None };
     let (listener, target) = listen(options).await;
-    tokio::spawn(refuses(listener, said));
+    tokio::spawn(refuses(listener, response));
     let mut session = Session::new(target, Duration::from_secs(60));
     let value = vec![b'v'; 32 * 1024 * 1024];
     session.call(Verb::Set { key: b"k".to_vec(), value }).await.unwrap_err()
 }
 
 #[tokio::test]
-async fn who_is_read_no_further_hears_why() {
+async fn a_response_sent_before_the_server_closes_is_reported() {
     let error = refused(b"{\"error\":{\"code\":\"too_large\",\"message\":\"too long\"}}\n", None).await;
     assert!(matches!(&error, Error::Refused { error, .. } if error.message == "too long"), "{error}");
     let error = refused(b"HTTP/1.1 400 Bad Request\r\n", None).await;
@@ -120,13 +120,13 @@ async fn who_is_read_no_further_hears_why() {
 }
 
 #[tokio::test]
-async fn a_server_that_dies_is_not_taken_for_one_that_speaks_tls() {
+async fn the_tls_hint_is_omitted_once_the_server_has_responded() {
     let (listener, target) = listen(ConnectOptions::default()).await;
     tokio::spawn(async move {
-        for said in [&b"{\"ok\":null}\n"[..], b""] {
+        for response in [&b"{\"ok\":null}\n"[..], b""] {
             let (reader, mut writer) = listener.accept().await.unwrap().0.into_split();
             BufReader::new(reader).lines().next_line().await.unwrap();
-            writer.write_all(said).await.unwrap();
+            writer.write_all(response).await.unwrap();
         }
     });
     let mut session = Session::new(target, Duration::from_secs(60));
@@ -136,14 +136,14 @@ async fn a_server_that_dies_is_not_taken_for_one_that_speaks_tls() {
 }
 
 #[tokio::test]
-async fn an_answer_that_takes_longer_than_a_forwarded_port_is_trusted_comes_with_the_next_attempts() {
+async fn the_forwarded_timeout_doubles_after_each_timeout() {
     let mut session = with_lost_store();
-    session.forwarded_limit = Duration::from_millis(10);
+    session.forwarded_timeout = Duration::from_millis(10);
     for limit_ms in [20, 40, 80] {
         let _silent = connect(&mut session, 1024).await;
-        let error = session.attempt(&Verb::Ping.into(), Effect::Nothing, &session.retry()).await.unwrap_err();
+        let error = session.attempt(&Verb::Ping.into(), Idempotency::ReadOnly, &session.retry()).await.unwrap_err();
         assert!(matches!(error, Error::Timeout { .. }), "{error}");
-        assert_eq!(session.answer_limit(&session.retry(), true), Duration::from_millis(limit_ms));
+        assert_eq!(session.response_timeout(&session.retry(), true), Duration::from_millis(limit_ms));
     }
 }
 
@@ -152,9 +152,9 @@ fn set() -> Verb {
 }
 
 #[tokio::test]
-async fn a_change_is_not_sent_again_to_a_server_that_is_silent_for_a_while() {
+async fn a_write_is_not_resent_to_a_stalled_server() {
     let (mut session, theirs) = with_one_connection().await;
-    session.forwarded_limit = Duration::from_millis(10);
+    session.forwarded_timeout = Duration::from_millis(10);
     let serving = tokio::spawn(async move {
         let (reader, mut writer) = tokio::io::split(theirs);
         let mut lines = BufReader::new(reader).lines();
@@ -169,10 +169,10 @@ async fn a_change_is_not_sent_again_to_a_server_that_is_silent_for_a_while() {
 }
 
 #[tokio::test]
-async fn a_connection_that_was_silent_for_long_is_left() {
+async fn a_long_idle_connection_is_not_reused() {
     for verb in [set(), Verb::Remove { key: b"k".to_vec() }] {
         let (mut session, mut theirs) = with_one_connection().await;
-        session.last_answer = Instant::now() - TRUSTED_SILENCE - Duration::from_secs(1);
+        session.last_response = Instant::now() - MAX_IDLE_TIME - Duration::from_secs(1);
         let error = session.call(verb).await.unwrap_err().to_string();
         assert!(error.contains("/nonexistent"), "a new connection is needed: {error}");
         assert_eq!(theirs.read(&mut [0; 1]).await.unwrap(), 0, "nothing was sent");
@@ -182,22 +182,22 @@ async fn a_connection_that_was_silent_for_long_is_left() {
     tokio::spawn(answers_once(listener));
     let (mut session, _silent) = with_one_connection().await;
     session.target = target;
-    session.last_answer = Instant::now() - TRUSTED_SILENCE - Duration::from_secs(1);
+    session.last_response = Instant::now() - MAX_IDLE_TIME - Duration::from_secs(1);
     session.call(Verb::Get { key: b"k".to_vec() }).await.unwrap();
 }
 
 /// An import can spend minutes reading the part that is already done before it connects again.
 #[tokio::test]
-async fn who_sends_by_itself_gets_no_connection_that_was_silent_for_long() {
+async fn take_connection_does_not_return_a_long_idle_connection() {
     let (mut session, mut theirs) = with_one_connection().await;
-    session.last_answer = Instant::now() - TRUSTED_SILENCE - Duration::from_secs(1);
+    session.last_response = Instant::now() - MAX_IDLE_TIME - Duration::from_secs(1);
     let retry = session.retry();
     assert!(session.take_connection(&retry).await.is_err(), "a new connection is needed");
     assert_eq!(theirs.read(&mut [0; 1]).await.unwrap(), 0, "the old one is closed");
 }
 
 #[tokio::test]
-async fn a_change_that_was_sent_before_the_last_error_may_be_made() {
+async fn the_error_reports_that_an_earlier_attempt_may_have_been_applied() {
     let (mut session, mut theirs) = with_one_connection().await;
     tokio::spawn(async move { theirs.read_u8().await });
     let error = session.call(set()).await.unwrap_err();
@@ -214,14 +214,14 @@ async fn a_change_that_was_sent_before_the_last_error_may_be_made() {
 }
 
 #[tokio::test]
-async fn an_import_sends_nothing_again_to_a_server_that_is_silent_for_a_while() {
+async fn an_import_resends_nothing_to_a_stalled_server() {
     const LINES: usize = 3_000;
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("keys.jsonl");
     let text = (0..LINES).map(|number| format!("{{\"key\":\"k\",\"value\":\"{number}\"}}\n"));
     std::fs::write(&file, text.collect::<String>()).unwrap();
     let mut session = with_lost_store();
-    session.forwarded_limit = Duration::from_millis(200);
+    session.forwarded_timeout = Duration::from_millis(200);
     // The buffer has room for all responses but not for all requests, so sending is cancelled midway.
     let theirs = connect(&mut session, 32 * 1024).await;
     let serving = tokio::spawn(async move {
@@ -244,18 +244,18 @@ async fn an_import_sends_nothing_again_to_a_server_that_is_silent_for_a_while() 
 }
 
 #[tokio::test]
-async fn a_server_that_began_later_is_told_from_one_that_was_there() {
+async fn uptime_distinguishes_a_restarted_server() {
     for (age_s, is_younger) in [(10, false), (40, true)] {
         let (listener, target) = listen(ConnectOptions::default()).await;
         tokio::spawn(refuses(listener, b"{\"ok\":{\"server\":{\"uptimeSeconds\":30}}}\n"));
         let mut session = Session::new(target, Duration::from_secs(60));
         let (moment, retry) = (Instant::now() - Duration::from_secs(age_s), session.retry());
-        assert_eq!(session.has_begun_since(moment, &retry).await, is_younger, "a connection of {age_s} s");
+        assert_eq!(session.has_started_since(moment, &retry).await, is_younger, "a connection of {age_s} s");
     }
 }
 
 #[tokio::test]
-async fn a_server_that_is_on_its_way_is_looked_for_until_it_has_begun() {
+async fn polling_continues_until_a_new_server_has_started() {
     let (listener, target) = listen(ConnectOptions::default()).await;
     tokio::spawn(async move {
         // First the server that only stopped responding, then its successor.
@@ -268,11 +268,11 @@ async fn a_server_that_is_on_its_way_is_looked_for_until_it_has_begun() {
     });
     let mut session = Session::new(target, Duration::from_secs(60));
     let retry = session.retry();
-    assert!(session.begins_after(Instant::now() - Duration::from_secs(10), retry).await);
+    assert!(session.wait_for_successor(Instant::now() - Duration::from_secs(10), retry).await);
 }
 
 #[tokio::test]
-async fn a_call_that_was_given_up_leaves_no_answer_behind() {
+async fn the_response_to_a_cancelled_call_never_reaches_a_later_call() {
     let (listener, target) = listen(ConnectOptions::default()).await;
     tokio::spawn(slow_at_first(listener));
     let mut session = Session::new(target, Duration::from_secs(60));

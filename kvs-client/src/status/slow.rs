@@ -6,7 +6,7 @@
 //! 2026-03-01T12:00:07.123   81.2 ms   12.0 us    4.0 us  800.0 us   80.3 ms  100.0 us          12        3  set ok 7
 //! ```
 //!
-//! `connection` and `request` are the numbers that identify the request in the server's log. Former servers do not
+//! `connection` and `request` are the numbers that identify the request in the server's log. Older servers do not
 //! report them.
 //!
 //! Invariants: text from the server is escaped for the terminal. Unknown fields of a newer server are ignored.
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_is_a_line_that_no_server_can_break() {
+    fn each_request_is_one_escaped_line() {
         let request = json!({
             "number": 3, "op": "set", "outcome": "ok\n\u{1b}[2J", "connection": 12, "request": 3, "id": 7, "atMs": 1_772_366_407_123_u64,
             "tookUs": 81_200, "queueUs": 12, "indexUs": 4, "logUs": 800, "syncUs": 80_284,
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_slow_is_a_line_too() {
+    fn an_empty_slow_log_prints_one_line() {
         assert_eq!(text("here", 0, &[]), "no slow requests so far at here");
     }
 }

@@ -27,7 +27,7 @@ use crate::output::{self, Output};
 use crate::session::Session;
 
 /// The counters of a server at one time.
-struct Look {
+struct Snapshot {
     at: Instant,
     info: Info,
 }
@@ -44,14 +44,14 @@ pub(crate) async fn watch(
     count: Option<u64>,
 ) -> Result<(), Error> {
     let redraws = output != Output::Json && output::is_redrawable(&std::io::stdout());
-    let mut before = look(session).await?;
+    let mut before = snapshot(session).await?;
     for round in 0..count.unwrap_or(u64::MAX) {
         tokio::time::sleep(every).await;
-        let now = look(session).await?;
-        let seen = between(&before, &now, &session.place());
-        let text = text(&seen);
+        let now = snapshot(session).await?;
+        let activity = between(&before, &now, &session.place());
+        let text = text(&activity);
         if output == Output::Json {
-            output.done(&seen)?;
+            output.done(&activity)?;
         } else if redraws {
             let back = if round > 0 { format!("\x1b[{}A\x1b[J", text.lines().count()) } else { String::new() };
             output::write(&[(back + &output::cut(&text)).as_bytes()])?;
@@ -63,19 +63,19 @@ pub(crate) async fn watch(
     Ok(())
 }
 
-async fn look(session: &mut Session) -> Result<Look, Error> {
+async fn snapshot(session: &mut Session) -> Result<Snapshot, Error> {
     // The server sends the section `load` only if the client asks for it.
     let mut info = session.info(Some("load")).await?;
     info.sections.extend(session.info(None).await?.sections);
-    Ok(Look { at: Instant::now(), info })
+    Ok(Snapshot { at: Instant::now(), info })
 }
 
 /// The rates and latencies between two reads, and the state at the second one, as JSON. A figure that the engine does
 /// not report is null.
-fn between(before: &Look, now: &Look, place: &str) -> Value {
+fn between(before: &Snapshot, now: &Snapshot, place: &str) -> Value {
     let seconds = now.at.duration_since(before.at).as_secs_f64().max(1e-3);
     let rate = |section: &str, field: &str| {
-        let count = |look: &Look| look.info.get(section, field).and_then(Value::as_f64).unwrap_or(0.0);
+        let count = |snapshot: &Snapshot| snapshot.info.get(section, field).and_then(Value::as_f64).unwrap_or(0.0);
         (count(now) - count(before)).max(0.0) / seconds
     };
     let quantile = |field: &str, share: f64| {
@@ -117,14 +117,14 @@ fn between(before: &Look, now: &Look, place: &str) -> Value {
 }
 
 /// Formats the activity as text.
-fn text(seen: &Value) -> String {
+fn text(activity: &Value) -> String {
     let count = |value: &Value| value.as_f64().map_or_else(|| "-".to_owned(), |count| format!("{count:.0}"));
     let (time, size) = (|value: &Value| time(value.as_f64()), |value: &Value| size(value.as_f64()));
-    let (pool, log, compaction) = (&seen["pool"], &seen["log"], &seen["compaction"]);
+    let (pool, log, compaction) = (&activity["pool"], &activity["log"], &activity["compaction"]);
     let (now, place) =
-        (Timestamp::now().strftime("%H:%M:%S"), escape::line(seen["place"].as_str().unwrap_or_default()));
-    let [done, refused, failed] = ["done", "refused", "failed"].map(|name| count(&seen["requestsPerSecond"][name]));
-    let [p50, p99, p999] = ["p50", "p99", "p999"].map(|name| time(&seen["latencySeconds"][name]));
+        (Timestamp::now().strftime("%H:%M:%S"), escape::line(activity["place"].as_str().unwrap_or_default()));
+    let [done, refused, failed] = ["done", "refused", "failed"].map(|name| count(&activity["requestsPerSecond"][name]));
+    let [p50, p99, p999] = ["p50", "p99", "p999"].map(|name| time(&activity["latencySeconds"][name]));
     let (busy, threads) = (pool["busyThreads"].as_f64().unwrap_or_default(), count(&pool["threads"]));
     let [written, live, dead] = ["writtenBytesPerSecond", "liveBytes", "deadBytes"].map(|name| size(&log[name]));
     let (syncs, sync_p99) = (count(&log["syncsPerSecond"]), time(&log["syncP99Seconds"]));
@@ -132,7 +132,7 @@ fn text(seen: &Value) -> String {
     let state = compaction["running"].as_bool().map_or("-", |is_running| if is_running { "running" } else { "idle" });
     let backlog = size(&compaction["backlogBytes"]);
     let lines = [
-        format!("{now} UTC  {place}  {} clients  {} keys", count(&seen["clients"]), count(&seen["keys"])),
+        format!("{now} UTC  {place}  {} clients  {} keys", count(&activity["clients"]), count(&activity["keys"])),
         format!("  requests   {done}/s   refused {refused}/s   failed {failed}/s"),
         format!("  latency    p50 {p50}   p99 {p99}   p99.9 {p999}"),
         format!("  pool       {busy:.2} of {threads} threads busy   waits p99 {}", time(&pool["waitP99Seconds"])),
@@ -150,8 +150,8 @@ fn buckets(info: &Info, field: &str) -> Buckets {
 
 /// The new observations in each bucket. After a restart of the server, its counters start at zero.
 fn difference(before: &Buckets, now: &Buckets) -> Buckets {
-    let began_anew = before.last().map(|last| last.1) > now.last().map(|last| last.1);
-    let was = |place: usize| if began_anew { 0 } else { before.get(place).map_or(0, |(_, count)| *count) };
+    let has_restarted = before.last().map(|last| last.1) > now.last().map(|last| last.1);
+    let was = |place: usize| if has_restarted { 0 } else { before.get(place).map_or(0, |(_, count)| *count) };
     now.iter().enumerate().map(|(place, (bound, count))| (*bound, count.saturating_sub(was(place)))).collect()
 }
 
@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantiles_come_from_what_is_new() {
+    fn quantiles_use_only_new_observations() {
         let before = vec![(0.001, 5), (0.002, 5), (f64::INFINITY, 5)];
         let now = vec![(0.001, 55), (0.002, 104), (f64::INFINITY, 105)];
         let new = difference(&before, &now);
@@ -215,16 +215,16 @@ mod tests {
 
     /// Zeros would look as if all data were lost.
     #[test]
-    fn what_the_engine_does_not_know_is_a_dash() {
-        let look = || {
+    fn unreported_figures_are_printed_as_dashes() {
+        let snapshot = || {
             let info = serde_json::from_value(json!({"store": {"diskBytes": 7, "syncs": 2}})).unwrap();
-            Look { at: Instant::now(), info }
+            Snapshot { at: Instant::now(), info }
         };
-        let seen = between(&look(), &look(), "here");
-        let text = text(&seen);
+        let activity = between(&snapshot(), &snapshot(), "here");
+        let text = text(&activity);
         let lines: Vec<&str> = text.lines().collect();
         assert!(lines[0].ends_with("  - keys"), "{text}");
         assert_eq!(lines[5..], ["  files      -   - live   - dead", "  compaction - done   - failed   -   backlog -"]);
-        assert_eq!(seen["keys"], Value::Null);
+        assert_eq!(activity["keys"], Value::Null);
     }
 }

@@ -7,8 +7,8 @@ use k8s_openapi::api::core::v1::Secret;
 use serde_json::Value;
 
 use crate::cluster::Cluster;
-use crate::kubernetes::{ClusterError, Right};
-use crate::security::{Secrets, Security, token_of_secret};
+use crate::kubernetes::{ClusterError, Permission};
+use crate::security::{Secrets, Security, parse_token_file};
 
 /// The names of a store's Secrets.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -51,17 +51,17 @@ pub(super) async fn read(cluster: &Cluster, store: &Value, flags: &Security) -> 
     }
     if let Some((name, key)) = token.filter(|_| flags.token_file.is_none()) {
         let token = field(cluster, &name, &get(cluster, &name).await?, &key)?;
-        let token = token_of_secret(&token).map_err(|cause| unusable(cluster, &name, format!("`{key}` {cause}")))?;
+        let token = parse_token_file(&token).map_err(|cause| unusable(cluster, &name, format!("`{key}` {cause}")))?;
         secrets.token = Some(token);
     }
     Ok(secrets)
 }
 
 async fn get(cluster: &Cluster, name: &str) -> Result<Secret, ClusterError> {
-    match cluster.call(Right::GET_SECRET, cluster.api::<Secret>().get_opt(name)).await {
+    match cluster.call(Permission::GET_SECRET, cluster.api::<Secret>().get_opt(name)).await {
         Ok(Some(secret)) => Ok(secret),
         Ok(None) => Err(unusable(cluster, name, "does not exist".to_owned())),
-        Err(error @ ClusterError::NoRight { .. }) => {
+        Err(error @ ClusterError::Forbidden { .. }) => {
             Err(unusable(cluster, name, format!("may not be read: {}", error.short())))
         }
         Err(error) => Err(error),
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn the_secrets_are_those_that_the_store_names() {
+    fn secret_names_come_from_the_spec() {
         let spec = json!({
             "tls": {"mode": "Server", "secretName": "cert"},
             "auth": {"mode": "Token", "tokenSecretRef": {"name": "auth", "key": "token"}},

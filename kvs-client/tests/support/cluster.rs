@@ -201,7 +201,7 @@ fn is_forbidden(state: &Mutex<State>, path: &str) -> bool {
     state.lock().unwrap().forbidden.is_some_and(|part| path.contains(part))
 }
 
-/// Whether no more responses are due. Otherwise counts one.
+/// Whether the limit of responses is reached. If not, counts one response.
 fn is_silent(state: &Mutex<State>) -> bool {
     let mut state = state.lock().unwrap();
     let left = state.answers;

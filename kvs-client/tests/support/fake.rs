@@ -39,7 +39,7 @@ pub fn answer_lines(
     (addr, lines)
 }
 
-/// An address at which nobody listens.
-pub fn nobody() -> SocketAddr {
+/// A loopback address without a listener.
+pub fn unused_address() -> SocketAddr {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
 }

@@ -22,18 +22,18 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// The time limit for events that normally happen soon, with a margin for a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Polls until `look` returns a value. Fails the test after [`PATIENCE`].
-pub fn until<T>(what: &str, look: impl FnMut() -> Option<T>) -> T {
-    poll(look).unwrap_or_else(|| panic!("waited {PATIENCE:?} in vain: {what}"))
+/// Polls until `check` returns a value. Fails the test after [`TIMEOUT`].
+pub fn until<T>(what: &str, check: impl FnMut() -> Option<T>) -> T {
+    poll(check).unwrap_or_else(|| panic!("timed out after {TIMEOUT:?}: {what}"))
 }
 
-/// Polls until `look` returns a value, or until [`PATIENCE`] is over.
-pub fn poll<T>(mut look: impl FnMut() -> Option<T>) -> Option<T> {
-    let deadline = Instant::now() + PATIENCE;
+/// Polls until `check` returns a value, or until [`TIMEOUT`] is over.
+pub fn poll<T>(mut check: impl FnMut() -> Option<T>) -> Option<T> {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        match look() {
+        match check() {
             None if Instant::now() < deadline => thread::sleep(Duration::from_millis(10)),
             found => return found,
         }
@@ -45,7 +45,7 @@ pub fn is_full() -> bool {
     match std::env::var("KVS_TORTURE").as_deref() {
         Err(_) => false,
         Ok("full") => true,
-        Ok(other) => panic!("KVS_TORTURE is {other:?}; say KVS_TORTURE=full, or leave it out"),
+        Ok(other) => panic!("KVS_TORTURE is {other:?}; set KVS_TORTURE=full, or unset it"),
     }
 }
 
@@ -88,7 +88,7 @@ impl Outcome {
 
     /// Asserts this exit code with this standard output and nothing on standard error.
     #[track_caller]
-    pub fn assert_says(&self, code: i32, output: &str) {
+    pub fn assert_exits(&self, code: i32, output: &str) {
         assert_eq!((self.code, self.text(), self.errors.as_str()), (Some(code), output, ""));
     }
 
@@ -151,22 +151,22 @@ pub struct Server {
 
 impl Server {
     /// Starts a server on a free port with its data in this directory, and waits until it listens.
-    pub fn start(folder: &Path) -> Self {
-        Self::start_at(folder, "127.0.0.1:0")
+    pub fn start(directory: &Path) -> Self {
+        Self::start_at(directory, "127.0.0.1:0")
     }
 
     /// As [`start`](Self::start), at this address.
-    pub fn start_at(folder: &Path, addr: &str) -> Self {
-        Self::start_with(folder, &["--addr", addr])
+    pub fn start_at(directory: &Path, addr: &str) -> Self {
+        Self::start_with(directory, &["--addr", addr])
     }
 
     /// As [`start`](Self::start), with these flags.
-    pub fn start_with<A: AsRef<OsStr>>(folder: &Path, flags: &[A]) -> Self {
+    pub fn start_with<A: AsRef<OsStr>>(directory: &Path, flags: &[A]) -> Self {
         let mut command = clean_command(server_program());
         if !flags.iter().any(|flag| flag.as_ref() == "--addr") {
             command.args(["--addr", "127.0.0.1:0"]);
         }
-        command.args(flags).arg("--data-dir").arg(folder);
+        command.args(flags).arg("--data-dir").arg(directory);
         let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
         let mut log = BufReader::new(child.stderr.take().unwrap());
         let addr = listening_address(&mut log);

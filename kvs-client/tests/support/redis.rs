@@ -19,17 +19,17 @@ pub struct Redis {
 
 impl Redis {
     /// Starts Redis on a free port of the loopback interface, with these settings.
-    pub fn start(folder: &Path, settings: &[&str]) -> Self {
+    pub fn start(directory: &Path, settings: &[&str]) -> Self {
         assert!(
             Path::new(PROGRAM).exists(),
             "Redis is missing; run tests/bin/tools test, or apt-get install redis-tools"
         );
-        let program = folder.join("redis-server");
+        let program = directory.join("redis-server");
         symlink(PROGRAM, &program).unwrap();
         let addr = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let mut command = Command::new(program);
         command.args(["--bind", "127.0.0.1", "--save", "", "--port", &addr.port().to_string()]).args(settings);
-        let child = command.current_dir(folder).stdout(Stdio::null()).spawn().unwrap();
+        let child = command.current_dir(directory).stdout(Stdio::null()).spawn().unwrap();
         let redis = Self { child, addr };
         until("Redis listens", || TcpStream::connect(addr).ok());
         redis
@@ -39,7 +39,7 @@ impl Redis {
     pub fn run(&self, commands: &str) -> String {
         let mut stream = TcpStream::connect(self.addr).unwrap();
         let mut writer = stream.try_clone().unwrap();
-        // Write on another thread, because Redis stops reading when nobody takes its replies.
+        // Write on another thread, because Redis stops reading while its replies are unread.
         let commands = format!("{commands}\nQUIT\n");
         let writing = std::thread::spawn(move || writer.write_all(commands.as_bytes()).unwrap());
         let mut replies = Vec::new();

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_has_what_its_text_names() {
+    fn urls_parse_into_address_user_password_and_database() {
         for (text, address, user, password, database) in [
             ("localhost:7000", "localhost:7000", None, None, 0),
             ("redis://localhost", "localhost:6379", None, None, 0),

@@ -1,4 +1,4 @@
-//! `RedisConnection`: commands and replies in Redis' protocol, as its client.
+//! `RedisConnection`: a minimal RESP client.
 //!
 //! Invariants: every exchange has a time limit. After an error of the stream, the connection is unusable.
 
@@ -43,7 +43,7 @@ impl RedisConnection {
         Self { stream: BufReader::new(stream), place, limit }
     }
 
-    /// Sends a command, and returns its reply unless that is an error.
+    /// Sends a command, and returns its reply. An error reply becomes an `Err`.
     pub(super) async fn one(&mut self, command: &[&[u8]]) -> Result<Reply, Error> {
         match self.all([command.to_vec()].into_iter()).await?.pop() {
             Some(Reply::Error(text)) => Err(self.refused(&text)),
@@ -73,7 +73,7 @@ impl RedisConnection {
         replies.map_err(|cause: io::Error| Error::Broken { place, cause: cause.to_string(), advice })
     }
 
-    /// The error for a reply that is one.
+    /// Converts an error reply.
     pub(super) fn refused(&self, text: &str) -> Error {
         let place = &self.place;
         if ["NOAUTH", "WRONGPASS", "NOPERM"].iter().any(|word| text.starts_with(word)) {
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_no_reply_of_redis_is_an_error() {
+    async fn an_invalid_reply_is_an_error() {
         for wrong in [&b"HTTP/1.1 400 Bad Request\r\n"[..], b"$1\r\nabc", b":x\r\n", b"\n", b"\xff\r\n"] {
             assert_eq!(ask(wrong).await.unwrap_err().exit_code(), 3, "{}", wrong.escape_ascii());
         }

@@ -4,8 +4,8 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
 use crate::cluster::name_of;
-use crate::kubectl::case::{Case, Finding};
 use crate::kubectl::collect::Collected;
+use crate::kubectl::store_view::{Finding, StoreView};
 
 /// An operator renews its Lease every 2 s. This limit, in seconds, is much higher, because clocks differ between
 /// machines.
@@ -16,30 +16,30 @@ const UNSEEN_LIMIT_S: i64 = 60;
 /// The command that lists the pods of operators.
 const LIST: &str = "kubectl get pods --all-namespaces --selector app.kubernetes.io/name=kvs-operator";
 
-pub(super) fn find(case: &Case<'_>, seen: &Collected) -> Option<Finding> {
-    if let Some((evidence, next)) = down(case, seen) {
-        let says = "no operator is running: stores keep serving, but nothing is repaired or changed";
-        return Some(Finding::new("OperatorDown", says, evidence, next));
+pub(super) fn find(view: &StoreView<'_>, collected: &Collected) -> Option<Finding> {
+    if let Some((evidence, next)) = down(view, collected) {
+        let description = "no operator is running: stores keep serving, but nothing is repaired or changed";
+        return Some(Finding::new("OperatorDown", description, evidence, next));
     }
-    let says =
+    let description =
         "an operator is running but does not manage this store: it serves another namespace, or is too old to read it";
-    let next = match seen.operators.as_deref() {
+    let next = match collected.operators.as_deref() {
         Ok([operator, ..]) => {
             format!("kubectl --namespace {} logs deployment/{}", namespace(operator), name_of(operator))
         }
         _ => LIST.to_owned(),
     };
-    Some(Finding::new("StoreUnseen", says, unseen(case, seen)?, next))
+    Some(Finding::new("StoreUnseen", description, unseen(view, collected)?, next))
 }
 
 /// The evidence that no operator is running, and the next command.
-fn down(case: &Case<'_>, seen: &Collected) -> Option<(String, String)> {
+fn down(view: &StoreView<'_>, collected: &Collected) -> Option<(String, String)> {
     let is_available = |operator: &Value| operator["status"]["availableReplicas"].as_i64().unwrap_or(0) > 0;
     let renewed = |lease: &Value| -> Option<Timestamp> {
         let is_held = lease["spec"]["holderIdentity"].as_str().is_some_and(|holder| !holder.is_empty());
         lease["spec"]["renewTime"].as_str().filter(|_| is_held)?.parse().ok()
     };
-    match (seen.operators.as_deref(), seen.leases.as_deref()) {
+    match (collected.operators.as_deref(), collected.leases.as_deref()) {
         (Ok([first, others @ ..]), _) if !is_available(first) && !others.iter().any(is_available) => {
             let (namespace, name) = (namespace(first), name_of(first));
             let next = match first["spec"]["replicas"].as_i64() {
@@ -53,27 +53,27 @@ fn down(case: &Case<'_>, seen: &Collected) -> Option<(String, String)> {
             Some(("there is no Deployment and no Lease of kvs-operator".to_owned(), install.to_owned()))
         }
         (_, Ok(leases @ [_, ..])) => match leases.iter().filter_map(renewed).max() {
-            Some(newest) if seen.now.as_second() - newest.as_second() <= LEASE_LIMIT_S => None,
+            Some(newest) if collected.now.as_second() - newest.as_second() <= LEASE_LIMIT_S => None,
             Some(newest) => Some((format!("the Lease kvs-operator was last renewed at {newest}"), LIST.to_owned())),
             None => Some(("no operator holds the Lease kvs-operator".to_owned(), LIST.to_owned())),
         },
         (Ok(_), _) => None,
-        (Err(_), _) => unseen(case, seen).map(|unseen| (unseen, LIST.to_owned())),
+        (Err(_), _) => unseen(view, collected).map(|unseen| (unseen, LIST.to_owned())),
     }
 }
 
 /// Detects that no operator has processed the last change of the store.
-fn unseen(case: &Case<'_>, seen: &Collected) -> Option<String> {
-    let store = case.store;
+fn unseen(view: &StoreView<'_>, collected: &Collected) -> Option<String> {
+    let store = view.store;
     if store["status"]["observedGeneration"].as_i64() == store["metadata"]["generation"].as_i64() {
         return None;
     }
     // The managed fields contain the time of each program's last change. A new store or a recent change proves nothing.
-    let created: Timestamp = case.text("/metadata/creationTimestamp").parse().ok()?;
+    let created: Timestamp = view.text("/metadata/creationTimestamp").parse().ok()?;
     let fields = store.pointer("/metadata/managedFields").and_then(Value::as_array);
     let changes = fields.into_iter().flatten().filter(|entry| entry["subresource"].is_null());
     let times = changes.filter_map(|entry| entry["time"].as_str()?.parse::<Timestamp>().ok());
-    let age = seen.now.as_second() - times.chain([created]).max()?.as_second();
+    let age = collected.now.as_second() - times.chain([created]).max()?.as_second();
     (age > UNSEEN_LIMIT_S).then(|| format!("the store was changed {age} s ago, and no operator has read it since"))
 }
 

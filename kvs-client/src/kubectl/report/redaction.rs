@@ -33,7 +33,7 @@ pub(super) struct Redaction {
 
 impl Redaction {
     /// Adds a secret.
-    pub(super) fn learn(&mut self, value: &[u8]) {
+    pub(super) fn add(&mut self, value: &[u8]) {
         let text = String::from_utf8_lossy(value);
         let whole = text.trim();
         let forms = [whole.to_owned(), STANDARD.encode(value), STANDARD.encode(whole), URL_SAFE_NO_PAD.encode(whole)];
@@ -46,7 +46,7 @@ impl Redaction {
     }
 
     /// Removes all secrets from a text.
-    pub(super) fn of_text(&self, text: &str) -> String {
+    pub(super) fn redact(&self, text: &str) -> String {
         let pattern = Regex::new(PATTERN).expect("the pattern is a regular expression");
         let text = pattern.replace_all(text, format!("${{1}}{REMOVED}")).into_owned();
         self.secrets.iter().fold(text, |text, secret| text.replace(secret, REMOVED))
@@ -54,7 +54,7 @@ impl Redaction {
 }
 
 /// Removes the fields of an object that often contain secrets.
-pub(super) fn of_object(object: &mut Value) {
+pub(super) fn redact_object(object: &mut Value) {
     match object {
         Value::Object(fields) => {
             // Managed fields are long and don't help a diagnosis. The last applied configuration repeats the object.
@@ -67,9 +67,9 @@ pub(super) fn of_object(object: &mut Value) {
                     *variable = REMOVED.into();
                 }
             }
-            fields.values_mut().for_each(of_object);
+            fields.values_mut().for_each(redact_object);
         }
-        Value::Array(items) => items.iter_mut().for_each(of_object),
+        Value::Array(items) => items.iter_mut().for_each(redact_object),
         _ => {}
     }
 }
@@ -80,36 +80,36 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_value_is_taken_out_in_every_form() {
+    fn a_secret_is_redacted_in_every_encoding() {
         let mut redaction = Redaction::default();
-        redaction.learn(b"canary-of-the-token\n");
-        redaction.learn(b"tokens:\n- {name: a, role: write, token: canary-in-a-list}\n");
+        redaction.add(b"canary-of-the-token\n");
+        redaction.add(b"tokens:\n- {name: a, role: write, token: canary-in-a-list}\n");
         let base64 = STANDARD.encode("canary-of-the-token\n");
-        let text = redaction.of_text(&format!("a canary-of-the-token, {base64}; {{\"token\": \"canary-in-a-list\"}}"));
+        let text = redaction.redact(&format!("a canary-of-the-token, {base64}; {{\"token\": \"canary-in-a-list\"}}"));
         assert!(!text.contains("canary") && !text.contains(&base64) && text.starts_with("a [removed], "), "{text}");
     }
 
     #[test]
-    fn what_looks_like_a_secret_is_taken_out_and_a_certificate_stays() {
+    fn private_keys_and_tokens_are_redacted_but_certificates_are_not() {
         let text = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n\
                     -----BEGIN EC PRIVATE KEY-----\nBBBB\n-----END EC PRIVATE KEY-----\nend \
                     authorization: Bearer abc.def x eyJhbGciOiJSUzI1NiJ9.eyJzdWIiOiJhIn0.c2lnbmF0dXJl y";
-        let cleaned = Redaction::default().of_text(text);
+        let cleaned = Redaction::default().redact(text);
         assert!(cleaned.contains("AAAA") && !cleaned.contains("BBBB"), "{cleaned}");
         assert!(cleaned.ends_with("end authorization: Bearer [removed] x [removed] y"), "{cleaned}");
-        let cut = Redaction::default().of_text("x -----BEGIN PRIVATE KEY-----\nCCCC");
+        let cut = Redaction::default().redact("x -----BEGIN PRIVATE KEY-----\nCCCC");
         assert_eq!(cut, "x [removed]");
         let escaped =
-            Redaction::default().of_text(r#""-----BEGIN PRIVATE KEY-----\nDD\n-----END PRIVATE KEY-----\n" z"#);
+            Redaction::default().redact(r#""-----BEGIN PRIVATE KEY-----\nDD\n-----END PRIVATE KEY-----\n" z"#);
         assert_eq!(escaped, r#""[removed]\n" z"#);
     }
 
     #[test]
-    fn variables_of_containers_keep_their_names_only() {
+    fn values_of_environment_variables_are_redacted() {
         let mut pod = json!({"metadata": {"managedFields": [], "annotations": {
             "kubectl.kubernetes.io/last-applied-configuration": "canary", "kept": "yes"}},
             "spec": {"containers": [{"env": [{"name": "A", "value": "canary"}, {"name": "B", "valueFrom": {}}]}]}});
-        of_object(&mut pod);
+        redact_object(&mut pod);
         let text = pod.to_string();
         assert!(!text.contains("canary") && text.contains("[removed]") && text.contains("\"kept\""), "{text}");
     }

@@ -1,4 +1,4 @@
-//! `Lane`: one connection of a benchmark, with its due requests, its requests in flight, and the two loops that send
+//! `Worker`: one connection of a benchmark, with its due requests, its requests in flight, and the two loops that send
 //! and receive.
 //!
 //! Invariants: the sender waits for responses only if the window is full. The n-th response belongs to the n-th request
@@ -25,9 +25,9 @@ const OPEN_WINDOW: u32 = 1_024;
 /// The state of a connection. In an open loop, `due` holds the times of the due requests. In a closed loop it is empty,
 /// because a request is due as soon as the window has room.
 #[derive(Default)]
-pub(super) struct Lane {
+pub(super) struct Worker {
     due: RefCell<VecDeque<Instant>>,
-    under_way: RefCell<VecDeque<Sent>>,
+    in_flight: RefCell<VecDeque<Sent>>,
     /// The maximum number of requests in flight.
     window: usize,
     is_open_loop: bool,
@@ -38,16 +38,16 @@ pub(super) struct Lane {
     to_receive: Notify,
 }
 
-impl Lane {
+impl Worker {
     pub(super) fn new(flags: &BenchFlags) -> Self {
         let window = if flags.rate.is_some() { OPEN_WINDOW } else { flags.pipeline };
         Self { window: window as usize, is_open_loop: flags.rate.is_some(), ..Self::default() }
     }
 
-    /// Adds a due request. Returns `false` if `most` requests are due already; then this one is dropped.
-    pub(super) fn push_due(&self, due: Instant, most: usize) -> bool {
+    /// Adds a due request. Returns `false` and drops the request if `limit` requests are waiting.
+    pub(super) fn push_due(&self, due: Instant, limit: usize) -> bool {
         let mut queue = self.due.borrow_mut();
-        if queue.len() >= most {
+        if queue.len() >= limit {
             return false;
         }
         queue.push_back(due);
@@ -65,7 +65,7 @@ impl Lane {
 
     /// The due time of the next request, if it can be sent now.
     fn next_due(&self) -> Option<Instant> {
-        if self.ended.get() || self.under_way.borrow().len() >= self.window {
+        if self.ended.get() || self.in_flight.borrow().len() >= self.window {
             return None;
         }
         if self.is_open_loop { self.due.borrow_mut().pop_front() } else { Some(Instant::now()) }
@@ -80,7 +80,7 @@ impl Lane {
     ) -> Result<(), Error> {
         let Connection { mut sender, mut receiver, place, .. } = connection;
         let result = tokio::try_join!(self.send(&mut sender, &mut requests), self.receive(&mut receiver, &stats));
-        result.map(|_| ()).map_err(|error| broken(place, &error, "the benchmark ends with it"))
+        result.map(|_| ()).map_err(|error| broken(place, &error, "the benchmark was aborted"))
     }
 
     async fn send(&self, sender: &mut Sender, requests: &mut Requests) -> Result<(), ClientError> {
@@ -89,9 +89,9 @@ impl Lane {
             while let Some(due) = self.next_due() {
                 let (request, reads) = requests.next();
                 sender.send(&request).await?;
-                self.under_way.borrow_mut().push_back(Sent { due, sent: Instant::now(), reads });
-                // Notify after each request, not after the burst: a server stops reading while its responses are not read,
-                // so the burst would never end.
+                self.in_flight.borrow_mut().push_back(Sent { due, sent: Instant::now(), reads });
+                // Notify after each request, not after the burst: a server stops reading while its responses are not
+                // read, so the burst would never end.
                 self.to_receive.notify_one();
                 has_sent = true;
             }
@@ -107,7 +107,7 @@ impl Lane {
 
     async fn receive(&self, receiver: &mut Receiver, stats: &RefCell<Stats>) -> Result<(), ClientError> {
         loop {
-            if self.under_way.borrow().is_empty() {
+            if self.in_flight.borrow().is_empty() {
                 if self.ended.get() {
                     return Ok(());
                 }
@@ -115,7 +115,7 @@ impl Lane {
                 continue;
             }
             let response = receiver.receive().await?;
-            let request = self.under_way.borrow_mut().pop_front().expect("a response belongs to a request in flight");
+            let request = self.in_flight.borrow_mut().pop_front().expect("a response belongs to a request in flight");
             stats.borrow_mut().record(request, Instant::now(), response.body.err().map(|error| error.code));
             self.to_send.notify_one();
         }

@@ -1,4 +1,4 @@
-//! `Case`: a store, with accessors and suggested commands for a diagnosis.
+//! `StoreView`: a store, with accessors and suggested commands for a diagnosis.
 
 use serde::Serialize;
 use serde_json::Value;
@@ -11,7 +11,8 @@ pub(super) struct Finding {
     /// A code for programs, in one word.
     pub(super) cause: String,
     /// A description of the problem.
-    pub(super) says: String,
+    #[serde(rename = "says")]
+    pub(super) description: String,
     /// The field, condition or event that shows the problem.
     pub(super) evidence: String,
     /// The next command to type.
@@ -19,19 +20,19 @@ pub(super) struct Finding {
 }
 
 impl Finding {
-    pub(super) fn new(cause: &str, says: impl Into<String>, evidence: impl Into<String>, next: String) -> Self {
-        Self { cause: cause.to_owned(), says: says.into(), evidence: evidence.into(), next }
+    pub(super) fn new(cause: &str, description: impl Into<String>, evidence: impl Into<String>, next: String) -> Self {
+        Self { cause: cause.to_owned(), description: description.into(), evidence: evidence.into(), next }
     }
 }
 
 /// A store and its name.
-pub(super) struct Case<'a> {
+pub(super) struct StoreView<'a> {
     pub(super) store: &'a Value,
     namespace: &'a str,
     pub(super) name: &'a str,
 }
 
-impl<'a> Case<'a> {
+impl<'a> StoreView<'a> {
     pub(super) fn new(store: &'a Value, namespace: &'a str, name: &'a str) -> Self {
         Self { store, namespace, name }
     }
@@ -45,7 +46,7 @@ impl<'a> Case<'a> {
         Condition::find(self.store, name)
     }
 
-    pub(super) fn is_to_sleep(&self) -> bool {
+    pub(super) fn wants_hibernation(&self) -> bool {
         self.text("/spec/desiredState") == "Hibernated"
     }
 
@@ -53,7 +54,7 @@ impl<'a> Case<'a> {
         self.store["status"]["replicas"].as_i64().unwrap_or(0) > 0
     }
 
-    /// Whether most members are ready, so that they have all data and can replace a damaged one.
+    /// Whether a majority of members is ready. A majority has all data, so a damaged member can be replaced.
     pub(super) fn can_replace_a_member(&self) -> bool {
         let members = self.store["status"]["members"].as_array().map(Vec::as_slice).unwrap_or_default();
         let ready = members.iter().filter(|member| member["ready"] == true && member["role"].is_string()).count();

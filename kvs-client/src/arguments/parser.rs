@@ -22,7 +22,9 @@ pub(super) fn parse<P: Parser>(command: impl Fn() -> clap::Command, words: &[OsS
     let (line, names) = (one_line(&error.render().to_string()), command_names(&command, words));
     let line = match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => match taken_for_help(words).map(|word| word.display()) {
-            Some(word) => format!("'{word}' looks like a flag; write `--` before a key or a value like it"),
+            Some(word) => {
+                format!("'{word}' looks like a flag; write `--` before a key or a value that begins with a hyphen")
+            }
             None => return error.print().map(|()| None).map_err(Error::Output),
         },
         ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand | ErrorKind::MissingSubcommand => {
@@ -41,14 +43,14 @@ pub(super) fn parse<P: Parser>(command: impl Fn() -> clap::Command, words: &[OsS
     Err(Error::Usage(format!("{line} (--help says more)")))
 }
 
-/// The argument that clap mistook for a request for help or the version: in `set k -hello` it sees `-h` and more flags.
+/// The argument that clap mistook for a request for help or the version: clap parses `-hello` as `-h` and more flags.
 /// Without this check, setting such a value would print the help with exit code 0.
 fn taken_for_help(words: &[OsString]) -> Option<&OsString> {
     let mut flags = words.iter().take_while(|word| *word != "--");
     let is_flag = |word: &&OsString| ["-h", "-V", "--help", "--version"].iter().any(|flag| *word == flag);
     let has_flag_prefix =
         |word: &&OsString| [b"-h", b"-V"].iter().any(|flag| word.as_encoded_bytes().starts_with(*flag));
-    // clap acted on the first of them.
+    // clap acts on the first such argument.
     flags.find(|word| is_flag(word) || has_flag_prefix(word)).filter(|word| !is_flag(word))
 }
 
@@ -116,7 +118,7 @@ mod tests {
     use crate::arguments::{Arguments, Command, DataCommand, PromptLine};
 
     #[test]
-    fn a_wrong_value_is_looked_for_where_it_stands() {
+    fn an_invalid_value_error_names_its_flag_or_environment_variable() {
         use clap::CommandFactory as _;
         let mut command = Arguments::command();
         command.build();
@@ -129,19 +131,19 @@ mod tests {
             let words: Vec<OsString> =
                 std::iter::once("kvs-client").chain(line.split_whitespace()).map(OsString::from).collect();
             let error = Arguments::try_parse_from(&words).unwrap_err();
-            let said = |words: &[OsString]| {
+            let message = |words: &[OsString]| {
                 let line = one_line(&error.render().to_string());
                 with_variable(line, &error, &command, words, |name| name == set)
             };
-            assert!(said(&words).contains(expected), "{}", said(&words));
+            assert!(message(&words).contains(expected), "{}", message(&words));
             // clap reports the same for an environment variable; only the arguments lack the flag.
-            let without = said(&words[..1]);
+            let without = message(&words[..1]);
             assert_eq!(without.contains(&format!("'x' in {set}")), !set.is_empty(), "{without}");
         }
     }
 
     #[test]
-    fn no_command_at_all_is_answered_shortly() {
+    fn a_missing_command_error_lists_the_commands() {
         let error = parse("").expect_err("there is nothing to do").to_string();
         assert!(error.contains("name a command: set, get, rm, ") && !error.contains("Usage"), "{error}");
         let error = parse("kubectl").expect_err("there is nothing to do").to_string();
@@ -151,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn who_knows_another_word_is_told_those_that_there_are() {
+    fn an_unknown_command_error_lists_or_suggests_commands() {
         for (line, words) in [
             ("delete k", "the commands are set, get, rm, "),
             ("delete get", "the commands are set, get, rm, "),
@@ -165,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn every_mistake_is_one_line() {
+    fn every_usage_error_is_one_line() {
         let mistakes = [
             "",
             "set",
@@ -193,14 +195,14 @@ mod tests {
     }
 
     #[test]
-    fn a_history_can_be_kept_nowhere() {
+    fn an_empty_history_file_name_is_accepted() {
         let words = ["kvs-client", "repl", "--history", ""].map(OsString::from);
         let Command::Repl { history } = Arguments::parse(words).unwrap().unwrap().command else { panic!("a prompt") };
         assert_eq!(history, Some(std::path::PathBuf::new()));
     }
 
     #[test]
-    fn a_value_that_begins_as_a_flag_does_is_no_request_for_help() {
+    fn a_value_that_starts_like_the_help_flag_does_not_print_help() {
         for line in ["set k -hello", "set -Very long", "batch set k -hello"] {
             let error = parse(line).expect_err(line).to_string();
             assert!(error.contains("write `--` before a key or a value"), "{line}: {error}");

@@ -6,25 +6,25 @@
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use crate::kubectl::case::{Case, Finding};
 use crate::kubectl::collect::Collected;
+use crate::kubectl::store_view::{Finding, StoreView};
 
 /// The CRDs of this version, one YAML document each.
 const OWN: &str = include_str!("../../../../deploy/crds.yaml");
 /// The path of the schema in a CRD, which has only one version.
 const SCHEMA: &str = "/spec/versions/0/schema/openAPIV3Schema";
 
-pub(super) fn find(case: &Case<'_>, seen: &Collected) -> Option<Finding> {
-    let operator = seen.operators.iter().flatten().next();
+pub(super) fn find(view: &StoreView<'_>, collected: &Collected) -> Option<Finding> {
+    let operator = collected.operators.iter().flatten().next();
     let version = operator.and_then(|operator| operator.pointer("/metadata/labels/app.kubernetes.io~1version"));
-    let installed = seen.definition.iter().flatten().next();
+    let installed = collected.crd.iter().flatten().next();
     let is_comparable = version.is_none_or(|version| version == env!("CARGO_PKG_VERSION"));
     let missing = installed.filter(|_| is_comparable).and_then(|installed| missing_field(&own()?, installed));
     let evidence = match missing {
         Some(field) => format!("the installed CRD of KvsStore has no {field}"),
-        None => case.condition("ConfigurationWarning").filter(|warning| warning.reason == "DefinitionOld")?.message,
+        None => view.condition("ConfigurationWarning").filter(|warning| warning.reason == "DefinitionOld")?.message,
     };
-    let says = "the CRD of KvsStore is older than the operator: fields that it lacks are dropped";
+    let description = "the CRD of KvsStore is older than the operator: fields that it lacks are dropped";
     let text = |field: &str| operator.and_then(|operator| operator["metadata"][field].as_str());
     // The operator can print its own CRDs.
     let print = match (text("namespace"), text("name")) {
@@ -34,7 +34,7 @@ pub(super) fn find(case: &Case<'_>, seen: &Collected) -> Option<Finding> {
         _ => "cat deploy/crds.yaml".to_owned(),
     };
     let next = format!("{print} | kubectl apply --server-side --force-conflicts --filename -");
-    Some(Finding::new("DefinitionTooOld", says, evidence, next))
+    Some(Finding::new("DefinitionTooOld", description, evidence, next))
 }
 
 /// The CRD of KvsStore of this version.
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_field_is_named_and_a_description_does_not_count() {
+    fn comparison_finds_missing_fields_and_ignores_descriptions() {
         let own = own().unwrap();
         let mut old = own.clone();
         assert_eq!(missing_field(&own, &old), None);

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use super::lane::Lane;
+use super::worker::Worker;
 
 /// The timer fires up to a millisecond late, so the last stretch before a due time is a busy wait.
 const TIMER_GRAIN: Duration = Duration::from_millis(2);
@@ -12,11 +12,11 @@ const TIMER_GRAIN: Duration = Duration::from_millis(2);
 const MAX_BACKLOG: usize = 1_000_000;
 
 /// Hands out the requests that are due before `end`. Returns the number of requests that were due and dropped.
-pub(super) async fn run(rate: u64, begin: Instant, end: Instant, lanes: &[Rc<Lane>]) -> u64 {
+pub(super) async fn run(rate: u64, begin: Instant, end: Instant, workers: &[Rc<Worker>]) -> u64 {
     let total = rate * (end - begin).as_secs();
-    let most = MAX_BACKLOG.div_ceil(lanes.len());
+    let limit = MAX_BACKLOG.div_ceil(workers.len());
     let mut dropped = 0;
-    for (number, lane) in (0..total).zip(lanes.iter().cycle()) {
+    for (number, worker) in (0..total).zip(workers.iter().cycle()) {
         let due =
             begin + Duration::from_secs(number / rate) + Duration::from_nanos(number % rate * 1_000_000_000 / rate);
         while let Some(left) = due.checked_duration_since(Instant::now()) {
@@ -26,7 +26,7 @@ pub(super) async fn run(rate: u64, begin: Instant, end: Instant, lanes: &[Rc<Lan
                 tokio::task::yield_now().await;
             }
         }
-        dropped += u64::from(!lane.push_due(due, most));
+        dropped += u64::from(!worker.push_due(due, limit));
         // Responses must be processed even if this machine is behind schedule.
         if number % 64 == 0 {
             tokio::task::yield_now().await;

@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use super::job::{self, LIST_NAME};
 use crate::error::{Error, cannot_read, cannot_write};
-use crate::files::{gone, parent_of, remove as remove_file, sync, with_suffix};
+use crate::files::{ignore_missing, parent_of, remove as remove_file, sync, with_suffix};
 
 /// The size of a read, in bytes.
 const CHUNK_BYTES: usize = 1024 * 1024;
@@ -25,7 +25,7 @@ const REMOVING_SUFFIX: &str = ".removing";
 
 /// A complete backup, with details that only the operator needs.
 #[derive(Debug, Serialize)]
-pub(super) struct Made {
+pub(super) struct CompletedBackup {
     #[serde(flatten)]
     pub(super) report: BackupReport,
     /// The id of the store that was backed up.
@@ -39,34 +39,34 @@ pub(super) struct Made {
     pub(super) kept: Vec<String>,
 }
 
-impl Made {
-    pub(super) fn new(report: BackupReport, folder: &Path) -> Self {
-        Self { store_id: job::store_id(folder), report, made_at: None, kept: Vec::new() }
+impl CompletedBackup {
+    pub(super) fn new(report: BackupReport, directory: &Path) -> Self {
+        Self { store_id: job::store_id(directory), report, made_at: None, kept: Vec::new() }
     }
 
     /// Verifies and reports a backup that exists already.
-    pub(super) fn existing(folder: &Path) -> Result<Self, Error> {
-        let made_at = job::made_at(folder).and_then(|time| Timestamp::try_from(time).ok());
+    pub(super) fn existing(directory: &Path) -> Result<Self, Error> {
+        let made_at = job::made_at(directory).and_then(|time| Timestamp::try_from(time).ok());
         let made_at = made_at.and_then(|time| Timestamp::from_second(time.as_second()).ok());
-        Ok(Self { made_at: made_at.map(|time| time.to_string()), ..Self::new(report(folder)?, folder) })
+        Ok(Self { made_at: made_at.map(|time| time.to_string()), ..Self::new(report(directory)?, directory) })
     }
 }
 
 /// Verifies an existing backup and reports it. Only the backup's file list contains the last sequence number.
-pub(super) fn report(folder: &Path) -> Result<BackupReport, Error> {
-    let path = with_suffix(folder, CHECKSUMS_SUFFIX);
+pub(super) fn report(directory: &Path) -> Result<BackupReport, Error> {
+    let path = with_suffix(directory, CHECKSUMS_SUFFIX);
     let mut text = String::new();
     let read = File::open(&path).and_then(|file| file.take(MAX_CHECKSUMS_BYTES).read_to_string(&mut text));
     read.map_err(|error| cannot_read(&path, &error))?;
-    let sums = Checksums::parse(&text)
-        .map_err(|line| Error::Data(format!("{}: line {line} is no checksum", path.display())))?;
+    let checksums = Checksums::parse(&text)
+        .map_err(|line| Error::Data(format!("{}: line {line} is not a checksum", path.display())))?;
     let (mut bytes, mut last_sequence) = (0, 0);
-    for (name, wanted) in &sums.0 {
-        let file = folder.join(name);
-        let (sum, length) = sum_of(&file).map_err(|error| cannot_read(&file, &error))?;
-        if sum != *wanted {
+    for (name, wanted) in &checksums.0 {
+        let file = directory.join(name);
+        let (checksum, length) = checksum_of(&file).map_err(|error| cannot_read(&file, &error))?;
+        if checksum != *wanted {
             let file = file.display();
-            return Err(Error::Data(format!("{file} is not what was backed up: it has SHA-256 {sum}, want {wanted}")));
+            return Err(Error::Data(format!("{file} is damaged: it has SHA-256 {checksum}, want {wanted}")));
         }
         bytes += length;
         if name == LIST_NAME {
@@ -74,8 +74,8 @@ pub(super) fn report(folder: &Path) -> Result<BackupReport, Error> {
         }
     }
     Ok(BackupReport {
-        folder: folder.display().to_string(),
-        files: u64::try_from(sums.0.len()).expect("a count fits 64 bits"),
+        folder: directory.display().to_string(),
+        files: u64::try_from(checksums.0.len()).expect("a count fits 64 bits"),
         bytes,
         last_sequence,
         sha256: to_hex(digest(&SHA256, text.as_bytes()).as_ref()),
@@ -88,22 +88,22 @@ pub(super) fn remove(new: &Path, name: &str) -> Result<(), Error> {
         return Err(Error::Usage(format!("--remove {name}: want the name of another directory beside the backup")));
     }
     let old = parent_of(new).join(name);
-    let (checksums, going) = (with_suffix(&old, CHECKSUMS_SUFFIX), with_suffix(&old, REMOVING_SUFFIX));
+    let (checksums, removing) = (with_suffix(&old, CHECKSUMS_SUFFIX), with_suffix(&old, REMOVING_SUFFIX));
     if old.exists() {
         // Only backups contain this list.
         if !old.join(LIST_NAME).is_file() && !checksums.is_file() {
             let old = old.display();
             return Err(Error::Data(format!("--remove {name}: {old} is not a backup, and was not changed")));
         }
-        fs::rename(&old, &going).map_err(|error| cannot_write(&old, &error))?;
+        fs::rename(&old, &removing).map_err(|error| cannot_write(&old, &error))?;
         sync(parent_of(new)).map_err(|error| cannot_write(&old, &error))?;
     }
     remove_file(&checksums).map_err(|error| cannot_write(&checksums, &error))?;
-    gone(fs::remove_dir_all(&going)).map_err(|error| cannot_write(&going, &error))?;
+    ignore_missing(fs::remove_dir_all(&removing)).map_err(|error| cannot_write(&removing, &error))?;
     sync(parent_of(new)).map_err(|error| cannot_write(&old, &error))
 }
 
-/// Whether a backup of this name exists beside a new one and is not known to belong to the same store.
+/// Whether a backup of this name exists beside the new backup, and its storeId is missing or different.
 pub(super) fn is_of_another_store(new: &Path, name: &str, store_id: Option<&str>) -> bool {
     let old = parent_of(new).join(name);
     let is_same = store_id.is_some() && job::store_id(&old).as_deref() == store_id;
@@ -116,7 +116,7 @@ pub(super) fn is_plain(name: &str) -> bool {
 }
 
 /// The SHA-256 and the size of a file.
-fn sum_of(path: &Path) -> io::Result<(String, u64)> {
+fn checksum_of(path: &Path) -> io::Result<(String, u64)> {
     let mut file = BufReader::with_capacity(CHUNK_BYTES, File::open(path)?);
     let mut context = Context::new(&SHA256);
     while !file.fill_buf()?.is_empty() {
@@ -132,5 +132,5 @@ fn sequence_of(list: &Path) -> io::Result<u64> {
     let mut head = String::new();
     File::open(list)?.take(34).read_to_string(&mut head)?;
     let sequence = head.split(' ').nth(2).and_then(|digits| u64::from_str_radix(digits, 16).ok());
-    sequence.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "it does not begin with the frame of a line"))
+    sequence.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "its first line is invalid"))
 }

@@ -14,7 +14,8 @@ use crate::error::Error;
 use crate::kubernetes::{ClusterError, StoreName};
 use crate::security::Security;
 
-/// How long a member may take to respond before the next one is tried. The pod on a lost node stays ready for about 40 s.
+/// How long a member may take to respond before the next one is tried. The pod on a lost node stays ready for about 40
+/// s.
 const NEXT_MEMBER_AFTER: Duration = Duration::from_secs(1);
 
 /// Connects to the first ready pod that responds.

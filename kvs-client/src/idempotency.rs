@@ -1,0 +1,53 @@
+//! `Idempotency`: whether a request can be retried safely, and the advice for a request without a response.
+
+use kvs_protocol::{Action, Change, Expected, Update, Verb};
+
+/// The result of sending a request twice.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Idempotency {
+    /// A read: no change.
+    ReadOnly,
+    /// Idempotent: repeating the request has the same result. If it is applied late, it overwrites newer writes.
+    Idempotent,
+    /// Not idempotent: the result depends on the current state of the store.
+    NotIdempotent,
+}
+
+impl Idempotency {
+    /// Classifies a verb.
+    pub(crate) fn of(verb: &Verb) -> Self {
+        match verb {
+            Verb::Get { .. } | Verb::Exists { .. } | Verb::Length { .. } | Verb::Scan { .. } => Self::ReadOnly,
+            Verb::Ping | Verb::Auth { .. } | Verb::Count | Verb::Info { .. } | Verb::Backup => Self::ReadOnly,
+            Verb::Watch { .. } | Verb::Unwatch | Verb::Keys { .. } => Self::ReadOnly,
+            Verb::Batch(changes) if changes.iter().any(|change| matches!(change, Change::Update(_))) => {
+                Self::NotIdempotent
+            }
+            Verb::Set { .. } | Verb::Batch(_) | Verb::Clear { .. } | Verb::ClearMatching { .. } => Self::Idempotent,
+            Verb::Update(update) => match **update {
+                Update { action: Action::ReadExpiry, .. } => Self::ReadOnly,
+                Update {
+                    condition: Expected::Anything, action: Action::Set { .. } | Action::Expire { .. }, ..
+                } => Self::Idempotent,
+                _ => Self::NotIdempotent,
+            },
+            Verb::Remove { .. } | Verb::Take { .. } | Verb::SetIf { .. } | Verb::Transaction { .. } => {
+                Self::NotIdempotent
+            }
+        }
+    }
+
+    /// Whether a request can be sent again after its connection broke.
+    pub(crate) const fn is_repeatable(self) -> bool {
+        !matches!(self, Self::NotIdempotent)
+    }
+
+    /// Advice for a request that was sent but not answered.
+    pub(crate) const fn advice(self) -> &'static str {
+        match self {
+            Self::ReadOnly => "try again",
+            Self::Idempotent => "the change may have been applied: try again",
+            Self::NotIdempotent => "the key may have been removed or changed: `get` it before trying again",
+        }
+    }
+}
