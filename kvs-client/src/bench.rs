@@ -110,7 +110,7 @@ fn panicked(error: tokio::task::JoinError) -> Error {
     Error::Runtime(std::io::Error::other(error))
 }
 
-/// Redraws the live line on a terminal until it is dropped.
+/// Redraws the live line on a terminal until the future is dropped.
 async fn draw_live_line(stats: &RefCell<Stats>) {
     if !output::is_redrawable(&std::io::stderr()) {
         return std::future::pending().await;
@@ -122,7 +122,7 @@ async fn draw_live_line(stats: &RefCell<Stats>) {
     }
 }
 
-/// Clears the live line when it is dropped, also when the benchmark is interrupted.
+/// A guard that clears the live line, even if the benchmark is interrupted.
 struct EndOfLine;
 
 impl Drop for EndOfLine {

@@ -5,8 +5,8 @@
 //!   connection, because the next response would belong to the cancelled request.
 //! * A request is sent again only if the server refused it, or if it is idempotent. `rm`, `take`, `add` and conditional
 //!   changes are not idempotent.
-//! * A change is not sent again while a server that stopped responding may still apply the first copy: applied late, it
-//!   would overwrite newer writes.
+//! * A change is not sent again while a server that stopped responding may still apply the first copy. Applied late,
+//!   that copy would overwrite newer writes.
 //! * An error says whether the change may have been applied.
 //!
 //! For a plain address, there is one attempt, so that a wrong address is reported at once. Only an idle connection,

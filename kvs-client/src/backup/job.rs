@@ -51,7 +51,7 @@ impl JobOptions {
         }
     }
 
-    /// The newest backup beside `folder` that an earlier KvsBackup of the same name made. The directories of these
+    /// The newest backup beside `directory` that an earlier KvsBackup of the same name made. The directories of these
     /// backups are named `NAME-` followed by eight digits of a uid.
     pub(super) fn existing(&self, directory: &Path) -> Option<PathBuf> {
         let name = name_of(directory).filter(|_| self.report_existing)?;

@@ -29,10 +29,9 @@ const FOUND: u8 = 8;
 /// The problems of a store, the root cause first. Pure.
 pub(super) fn diagnose(view: &StoreView<'_>, collected: &Collected) -> Vec<Finding> {
     // Problems that the operator can't detect come first, because they explain what the operator reports.
-    let unseen = [missing_class, refused_pod, full_volume].into_iter().filter_map(|find| find(view, collected));
-    let from_status =
-        fault(view, collected.events.as_deref().unwrap_or_default()).into_iter().chain(refused_spec(view));
-    let mut faults: Vec<Finding> = unseen.chain(from_status).collect();
+    let unreported = [missing_class, refused_pod, full_volume].into_iter().filter_map(|find| find(view, collected));
+    let reported = fault(view, collected.events.as_deref().unwrap_or_default()).into_iter().chain(refused_spec(view));
+    let mut faults: Vec<Finding> = unreported.chain(reported).collect();
     faults.dedup_by(|later, first| later.cause == first.cause);
     let management = [crd::find, operator::find].into_iter().filter_map(|find| find(view, collected)).collect();
     let findings = in_order(view, management, faults);

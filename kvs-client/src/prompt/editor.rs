@@ -88,9 +88,9 @@ impl Editor {
 
     fn load(&mut self) {
         let Some(file) = &self.history else { return };
-        if let Some(folder) = file.parent() {
+        if let Some(directory) = file.parent() {
             // If this fails, saving the first line will report the error.
-            let _ = std::fs::create_dir_all(folder);
+            let _ = std::fs::create_dir_all(directory);
         }
         if file.exists()
             && let Err(error) = self.lines.load_history(file)

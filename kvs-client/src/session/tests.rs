@@ -216,8 +216,8 @@ async fn the_error_reports_that_an_earlier_attempt_may_have_been_applied() {
 #[tokio::test]
 async fn an_import_resends_nothing_to_a_stalled_server() {
     const LINES: usize = 3_000;
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("keys.jsonl");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("keys.jsonl");
     let text = (0..LINES).map(|number| format!("{{\"key\":\"k\",\"value\":\"{number}\"}}\n"));
     std::fs::write(&file, text.collect::<String>()).unwrap();
     let mut session = with_lost_store();
