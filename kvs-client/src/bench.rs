@@ -7,14 +7,14 @@
 //!   the time at which a request was due, not from when it was sent. So a stall counts for every request that was due
 //!   during it, as it would for users. A closed loop omits these requests (coordinated omission).
 //!
-//! Invariants: only the benchmark's own keys are touched. Latencies are those of requests that were due during the
+//! Invariants: only the benchmark's own keys are touched. Latencies cover the requests that were due during the
 //! measurement; throughput counts the responses that arrived during it.
 
-mod lane;
-mod pace;
 mod plan;
+mod rate_limiter;
 mod report;
 mod stats;
+mod worker;
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -28,31 +28,32 @@ use crate::error::Error;
 use crate::output::{self, Output};
 use crate::session::Session;
 
-use lane::Lane;
-use plan::Plan;
-use report::Report;
+use plan::Requests;
 use stats::Stats;
+use worker::Worker;
 
 /// The interval between updates of the live line.
 const LIVE: Duration = Duration::from_secs(1);
 
 /// Runs a benchmark and prints its result.
 pub(crate) async fn run(session: &mut Session, flags: BenchFlags, output: Output) -> Result<(), Error> {
-    let plan = Plan::new(flags)?;
+    if flags.rate.is_some() && flags.pipeline > 1 {
+        let conflict = "--pipeline needs a closed loop; with --rate, the rate determines the requests in flight";
+        return Err(Error::Usage(conflict.into()));
+    }
     session.call(Verb::Ping).await?;
-    let filled = if plan.flags.reads > 0 { call_all(session, plan.filling()).await } else { Ok(()) };
+    let filled = if flags.reads > 0 { call_all(session, plan::set_batches(&flags)).await } else { Ok(()) };
     // During the measurement, only the measured connections are open.
     session.disconnect();
     let measured = match filled {
-        Ok(()) => LocalSet::new().run_until(measure(session, &plan)).await,
+        Ok(()) => LocalSet::new().run_until(measure(session, &flags)).await,
         Err(error) => Err(error),
     };
     // Remove the keys even after an error, so that a store that was too small for them does not stay full.
-    let emptied = if plan.flags.keep { Ok(()) } else { call_all(session, plan.emptying()).await };
-    let measured = measured?;
-    let report = Report::new(session.place(), &plan, &measured);
-    output.report(&report.text(), &report.json())?;
-    emptied
+    let removed = if flags.keep { Ok(()) } else { call_all(session, plan::remove_batches(&flags)).await };
+    let (stats, place) = (measured?, session.place());
+    output.report(&report::text(&place, &flags, &stats), &report::json(&place, &flags, &stats))?;
+    removed
 }
 
 /// Sends one batch after the other, and stops at the first error.
@@ -64,63 +65,44 @@ async fn call_all(session: &mut Session, batches: impl Iterator<Item = Verb>) ->
 }
 
 /// Applies the load for the planned duration.
-async fn measure(session: &mut Session, plan: &Plan) -> Result<Stats, Error> {
+async fn measure(session: &mut Session, flags: &BenchFlags) -> Result<Stats, Error> {
     let mut connections = Vec::new();
-    for _ in 0..plan.flags.connections {
-        let mut session = session.another();
-        let retry = session.retry();
-        connections.push(session.take_connection(&retry).await?);
+    for _ in 0..flags.connections {
+        connections.push(session.another().take_connection(&session.retry()).await?);
     }
     let begin = Instant::now();
-    let measured = begin + Duration::from_secs(plan.flags.warmup);
+    let measured = begin + Duration::from_secs(flags.warmup);
     let stats = Rc::new(RefCell::new(Stats::new(measured)));
-    let mut lanes = Vec::new();
+    let mut workers = Vec::new();
     let mut tasks = Vec::new();
     for (number, connection) in (0..).zip(connections) {
-        let lane = Rc::new(Lane::default());
-        let requests = plan.requests(number);
-        tasks.push(tokio::task::spawn_local(lane::work(
-            Rc::clone(&lane),
-            connection,
-            requests,
-            plan.window(),
-            Rc::clone(&stats),
-        )));
-        lanes.push(lane);
+        let worker = Rc::new(Worker::new(flags));
+        let requests = Requests::new(flags, number);
+        tasks.push(tokio::task::spawn_local(Rc::clone(&worker).run(connection, requests, Rc::clone(&stats))));
+        workers.push(worker);
     }
-    let end = measured + Duration::from_secs(plan.flags.duration);
-    let pacing = async {
-        match plan.flags.rate {
-            Some(rate) => pace::keep(rate, begin, end, &lanes).await,
-            None => {
-                lanes.iter().for_each(|lane| lane.wake());
-                tokio::time::sleep_until(end.into()).await;
-                0
-            }
+    let end = measured + Duration::from_secs(flags.duration);
+    let rate_limiting = async {
+        let dropped = if let Some(rate) = flags.rate { rate_limiter::run(rate, begin, end, &workers).await } else { 0 };
+        tokio::time::sleep_until(end.into()).await;
+        dropped
+    };
+    let unsent = tokio::select! {
+        unsent = rate_limiting => unsent,
+        () = draw_live_line(&stats) => unreachable!("the live line is redrawn until the end"),
+        // Before the end, a worker returns only because its connection broke.
+        (ended, ..) = futures::future::select_all(tasks.iter_mut()) => {
+            ended.map_err(panicked)??;
+            return Err(Error::Data("a connection of the benchmark ended early".into()));
         }
     };
-    let unsent = {
-        let first_end = futures::future::select_all(tasks.iter_mut());
-        tokio::select! {
-            unsent = pacing => unsent,
-            () = show(&stats) => unreachable!("the live line is redrawn until the end"),
-            // Before the end, a connection returns only because it broke.
-            (ended, ..) = first_end => {
-                ended.map_err(panicked)??;
-                return Err(Error::Data("a connection of the benchmark ended early".into()));
-            }
-        }
-    };
-    let unsent = unsent + lanes.iter().map(|lane| lane.end()).sum::<u64>();
+    let unsent = unsent + workers.iter().map(|worker| worker.end()).sum::<u64>();
     stats.borrow_mut().end(unsent);
-    let (place, limit) = (session.target_name(), session.retry().limit());
-    let answers = futures::future::try_join_all(tasks);
-    match tokio::time::timeout(limit, answers).await {
-        Ok(answers) => answers.map_err(panicked)?.into_iter().collect::<Result<(), Error>>()?,
-        Err(_) => {
-            return Err(Error::Timeout { place, limit, advice: "the server accepted requests and stopped responding" });
-        }
-    }
+    let (place, limit) = (session.target_name(), session.retry().limit);
+    let advice = "the server accepted requests and stopped responding";
+    let results = tokio::time::timeout(limit, futures::future::try_join_all(tasks)).await;
+    let results = results.map_err(|_| Error::Timeout { place, limit, advice })?;
+    results.map_err(panicked)?.into_iter().collect::<Result<(), Error>>()?;
     Ok(stats.replace(Stats::new(end)))
 }
 
@@ -128,8 +110,8 @@ fn panicked(error: tokio::task::JoinError) -> Error {
     Error::Runtime(std::io::Error::other(error))
 }
 
-/// Redraws the live line on a terminal until it is dropped.
-async fn show(stats: &RefCell<Stats>) {
+/// Redraws the live line on a terminal until the future is dropped.
+async fn draw_live_line(stats: &RefCell<Stats>) {
     if !output::is_redrawable(&std::io::stderr()) {
         return std::future::pending().await;
     }
@@ -140,7 +122,7 @@ async fn show(stats: &RefCell<Stats>) {
     }
 }
 
-/// Clears the live line when it is dropped, also when the benchmark is interrupted.
+/// A guard that clears the live line, even if the benchmark is interrupted.
 struct EndOfLine;
 
 impl Drop for EndOfLine {

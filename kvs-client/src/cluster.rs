@@ -6,26 +6,29 @@
 mod port;
 
 use std::error::Error as StdError;
-use std::future::Future;
+use std::fmt::Debug;
 use std::io::IsTerminal as _;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use hyper_util::client::proxy::matcher::Matcher;
+use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{ApiResource, DynamicObject, ListParams, Patch, PatchParams};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams, PostParams};
 use kube::client::UpgradeConnectionError;
 use kube::config::{KubeConfigOptions, Kubeconfig};
-use kube::{Api, Client, Config};
+use kube::{Api, Client, Config, Resource};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::connection::Stream;
 use crate::error::Error;
-use crate::kubernetes::{ClusterAccess, ClusterError, Right};
-use crate::output::say;
+use crate::kubernetes::{ClusterAccess, ClusterError, Permission};
+use crate::output::print_info;
 
 use port::ForwardedPort;
 
@@ -35,7 +38,16 @@ const POLL: Duration = Duration::from_millis(500);
 const FIELD_MANAGER: &str = "kubectl-kvs";
 /// The environment variables from which kube reads a proxy if the kubeconfig has none.
 const PROXY_VARIABLES: [&str; 2] = ["HTTPS_PROXY", "https_proxy"];
-const PATCH_STORE: Right = Right::namespaced("patch", "kvsstores", "kvs.aryavarth.io");
+/// The maximum number of objects in a list.
+const MAX_OBJECTS: u32 = 500;
+/// The API group of this project's custom resources.
+const GROUP: &str = "kvs.aryavarth.io";
+
+/// The kind and the plural name of a custom resource.
+#[derive(Clone, Copy)]
+pub(crate) struct Kind(&'static str, &'static str);
+pub(crate) const STORE: Kind = Kind("KvsStore", "kvsstores");
+pub(crate) const BACKUP: Kind = Kind("KvsBackup", "kvsbackups");
 
 /// A namespace and the client for its API server.
 #[derive(Clone)]
@@ -46,14 +58,14 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Creates a client for a namespace, by default that of the kubeconfig's context. This sends no request.
+    /// Creates a client for a namespace, by default the namespace of the kubeconfig's context. This sends no request.
     pub(crate) async fn connect(
         access: &ClusterAccess,
         namespace: Option<String>,
         timeout: Duration,
     ) -> Result<Self, ClusterError> {
-        // Two dependencies could each install a default TLS provider, so it is chosen here. An error means that it was
-        // installed before.
+        // Two dependencies could each install a default TLS provider, so the provider is chosen here. An error means
+        // that a provider is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let unusable = |error: &dyn StdError| ClusterError::Kubeconfig(with_sources(error));
         let options = KubeConfigOptions { context: access.context.clone(), ..KubeConfigOptions::default() };
@@ -68,7 +80,7 @@ impl Cluster {
         remove_needless_proxy(&mut config);
         let client = Client::try_from(config).map_err(|error| match error {
             kube::Error::ProxyProtocolUnsupported { .. } => {
-                ClusterError::Kubeconfig("a proxy is http, https or socks5".to_owned())
+                ClusterError::Kubeconfig("the proxy must use http, https or socks5".to_owned())
             }
             error => unusable(&error),
         })?;
@@ -84,12 +96,12 @@ impl Cluster {
     /// Makes a call with the time limit of `--timeout`.
     pub(crate) async fn call<T>(
         &self,
-        right: Right,
+        permission: Permission,
         work: impl Future<Output = Result<T, kube::Error>>,
     ) -> Result<T, ClusterError> {
         match timeout(self.timeout, work).await {
-            Ok(result) => result.map_err(|error| from_api(right, &self.namespace, error)),
-            Err(_elapsed) => Err(ClusterError::Silent { right, limit: self.timeout }),
+            Ok(result) => result.map_err(|error| from_api(permission, &self.namespace, error)),
+            Err(_elapsed) => Err(ClusterError::Timeout { permission, limit: self.timeout }),
         }
     }
 
@@ -100,87 +112,91 @@ impl Cluster {
 
     /// Custom resources of this project, without their Rust types: the client depends only on the fields that it reads,
     /// not on the operator's crate.
-    pub(crate) fn objects(&self, kind: &str) -> (Api<DynamicObject>, ApiResource) {
-        let resource = ApiResource {
-            group: "kvs.aryavarth.io".into(),
-            version: "v1alpha1".into(),
-            api_version: "kvs.aryavarth.io/v1alpha1".into(),
-            kind: kind.into(),
-            plural: format!("{}s", kind.to_ascii_lowercase()),
-        };
+    fn objects(&self, Kind(kind, plural): Kind) -> (Api<DynamicObject>, ApiResource) {
+        let resource = ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(GROUP, "v1alpha1", kind), plural);
         (Api::namespaced_with(self.client.clone(), &self.namespace, &resource), resource)
     }
 
-    /// Reads a store.
-    pub(crate) async fn store(&self, name: &str) -> Result<Value, ClusterError> {
-        self.call(Right::GET_STORE, self.objects("KvsStore").0.get(name)).await.map(|store| json(&store))
+    /// Reads a store or a backup.
+    pub(crate) async fn get(&self, kind: Kind, name: &str) -> Result<Value, ClusterError> {
+        self.call(Permission::namespaced("get", kind.1, GROUP), self.objects(kind).0.get(name)).await.map(json)
+    }
+
+    /// Creates a store or a backup.
+    pub(crate) async fn create(&self, kind: Kind, name: &str, spec: Value) -> Result<Value, ClusterError> {
+        let (api, resource) = self.objects(kind);
+        let object = DynamicObject::new(name, &resource).data(serde_json::json!({"spec": spec}));
+        let permission = Permission::namespaced("create", kind.1, GROUP);
+        self.call(permission, api.create(&PostParams::default(), &object)).await.map(json)
     }
 
     /// Merges fields into a store with a merge patch.
     pub(crate) async fn patch_store(&self, name: &str, fields: &Value) -> Result<Value, ClusterError> {
         let parameters = PatchParams { field_manager: Some(FIELD_MANAGER.into()), ..PatchParams::default() };
-        let stores = self.objects("KvsStore").0;
-        self.call(PATCH_STORE, stores.patch(name, &parameters, &Patch::Merge(fields))).await.map(|store| json(&store))
+        let (stores, permission) = (self.objects(STORE).0, Permission::namespaced("patch", STORE.1, GROUP));
+        self.call(permission, stores.patch(name, &parameters, &Patch::Merge(fields))).await.map(json)
     }
 
-    pub(crate) fn pods(&self) -> Api<Pod> {
+    /// The API of a built-in resource in this namespace.
+    pub(crate) fn api<K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>>(&self) -> Api<K> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    /// Lists the pods of a store, by name.
-    pub(crate) async fn pods_of(&self, store: &Value, name: &str) -> Result<Vec<Pod>, ClusterError> {
-        let api = self.pods();
-        let ours = ListParams::default().labels(&selector(store, name));
-        let mut found = self.call(Right::LIST_PODS, api.list(&ours)).await?.items;
-        found.sort_by(|one, other| one.metadata.name.cmp(&other.metadata.name));
-        Ok(found)
+    /// Lists objects as JSON: those of a namespace or of the whole cluster, as `api` selects.
+    pub(crate) async fn list<K>(&self, api: Api<K>, parameters: ListParams) -> Result<Vec<Value>, ClusterError>
+    where
+        K: k8s_openapi::Resource + Resource + Clone + Debug + DeserializeOwned + Serialize,
+    {
+        let is_cluster_wide = api.namespace().is_none();
+        let permission = Permission { verb: "list", resource: K::URL_PATH_SEGMENT, group: K::GROUP, is_cluster_wide };
+        Ok(self.call(permission, api.list(&parameters.limit(MAX_OBJECTS))).await?.items.iter().map(json).collect())
+    }
+
+    /// Lists the pods that match a label selector, sorted by name.
+    pub(crate) async fn pods(&self, selector: &str) -> Result<Vec<Value>, ClusterError> {
+        let mut pods = self.list(self.api::<Pod>(), ListParams::default().labels(selector)).await?;
+        pods.sort_by(|one, other| name_of(one).cmp(name_of(other)));
+        Ok(pods)
     }
 
     /// Forwards a port of a pod. The API server may accept this for a pod that has just died; then the stream ends or
     /// fails.
     pub(crate) async fn forward(&self, pod: &str, port: u16) -> Result<Box<dyn Stream>, ClusterError> {
-        let forwarded = self.call(Right::FORWARD, self.pods().portforward(pod, &[port])).await;
+        let forwarded = self.call(Permission::FORWARD, self.api::<Pod>().portforward(pod, &[port])).await;
+        let failed = |cause| ClusterError::Forward { pod: pod.to_owned(), cause };
         let mut forwarded = forwarded.map_err(|error| match error {
-            ClusterError::Api { cause, .. } => ClusterError::Forward { pod: pod.to_owned(), cause },
-            ClusterError::NotFound { .. } => {
-                ClusterError::Forward { pod: pod.to_owned(), cause: "it has just been deleted".to_owned() }
-            }
+            ClusterError::Api { cause, .. } => failed(cause),
+            ClusterError::NotFound { .. } => failed("it has just been deleted".to_owned()),
             error => error,
         })?;
         let stream = forwarded.take_stream(port).expect("the stream of the one port, taken once");
         let failure = forwarded.take_error(port).expect("the errors of the one port, taken once");
-        let failure = failure.then(|cause| async move {
-            match cause {
-                Some(cause) => cause.trim().to_owned(),
-                // The error channel closed without an error. The stream may still hold data, and ends by itself.
-                None => std::future::pending().await,
-            }
-        });
         Ok(Box::new(ForwardedPort::new(stream, failure.boxed())))
     }
 
-    /// Polls until `look` returns a result. At a terminal, prints each new intermediate state once.
+    /// Calls `poll` until it returns a result instead of an intermediate state. On a terminal, prints each new
+    /// intermediate state once.
     pub(crate) async fn wait_for<T>(
         &self,
         awaited: &str,
         limit: Duration,
         next: &str,
-        mut look: impl AsyncFnMut() -> Result<Result<T, String>, Error>,
+        mut poll: impl AsyncFnMut() -> Result<Result<T, String>, Error>,
     ) -> Result<T, Error> {
         let deadline = Instant::now() + limit;
-        let mut said = String::new();
+        let mut last_state = String::new();
         loop {
-            let seen = match look().await? {
+            let state = match poll().await? {
                 Ok(found) => return Ok(found),
-                Err(seen) => seen,
+                Err(state) => state,
             };
-            if seen != said && std::io::stderr().is_terminal() {
-                say(&format!("waiting: {seen}"));
+            if state != last_state && std::io::stderr().is_terminal() {
+                print_info(&format!("waiting: {state}"));
             }
-            said = seen;
+            last_state = state;
             if Instant::now() + POLL >= deadline {
                 let (awaited, next) = (awaited.to_owned(), next.to_owned());
-                return Err(ClusterError::NotYet { awaited, seen: said, limit, next }.into());
+                return Err(ClusterError::NotYet { awaited, state: last_state, limit, next }.into());
             }
             sleep(POLL).await;
         }
@@ -202,41 +218,38 @@ fn remove_needless_proxy(config: &mut Config) {
 }
 
 /// Converts an error of the API server, or of the connection to it.
-fn from_api(right: Right, namespace: &str, error: kube::Error) -> ClusterError {
-    let no_right = |message| ClusterError::NoRight { right, place: right.place(namespace), message };
+fn from_api(permission: Permission, namespace: &str, error: kube::Error) -> ClusterError {
+    let forbidden = |message| ClusterError::Forbidden { permission, place: permission.place(namespace), message };
     let status = match error {
         kube::Error::Api(status) => status,
         kube::Error::UpgradeConnection(UpgradeConnectionError::ProtocolSwitch(status))
             if matches!(status.as_u16(), 401 | 403) =>
         {
-            return no_right(format!("HTTP {status}"));
+            return forbidden(format!("HTTP {status}"));
         }
-        error => return ClusterError::Api { right, cause: with_sources(&error) },
+        error => return ClusterError::Api { permission, cause: with_sources(&error) },
     };
     match status.code {
-        401 | 403 => no_right(status.message.clone()),
+        401 | 403 => forbidden(status.message.clone()),
         // Errors from the API server have a reason, except for an unknown resource type.
         404 if status.reason == "NotFound" => {
             let name = status.details.as_ref().map(|details| details.name.as_str()).unwrap_or_default();
-            let what = format!("{} {name}", right.kind());
-            ClusterError::NotFound { what, namespace: namespace.to_owned(), plural: right.resource }
+            let what = format!("{} {name}", permission.kind());
+            ClusterError::NotFound { what, namespace: namespace.to_owned(), plural: permission.resource }
         }
-        404 => ClusterError::NotInstalled { plural: right.resource },
-        400 | 409 | 422 => ClusterError::Refused { right, message: status.message.clone() },
-        code => ClusterError::Api { right, cause: format!("{} (HTTP {code})", status.message) },
+        404 => ClusterError::NotInstalled { plural: permission.resource },
+        400 | 409 | 422 => ClusterError::Refused { permission, message: status.message.clone() },
+        code => ClusterError::Api { permission, cause: format!("{} (HTTP {code})", status.message) },
     }
 }
 
 /// An error with its causes, in one line. A cause that repeats the text of the error is omitted.
 fn with_sources(error: &dyn StdError) -> String {
     let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        let words = cause.to_string();
-        if !text.contains(&words) {
-            text = format!("{text}: {words}");
+    for cause in std::iter::successors(error.source(), |&cause| cause.source()).map(ToString::to_string) {
+        if !text.contains(&cause) {
+            text = format!("{text}: {cause}");
         }
-        source = cause.source();
     }
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
@@ -292,11 +305,11 @@ impl Condition {
     /// Returns the Ready condition if the store is ready. Otherwise returns the operator's explanation.
     pub(crate) fn ready(store: &Value) -> Result<Self, String> {
         let ready = Self::current(store, "Ready")?;
-        if ready.holds { Ok(ready) } else { Err(ready.words()) }
+        if ready.holds { Ok(ready) } else { Err(ready.summary()) }
     }
 
     /// The reason and the message as one sentence.
-    pub(crate) fn words(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         match (self.reason.as_str(), self.message.as_str()) {
             ("", message) => message.to_owned(),
             (reason, "") => reason.to_owned(),
@@ -305,8 +318,13 @@ impl Condition {
     }
 }
 
+/// The name of an object.
+pub(crate) fn name_of(object: &Value) -> &str {
+    object["metadata"]["name"].as_str().unwrap_or_default()
+}
+
 /// An object as plain JSON.
-pub(crate) fn json(object: &impl serde::Serialize) -> Value {
+pub(crate) fn json(object: impl Serialize) -> Value {
     serde_json::to_value(object).expect("objects of an API server are JSON")
 }
 
@@ -321,16 +339,16 @@ mod tests {
             "status": "Failure", "code": code, "reason": reason, "message": "words", "details": {"name": "orders"},
         }))
         .unwrap();
-        from_api(Right::GET_STORE, "shop", kube::Error::Api(Box::new(status)))
+        from_api(Permission::namespaced("get", STORE.1, GROUP), "shop", kube::Error::Api(Box::new(status)))
     }
 
     #[test]
-    fn the_api_servers_answer_becomes_what_to_do() {
-        let words = api(403, "Forbidden").to_string();
-        assert!(words.contains("`get` on kvsstores.kvs.aryavarth.io in namespace shop"), "{words}");
-        let words = api(404, "NotFound").to_string();
-        assert!(words.contains("no KvsStore orders in namespace shop"), "{words}");
-        assert!(matches!(api(401, "Unauthorized"), ClusterError::NoRight { .. }));
+    fn api_status_codes_map_to_errors_with_advice() {
+        let summary = api(403, "Forbidden").to_string();
+        assert!(summary.contains("`get` on kvsstores.kvs.aryavarth.io in namespace shop"), "{summary}");
+        let summary = api(404, "NotFound").to_string();
+        assert!(summary.contains("no KvsStore orders in namespace shop"), "{summary}");
+        assert!(matches!(api(401, "Unauthorized"), ClusterError::Forbidden { .. }));
         assert!(matches!(api(404, "Failed to parse error data"), ClusterError::NotInstalled { .. }));
         assert!(matches!(api(422, "Invalid"), ClusterError::Refused { .. }));
         assert!(matches!(api(503, "ServiceUnavailable"), ClusterError::Api { .. }));
@@ -338,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn the_status_says_which_pods_are_the_stores() {
+    fn the_pod_selector_comes_from_the_status_or_the_default_labels() {
         assert_eq!(selector(&json!({"status": {"selector": "a=b"}}), "orders"), "a=b");
         assert!(selector(&json!({}), "orders").contains("app.kubernetes.io/instance=orders"));
     }

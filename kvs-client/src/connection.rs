@@ -9,6 +9,7 @@ use futures::FutureExt as _;
 use kvs_protocol::{
     ClientError, ConnectOptions, ErrorCode, Request, RequestSender, Response, ResponseReceiver, Token, Verb,
 };
+use rustls::Error::{AlertReceived, InvalidCertificate};
 use rustls::{CertificateError, OtherError};
 use tokio::io::{AsyncRead, AsyncWrite, ReadHalf, WriteHalf};
 
@@ -26,11 +27,11 @@ pub(crate) type Receiver = ResponseReceiver<ReadHalf<Box<dyn Stream>>>;
 
 /// A connection to a server.
 pub(crate) struct Connection {
-    sender: Sender,
-    receiver: Receiver,
+    pub(crate) sender: Sender,
+    pub(crate) receiver: Receiver,
     /// The peer's name for errors.
-    place: String,
-    opened: Instant,
+    pub(crate) place: String,
+    pub(crate) opened: Instant,
 }
 
 impl Connection {
@@ -41,7 +42,7 @@ impl Connection {
         options: &ConnectOptions,
         place: String,
     ) -> Result<Self, Error> {
-        let stream = options.secure(stream, host).await.map_err(|cause| not_secured(&place, &cause))?;
+        let stream = options.secure(stream, host).await.map_err(|cause| handshake_error(&place, &cause))?;
         let (reader, writer) = tokio::io::split(Box::new(stream) as Box<dyn Stream>);
         let (sender, receiver) = (RequestSender::new(writer), ResponseReceiver::new(reader));
         let mut connection = Self { sender, receiver, place, opened: Instant::now() };
@@ -64,55 +65,24 @@ impl Connection {
         })
     }
 
-    /// The peer's name for errors.
-    pub(crate) fn place(&self) -> &str {
-        &self.place
-    }
-
-    /// Whether the peer has neither closed the connection nor sent anything unexpected, as far as can be checked
-    /// without waiting.
-    pub(crate) fn is_quiet(&mut self) -> bool {
-        self.receive().now_or_never().is_none()
-    }
-
-    /// When the connection was opened.
-    pub(crate) fn opened(&self) -> Instant {
-        self.opened
-    }
-
-    /// Splits the connection, for loops that send and receive concurrently.
-    pub(crate) fn split(self) -> (Sender, Receiver) {
-        (self.sender, self.receiver)
+    /// Whether the connection is still open and has no unread data. This check does not block.
+    pub(crate) fn is_idle(&mut self) -> bool {
+        self.receiver.receive().now_or_never().is_none()
     }
 
     /// Sends a request and waits for its response. No other request may be in flight.
     pub(crate) async fn exchange(&mut self, request: &Request) -> Result<Response, ClientError> {
         self.sender.exchange(request, &mut self.receiver).await
     }
-
-    /// Buffers a request, which is sent with the next flush at the latest.
-    pub(crate) async fn send(&mut self, request: &Request) -> Result<(), ClientError> {
-        Ok(self.sender.send(request).await?)
-    }
-
-    /// Sends all buffered requests.
-    pub(crate) async fn flush(&mut self) -> Result<(), ClientError> {
-        Ok(self.sender.flush().await?)
-    }
-
-    /// Waits for the next response.
-    pub(crate) async fn receive(&mut self) -> Result<Response, ClientError> {
-        self.receiver.receive().await
-    }
 }
 
-/// The error for a failed TLS handshake. An error of the peer's data or certificate is distinguished from a broken
+/// The error for a failed TLS handshake. Distinguishes invalid data or an invalid certificate from a broken
 /// stream.
-fn not_secured(place: &str, cause: &io::Error) -> Error {
+fn handshake_error(place: &str, cause: &io::Error) -> Error {
     match cause.kind() {
-        _ if shows_authority(cause) => Error::Security(format!(
+        _ if is_ca_certificate(cause) => Error::Security(format!(
             "no TLS with {place}: its certificate is marked as a CA certificate; create one with openssl's \
-             `-addext basicConstraints=critical,CA:FALSE`, or have one signed by an authority"
+             `-addext basicConstraints=critical,CA:FALSE`, or use a certificate that a CA has signed"
         )),
         io::ErrorKind::InvalidData | io::ErrorKind::InvalidInput => Error::Security(format!(
             "no TLS with {place}: {cause}; check --tls-ca and --tls-server-name, and whether that port speaks TLS"
@@ -123,9 +93,8 @@ fn not_secured(place: &str, cause: &io::Error) -> Error {
 
 /// Whether the server's certificate was refused because it is marked as a CA, which is openssl's default for
 /// self-signed certificates.
-fn shows_authority(cause: &io::Error) -> bool {
-    let cause = cause.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
-    let Some(rustls::Error::InvalidCertificate(CertificateError::Other(OtherError(cause)))) = cause else {
+fn is_ca_certificate(cause: &io::Error) -> bool {
+    let Some(InvalidCertificate(CertificateError::Other(OtherError(cause)))) = tls_error(cause) else {
         return false;
     };
     matches!(cause.downcast_ref::<webpki::Error>(), Some(webpki::Error::CaUsedAsEndEntity))
@@ -138,7 +107,7 @@ pub(crate) fn broken(place: String, error: &ClientError, advice: &'static str) -
             Error::NotAServer { place, cause: format!("unexpected response ({cause})") }
         }
         // An alert after the handshake is about the client's certificate, or about its absence.
-        ClientError::Io(cause) if is_alert(cause) => Error::Security(format!(
+        ClientError::Io(cause) if matches!(tls_error(cause), Some(AlertReceived(_))) => Error::Security(format!(
             "{place} does not accept this client: {cause}; present a certificate with --tls-cert and --tls-key"
         )),
         ClientError::Io(cause) => Error::Broken { place, cause: cause.to_string(), advice },
@@ -146,8 +115,6 @@ pub(crate) fn broken(place: String, error: &ClientError, advice: &'static str) -
     }
 }
 
-/// Whether the peer refused the connection with a TLS alert.
-fn is_alert(cause: &io::Error) -> bool {
-    let cause = cause.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
-    matches!(cause, Some(rustls::Error::AlertReceived(_)))
+fn tls_error(cause: &io::Error) -> Option<&rustls::Error> {
+    cause.get_ref()?.downcast_ref()
 }

@@ -22,11 +22,11 @@ const MAX_TOKEN_BYTES: usize = 4 * 1024;
 pub(crate) struct Security {
     /// Use TLS, and trust the CAs in this file (PEM)
     #[arg(long, global = true, value_name = "FILE", env = "KVS_TLS_CA")]
-    tls_ca: Option<PathBuf>,
+    pub(crate) tls_ca: Option<PathBuf>,
 
     /// The client's certificate (PEM), for servers that require one
     #[arg(long, global = true, value_name = "FILE", env = "KVS_TLS_CERT")]
-    tls_cert: Option<PathBuf>,
+    pub(crate) tls_cert: Option<PathBuf>,
 
     /// The private key of the client's certificate (PEM)
     #[arg(long, global = true, value_name = "FILE", env = "KVS_TLS_KEY")]
@@ -38,43 +38,22 @@ pub(crate) struct Security {
 
     /// The file with the token that authenticates the client
     #[arg(long, global = true, value_name = "FILE", env = "KVS_TOKEN_FILE")]
-    token_file: Option<PathBuf>,
+    pub(crate) token_file: Option<PathBuf>,
 }
 
 /// The contents of a store's Secrets for TLS and authentication. They are kept in memory only until the connection is
 /// open.
 #[derive(Default)]
 pub(crate) struct Secrets {
-    /// `None` if the store does not use TLS.
-    pub(crate) tls: Option<TlsSecret>,
+    /// The CA certificates, as PEM; `None` if the store does not use TLS.
+    pub(crate) authorities: Option<Vec<u8>>,
+    /// The certificate and key, as PEM, for a store that requires client certificates.
+    pub(crate) identity: Option<(Vec<u8>, Vec<u8>)>,
     /// `None` if the store requires no token.
     pub(crate) token: Option<Token>,
 }
 
-/// The contents of the Secret with the certificate.
-pub(crate) struct TlsSecret {
-    /// The CA certificates, as PEM.
-    pub(crate) authorities: Vec<u8>,
-    /// The certificate and key, as PEM, for a store that requires client certificates.
-    pub(crate) identity: Option<(Vec<u8>, Vec<u8>)>,
-}
-
 impl Security {
-    /// Whether a flag names a CA file.
-    pub(crate) fn has_authorities(&self) -> bool {
-        self.tls_ca.is_some()
-    }
-
-    /// Whether a flag names a client certificate.
-    pub(crate) fn has_identity(&self) -> bool {
-        self.tls_cert.is_some()
-    }
-
-    /// Whether a flag names a token file.
-    pub(crate) fn has_token(&self) -> bool {
-        self.token_file.is_some()
-    }
-
     /// The connection options for a plain address, from the flags alone.
     pub(crate) fn options(&self) -> Result<ConnectOptions, Error> {
         self.options_with(Secrets::default(), None)
@@ -84,14 +63,10 @@ impl Security {
     /// Secrets.
     pub(crate) fn options_with(&self, secrets: Secrets, host: Option<&str>) -> Result<ConnectOptions, Error> {
         let Self { tls_ca, tls_cert, tls_key, tls_server_name, token_file } = self;
-        let token = match token_file {
-            Some(file) => Some(token_of(file)?),
-            None => secrets.token,
-        };
-        let (authorities, identity) = match (tls_ca, secrets.tls) {
-            (Some(file), None) => (read_certificates(file)?, None),
-            (Some(file), Some(secret)) => (read_certificates(file)?, secret.identity),
-            (None, Some(secret)) => (secret.authorities, secret.identity),
+        let token = token_file.as_deref().map(read_token).transpose()?.or(secrets.token);
+        let authorities = match (tls_ca, secrets.authorities) {
+            (Some(file), _) => read_certificates(file)?,
+            (None, Some(authorities)) => authorities,
             (None, None) if tls_cert.is_some() || tls_key.is_some() || tls_server_name.is_some() => {
                 return Err(Error::Usage("--tls-cert, --tls-key and --tls-server-name go with --tls-ca FILE".into()));
             }
@@ -99,20 +74,21 @@ impl Security {
         };
         let identity = match (tls_cert, tls_key) {
             (Some(certificate), Some(key)) => Some((read_certificates(certificate)?, read(key)?)),
-            (None, None) => identity,
+            (None, None) => secrets.identity,
             _ => return Err(Error::Usage("--tls-cert and --tls-key go together".into())),
         };
         let identity = identity.as_ref().map(|(certificate, key)| (certificate.as_slice(), key.as_slice()));
-        let mut tls = ClientTls::from_pem(&authorities, identity).map_err(|error| unusable(&error))?;
+        let unusable = |error: TlsError| Error::Security(format!("TLS: {error}"));
+        let mut tls = ClientTls::from_pem(&authorities, identity).map_err(unusable)?;
         if let Some(name) = tls_server_name.as_deref().or(host) {
-            tls = tls.with_server_name(name).map_err(|error| unusable(&error))?;
+            tls = tls.with_server_name(name).map_err(unusable)?;
         }
         Ok(ConnectOptions { tls: Some(tls), token })
     }
 }
 
 /// Parses a token from a file or a Secret, without the final newline that editors add.
-pub(crate) fn token_of_bytes(bytes: &[u8]) -> Result<Token, &'static str> {
+pub(crate) fn parse_token(bytes: &[u8]) -> Result<Token, &'static str> {
     let token = bytes.trim_ascii();
     match token.len() {
         0 => Err("holds no token"),
@@ -124,7 +100,7 @@ pub(crate) fn token_of_bytes(bytes: &[u8]) -> Result<Token, &'static str> {
 
 /// Parses a token from a store's Secret, which holds either a single token or the server's token file. In a token file,
 /// a token with write access is preferred to a read-only one. An entry that has only a SHA-256 can't be used.
-pub(crate) fn token_of_secret(bytes: &[u8]) -> Result<Token, &'static str> {
+pub(crate) fn parse_token_file(bytes: &[u8]) -> Result<Token, &'static str> {
     #[derive(Deserialize)]
     struct File {
         tokens: Vec<Entry>,
@@ -136,16 +112,16 @@ pub(crate) fn token_of_secret(bytes: &[u8]) -> Result<Token, &'static str> {
     }
     // Some editors add a byte order mark, which the server ignores too.
     let bytes = without_byte_order_mark(bytes);
-    let alone = token_of_bytes(bytes);
+    let alone = parse_token(bytes);
     // Don't return the parser's error, because it could quote a token.
     let Ok(File { mut tokens }) = serde_yaml::from_slice(bytes) else { return alone };
     tokens.sort_by_key(|entry| entry.role != "write");
     let token = tokens.into_iter().find_map(|entry| entry.token).ok_or("holds no token that can be sent")?;
-    token_of_bytes(token.as_bytes())
+    parse_token(token.as_bytes())
 }
 
-/// Reads a file that has nothing but a password. Any bytes are allowed, except a newline at the end.
-pub(crate) fn password_of(file: &Path) -> Result<Token, Error> {
+/// Reads a file that contains only a password. Any bytes are allowed, except a newline at the end.
+pub(crate) fn read_password(file: &Path) -> Result<Token, Error> {
     let bytes = read(file)?;
     match bytes.strip_suffix(b"\n").unwrap_or(&bytes) {
         b"" => Err(Error::Security(format!("{} holds no password", file.display()))),
@@ -153,9 +129,9 @@ pub(crate) fn password_of(file: &Path) -> Result<Token, Error> {
     }
 }
 
-fn token_of(file: &Path) -> Result<Token, Error> {
-    // The file can have the format of the server's token file, too, as a Secret can.
-    token_of_secret(&read(file)?).map_err(|cause| Error::Security(format!("{} {cause}", file.display())))
+fn read_token(file: &Path) -> Result<Token, Error> {
+    // Like a Secret, the file can hold a single token or the server's token file.
+    parse_token_file(&read(file)?).map_err(|cause| Error::Security(format!("{} {cause}", file.display())))
 }
 
 fn read(file: &Path) -> Result<Vec<u8>, Error> {
@@ -166,15 +142,13 @@ fn read(file: &Path) -> Result<Vec<u8>, Error> {
 fn read_certificates(file: &Path) -> Result<Vec<u8>, Error> {
     let bytes = read(file)?;
     let first = CertificateDer::pem_slice_iter(&bytes).next();
-    if !matches!(first, Some(Ok(_))) {
-        let name = file.display();
-        return Err(Error::Security(format!("{name} holds no certificate as PEM; name the file that does")));
+    match first {
+        Some(Ok(_)) => Ok(bytes),
+        _ => Err(Error::Security(format!(
+            "{} holds no certificate as PEM; name a file with a certificate",
+            file.display()
+        ))),
     }
-    Ok(bytes)
-}
-
-fn unusable(error: &TlsError) -> Error {
-    Error::Security(format!("TLS: {error}"))
 }
 
 #[cfg(test)]
@@ -183,25 +157,25 @@ mod tests {
 
     #[test]
     fn a_token_is_one_word() {
-        assert_eq!(token_of_bytes(b" secret\n"), Ok(Token::new("secret")));
+        assert_eq!(parse_token(b" secret\n"), Ok(Token::new("secret")));
         for wrong in [&b""[..], b"\n", b"two words", &[b'x'; MAX_TOKEN_BYTES + 1]] {
-            let error = token_of_bytes(wrong).unwrap_err();
+            let error = parse_token(wrong).unwrap_err();
             assert!(!error.contains("two words"), "{error}");
         }
     }
 
     #[test]
-    fn a_secret_holds_a_token_or_the_servers_file() {
-        assert_eq!(token_of_secret(b"secret\n"), Ok(Token::new("secret")));
-        assert_eq!(token_of_secret("\u{feff}secret\r\n".as_bytes()), Ok(Token::new("secret")));
+    fn a_secret_holds_a_token_or_a_token_file() {
+        assert_eq!(parse_token_file(b"secret\n"), Ok(Token::new("secret")));
+        assert_eq!(parse_token_file("\u{feff}secret\r\n".as_bytes()), Ok(Token::new("secret")));
         let file = b"tokens:\n- {name: a, role: read, token: reader}\n- {name: b, role: write, sha256: 00}\n\
                      - {name: c, role: write, token: writer}\n";
-        assert_eq!(token_of_secret(file), Ok(Token::new("writer")));
-        assert!(token_of_secret(b"tokens: [{name: b, role: write, sha256: 00}]").is_err());
+        assert_eq!(parse_token_file(file), Ok(Token::new("writer")));
+        assert!(parse_token_file(b"tokens: [{name: b, role: write, sha256: 00}]").is_err());
     }
 
     #[test]
-    fn flags_that_miss_another_are_refused() {
+    fn incomplete_flags_and_unusable_files_are_rejected() {
         let file = Some(PathBuf::from("/nonexistent"));
         let alone = Security { tls_cert: file.clone(), ..Security::default() };
         assert!(alone.options().unwrap_err().to_string().contains("go with --tls-ca"));

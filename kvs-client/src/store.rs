@@ -5,7 +5,7 @@
 //! connection.
 
 #[cfg(feature = "kubernetes")]
-mod reach;
+mod connect;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod secrets;
 
@@ -17,20 +17,20 @@ use crate::cluster::Cluster;
 use crate::connection::Connection;
 use crate::error::Error;
 use crate::kubernetes::{ClusterAccess, StoreName};
-use crate::output::say;
+use crate::output::print_info;
 use crate::security::Security;
 
 /// A store and the access to its cluster.
 #[derive(Clone)]
 pub(crate) struct Store {
-    name: StoreName,
+    pub(crate) name: StoreName,
     access: ClusterAccess,
     security: Security,
     /// Created with the first connection.
     #[cfg(feature = "kubernetes")]
     cluster: Option<Cluster>,
     /// The last printed reason for waiting, so that each reason is printed once.
-    said: Option<String>,
+    last_reason: Option<String>,
 }
 
 impl Store {
@@ -41,21 +41,21 @@ impl Store {
             security,
             #[cfg(feature = "kubernetes")]
             cluster: None,
-            said: None,
+            last_reason: None,
         }
     }
 
-    pub(crate) fn name(&self) -> &StoreName {
-        &self.name
-    }
-
-    /// Connects to the store's ready pod through a forwarded port.
+    /// Connects to the store's ready pod through a forwarded port. On a terminal, prints why the command has to wait.
+    /// Without a terminal, the reason is part of the error after the time limit.
     pub(crate) async fn connect(&mut self, limit: Duration) -> Result<Connection, Error> {
         let result = self.try_connect(limit).await;
         if let Err(Error::Cluster(error)) = &result
             && error.is_interruption()
+            && std::io::stderr().is_terminal()
+            && self.last_reason != Some(error.to_string())
         {
-            self.say_waiting(error.to_string());
+            self.last_reason = Some(error.to_string());
+            print_info(&format!("waiting: {error}"));
         }
         result
     }
@@ -69,20 +69,11 @@ impl Store {
                 self.cluster.insert(Cluster::connect(&self.access, namespace, limit).await?)
             }
         };
-        reach::connect(cluster, &self.name, &self.security).await
+        connect::connect(cluster, &self.name, &self.security).await
     }
 
     #[cfg(not(feature = "kubernetes"))]
     async fn try_connect(&mut self, _: Duration) -> Result<Connection, Error> {
         Err(crate::kubernetes::ClusterError::NotBuilt.into())
-    }
-
-    /// Tells a user at a terminal why the command waits. Without a terminal, the reason is part of the error after the
-    /// time limit.
-    fn say_waiting(&mut self, why: String) {
-        if std::io::stderr().is_terminal() && self.said.as_ref() != Some(&why) {
-            say(&format!("waiting: {why}"));
-            self.said = Some(why);
-        }
     }
 }

@@ -6,28 +6,28 @@ use std::any::TypeId;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStringExt as _;
 
-use clap::Parser;
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
+use clap::{CommandFactory as _, Parser};
 
 use super::data::DataCommand;
-use super::reading::parse_as;
+use super::parser;
 use crate::error::Error;
-use crate::output::Format;
+use crate::output::Output;
 
 /// A line at the prompt: a command without the program's name.
 #[derive(Debug, Parser)]
 #[command(name = "", no_binary_name = true, disable_version_flag = true)]
-#[command(about = "What the prompt takes; `quit` or Ctrl-D ends it")]
+#[command(about = "The commands of the prompt; `quit` or Ctrl-D exits")]
 pub(crate) struct PromptLine {
-    /// How to print this answer; without it, as the program was told
+    /// The output format of this command; by default the format that the prompt was started with
     #[arg(long, short, global = true, value_name = "FORMAT")]
-    pub(crate) output: Option<Format>,
+    pub(crate) output: Option<Output>,
     #[command(subcommand)]
     pub(crate) command: DataCommand,
 }
 
-/// Marks a quoted word that begins with a hyphen, because clap does not know about quotes. Unicode reserves this
-/// character for internal use by programs. If a typed word begins with it, the mark is put before that word as well.
+/// Marks a quoted word that begins with a hyphen, because clap never receives the quotes. Unicode reserves this
+/// character for internal use by programs. A typed word that begins with this character is marked too.
 const QUOTED: &str = "\u{fdd0}";
 
 impl PromptLine {
@@ -39,7 +39,7 @@ impl PromptLine {
             let is_marked = (is_quoted && begins_with("-")) || begins_with(QUOTED);
             if is_marked { [OsStr::new(QUOTED), &word].into_iter().collect() } else { word }
         });
-        let command = <Self as clap::CommandFactory>::command().mut_subcommands(|command| {
+        let accept_marks = |command: clap::Command| {
             command.mut_args(|argument| {
                 // Numbers and times are never marked.
                 let is_text = argument.get_value_parser().type_id() == TypeId::of::<OsString>();
@@ -48,8 +48,9 @@ impl PromptLine {
                     false => argument,
                 }
             })
-        });
-        parse_as(command, words).map_err(|error| match error {
+        };
+        let command = || Self::command().mut_subcommands(accept_marks);
+        parser::parse(command, &words.collect::<Vec<_>>()).map_err(|error| match error {
             Error::Usage(line) => Error::Usage(line.replace(QUOTED, "")),
             error => error,
         })
@@ -69,13 +70,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_at_the_prompt_has_a_format_of_its_own() {
-        use clap::CommandFactory as _;
+    fn a_prompt_line_can_set_its_output_format() {
         PromptLine::command().debug_assert();
         for (line, format) in [
             ("get k", None),
-            ("get k -o raw", Some(Format::Raw)),
-            ("-ojson get k", Some(Format::Json)),
+            ("get k -o raw", Some(Output::Raw)),
+            ("-ojson get k", Some(Output::Json)),
             ("set k -- -oraw", None),
         ] {
             let words = line.split_whitespace().map(|word| (word.into(), false));

@@ -1,4 +1,4 @@
-//! `Link`: a connection whose every step has a time limit.
+//! `Link`: a connection with a time limit for each send, flush and receive.
 //!
 //! Invariants: no step takes longer than its limit. Every success restarts the limits, so an import that makes progress
 //! has no time limit.
@@ -13,10 +13,10 @@ use crate::connection::{Connection, broken};
 use crate::error::Error;
 use crate::retry::Retry;
 
-/// A connection whose every step has a time limit.
+/// A connection and its time limits.
 pub(super) struct Link<'a> {
     pub(super) connection: &'a mut Connection,
-    /// The time limit of a step: the remaining time of earlier attempts, until the first success.
+    /// The time limit of a step. Until the first success, this is the time that earlier attempts have left.
     pub(super) limit: Duration,
     pub(super) whole_limit: Duration,
     /// The deadline of the next response.
@@ -25,10 +25,6 @@ pub(super) struct Link<'a> {
 }
 
 impl Link<'_> {
-    pub(super) fn place(&self) -> String {
-        self.connection.place().to_owned()
-    }
-
     /// Restarts all time limits after a success.
     pub(super) fn restart(&mut self) {
         self.retry.restart();
@@ -36,35 +32,28 @@ impl Link<'_> {
     }
 
     pub(super) async fn send(&mut self, request: &Request) -> Result<(), Error> {
-        let result = tokio::time::timeout(self.limit, self.connection.send(request)).await;
+        let result = tokio::time::timeout(self.limit, self.connection.sender.send(request)).await;
         self.check(result)
     }
 
     pub(super) async fn flush(&mut self) -> Result<(), Error> {
-        let result = tokio::time::timeout(self.limit, self.connection.flush()).await;
+        let result = tokio::time::timeout(self.limit, self.connection.sender.flush()).await;
         self.check(result)
     }
 
     /// Waits for a response. This call is cancel-safe: the next call continues with the same deadline.
     pub(super) async fn receive(&mut self) -> Result<Response, Error> {
         let due = *self.due.get_or_insert_with(|| Instant::now() + self.limit);
-        let result = tokio::time::timeout_at(due, self.connection.receive()).await;
+        let result = tokio::time::timeout_at(due, self.connection.receiver.receive()).await;
         self.due = None;
         self.check(result)
     }
 
-    fn check<T>(&self, result: Result<Result<T, ClientError>, Elapsed>) -> Result<T, Error> {
-        match result {
-            Ok(Ok(value)) => Ok(value),
-            Ok(Err(error)) => {
-                let advice = "importing the same file again is safe";
-                Err(broken(self.place(), &error, advice))
-            }
-            Err(Elapsed { .. }) => {
-                let (place, limit) = (self.place(), self.retry.limit());
-                let advice = "it may still store what it received: import the same file again when it responds";
-                Err(Error::Timeout { place, limit, advice })
-            }
-        }
+    fn check<T>(&self, result: Result<Result<T, impl Into<ClientError>>, Elapsed>) -> Result<T, Error> {
+        let place = || self.connection.place.clone();
+        let advice =
+            "the server may still store the lines that it received: when it responds, import the same file again";
+        let result = result.map_err(|_| Error::Timeout { place: place(), limit: self.retry.limit, advice })?;
+        result.map_err(|error| broken(place(), &error.into(), "importing the same file again is safe"))
     }
 }

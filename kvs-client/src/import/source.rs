@@ -1,7 +1,7 @@
 //! `Source`: the entries to import, from a file or from a Redis server.
 
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use kvs_protocol::{Action, Expected, Expiry, Update, Verb};
 use tokio::fs::File;
@@ -12,14 +12,14 @@ use super::window::{Entry, Found, Position};
 use crate::arguments::{FileFormat, ImportFlags};
 use crate::error::Error;
 use crate::escape;
-use crate::output::say;
+use crate::output::print_info;
 use crate::progress::Progress;
 use crate::resume::Checkpoint;
 use crate::session::Session;
 use crate::value;
 
-/// With `--resume`, the part of the input that is done is read again. Up to this size, in bytes, no message announces
-/// it: a slow disk reads this much in a second or two.
+/// `--resume` reads the imported part of the input again. Above this size, in bytes, a message announces the check: a
+/// slow disk reads this much in a second or two.
 const SILENT_CHECK_BYTES: u64 = 256 * 1024 * 1024;
 
 /// Where entries come from.
@@ -31,50 +31,39 @@ enum Origin {
 /// The entries to import.
 pub(super) struct Source {
     origin: Origin,
-    /// What a key must hold, so that its entry is stored.
+    /// The condition for storing an entry.
     condition: Expected,
     /// The number of entries that have expired.
     expired: u64,
 }
 
-/// A source with the progress of earlier runs.
-pub(super) struct Opened {
-    pub(super) source: Source,
-    pub(super) progress: Progress,
-    /// Present with `--resume`.
-    pub(super) checkpoint: Option<Checkpoint>,
-}
+/// An input, with the progress of earlier runs and, with `--resume`, the checkpoint.
+type Opened<T> = (T, Progress, Option<Checkpoint>);
 
 impl Source {
     /// Opens the source that the flags name.
-    pub(super) async fn open(session: &mut Session, flags: ImportFlags) -> Result<Opened, Error> {
+    pub(super) async fn open(session: &mut Session, flags: ImportFlags) -> Result<Opened<Self>, Error> {
         let condition = if flags.if_missing { Expected::Missing } else { Expected::Anything };
         let source = |origin| Self { origin, condition, expired: 0 };
         let Some(url) = flags.redis.from_redis.as_deref() else {
-            let file = flags.file.unwrap_or_default();
-            let (lines, progress, checkpoint) = open_file(session, &file, flags.format, flags.resume).await?;
-            return Ok(Opened { source: source(Origin::File(Box::new(lines))), progress, checkpoint });
+            let (lines, progress, checkpoint) = open_file(session, &flags).await?;
+            return Ok((source(Origin::File(Box::new(lines))), progress, checkpoint));
         };
         session.call(Verb::Ping).await?;
-        let (redis, total) = Redis::open(url, &flags.redis, session.retry().limit()).await?;
-        let progress = Progress::new("imported", 0, total);
-        Ok(Opened { source: source(Origin::Redis(redis)), progress, checkpoint: None })
+        let (redis, total) = Redis::open(url, &flags.redis, session.retry().limit).await?;
+        Ok((source(Origin::Redis(redis)), Progress::new("imported", 0, total), None))
     }
 
     /// The next entry as a request, or `None` at the end. This call is cancel-safe.
     pub(super) async fn next(&mut self) -> Result<Option<Entry>, Error> {
         loop {
-            let (line, end, Found { key, value, expiry }) = match &mut self.origin {
-                Origin::File(lines) => match lines.next().await? {
-                    Some(Line { line, end, found }) => (line, end, found),
-                    None => return Ok(None),
-                },
-                Origin::Redis(redis) => match redis.next().await? {
-                    Some(found) => (redis.seen, Position { bytes: redis.seen, ..Position::default() }, found),
-                    None => return Ok(None),
-                },
+            let next = match &mut self.origin {
+                Origin::File(lines) => lines.next().await?,
+                Origin::Redis(redis) => redis.next().await?,
             };
-            if matches!(expiry, Expiry::At(time) if time <= now_ms()) {
+            let Some(Line { line, end, found: Found { key, value, expiry } }) = next else { return Ok(None) };
+            if matches!(expiry, Expiry::At(time) if UNIX_EPOCH.elapsed().is_ok_and(|now| now.as_millis() >= time.into()))
+            {
                 self.expired += 1;
                 continue;
             }
@@ -93,35 +82,26 @@ impl Source {
         }
     }
 
-    /// Tells what was not imported.
+    /// Prints the number of skipped entries.
     pub(super) fn report(&self) {
         if self.expired > 0 {
-            say(&format!("{} entries were skipped, because they have expired", self.expired));
+            print_info(&format!("{} entries were skipped, because they have expired", self.expired));
         }
         if let Origin::Redis(redis) = &self.origin {
-            redis.left_out().iter().for_each(|line| say(line));
+            redis.skipped().iter().for_each(|line| print_info(line));
         }
     }
 }
 
-fn now_ms() -> u64 {
-    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)
-}
-
 /// Opens a file, or standard input if the name is `-`. With `resume`, continues where an earlier run stopped.
-async fn open_file(
-    session: &mut Session,
-    file: &Path,
-    format: Option<FileFormat>,
-    resume: bool,
-) -> Result<(Lines<File>, Progress, Option<Checkpoint>), Error> {
+async fn open_file(session: &mut Session, flags: &ImportFlags) -> Result<Opened<Lines<File>>, Error> {
+    let (file, resume) = (flags.file.as_deref().unwrap_or(Path::new("-")), flags.resume);
     if resume && file == Path::new("-") {
         return Err(Error::Usage("--resume needs a file that can be read again, not standard input".into()));
     }
     let (input, name) = value::open(file).await?;
     let metadata = input.metadata().await.ok().filter(std::fs::Metadata::is_file);
-    let format = FileFormat::of(format, Some(file));
+    let format = FileFormat::of(flags.format, Some(file));
     let mut lines = Lines::new(input, name.clone(), format);
     let total = metadata.as_ref().map(std::fs::Metadata::len);
     if !resume {
@@ -131,23 +111,25 @@ async fn open_file(
         return Ok((lines, Progress::new("imported", 0, total), None));
     }
     if metadata.is_none() {
-        return Err(Error::Usage(format!("--resume needs a file that can be read again, and {name} is none")));
+        return Err(Error::Usage(format!(
+            "--resume needs a file that can be read again, and {name} is not a regular file"
+        )));
     }
     let (what, store_id) = (format!("import {}", format.name()), session.store_id().await?);
     let checkpoint = Checkpoint::open(file, what, session.target_name(), store_id)?;
     let start = checkpoint.state.bytes;
     if start > 0 {
         if start > SILENT_CHECK_BYTES {
-            say(&format!("checking the imported part of {name}"));
+            print_info(&format!("checking the imported part of {name}"));
         }
         let (lines_done, checksum) = (checkpoint.state.lines, checkpoint.state.checksum.unwrap_or_default());
-        if !lines.go_on(Position { lines: lines_done, bytes: start, checksum }).await? {
-            let note = checkpoint.name();
+        if !lines.resume_at(Position { lines: lines_done, bytes: start, checksum }).await? {
+            let path = checkpoint.path.display();
             return Err(Error::Data(format!(
-                "the imported part of {name} has changed since {note} was written; remove {note} to start again"
+                "the imported part of {name} has changed since {path} was written; remove {path} to start again"
             )));
         }
-        say(&format!("continuing after line {lines_done} of {name}"));
+        print_info(&format!("continuing after line {lines_done} of {name}"));
     }
     Ok((lines, Progress::new("imported", start, total), Some(checkpoint)))
 }

@@ -3,13 +3,13 @@
 //! Invariants: only the store itself must be readable. Any other part may be forbidden or missing; the rest is still
 //! collected. All parts are read concurrently, so the slowest call determines the duration.
 
-use std::future::Future;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::TryFutureExt as _;
+use futures::future::{join_all, try_join_all};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim};
 use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use k8s_openapi::jiff::Timestamp;
@@ -20,16 +20,14 @@ use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, json, selector};
+use crate::cluster::{Cluster, STORE, json, name_of, selector};
 use crate::error::Error;
-use crate::kubernetes::{ClusterError, Right};
+use crate::kubernetes::{ClusterError, Permission};
 
 /// The time limit for each part except the store itself, so that `doctor` completes within five seconds.
 const PART_LIMIT: Duration = Duration::from_secs(3);
-/// The maximum number of objects in a list.
-const MOST_OBJECTS: u32 = 500;
 /// The maximum size of a response from a server's admin port, in bytes. Its metrics take a tenth of that.
-const MOST_BYTES: u64 = 4 * 1024 * 1024;
+const MAX_BYTES: u64 = 4 * 1024 * 1024;
 /// The label of the operator's Deployment, whose name depends on the Helm release. Stores have no Deployment.
 const DEPLOYMENT_SELECTOR: &str = "app.kubernetes.io/part-of=aryavarth-kvs";
 /// The name of the operator's Lease.
@@ -37,7 +35,7 @@ const LEASE: &str = "kvs-operator";
 /// The name of the server's container.
 pub(super) const SERVER_CONTAINER: &str = "kvs-server";
 /// The name of the CRD of KvsStore.
-const DEFINITION: &str = "kvsstores.kvs.aryavarth.io";
+const CRD_NAME: &str = "kvsstores.kvs.aryavarth.io";
 
 /// A list of objects, or the reason why it could not be read.
 pub(super) type Part = Result<Vec<Value>, String>;
@@ -47,11 +45,11 @@ pub(super) struct Collected {
     pub(super) now: Timestamp,
     pub(super) store: Value,
     pub(super) pods: Part,
-    pub(super) claims: Part,
+    pub(super) pvcs: Part,
     /// Events about the store, its pod and its PVC.
     pub(super) events: Part,
     pub(super) classes: Part,
-    pub(super) definition: Part,
+    pub(super) crd: Part,
     /// The Deployments of operators.
     pub(super) operators: Part,
     /// The Leases of operators, which they hold for leader election.
@@ -73,56 +71,43 @@ pub(super) struct Server {
 impl Collected {
     /// Reads all parts.
     pub(super) async fn read(cluster: &Cluster, name: &str) -> Result<Self, Error> {
-        let store = cluster.store(name).await?;
+        let store = cluster.get(STORE, name).await?;
         let client = || cluster.client.clone();
-        let namespaced = |resource| Right::namespaced("list", resource, "");
         let named = |name: &str| ListParams::default().fields(&format!("metadata.name={name}"));
         let pods_with_servers = async {
-            let ours = ListParams::default().labels(&selector(&store, name));
-            let pods = part(list::<Pod>(cluster, Right::LIST_PODS, cluster.pods(), ours)).await;
+            let pods = part(cluster.pods(&selector(&store, name))).await;
             let running = pods.iter().flatten().filter(|pod| is_running(pod));
-            let servers = join_all(running.map(|pod| part(Server::ask(cluster, pod)))).await;
+            let servers = join_all(running.map(|pod| part(Server::query(cluster, name_of(pod))))).await;
             (pods, servers)
         };
-        let events = async {
-            let events = Api::<Event>::namespaced(client(), &cluster.namespace);
-            let about = [name.to_owned(), format!("{name}-0"), format!("data-{name}-0")].map(|name| {
-                let about = ListParams::default().fields(&format!("involvedObject.name={name}"));
-                list(cluster, namespaced("events"), events.clone(), about)
-            });
-            futures::future::try_join_all(about).await.map(|found| found.concat())
-        };
-        let definition = async {
-            let right = Right::cluster_wide("get", "customresourcedefinitions", "apiextensions.k8s.io");
-            let definitions = Api::<CustomResourceDefinition>::all(client());
-            cluster.call(right, definitions.get(DEFINITION)).await.map(|found| vec![json(&found)])
-        };
-        let classes = Right::cluster_wide("list", "storageclasses", "storage.k8s.io");
-        let deployments = Right::cluster_wide("list", "deployments", "apps");
-        let leases = Right::cluster_wide("list", "leases", "coordination.k8s.io");
-        let claims = Api::<PersistentVolumeClaim>::namespaced(client(), &cluster.namespace);
-        let operators = ListParams::default().labels(DEPLOYMENT_SELECTOR);
-        let ((pods, servers), claims, events, classes, definition, operators, leases) = tokio::join!(
+        let events = [name.to_owned(), format!("{name}-0"), format!("data-{name}-0")].map(|name| {
+            cluster.list(cluster.api::<Event>(), ListParams::default().fields(&format!("involvedObject.name={name}")))
+        });
+        let (resource, group) = ("customresourcedefinitions", "apiextensions.k8s.io");
+        let permission = Permission { verb: "get", resource, group, is_cluster_wide: true };
+        let definitions = Api::<CustomResourceDefinition>::all(client());
+        let crd = cluster.call(permission, definitions.get(CRD_NAME));
+        let ((pods, servers), pvcs, events, classes, crd, operators, leases) = tokio::join!(
             pods_with_servers,
-            part(list(cluster, namespaced("persistentvolumeclaims"), claims, named(&format!("data-{name}-0")))),
-            part(events),
-            part(list(cluster, classes, Api::<StorageClass>::all(client()), ListParams::default())),
-            part(definition),
-            part(list(cluster, deployments, Api::<Deployment>::all(client()), operators)),
-            part(list(cluster, leases, Api::<Lease>::all(client()), named(LEASE))),
+            part(cluster.list(cluster.api::<PersistentVolumeClaim>(), named(&format!("data-{name}-0")))),
+            part(try_join_all(events).map_ok(|found| found.concat())),
+            part(cluster.list(Api::<StorageClass>::all(client()), ListParams::default())),
+            part(crd.map_ok(|found| vec![json(found)])),
+            part(cluster.list(Api::<Deployment>::all(client()), ListParams::default().labels(DEPLOYMENT_SELECTOR))),
+            part(cluster.list(Api::<Lease>::all(client()), named(LEASE))),
         );
         let now = Timestamp::now();
-        Ok(Self { now, store, pods, claims, events, classes, definition, operators, leases, servers })
+        Ok(Self { now, store, pods, pvcs, events, classes, crd, operators, leases, servers })
     }
 
     /// Each part, with its file name in a report and its name in a message.
     pub(super) fn parts(&self) -> [(&'static str, &'static str, &Part); 7] {
         [
             ("pods", "pods", &self.pods),
-            ("claims", "volume claims", &self.claims),
+            ("claims", "PVCs", &self.pvcs),
             ("events", "events", &self.events),
             ("classes", "storage classes", &self.classes),
-            ("definition", "the definition of KvsStore", &self.definition),
+            ("definition", "the CRD of KvsStore", &self.crd),
             ("operators", "the operator's Deployment", &self.operators),
             ("leases", "the operator's Lease", &self.leases),
         ]
@@ -131,7 +116,8 @@ impl Collected {
     /// The parts that could not be read, with the reasons.
     pub(super) fn unknown(&self) -> Vec<(&'static str, &str)> {
         let parts = self.parts().into_iter().filter_map(|(_, what, part)| Some((what, part.as_ref().err()?.as_str())));
-        let servers = self.servers.iter().filter_map(|server| Some(("a server's own figures", server.as_ref().err()?)));
+        let servers =
+            self.servers.iter().filter_map(|server| Some(("a server's status and metrics", server.as_ref().err()?)));
         parts.chain(servers.map(|(what, why)| (what, why.as_str()))).collect()
     }
 }
@@ -150,24 +136,9 @@ async fn part<T>(work: impl Future<Output = Result<T, ClusterError>>) -> Result<
     }
 }
 
-/// Lists objects as JSON.
-pub(super) async fn list<K>(
-    cluster: &Cluster,
-    right: Right,
-    api: Api<K>,
-    parameters: ListParams,
-) -> Result<Vec<Value>, ClusterError>
-where
-    K: Clone + serde::de::DeserializeOwned + serde::Serialize + std::fmt::Debug,
-{
-    let found = cluster.call(right, api.list(&parameters.limit(MOST_OBJECTS))).await?;
-    Ok(found.items.iter().map(json).collect())
-}
-
 impl Server {
     /// Queries the server of a pod.
-    async fn ask(cluster: &Cluster, pod: &Value) -> Result<Self, ClusterError> {
-        let pod = pod["metadata"]["name"].as_str().unwrap_or_default();
+    async fn query(cluster: &Cluster, pod: &str) -> Result<Self, ClusterError> {
         let (status, metrics) = (get(cluster, pod, "/status").await?, get(cluster, pod, "/metrics").await?);
         Ok(Self { pod: pod.to_owned(), status: serde_json::from_str(&status).unwrap_or_default(), metrics })
     }
@@ -181,12 +152,12 @@ async fn get(cluster: &Cluster, pod: &str, path: &str) -> Result<String, Cluster
     let talk = async {
         // HTTP/1.0: the response is not chunked and ends with the connection.
         stream.write_all(format!("GET {path} HTTP/1.0\r\nhost: {pod}\r\n\r\n").as_bytes()).await?;
-        (&mut stream).take(MOST_BYTES).read_to_end(&mut answer).await
+        (&mut stream).take(MAX_BYTES).read_to_end(&mut answer).await
     };
     talk.await.map_err(|error| failed(error.to_string()))?;
     let text = String::from_utf8_lossy(&answer);
     match text.split_once("\r\n\r\n") {
         Some((head, body)) if head.split(' ').nth(1) == Some("200") => Ok(body.to_owned()),
-        _ => Err(failed(format!("{path} answers {:?}", text.lines().next().unwrap_or_default()))),
+        _ => Err(failed(format!("{path} responded with {:?}", text.lines().next().unwrap_or_default()))),
     }
 }

@@ -8,35 +8,34 @@
 use std::time::Duration;
 
 use k8s_openapi::api::batch::v1::Job;
-use kube::Api;
-use kube::api::{ListParams, PostParams};
+use kube::api::PostParams;
 use kvs_protocol::termination::TerminationMessage;
 use serde_json::{Value, json};
 
 use crate::arguments::RepairFlags;
-use crate::cluster::{Cluster, Condition, json};
+use crate::cluster::{Cluster, Condition, STORE, selector};
 use crate::error::Error;
 use crate::escape;
-use crate::kubernetes::{ClusterError, Right};
-use crate::output::{self, Format, Output};
+use crate::kubernetes::{ClusterError, Permission};
+use crate::output::{self, Output};
 
 /// The mount path of a member's volume, with the data directory in it.
 const DATA_MOUNT: &str = "/var/lib/kvs";
-const DATA_FOLDER: &str = "/var/lib/kvs/data";
+const DATA_DIRECTORY: &str = "/var/lib/kvs/data";
 /// The file from which Kubernetes reads a container's termination message.
 const TERMINATION_LOG: &str = "/dev/termination-log";
 /// The user id and group id of the images.
 const USER_ID: i64 = 65532;
 /// The time for which a finished Job is kept, in seconds, so that its log can be read.
 const KEPT_SECONDS: i64 = 3_600;
-const CREATE_JOB: Right = Right::namespaced("create", "jobs", "batch");
-const GET_JOB: Right = Right::namespaced("get", "jobs", "batch");
+const CREATE_JOB: Permission = Permission::namespaced("create", "jobs", "batch");
+const GET_JOB: Permission = Permission::namespaced("get", "jobs", "batch");
 
 /// The two Jobs of a repair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
-    /// Only reports what a repair would do.
-    Look,
+    /// Reports the plan and writes nothing.
+    DryRun,
     /// Repairs the data.
     Replace,
 }
@@ -44,59 +43,53 @@ enum Step {
 /// Runs the first Job, prints its report, and runs the second Job with `--yes`.
 pub(super) async fn run(cluster: &Cluster, flags: &RepairFlags, output: Output) -> Result<(), Error> {
     let name = &flags.store.name;
-    let store = cluster.store(name).await?;
-    let pods = cluster.pods_of(&store, name).await?.len();
+    let store = cluster.get(STORE, name).await?;
+    let pods = cluster.pods(&selector(&store, name)).await?.len();
     let place = format!("{}/{name}", cluster.namespace);
-    if let Some(cause) = obstacle(&store, pods, &cluster.namespace, name) {
+    if let Some(cause) = precondition_error(&store, pods, &cluster.namespace, name) {
         return Err(ClusterError::WrongState(cause).into());
     }
     let limit = Duration::from_secs(flags.wait);
-    let plan = work(cluster, name, job(&store, name, Step::Look), limit).await?;
+    let plan = run_job(cluster, name, job(&store, name, Step::DryRun), limit).await?;
     let is_sound = is_sound(&plan);
+    let (resume, repair) = (cluster.command("resume", name), cluster.command("repair", name));
     if !flags.yes || is_sound {
-        let advice = if is_sound {
-            format!(
-                "nothing is damaged, so nothing was changed; `{}` starts the store",
-                cluster.command("resume", name)
-            )
-        } else {
-            format!("nothing was changed; `{} --yes` saves it", cluster.command("repair", name))
+        let advice = match is_sound {
+            true => format!("nothing is damaged, so nothing was changed; `{resume}` starts the store"),
+            false => format!("nothing was changed; `{repair} --yes` saves it"),
         };
         output.report(&format!("{}\n{advice}", text(&place, &plan)), &object(&place, &plan, None))?;
         // Damaged data gives the same exit code as in `verify`.
-        return if is_sound { Ok(()) } else { Err(Error::Said(7)) };
+        return if is_sound { Ok(()) } else { Err(Error::Reported(7)) };
     }
-    if output.format != Format::Json {
+    if output != Output::Json {
         output::write(&[text(&place, &plan).as_bytes(), b"\n"])?;
     }
-    let done = work(cluster, name, job(&store, name, Step::Replace), limit).await?;
+    let done = run_job(cluster, name, job(&store, name, Step::Replace), limit).await?;
     let keys = done["repaired"]["keys"].as_u64();
     let saved = keys.map_or_else(|| "nothing had to be saved".to_owned(), |keys| format!("saved {keys} keys"));
-    let advice = format!(
-        "{saved}; the damaged data is kept on the volume, in data.damaged; `{}` starts the store",
-        cluster.command("resume", name)
-    );
+    let advice =
+        format!("{saved}; the damaged data is kept on the volume, in data.damaged; `{resume}` starts the store");
     output.report(&advice, &object(&place, &plan, Some(&done)))
 }
 
 /// The reason why a store's data can't be repaired now, with what to do first. Pure.
-fn obstacle(store: &Value, pods: usize, namespace: &str, name: &str) -> Option<String> {
+fn precondition_error(store: &Value, pods: usize, namespace: &str, name: &str) -> Option<String> {
     let is_hibernated = Condition::find(store, "Available")
         .is_some_and(|available| available.is_current && available.reason == "Hibernated");
     if store["spec"]["desiredState"] != "Hibernated" || !is_hibernated || pods > 0 {
         return Some(format!(
-            "{namespace}/{name} is not hibernated, and the data of a store that runs can't be repaired; first \
+            "{namespace}/{name} is not hibernated, and a running store can't be repaired; first \
              `kubectl kvs hibernate {name} --namespace {namespace}`"
         ));
     }
     let members = store["status"]["members"].as_array().map_or(0, Vec::len);
-    let advice = || {
+    (members > 1).then(|| {
         format!(
-            "{namespace}/{name} has {members} members; this repairs stores of one member. Let the store run: `kubectl kvs doctor \
+            "{namespace}/{name} has {members} members; this command repairs only stores with one member. Resume the store: `kubectl kvs doctor \
              {name} --namespace {namespace}` shows how the other members replace a damaged one. If they have no data, set replicas: 1"
         )
-    };
-    (members > 1).then(advice)
+    })
 }
 
 /// The Job of a step. Its labels differ from those of the store's members, so that no Service or PodDisruptionBudget
@@ -109,7 +102,7 @@ fn job(store: &Value, name: &str, step: Step) -> Value {
         "app.kubernetes.io/managed-by": "kubectl-kvs",
     });
     let (word, flag) = match step {
-        Step::Look => ("look", "--dry-run"),
+        Step::DryRun => ("look", "--dry-run"),
         Step::Replace => ("replace", "--replace"),
     };
     let (spec, scheduling, status) = (&store["spec"], &store["spec"]["scheduling"], &store["status"]);
@@ -130,7 +123,7 @@ fn job(store: &Value, name: &str, step: Step) -> Value {
         "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": format!("data-{name}-0")}}],
         "containers": [{
             "name": "repair", "image": image, "imagePullPolicy": "IfNotPresent", "resources": spec["resources"],
-            "command": ["/kvs-server", "repair", "--data-dir", DATA_FOLDER, flag, "--json",
+            "command": ["/kvs-server", "repair", "--data-dir", DATA_DIRECTORY, flag, "--json",
                         "--termination-log", TERMINATION_LOG],
             "terminationMessagePath": TERMINATION_LOG,
             "volumeMounts": [{"name": "data", "mountPath": DATA_MOUNT}],
@@ -152,32 +145,30 @@ fn job(store: &Value, name: &str, step: Step) -> Value {
 }
 
 /// Runs the Job of a step to its end and returns its report.
-async fn work(cluster: &Cluster, name: &str, job: Value, limit: Duration) -> Result<Value, Error> {
-    let jobs = Api::<Job>::namespaced(cluster.client.clone(), &cluster.namespace);
+async fn run_job(cluster: &Cluster, name: &str, job: Value, limit: Duration) -> Result<Value, Error> {
+    let jobs = cluster.api::<Job>();
     let job: Job = serde_json::from_value(job).expect("the fields of a Job");
     let created = cluster.call(CREATE_JOB, jobs.create(&PostParams::default(), &job)).await?;
     let job = created.metadata.name.unwrap_or_default();
     let describe = format!("kubectl --namespace {} describe job {job}", cluster.namespace);
-    let ours = ListParams::default().labels(&format!("batch.kubernetes.io/job-name={job}"));
+    let ours = format!("batch.kubernetes.io/job-name={job}");
     let again = cluster.command("repair", name);
     let failed = |cause: &str| {
         let cause = escape::line(cause);
         ClusterError::WrongState(format!("Job {job} failed: {cause}; `{describe}` says more, `{again}` tries again"))
     };
-    let message = cluster
-        .wait_for(&format!("Job {job} is done"), limit, &describe, async || {
-            // Read the Job first: once it has failed, the status of its pod is final.
-            let has_failed = cluster.call(GET_JOB, jobs.get(&job)).await?.status.and_then(|status| status.failed);
-            let pods = cluster.call(Right::LIST_PODS, cluster.pods().list(&ours)).await?;
-            let pod = pods.items.last().map(json).unwrap_or_default();
-            let end = &pod["status"]["containerStatuses"][0]["state"]["terminated"];
-            match has_failed {
-                _ if end.is_object() => Ok(Ok(end["message"].as_str().unwrap_or_default().to_owned())),
-                Some(1..) => Err(failed(&progress(&pod)).into()),
-                _ => Ok(Err(progress(&pod))),
-            }
-        })
-        .await?;
+    let poll = async || {
+        // Read the Job first: once it has failed, the status of its pod is final.
+        let has_failed = cluster.call(GET_JOB, jobs.get(&job)).await?.status.and_then(|status| status.failed);
+        let pod = cluster.pods(&ours).await?.pop().unwrap_or_default();
+        let end = &pod["status"]["containerStatuses"][0]["state"]["terminated"];
+        match has_failed {
+            _ if end.is_object() => Ok(Ok(end["message"].as_str().unwrap_or_default().to_owned())),
+            Some(1..) => Err(failed(&progress(&pod)).into()),
+            _ => Ok(Err(progress(&pod))),
+        }
+    };
+    let message = cluster.wait_for(&format!("Job {job} is done"), limit, &describe, poll).await?;
     let report = serde_json::from_str::<Value>(&message).ok().filter(Value::is_object);
     report.ok_or_else(|| {
         let cause = TerminationMessage::parse(&message);
@@ -198,7 +189,7 @@ fn progress(pod: &Value) -> String {
     let words = [Some(status), Some(waiting), unscheduled].into_iter().flatten().find_map(|object| {
         Some(format!("{} {}", object["reason"].as_str()?, object["message"].as_str().unwrap_or_default()))
     });
-    words.map_or_else(|| "its pod reads the volume".to_owned(), |words| words.trim_end().to_owned())
+    words.map_or_else(|| "its pod is reading the volume".to_owned(), |words| words.trim_end().to_owned())
 }
 
 fn is_sound(plan: &Value) -> bool {
@@ -214,9 +205,8 @@ fn text(place: &str, plan: &Value) -> String {
     let (saved, records) = (number("savedKeys"), number("records"));
     let mut lines = vec![format!("{place}: {saved} keys can be saved, from {records} intact records")];
     for loss in plan["losses"].as_array().into_iter().flatten() {
-        let (file, offset, bytes, reason) =
-            (word(&loss["file"]), &loss["offset"], &loss["bytes"], word(&loss["reason"]));
-        lines.push(format!("lost: {file} at byte {offset}, {bytes} bytes: {reason}"));
+        let (file, reason) = (word(&loss["file"]), word(&loss["reason"]));
+        lines.push(format!("lost: {file} at byte {}, {} bytes: {reason}", loss["offset"], loss["bytes"]));
         for key in loss["keys"].as_array().into_iter().flatten() {
             let what = if key["was_removal"] == true { "a removal of" } else { "a value of" };
             let then = match key["then"].as_str().unwrap_or_default() {
@@ -239,7 +229,7 @@ fn text(place: &str, plan: &Value) -> String {
     if plan["withoutManifest"] == true {
         lines.push("caution: without a manifest, values that a compaction had dropped may come back".to_owned());
     }
-    lines.iter().map(|line| escape::line(line)).collect::<Vec<_>>().join("\n")
+    escape::join(&lines)
 }
 
 fn object(place: &str, plan: &Value, done: Option<&Value>) -> Value {
@@ -251,7 +241,7 @@ fn object(place: &str, plan: &Value, done: Option<&Value>) -> Value {
 mod tests {
     use super::*;
 
-    fn asleep() -> Value {
+    fn hibernated_store() -> Value {
         json!({
             "metadata": {"generation": 2},
             "spec": {"desiredState": "Hibernated", "scheduling": {"tolerations": [{"key": "disk"}]}},
@@ -262,22 +252,23 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_is_not_asleep_is_refused() {
-        assert_eq!(obstacle(&asleep(), 0, "shop", "orders"), None);
-        let mut awake = asleep();
+    fn repair_requires_a_hibernated_store() {
+        assert_eq!(precondition_error(&hibernated_store(), 0, "shop", "orders"), None);
+        let mut awake = hibernated_store();
         awake["spec"]["desiredState"] = "Running".into();
-        let mut unseen = asleep();
+        let mut unseen = hibernated_store();
         unseen["metadata"]["generation"] = 3.into();
-        for (store, pods) in [(awake, 0), (unseen, 0), (asleep(), 1)] {
-            let refused = obstacle(&store, pods, "shop", "orders").unwrap();
+        for (store, pods) in [(awake, 0), (unseen, 0), (hibernated_store(), 1)] {
+            let refused = precondition_error(&store, pods, "shop", "orders").unwrap();
             assert!(refused.contains("kubectl kvs hibernate orders --namespace shop"), "{refused}");
         }
     }
 
     #[test]
-    fn the_job_is_restricted_has_no_token_and_is_no_member() {
-        for (step, flag, other) in [(Step::Look, "--dry-run", "--replace"), (Step::Replace, "--replace", "--dry-run")] {
-            let job = job(&asleep(), "orders", step);
+    fn the_job_is_restricted_and_has_no_token_or_member_labels() {
+        for (step, flag, other) in [(Step::DryRun, "--dry-run", "--replace"), (Step::Replace, "--replace", "--dry-run")]
+        {
+            let job = job(&hibernated_store(), "orders", step);
             let pod = &job["spec"]["template"]["spec"];
             assert_eq!(pod["automountServiceAccountToken"], false);
             assert_eq!(pod["securityContext"]["seccompProfile"]["type"], "RuntimeDefault");
@@ -293,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_is_told_line_by_line() {
+    fn the_plan_prints_one_line_for_each_loss() {
         let plan = json!({"savedKeys": 21, "records": 24, "withoutManifest": false, "lossesLeftOut": 2, "losses": [{
             "file": "data/1.log", "offset": 7, "bytes": 60, "reason": "the checksum differs", "others": true,
             "keys": [{"key": "a\u{1b}b", "was_removal": true, "then": "removedKeyComesBack"}],
@@ -309,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_has_not_ended_says_what_it_waits_for() {
+    fn progress_reports_why_a_pod_has_not_finished() {
         assert!(progress(&Value::Null).contains("no pod"));
         let pod = |status: Value| json!({"metadata": {"name": "p"}, "status": status});
         let waiting = pod(json!({"containerStatuses": [{"state": {"waiting": {"reason": "ErrImagePull"}}}]}));
@@ -317,7 +308,7 @@ mod tests {
         let evicted = pod(json!({"phase": "Failed", "reason": "Evicted", "message": "the node has no memory"}));
         assert_eq!(progress(&evicted), "Evicted the node has no memory");
         assert!(
-            progress(&pod(json!({"containerStatuses": [{"state": {"running": {}}}]}))).contains("reads the volume")
+            progress(&pod(json!({"containerStatuses": [{"state": {"running": {}}}]}))).contains("reading the volume")
         );
     }
 }

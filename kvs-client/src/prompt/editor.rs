@@ -13,12 +13,11 @@ use rustyline::hint::Hinter;
 use rustyline::history::DefaultHistory;
 use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Context, Helper};
-use tokio::sync::mpsc;
 
-use super::completion::{KeysWanted, Offers};
+use super::completion::Suggester;
 use super::words;
 use crate::error::Error;
-use crate::output::say;
+use crate::output::print_info;
 
 /// The maximum number of lines in the history.
 const MAX_HISTORY_LINES: usize = 1_000;
@@ -39,29 +38,20 @@ pub(super) enum Read {
 
 /// Reads lines from the terminal.
 pub(super) struct Editor {
-    lines: rustyline::Editor<Help, DefaultHistory>,
+    lines: rustyline::Editor<Suggester, DefaultHistory>,
     prompt: String,
     history: Option<PathBuf>,
 }
 
 impl Editor {
-    /// Creates an editor that sends its completion requests to `wishes`. The history is loaded from the file and saved
-    /// in it.
-    pub(super) fn new(
-        wishes: mpsc::Sender<KeysWanted>,
-        prompt: String,
-        history: Option<PathBuf>,
-    ) -> Result<Self, Error> {
+    /// Creates an editor that loads its history from a file and saves it there.
+    pub(super) fn new(suggestions: Suggester, prompt: String, history: Option<PathBuf>) -> Result<Self, Error> {
         // A line that begins with a space is not saved, so that users can keep secrets out of the history.
-        let config = Config::builder()
-            .max_history_size(MAX_HISTORY_LINES)
-            .and_then(|config| config.history_ignore_dups(true))
-            .map_err(|error| terminal(&error))?
-            .history_ignore_space(true)
-            .completion_type(CompletionType::List)
-            .build();
+        let config = Config::builder().history_ignore_space(true).completion_type(CompletionType::List);
+        let config = config.max_history_size(MAX_HISTORY_LINES).and_then(|config| config.history_ignore_dups(true));
+        let config = config.map_err(|error| terminal(&error))?.build();
         let mut lines = rustyline::Editor::with_config(config).map_err(|error| terminal(&error))?;
-        lines.set_helper(Some(Help(Offers::new(wishes))));
+        lines.set_helper(Some(suggestions));
         let mut this = Self { lines, prompt, history };
         this.load();
         Ok(this)
@@ -72,14 +62,14 @@ impl Editor {
         match self.lines.readline(self.prompt.as_str()) {
             Ok(text) => {
                 let lines: Vec<String> = words::lines(&text).into_iter().map(str::to_owned).collect();
-                self.keep(&lines);
+                self.save(&lines);
                 Ok(Read::Lines(lines))
             }
             Err(ReadlineError::Interrupted) => Ok(Read::Cancelled),
             Err(ReadlineError::Eof) => Ok(Read::End),
             Err(ReadlineError::Io(error)) if error.kind() == ErrorKind::InvalidData => {
                 // The editor has already discarded its own buffer.
-                forget_coming().map_err(Error::Runtime)?;
+                discard_pending_input().map_err(Error::Runtime)?;
                 Ok(Read::NoText)
             }
             Err(error) => Err(terminal(&error)),
@@ -87,7 +77,7 @@ impl Editor {
     }
 
     /// Discards the input that the editor has buffered after the last line. Only a new editor has an empty buffer.
-    pub(super) fn forget_typed(&mut self) -> Result<(), Error> {
+    pub(super) fn discard_buffered_input(&mut self) -> Result<(), Error> {
         let config = self.lines.config_mut().clone();
         let history = std::mem::take(self.lines.history_mut());
         let mut lines = rustyline::Editor::with_history(config, history).map_err(|error| terminal(&error))?;
@@ -98,19 +88,19 @@ impl Editor {
 
     fn load(&mut self) {
         let Some(file) = &self.history else { return };
-        if let Some(folder) = file.parent() {
+        if let Some(directory) = file.parent() {
             // If this fails, saving the first line will report the error.
-            let _ = std::fs::create_dir_all(folder);
+            let _ = std::fs::create_dir_all(directory);
         }
         if file.exists()
             && let Err(error) = self.lines.load_history(file)
         {
-            say(&format!("cannot read the history {}: {error}", file.display()));
+            print_info(&format!("cannot read the history {}: {error}", file.display()));
         }
     }
 
     /// Saves the new lines. If this fails, the error is reported once and the history is disabled.
-    fn keep(&mut self, lines: &[String]) {
+    fn save(&mut self, lines: &[String]) {
         for line in lines {
             // Add each line separately, because any of them can begin with a space. This can't fail in memory.
             let _ = self.lines.add_history_entry(line.as_str());
@@ -118,14 +108,14 @@ impl Editor {
         if let Some(file) = &self.history
             && let Err(error) = self.lines.append_history(file)
         {
-            say(&format!("cannot save the history in {}: {error}", file.display()));
+            print_info(&format!("cannot save the history in {}: {error}", file.display()));
             self.history = None;
         }
     }
 }
 
 /// Discards the terminal's input until it pauses.
-fn forget_coming() -> io::Result<()> {
+fn discard_pending_input() -> io::Result<()> {
     let terminal = io::stdin();
     let mode = tcgetattr(&terminal)?;
     // In raw mode, the input is not echoed, has no special characters, and is available before its newline.
@@ -142,22 +132,18 @@ fn terminal(error: &ReadlineError) -> Error {
     Error::Runtime(io::Error::other(format!("the terminal: {error}")))
 }
 
-/// Provides the editor's completions.
-#[derive(Clone)]
-struct Help(Offers);
+impl Helper for Suggester {}
+impl Highlighter for Suggester {}
+impl Validator for Suggester {}
 
-impl Helper for Help {}
-impl Highlighter for Help {}
-impl Validator for Help {}
-
-impl Hinter for Help {
+impl Hinter for Suggester {
     type Hint = String;
 }
 
-impl Completer for Help {
+impl Completer for Suggester {
     type Candidate = Pair;
 
     fn complete(&self, line: &str, position: usize, _: &Context<'_>) -> rustyline::Result<(usize, Vec<Pair>)> {
-        Ok(self.0.of(&line[..position]))
+        Ok(self.of(&line[..position]))
     }
 }

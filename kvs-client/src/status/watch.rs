@@ -18,16 +18,16 @@
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
-use kvs_protocol::{Answer, Info, Verb};
+use kvs_protocol::Info;
 use serde_json::{Value, json};
 
 use crate::error::Error;
 use crate::escape;
-use crate::output::{self, Format, Output};
+use crate::output::{self, Output};
 use crate::session::Session;
 
 /// The counters of a server at one time.
-struct Look {
+struct Snapshot {
     at: Instant,
     info: Info,
 }
@@ -43,46 +43,39 @@ pub(crate) async fn watch(
     every: Duration,
     count: Option<u64>,
 ) -> Result<(), Error> {
-    let redraws = output.format != Format::Json && output::is_redrawable(&std::io::stdout());
-    let mut before = look(session).await?;
-    let mut looks = 0_u64;
-    while count.is_none_or(|count| looks < count) {
+    let redraws = output != Output::Json && output::is_redrawable(&std::io::stdout());
+    let mut before = snapshot(session).await?;
+    for round in 0..count.unwrap_or(u64::MAX) {
         tokio::time::sleep(every).await;
-        let now = look(session).await?;
-        let seen = between(&before, &now, &session.place());
-        if output.format == Format::Json {
-            output.report("", &seen)?;
+        let now = snapshot(session).await?;
+        let activity = between(&before, &now, &session.place());
+        let text = text(&activity);
+        if output == Output::Json {
+            output.done(&activity)?;
         } else if redraws {
-            let text = text(&seen);
-            let back = if looks > 0 { format!("\x1b[{}A\x1b[J", text.lines().count()) } else { String::new() };
+            let back = if round > 0 { format!("\x1b[{}A\x1b[J", text.lines().count()) } else { String::new() };
             output::write(&[(back + &output::cut(&text)).as_bytes()])?;
         } else {
-            output::write(&[text(&seen).as_bytes()])?;
+            output::write(&[text.as_bytes()])?;
         }
         before = now;
-        looks += 1;
     }
     Ok(())
 }
 
-async fn look(session: &mut Session) -> Result<Look, Error> {
-    let mut info = Info::default();
+async fn snapshot(session: &mut Session) -> Result<Snapshot, Error> {
     // The server sends the section `load` only if the client asks for it.
-    for section in [Some("load"), None] {
-        match session.call(Verb::Info { section: section.map(str::to_owned) }).await? {
-            Answer::Info(found) => info.sections.extend(found.sections),
-            _ => return Err(session.unexpected("info")),
-        }
-    }
-    Ok(Look { at: Instant::now(), info })
+    let mut info = session.info(Some("load")).await?;
+    info.sections.extend(session.info(None).await?.sections);
+    Ok(Snapshot { at: Instant::now(), info })
 }
 
 /// The rates and latencies between two reads, and the state at the second one, as JSON. A figure that the engine does
 /// not report is null.
-fn between(before: &Look, now: &Look, place: &str) -> Value {
+fn between(before: &Snapshot, now: &Snapshot, place: &str) -> Value {
     let seconds = now.at.duration_since(before.at).as_secs_f64().max(1e-3);
     let rate = |section: &str, field: &str| {
-        let count = |look: &Look| look.info.get(section, field).and_then(Value::as_f64).unwrap_or(0.0);
+        let count = |snapshot: &Snapshot| snapshot.info.get(section, field).and_then(Value::as_f64).unwrap_or(0.0);
         (count(now) - count(before)).max(0.0) / seconds
     };
     let quantile = |field: &str, share: f64| {
@@ -124,59 +117,28 @@ fn between(before: &Look, now: &Look, place: &str) -> Value {
 }
 
 /// Formats the activity as text.
-fn text(seen: &Value) -> String {
-    let number = |path: &str| seen.pointer(path).and_then(Value::as_f64);
-    let count = |path: &str| number(path).map_or_else(|| "-".to_owned(), |things| format!("{things:.0}"));
-    let (time, size) = (|path: &str| time(number(path)), |path: &str| size(number(path)));
-    let compaction = match seen["compaction"]["running"].as_bool() {
-        Some(true) => "running",
-        Some(false) => "idle",
-        None => "-",
-    };
+fn text(activity: &Value) -> String {
+    let count = |value: &Value| value.as_f64().map_or_else(|| "-".to_owned(), |count| format!("{count:.0}"));
+    let (time, size) = (|value: &Value| time(value.as_f64()), |value: &Value| size(value.as_f64()));
+    let (pool, log, compaction) = (&activity["pool"], &activity["log"], &activity["compaction"]);
+    let (now, place) =
+        (Timestamp::now().strftime("%H:%M:%S"), escape::line(activity["place"].as_str().unwrap_or_default()));
+    let [done, refused, failed] = ["done", "refused", "failed"].map(|name| count(&activity["requestsPerSecond"][name]));
+    let [p50, p99, p999] = ["p50", "p99", "p999"].map(|name| time(&activity["latencySeconds"][name]));
+    let (busy, threads) = (pool["busyThreads"].as_f64().unwrap_or_default(), count(&pool["threads"]));
+    let [written, live, dead] = ["writtenBytesPerSecond", "liveBytes", "deadBytes"].map(|name| size(&log[name]));
+    let (syncs, sync_p99) = (count(&log["syncsPerSecond"]), time(&log["syncP99Seconds"]));
+    let (compactions, failures) = (count(&compaction["done"]), count(&compaction["failed"]));
+    let state = compaction["running"].as_bool().map_or("-", |is_running| if is_running { "running" } else { "idle" });
+    let backlog = size(&compaction["backlogBytes"]);
     let lines = [
-        format!(
-            "{} UTC  {}  {} clients  {} keys",
-            Timestamp::now().strftime("%H:%M:%S"),
-            escape::line(seen["place"].as_str().unwrap_or_default()),
-            count("/clients"),
-            count("/keys")
-        ),
-        format!(
-            "  requests   {}/s   refused {}/s   failed {}/s",
-            count("/requestsPerSecond/done"),
-            count("/requestsPerSecond/refused"),
-            count("/requestsPerSecond/failed")
-        ),
-        format!(
-            "  latency    p50 {}   p99 {}   p99.9 {}",
-            time("/latencySeconds/p50"),
-            time("/latencySeconds/p99"),
-            time("/latencySeconds/p999")
-        ),
-        format!(
-            "  pool       {:.2} of {} threads busy   waits p99 {}",
-            number("/pool/busyThreads").unwrap_or_default(),
-            count("/pool/threads"),
-            time("/pool/waitP99Seconds")
-        ),
-        format!(
-            "  log        {}/s   {} syncs/s   sync p99 {}",
-            size("/log/writtenBytesPerSecond"),
-            count("/log/syncsPerSecond"),
-            time("/log/syncP99Seconds")
-        ),
-        format!(
-            "  files      {}   {} live   {} dead",
-            count("/log/segments"),
-            size("/log/liveBytes"),
-            size("/log/deadBytes")
-        ),
-        format!(
-            "  compaction {} done   {} failed   {compaction}   backlog {}",
-            count("/compaction/done"),
-            count("/compaction/failed"),
-            size("/compaction/backlogBytes")
-        ),
+        format!("{now} UTC  {place}  {} clients  {} keys", count(&activity["clients"]), count(&activity["keys"])),
+        format!("  requests   {done}/s   refused {refused}/s   failed {failed}/s"),
+        format!("  latency    p50 {p50}   p99 {p99}   p99.9 {p999}"),
+        format!("  pool       {busy:.2} of {threads} threads busy   waits p99 {}", time(&pool["waitP99Seconds"])),
+        format!("  log        {written}/s   {syncs} syncs/s   sync p99 {sync_p99}"),
+        format!("  files      {}   {live} live   {dead} dead", count(&log["segments"])),
+        format!("  compaction {compactions} done   {failures} failed   {state}   backlog {backlog}"),
     ];
     lines.map(|line| line + "\n").concat()
 }
@@ -188,27 +150,23 @@ fn buckets(info: &Info, field: &str) -> Buckets {
 
 /// The new observations in each bucket. After a restart of the server, its counters start at zero.
 fn difference(before: &Buckets, now: &Buckets) -> Buckets {
-    let began_anew = before.last().map(|last| last.1) > now.last().map(|last| last.1);
-    let was = |place: usize| if began_anew { 0 } else { before.get(place).map_or(0, |(_, count)| *count) };
+    let has_restarted = before.last().map(|last| last.1) > now.last().map(|last| last.1);
+    let was = |place: usize| if has_restarted { 0 } else { before.get(place).map_or(0, |(_, count)| *count) };
     now.iter().enumerate().map(|(place, (bound, count))| (*bound, count.saturating_sub(was(place)))).collect()
 }
 
 /// The quantile of a histogram, interpolated linearly within its bucket; `None` if the histogram is empty.
 fn quantile(buckets: &Buckets, share: f64) -> Option<f64> {
-    let total = buckets.last()?.1;
-    if total == 0 {
-        return None;
-    }
-    #[expect(clippy::cast_precision_loss, reason = "counts of a look are far below 2^52")]
-    let (rank, as_share) = (share * total as f64, |count: u64| count as f64);
-    let place = buckets.iter().position(|(_, count)| as_share(*count) >= rank)?;
+    let total = buckets.last().filter(|(_, total)| *total > 0)?.1;
+    let rank = share * total as f64;
+    let place = buckets.iter().position(|(_, count)| *count as f64 >= rank)?;
     let (lower, below) = if place == 0 { (0.0, 0) } else { buckets[place - 1] };
     let (upper, count) = buckets[place];
     if upper.is_infinite() {
         // The last bucket has no upper bound, so return its lower bound.
         return Some(lower);
     }
-    Some(lower + (upper - lower) * (rank - as_share(below)) / as_share(count - below).max(1.0))
+    Some(lower + (upper - lower) * (rank - below as f64) / (count - below).max(1) as f64)
 }
 
 /// Formats a duration with a suitable unit.
@@ -237,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantiles_come_from_what_is_new() {
+    fn quantiles_use_only_new_observations() {
         let before = vec![(0.001, 5), (0.002, 5), (f64::INFINITY, 5)];
         let now = vec![(0.001, 55), (0.002, 104), (f64::INFINITY, 105)];
         let new = difference(&before, &now);
@@ -257,16 +215,16 @@ mod tests {
 
     /// Zeros would look as if all data were lost.
     #[test]
-    fn what_the_engine_does_not_know_is_a_dash() {
-        let look = || {
+    fn unreported_figures_are_printed_as_dashes() {
+        let snapshot = || {
             let info = serde_json::from_value(json!({"store": {"diskBytes": 7, "syncs": 2}})).unwrap();
-            Look { at: Instant::now(), info }
+            Snapshot { at: Instant::now(), info }
         };
-        let seen = between(&look(), &look(), "here");
-        let text = text(&seen);
+        let activity = between(&snapshot(), &snapshot(), "here");
+        let text = text(&activity);
         let lines: Vec<&str> = text.lines().collect();
         assert!(lines[0].ends_with("  - keys"), "{text}");
         assert_eq!(lines[5..], ["  files      -   - live   - dead", "  compaction - done   - failed   -   backlog -"]);
-        assert_eq!(seen["keys"], Value::Null);
+        assert_eq!(activity["keys"], Value::Null);
     }
 }

@@ -10,63 +10,48 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use crate::error::Error;
 
-/// Parses the arguments of `P`.
-pub(super) fn parse<P: Parser>(words: impl IntoIterator<Item = OsString>) -> Result<Option<P>, Error> {
-    parse_as(P::command(), words)
-}
-
-/// Parses the arguments with `command`, a slightly changed version of the command of `P`.
-pub(super) fn parse_as<P: Parser>(
-    command: clap::Command,
-    words: impl IntoIterator<Item = OsString>,
-) -> Result<Option<P>, Error> {
-    let words: Vec<OsString> = words.into_iter().collect();
-    let matches = without_empty_variables(command).try_get_matches_from(&words);
-    match matches.and_then(|mut matches| P::from_arg_matches_mut(&mut matches)) {
-        Ok(parsed) => Ok(Some(parsed)),
-        Err(error) if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) => {
-            if let Some(word) = taken_for_help(&words) {
-                let word = word.display();
-                return Err(Error::Usage(format!(
-                    "'{word}' looks like a flag; write `--` before a key or a value like it (--help says more)"
-                )));
+/// Parses the arguments with the definition that `command` builds. Returns `None` after printing the help or the
+/// version.
+pub(super) fn parse<P: Parser>(command: impl Fn() -> clap::Command, words: &[OsString]) -> Result<Option<P>, Error> {
+    let matches = without_empty_variables(command()).try_get_matches_from(words);
+    let error = match matches.and_then(|mut matches| P::from_arg_matches_mut(&mut matches)) {
+        Ok(parsed) => return Ok(Some(parsed)),
+        Err(error) => error,
+    };
+    let mut command = command();
+    let (line, names) = (one_line(&error.render().to_string()), command_names(&command, words));
+    let line = match error.kind() {
+        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => match taken_for_help(words).map(|word| word.display()) {
+            Some(word) => {
+                format!("'{word}' looks like a flag; write `--` before a key or a value that begins with a hyphen")
             }
-            error.print().map_err(Error::Output)?;
-            Ok(None)
+            None => return error.print().map(|()| None).map_err(Error::Output),
+        },
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand | ErrorKind::MissingSubcommand => {
+            format!("name a command: {names}")
         }
-        Err(error) if is_without_command(error.kind()) => {
-            Err(Error::Usage(format!("name a command: {} (--help says more)", names_of(named(&P::command(), &words)))))
+        // A user who types `delete` or `put` needs the list of commands.
+        ErrorKind::InvalidSubcommand if error.get(ContextKind::SuggestedSubcommand).is_none() => {
+            format!("{}; the commands are {names}", line.split("; usage: ").next().unwrap_or_default())
         }
-        Err(error) => {
-            let mut line = one_line(&error.render().to_string());
-            if error.kind() == ErrorKind::InvalidSubcommand && error.get(ContextKind::SuggestedSubcommand).is_none() {
-                // A user who types `delete` or `put` needs the list of commands.
-                let said = line.split("; usage: ").next().unwrap_or_default().to_owned();
-                line =
-                    format!("{said}; the commands are {} (--help says more)", names_of(named(&P::command(), &words)));
-            }
-            let is_set = |name: &OsStr| std::env::var_os(name).is_some();
-            let mut command = P::command();
-            // clap formats flags in this way only after `build`.
+        _ => {
+            // clap can format a flag only after `build`.
             command.build();
-            Err(Error::Usage(with_variable(line, &error, &command, &words, is_set)))
+            with_variable(line, &error, &command, words, |name| std::env::var_os(name).is_some())
         }
-    }
+    };
+    Err(Error::Usage(format!("{line} (--help says more)")))
 }
 
-/// Whether the error means that the command line has no command.
-fn is_without_command(kind: ErrorKind) -> bool {
-    matches!(kind, ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand | ErrorKind::MissingSubcommand)
-}
-
-/// The argument that clap mistook for a request for help or the version: in `set k -hello` it sees `-h` and more flags.
+/// The argument that clap mistook for a request for help or the version: clap parses `-hello` as `-h` and more flags.
 /// Without this check, setting such a value would print the help with exit code 0.
 fn taken_for_help(words: &[OsString]) -> Option<&OsString> {
     let mut flags = words.iter().take_while(|word| *word != "--");
-    let asks = |word: &&OsString| ["-h", "-V", "--help", "--version"].iter().any(|flag| *word == flag);
-    let begins_so = |word: &&OsString| [b"-h", b"-V"].iter().any(|flag| word.as_encoded_bytes().starts_with(*flag));
-    // clap acted on the first of them.
-    flags.find(|word| asks(word) || begins_so(word)).filter(|word| !asks(word))
+    let is_flag = |word: &&OsString| ["-h", "-V", "--help", "--version"].iter().any(|flag| *word == flag);
+    let has_flag_prefix =
+        |word: &&OsString| [b"-h", b"-V"].iter().any(|flag| word.as_encoded_bytes().starts_with(*flag));
+    // clap acts on the first such argument.
+    flags.find(|word| is_flag(word) || has_flag_prefix(word)).filter(|word| !is_flag(word))
 }
 
 /// The command without the environment variables that are empty, because many scripts unset a variable by making it
@@ -81,16 +66,13 @@ fn without_empty_variables(command: clap::Command) -> clap::Command {
     command.mut_subcommands(without_empty_variables)
 }
 
-/// The innermost command in the arguments that has subcommands of its own. For `delete get` this is the top level.
-fn named<'a>(command: &'a clap::Command, words: &[OsString]) -> &'a clap::Command {
-    words.iter().fold(command, |command, word| {
+/// Lists the subcommands of the innermost command in the arguments that has any. For `delete get` this is the top
+/// level.
+fn command_names(command: &clap::Command, words: &[OsString]) -> String {
+    let innermost = words.iter().fold(command, |command, word| {
         command.find_subcommand(word).filter(|found| found.has_subcommands()).unwrap_or(command)
-    })
-}
-
-/// The names of a command's subcommands.
-fn names_of(command: &clap::Command) -> String {
-    command.get_subcommands().map(clap::Command::get_name).collect::<Vec<_>>().join(", ")
+    });
+    innermost.get_subcommands().map(clap::Command::get_name).collect::<Vec<_>>().join(", ")
 }
 
 /// Replaces the flag in the message by its environment variable if the wrong value comes from the variable: clap names
@@ -121,19 +103,12 @@ fn argument_of<'a>(command: &'a clap::Command, flag: &str) -> Option<&'a clap::A
     own.or_else(|| command.get_subcommands().find_map(|command| argument_of(command, flag)))
 }
 
-/// Joins the paragraphs of clap's error into one line. The last paragraph, which points to the help, is replaced by a
-/// shorter hint.
+/// Joins the paragraphs of clap's error into one line. Omits the last paragraph, which points to the help.
 fn one_line(rendered: &str) -> String {
     let text = rendered.strip_prefix("error: ").unwrap_or(rendered);
     let paragraphs = text.split("\n\n").map(|paragraph| paragraph.split_whitespace().collect::<Vec<_>>().join(" "));
-    let kept: Vec<String> = paragraphs
-        .filter(|paragraph| !paragraph.is_empty() && !paragraph.starts_with("For more information"))
-        .map(|paragraph| match paragraph.strip_prefix("Usage: ") {
-            Some(usage) => format!("usage: {usage}"),
-            None => paragraph,
-        })
-        .collect();
-    format!("{} (--help says more)", kept.join("; "))
+    let kept = paragraphs.filter(|paragraph| !paragraph.is_empty() && !paragraph.starts_with("For more information"));
+    kept.collect::<Vec<_>>().join("; ").replace("; Usage: ", "; usage: ")
 }
 
 #[cfg(test)]
@@ -143,7 +118,7 @@ mod tests {
     use crate::arguments::{Arguments, Command, DataCommand, PromptLine};
 
     #[test]
-    fn a_wrong_value_is_looked_for_where_it_stands() {
+    fn an_invalid_value_error_names_its_flag_or_environment_variable() {
         use clap::CommandFactory as _;
         let mut command = Arguments::command();
         command.build();
@@ -156,19 +131,19 @@ mod tests {
             let words: Vec<OsString> =
                 std::iter::once("kvs-client").chain(line.split_whitespace()).map(OsString::from).collect();
             let error = Arguments::try_parse_from(&words).unwrap_err();
-            let said = |words: &[OsString]| {
+            let message = |words: &[OsString]| {
                 let line = one_line(&error.render().to_string());
                 with_variable(line, &error, &command, words, |name| name == set)
             };
-            assert!(said(&words).contains(expected), "{}", said(&words));
+            assert!(message(&words).contains(expected), "{}", message(&words));
             // clap reports the same for an environment variable; only the arguments lack the flag.
-            let without = said(&words[..1]);
+            let without = message(&words[..1]);
             assert_eq!(without.contains(&format!("'x' in {set}")), !set.is_empty(), "{without}");
         }
     }
 
     #[test]
-    fn no_command_at_all_is_answered_shortly() {
+    fn a_missing_command_error_lists_the_commands() {
         let error = parse("").expect_err("there is nothing to do").to_string();
         assert!(error.contains("name a command: set, get, rm, ") && !error.contains("Usage"), "{error}");
         let error = parse("kubectl").expect_err("there is nothing to do").to_string();
@@ -178,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn who_knows_another_word_is_told_those_that_there_are() {
+    fn an_unknown_command_error_lists_or_suggests_commands() {
         for (line, words) in [
             ("delete k", "the commands are set, get, rm, "),
             ("delete get", "the commands are set, get, rm, "),
@@ -192,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn every_mistake_is_one_line() {
+    fn every_usage_error_is_one_line() {
         let mistakes = [
             "",
             "set",
@@ -220,14 +195,14 @@ mod tests {
     }
 
     #[test]
-    fn a_history_can_be_kept_nowhere() {
+    fn an_empty_history_file_name_is_accepted() {
         let words = ["kvs-client", "repl", "--history", ""].map(OsString::from);
         let Command::Repl { history } = Arguments::parse(words).unwrap().unwrap().command else { panic!("a prompt") };
         assert_eq!(history, Some(std::path::PathBuf::new()));
     }
 
     #[test]
-    fn a_value_that_begins_as_a_flag_does_is_no_request_for_help() {
+    fn a_value_that_starts_like_the_help_flag_does_not_print_help() {
         for line in ["set k -hello", "set -Very long", "batch set k -hello"] {
             let error = parse(line).expect_err(line).to_string();
             assert!(error.contains("write `--` before a key or a value"), "{line}: {error}");
