@@ -142,7 +142,7 @@ pub(crate) enum ClusterError {
     Secret { namespace: String, secret: String, cause: String },
 
     /// The store has no ready pod. Wait, or repair the store.
-    #[error("store {store} is not ready: {reason}; `kubectl --namespace {} describe kvsstore {}` says more",
+    #[error("store {store} is not ready: {reason}; `kubectl --namespace {} describe kvsstore {}` shows details",
         store.namespace, store.name)]
     NotReady { store: StoreName, reason: String },
 
@@ -204,7 +204,7 @@ mod tests {
         let store = "shop/orders".parse().unwrap();
         assert_eq!(
             ClusterError::NotReady { store, reason: "a cause".into() }.to_string(),
-            "store shop/orders is not ready: a cause; `kubectl --namespace shop describe kvsstore orders` says more"
+            "store shop/orders is not ready: a cause; `kubectl --namespace shop describe kvsstore orders` shows details"
         );
     }
 }

@@ -24,7 +24,7 @@ pub(crate) use credentials::Credentials;
 use credentials::{rank, role_of_rank};
 
 /// The error of a client that has failed to authenticate too often.
-const LOCKED_OUT: &str = "the server knows no such token; the connection is closed";
+const LOCKED_OUT: &str = "invalid token; the connection is closed";
 
 /// The role that a verb requires; `None` for verbs that need no authentication.
 const fn needed_role(verb: VerbName) -> Option<Role> {
@@ -168,7 +168,7 @@ impl Session {
         }
         self.access.metrics.auth_failures.inc();
         self.failed.fetch_add(1, Ordering::SeqCst);
-        let message = if self.is_locked_out() { LOCKED_OUT } else { "the server knows no such token" };
+        let message = if self.is_locked_out() { LOCKED_OUT } else { "invalid token" };
         self.access.runtime.spawn(async move {
             tokio::time::sleep(FAILED_AUTH_DELAY).await;
             answer(Err(WireError::new(ErrorCode::Unauthenticated, message)));

@@ -6,7 +6,7 @@ use kvs_protocol::{Action, Change, ErrorCode, Expected, Update, Verb, WireError}
 use crate::labels::labels;
 
 /// Advice for a value that is too long, which follows the limit in the error.
-pub(crate) const VALUE_LIMIT_ADVICE: &str = "; the server's maxValueBytes says how long a value can be";
+pub(crate) const VALUE_LIMIT_ADVICE: &str = "; the server's setting maxValueBytes sets this limit";
 
 labels! {
     /// The operation of a request, as the label `op` of the metrics.

@@ -109,7 +109,7 @@ fn the_configuration_can_be_read_from_a_pipe() {
     assert!(server.log().contains("\"pool\":\"naive\""), "{}", server.log());
     server.signal(Signal::HUP);
     let line = until("the server logs the reload", || {
-        server.log().lines().find(|line| line.contains("taken over")).map(str::to_owned)
+        server.log().lines().find(|line| line.contains("reloaded: ")).map(str::to_owned)
     });
     assert!(line.contains("settings, with no change"), "{line}");
     server.stop();
@@ -129,7 +129,7 @@ fn a_reload_applies_dynamic_settings_and_logs_those_that_need_a_restart() {
         server.signal(Signal::HUP);
         said += 1;
         let count = || {
-            server.log().lines().filter(|line| line.contains("taken over") || line.contains("stays in use: ")).count()
+            server.log().lines().filter(|line| line.contains("reloaded: ") || line.contains("stays in use: ")).count()
         };
         until("the server has reloaded the file", || (count() == said).then_some(()));
         server.log().lines().last().unwrap().to_owned()

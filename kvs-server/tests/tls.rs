@@ -361,7 +361,7 @@ fn an_invalid_key_pair_keeps_the_old_certificate_and_is_logged_once() {
         assert_ne!(old, met);
     }
     let log = server.stop();
-    assert_eq!(log.matches("cannot take a change over").count(), bad_pairs.len(), "{log}");
+    assert_eq!(log.matches("cannot reload").count(), bad_pairs.len(), "{log}");
     assert!(log.contains("does not belong to the certificate in") && log.contains("holds no private key"), "{log}");
     assert!(!log.contains("BEGIN"), "the log has a part of a key: {log}");
 }

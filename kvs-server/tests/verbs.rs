@@ -475,7 +475,7 @@ fn a_batch_from_standard_input_is_atomic() {
     let removals = r#"{"rm":{"key":"key-04"}}"#.to_owned() + "\n";
     for (lines, code, cause) in [
         (format!("{removals}{{\"get\":{{\"key\":\"k\"}}}}\n"), 2, "standard input:2: want {\"set\""),
-        (format!("{removals}{{\"rm\":"), 2, "standard input:2: the line is no JSON object"),
+        (format!("{removals}{{\"rm\":"), 2, "standard input:2: the line is not a JSON object"),
         (removals.repeat(10_001), 1, "more than the limit of 10000"),
     ] {
         let (found, out, err) = batch(&lines);

@@ -155,7 +155,9 @@ async fn run_job(cluster: &Cluster, name: &str, job: Value, limit: Duration) -> 
     let again = cluster.command("repair", name);
     let failed = |cause: &str| {
         let cause = escape::line(cause);
-        ClusterError::WrongState(format!("Job {job} failed: {cause}; `{describe}` says more, `{again}` tries again"))
+        ClusterError::WrongState(format!(
+            "Job {job} failed: {cause}; `{describe}` shows details, `{again}` tries again"
+        ))
     };
     let poll = async || {
         // Read the Job first: once it has failed, the status of its pod is final.

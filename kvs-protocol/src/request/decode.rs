@@ -102,7 +102,7 @@ fn verbs() -> String {
 /// The response to a line that could not be decoded.
 fn error_response(error: &serde_json::Error, line: &[u8]) -> Response {
     if let Some(cause) = json_syntax_error(line) {
-        let message = format!("the line is no JSON object: {cause}");
+        let message = format!("the line is not a JSON object: {cause}");
         return Response { body: Err(WireError { code: ErrorCode::Malformed, message }), id: None };
     }
     // Parses the line again, only for its id. This is slow, but happens only for invalid requests.

@@ -75,7 +75,7 @@ impl RequestReader {
         // Checked before the line is complete, because its end may never arrive, and the response must not depend on
         // how the bytes are split into packets.
         if is_not_an_object(self.frames.pending()) {
-            let message = "the line is no JSON object: it does not begin with `{`; the connection is closed";
+            let message = "the line is not a JSON object: it does not begin with `{`; the connection is closed";
             return Some(self.unreadable(ErrorCode::Malformed, message.to_owned()));
         }
         let received = match self.frames.next_line() {

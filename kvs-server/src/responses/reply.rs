@@ -77,7 +77,7 @@ impl Reply {
 
 /// The error of a request that a bug in the server interrupted, such as a panic.
 pub(crate) fn internal_error() -> WireError {
-    WireError::new(ErrorCode::Internal, "a fault of the server; its log says more")
+    WireError::new(ErrorCode::Internal, "internal error; see the server's log")
 }
 
 /// The size of the values in a result, in bytes.

@@ -97,22 +97,22 @@ pub const FIELDS: &[Field] = &[
     fixed(
         "replication.members",
         "none",
-        "addresses at which the three or five members of a replicated store reach each other, with commas between them",
+        "comma-separated peer addresses of the three or five members of a replicated store",
     ),
     fixed(
         "replication.self",
-        "the member named like this machine",
+        "the member with this machine's host name",
         "the address of this server in replication.members",
     ),
     fixed(
         "replication.secretFile",
         "none",
-        "file with a secret of at least 32 characters that all members have; needed if their addresses are not loopback addresses. Secrets in further lines are accepted too",
+        "file with the members' shared secret of at least 32 characters; required unless all members use loopback addresses. Secrets on further lines are also accepted",
     ),
     fixed(
         "replication.founded",
         "false",
-        "the store exists already: if all members have empty data directories, they refuse to begin an empty store",
+        "declares that the store already exists, so that members refuse to create an empty store if all their data directories are empty",
     ),
     fixed("limits.connections", "10000", "maximum number of client connections; further clients wait in the listen backlog").within(1, 1 << 20),
     reloads("limits.pipelineRequests", "1024", "maximum number of pending requests per connection").within(1, 1 << 20),

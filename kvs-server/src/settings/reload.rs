@@ -137,8 +137,8 @@ impl Reloader {
         self.shared.metrics.reload.ended(self.failed.is_empty());
         for (_, outcome) in outcomes {
             match outcome {
-                Ok(what) => tracing::info!("reloaded and taken over: {what}"),
-                Err(error) => tracing::error!("cannot take a change over, the previous one stays in use: {error}"),
+                Ok(what) => tracing::info!("reloaded: {what}"),
+                Err(error) => tracing::error!("cannot reload, the previous version stays in use: {error}"),
             }
         }
     }
