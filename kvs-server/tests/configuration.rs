@@ -231,7 +231,7 @@ fn a_failed_reload_is_reported_until_the_same_file_reloads() {
     std::fs::write(&tokens, "a-token-of-some-length\n").unwrap();
     let server = Process::start(here.path(), &["--config", "kvs.yaml", "--auth-tokens", "tokens"]);
     let is_well = || server.metric("kvs_config_last_reload_successful") == 1.0;
-    let taken = || server.log().matches("taken over: 1 tokens").count();
+    let taken = || server.log().matches("reloaded: 1 tokens").count();
 
     std::fs::write(&settings, "log: {level: loud}\n").unwrap();
     server.signal(Signal::HUP);

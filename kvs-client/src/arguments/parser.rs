@@ -40,7 +40,7 @@ pub(super) fn parse<P: Parser>(command: impl Fn() -> clap::Command, words: &[OsS
             with_variable(line, &error, &command, words, |name| std::env::var_os(name).is_some())
         }
     };
-    Err(Error::Usage(format!("{line} (--help says more)")))
+    Err(Error::Usage(format!("{line} (see --help)")))
 }
 
 /// The argument that clap mistook for a request for help or the version: clap parses `-hello` as `-h` and more flags.
@@ -190,7 +190,7 @@ mod tests {
         }
         assert_eq!(
             parse("get").unwrap_err().to_string(),
-            "the following required arguments were not provided: <KEY>; usage: kvs-client get <KEY> (--help says more)"
+            "the following required arguments were not provided: <KEY>; usage: kvs-client get <KEY> (see --help)"
         );
     }
 

@@ -55,7 +55,7 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> TestResult {
             .await?;
         let output = store.client(["--timeout", "3", "get", "order/1"]).run().await?;
         let log = namespace.kubectl(["logs", "orders-0"]).succeed().await?;
-        let has_level = log.contains("taken over: log.level from info to debug");
+        let has_level = log.contains("reloaded: log.level from info to debug");
         if output.stdout == "kept\n" && has_level {
             return Ok(());
         }
