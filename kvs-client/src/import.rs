@@ -82,7 +82,7 @@ impl Import {
             // If a node vanishes, its connections are never closed. So check whether a new server has started.
             if matches!(error, Error::Timeout { .. })
                 && let Some(silent) = &connection
-                && session.has_started_since(silent.opened, &retry).await
+                && session.has_started_since(&silent.place, silent.opened, &retry).await
             {
                 connection = None;
             }

@@ -289,7 +289,7 @@ impl Session {
         idempotency: Idempotency,
         retry: &Retry,
     ) -> Option<Result<Response, ClientError>> {
-        let opened = connection.opened;
+        let (place, opened) = (connection.place.clone(), connection.opened);
         let mut exchange = std::pin::pin!(connection.exchange(request));
         let limit = self.response_timeout(retry, idempotency.is_repeatable());
         if let Ok(answered) = tokio::time::timeout(limit, exchange.as_mut()).await {
@@ -304,7 +304,7 @@ impl Session {
         let mut other = self.another();
         tokio::select! {
             answered = exchange => Some(answered),
-            true = Box::pin(other.wait_for_successor(opened, Retry::new(retry.left()))) => None,
+            true = Box::pin(other.wait_for_successor(&place, opened, Retry::new(retry.left()))) => None,
             () = tokio::time::sleep(retry.left()) => None,
         }
     }
@@ -317,22 +317,25 @@ impl Session {
         }
     }
 
-    /// Whether the server started after this moment. Only one server at a time can open the store's data, so requests
-    /// to its predecessor can't have any further effect. Also returns `false` if no server responds.
-    pub(crate) async fn has_started_since(&mut self, moment: Instant, retry: &Retry) -> bool {
+    /// Whether the server at `place` started after this moment, so that requests to its predecessor can't have any
+    /// further effect. Returns `false` if no server responds, or only another member of the store.
+    pub(crate) async fn has_started_since(&mut self, place: &str, moment: Instant, retry: &Retry) -> bool {
         let request = Request::from(Verb::Info { section: Some("server".to_owned()) });
         self.drop_stale_connection(Idempotency::ReadOnly);
         // Read the clock before the request, so that a server that was running at that moment never seems to be
         // younger.
         let age_s = moment.elapsed().as_secs();
         let Ok(Answer::Info(info)) = self.attempt(&request, Idempotency::ReadOnly, retry).await else { return false };
+        if self.connection.take_if(|connection| connection.place != place).is_some() {
+            return false;
+        }
         let uptime_s = info.get("server", "uptimeSeconds").and_then(serde_json::Value::as_u64);
         uptime_s.is_some_and(|uptime_s| uptime_s < age_s)
     }
 
     /// Waits for a server that started after this moment; `false` if there is none before the time limit.
-    async fn wait_for_successor(&mut self, moment: Instant, mut retry: Retry) -> bool {
-        while !self.has_started_since(moment, &retry).await {
+    async fn wait_for_successor(&mut self, place: &str, moment: Instant, mut retry: Retry) -> bool {
+        while !self.has_started_since(place, moment, &retry).await {
             if !retry.pause().await {
                 return false;
             }

@@ -250,8 +250,21 @@ async fn uptime_distinguishes_a_restarted_server() {
         tokio::spawn(refuses(listener, b"{\"ok\":{\"server\":{\"uptimeSeconds\":30}}}\n"));
         let mut session = Session::new(target, Duration::from_secs(60));
         let (moment, retry) = (Instant::now() - Duration::from_secs(age_s), session.retry());
-        assert_eq!(session.has_started_since(moment, &retry).await, is_younger, "a connection of {age_s} s");
+        assert_eq!(
+            session.has_started_since(&session.target_name(), moment, &retry).await,
+            is_younger,
+            "a connection of {age_s} s"
+        );
     }
+}
+
+#[tokio::test]
+async fn a_restart_of_another_member_is_not_taken_for_a_restart_of_the_stalled_one() {
+    let (listener, target) = listen(ConnectOptions::default()).await;
+    tokio::spawn(refuses(listener, b"{\"ok\":{\"server\":{\"uptimeSeconds\":0}}}\n"));
+    let mut session = Session::new(target, Duration::from_secs(60));
+    let (moment, retry) = (Instant::now() - Duration::from_secs(10), session.retry());
+    assert!(!session.has_started_since("the stalled member", moment, &retry).await);
 }
 
 #[tokio::test]
@@ -268,7 +281,7 @@ async fn polling_continues_until_a_new_server_has_started() {
     });
     let mut session = Session::new(target, Duration::from_secs(60));
     let retry = session.retry();
-    assert!(session.wait_for_successor(Instant::now() - Duration::from_secs(10), retry).await);
+    assert!(session.wait_for_successor(&session.target_name(), Instant::now() - Duration::from_secs(10), retry).await);
 }
 
 #[tokio::test]
