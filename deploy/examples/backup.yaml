@@ -1,5 +1,5 @@
-# Each night at two a backup of the store `orders` onto a volume of its own, of which the last seven are kept; and a store
-# that begins with one of them. docs/backup.md explains it.
+# A nightly backup of the store `orders` to a separate volume, which keeps the last seven backups, and a store that is
+# restored from a backup. docs/backup.md explains it.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -25,7 +25,7 @@ spec:
   keep:
     last: 7
 ---
-# One backup now.
+# A single backup.
 apiVersion: kvs.aryavarth.io/v1alpha1
 kind: KvsBackup
 metadata:

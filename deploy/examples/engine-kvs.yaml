@@ -1,5 +1,5 @@
-# Engine kvs, the default: an append-only log of JSON records with an index in memory. Here it may lose up to 50 ms of
-# acknowledged writes with the power, and compacts when 4 MiB of the log are dead.
+# Engine kvs, the default: an append-only log of JSON records with an index in memory. With these settings, a power
+# failure may lose 50 ms of acknowledged writes, and a compaction starts when 4 MiB are reclaimable.
 apiVersion: kvs.aryavarth.io/v1alpha1
 kind: KvsStore
 metadata:

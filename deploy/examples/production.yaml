@@ -14,10 +14,10 @@ spec:
   # The store survives the loss of any one member, and of its node.
   replicas: 3
   storage:
-    # It can grow later, where its class can.
+    # The volume can be expanded later if its StorageClass allows that.
     size: 10Gi
     retentionPolicy:
-      # A store that is deleted leaves its data; a store of the same name adopts it.
+      # Deleting the store keeps its data, and a new store of the same name adopts it.
       whenDeleted: Retain
   resources:
     requests:

@@ -1,9 +1,9 @@
-# A store whose clients speak TLS and send a token. Make its Secrets first, in the same namespace:
+# A store whose clients speak TLS and send a token. Create its Secrets first, in the same namespace:
 #
 #   kubectl create secret generic secured-token --from-literal=token="$(openssl rand -hex 32)"
 #   kubectl create secret generic secured-tls --from-file=tls.crt --from-file=tls.key --from-file=ca.crt
 #
-# The certificate bears the DNS name secured.NAMESPACE.svc. A new content of either Secret is taken over without a restart.
+# The certificate must have the DNS name secured.NAMESPACE.svc. The server reloads both Secrets without a restart.
 apiVersion: kvs.aryavarth.io/v1alpha1
 kind: KvsStore
 metadata:
@@ -15,13 +15,13 @@ spec:
       name: secured-token
       key: token
   tls:
-    # Mutual asks clients for a certificate of ca.crt, too.
+    # The mode Mutual also requires client certificates that ca.crt has signed.
     mode: Server
     secretName: secured-tls
     # With cert-manager, instead of secretName:
     #   issuerRef: {name: my-issuer}
   networkPolicy:
-    # Without a list, any pod of this namespace.
+    # Without a list, all pods of this namespace may connect.
     clients:
       - namespaceSelector:
           matchLabels:
