@@ -32,7 +32,7 @@ impl Completion {
     /// Delivers the result to a closure.
     #[must_use]
     pub fn call(function: impl FnOnce(Result<Outcome>) + Send + 'static) -> Self {
-        Self::new(Arc::new(Once(Mutex::new(Some(Box::new(function))))), 0)
+        Self::new(Arc::new(Once(Mutex::new(Some(function)))), 0)
     }
 
     /// Delivers the result to a thread that blocks. Returns the slot with which the thread waits as well.
@@ -63,12 +63,10 @@ impl std::fmt::Debug for Completion {
     }
 }
 
-type Function = Box<dyn FnOnce(Result<Outcome>) + Send>;
-
 /// A closure that receives one result.
-struct Once(Mutex<Option<Function>>);
+struct Once<F>(Mutex<Option<F>>);
 
-impl Complete for Once {
+impl<F: FnOnce(Result<Outcome>) + Send + 'static> Complete for Once<F> {
     fn complete(&self, _token: u64, result: Result<Outcome>) {
         let function = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(function) = function {
@@ -104,13 +102,8 @@ impl<T> Slot<T> {
 
     /// Blocks until the result arrives, and takes it.
     pub(crate) fn wait(&self) -> Result<T> {
-        let mut answer = self.lock();
-        loop {
-            if let Some(result) = answer.take() {
-                return result;
-            }
-            answer = self.arrived.wait(answer).unwrap_or_else(PoisonError::into_inner);
-        }
+        let filled = self.arrived.wait_while(self.lock(), |answer| answer.is_none());
+        filled.unwrap_or_else(PoisonError::into_inner).take().expect("the wait ends when the slot is filled")
     }
 }
 

@@ -40,8 +40,6 @@ pub(crate) struct Draft {
     replaced: Option<Vec<(Vec<u8>, State)>>,
     limits: Limits,
     now: u64,
-    /// Whether the changes may use the space that is reserved for removals.
-    pub(crate) uses_reserve: bool,
 }
 
 #[derive(Default)]
@@ -53,12 +51,7 @@ struct State {
 impl Draft {
     /// A draft at this time. The limits apply to values that grow.
     pub(crate) fn new(limits: Limits, now: u64) -> Self {
-        Self { keys: BTreeMap::new(), replaced: None, limits, now, uses_reserve: false }
-    }
-
-    /// Lets the changes use the space that is reserved for removals.
-    pub(crate) fn with_reserve(self) -> Self {
-        Self { uses_reserve: true, ..self }
+        Self { keys: BTreeMap::new(), replaced: None, limits, now }
     }
 
     pub(crate) fn now(&self) -> u64 {
@@ -78,8 +71,7 @@ impl Draft {
 
     /// Applies an operation to the draft. After an error, it has changed nothing.
     pub(crate) fn apply(&mut self, operation: Operation) -> Result<Outcome> {
-        let is_transaction = matches!(operation, Operation::Transaction { .. });
-        if !is_transaction {
+        if !matches!(operation, Operation::Transaction { .. }) {
             return self.run(operation);
         }
         self.replaced = Some(Vec::new());
@@ -101,15 +93,9 @@ impl Draft {
                 if stored {
                     self.set(&key, value, None);
                 }
-                Ok(Outcome::of_set_if(stored, old, before))
+                Ok(if old { Outcome::Value(before) } else { Outcome::Stored(stored) })
             }
-            Operation::Remove { key } => {
-                if self.remove(&key) {
-                    Ok(Outcome::Done)
-                } else {
-                    Err(Error::KeyNotFound)
-                }
-            }
+            Operation::Remove { key } => self.remove(&key).then_some(Outcome::Done).ok_or(Error::KeyNotFound),
             Operation::Take { key } => {
                 let value = self.value(&key);
                 self.remove(&key);
@@ -124,12 +110,8 @@ impl Draft {
                 }
                 Ok(Outcome::Done)
             }
-            Operation::Update { key, condition, action } => {
-                if !self.holds(&key, &condition) {
-                    return Ok(Outcome::Stored(false));
-                }
-                self.update(&key, action)
-            }
+            Operation::Update { key, condition, action } if self.holds(&key, &condition) => self.update(&key, action),
+            Operation::Update { .. } => Ok(Outcome::Stored(false)),
             Operation::Transaction { conditions, operations, stops_at_error } => {
                 if !conditions.iter().all(|(key, condition)| self.holds(key, condition)) {
                     return Ok(Outcome::Stored(false));

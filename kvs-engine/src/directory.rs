@@ -85,13 +85,7 @@ pub(crate) fn check_finished(storage: &dyn Storage, names: &[String]) -> Result<
 
 /// Refuses a directory with any file except the lock.
 pub(crate) fn check_empty(storage: &dyn Storage) -> Result<()> {
-    let folder = storage.path("");
-    let names = storage.list().map_err(|error| Error::io(format!("listing {}", folder.display()), error))?;
-    match names.iter().find(|name| *name != "LOCK") {
-        None => Ok(()),
-        Some(name) => Err(Error::WrongFolder {
-            folder,
-            reason: format!("is not empty (it contains {name}); choose an empty directory"),
-        }),
-    }
+    let Some(name) = sorted_names(storage)?.into_iter().find(|name| name != "LOCK") else { return Ok(()) };
+    let reason = format!("is not empty (it contains {name}); choose an empty directory");
+    Err(Error::WrongFolder { folder: storage.path(""), reason })
 }

@@ -164,11 +164,8 @@ pub(crate) fn is_full(error: &io::Error) -> bool {
 impl Error {
     /// Converts an I/O error that goes away by itself: a full disk, or too many open files.
     pub(crate) fn passing(error: &io::Error) -> Option<Self> {
-        let is = |errno: Errno| error.raw_os_error() == Some(errno.raw_os_error());
-        match error {
-            full if is_full(full) => Some(Self::NoSpace),
-            _ => (is(Errno::MFILE) || is(Errno::NFILE)).then_some(Self::TooManyFiles),
-        }
+        let is_out_of_files = matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE));
+        if is_full(error) { Some(Self::NoSpace) } else { is_out_of_files.then_some(Self::TooManyFiles) }
     }
 
     /// Corruption of a whole file.
@@ -206,10 +203,7 @@ fn next_step(error: &io::Error) -> String {
             "; this process is user {user}: make it the owner of the directory and all its files, or run it as their owner"
         );
     }
-    if error.raw_os_error() == Some(Errno::IO.raw_os_error()) {
-        return DISK_FAILS.to_owned();
-    }
-    String::new()
+    if Errno::from_io_error(error) == Some(Errno::IO) { DISK_FAILS.to_owned() } else { String::new() }
 }
 
 /// The values of `what` in [`Error::TooLarge`] that are counted instead of measured in bytes.

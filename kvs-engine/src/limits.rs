@@ -1,7 +1,7 @@
 //! The size limits of an engine. The protocol's frame limit is derived from them.
 
 use crate::error::{Error, Result};
-use crate::operation::{Mutation, Operation};
+use crate::operation::Operation;
 
 /// The longest key, in bytes. With 64 KiB, a key fits into one read of the beginning of a record.
 pub const MAX_KEY_BYTES: usize = 64 * 1024;
@@ -85,22 +85,16 @@ impl Limits {
     /// # Errors
     /// [`Error::TooLarge`], which names the limit.
     pub fn check_operation(&self, operation: &Operation) -> Result<()> {
+        let check_entry = |key: &[u8], value: Option<&[u8]>| {
+            self.check_key(key).and_then(|()| self.check_value(value.unwrap_or_default()))
+        };
         match operation {
             Operation::Get { key } | Operation::Remove { key } | Operation::Take { key } => self.check_key(key),
-            Operation::Set { key, value } | Operation::SetIf { key, value, .. } => {
-                self.check_key(key).and_then(|()| self.check_value(value))
-            }
-            Operation::Update { key, action, .. } => {
-                self.check_key(key).and_then(|()| self.check_value(action.value().unwrap_or_default()))
-            }
+            Operation::Set { key, value } | Operation::SetIf { key, value, .. } => check_entry(key, Some(value)),
+            Operation::Update { key, action, .. } => check_entry(key, action.value()),
             Operation::Batch(mutations) => {
                 check("batch operations", mutations.len(), MAX_BATCH_OPERATIONS)?;
-                for mutation in mutations {
-                    self.check_key(mutation.key())?;
-                    if let Mutation::Set { value, .. } = mutation {
-                        self.check_value(value)?;
-                    }
-                }
+                mutations.iter().try_for_each(|mutation| check_entry(mutation.key(), mutation.value()))?;
                 self.check_batch(operation.payload_bytes())
             }
             Operation::Transaction { conditions, operations, .. } => {
@@ -114,15 +108,13 @@ impl Limits {
 }
 
 pub(crate) fn check(what: &'static str, bytes: usize, limit_bytes: usize) -> Result<()> {
-    if bytes > limit_bytes {
-        return Err(Error::TooLarge { what, bytes, limit_bytes });
-    }
-    Ok(())
+    if bytes > limit_bytes { Err(Error::TooLarge { what, bytes, limit_bytes }) } else { Ok(()) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::operation::Mutation;
 
     fn set(key_bytes: usize, value_bytes: usize) -> Mutation {
         Mutation::Set { key: vec![0; key_bytes], value: vec![0; value_bytes] }

@@ -54,12 +54,14 @@ impl MemoryEngine {
         state
     }
 
+    /// The state, or [`Error::Closed`].
+    fn open_state(&self) -> Result<MutexGuard<'_, State>> {
+        Some(self.state()).filter(|state| !state.closed).ok_or(Error::Closed)
+    }
+
     fn apply(&self, operation: Operation) -> Result<Outcome> {
         self.limits.check_operation(&operation)?;
-        let mut state = self.state();
-        if state.closed {
-            return Err(Error::Closed);
-        }
+        let mut state = self.open_state()?;
         let mut draft = Draft::new(self.limits, self.clock.now());
         let keys: BTreeSet<Vec<u8>> = operation.keys().into_iter().map(<[u8]>::to_vec).collect();
         keys.iter().for_each(|key| draft.add(key, state.entries.get(key).cloned()));
@@ -99,23 +101,18 @@ impl KvsEngine for MemoryEngine {
     }
 
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {
-        let state = self.state();
-        state.entries.get(key).map_or(0, |held| held.value.len())
+        self.state().entries.get(key).map_or(0, |held| held.value.len())
     }
 
     fn scan(&self, scan: &Scan) -> Result<Page> {
         let begin = scan.begin_in_order()?;
-        let state = self.state();
-        if state.closed {
-            return Err(Error::Closed);
-        }
+        let state = self.open_state()?;
         let entries = state.entries.range((begin, Bound::Unbounded));
         Gathering::new(scan).of_ordered(entries.map(|(key, held)| Ok((key, &held.value, held.expires_at))))
     }
 
     fn count(&self) -> Result<u64> {
-        let state = self.state();
-        if state.closed { Err(Error::Closed) } else { Ok(state.entries.len() as u64) }
+        Ok(self.open_state()?.entries.len() as u64)
     }
 
     fn stats(&self) -> Stats {

@@ -183,19 +183,20 @@ impl Operation {
     /// The size of its keys and values, in bytes.
     #[must_use]
     pub fn payload_bytes(&self) -> usize {
-        if let Self::Batch(mutations) = self {
-            return mutations.iter().map(|mutation| mutation.key().len() + mutation.value_bytes()).sum();
+        let bytes_of = |key: &[u8], value: Option<&[u8]>| key.len() + value.map_or(0, <[u8]>::len);
+        match self {
+            Self::Get { key } | Self::Remove { key } | Self::Take { key } => key.len(),
+            Self::Set { key, value } | Self::SetIf { key, value, .. } => key.len() + value.len(),
+            Self::Update { key, action, .. } => bytes_of(key, action.value()),
+            Self::Batch(mutations) => mutations.iter().map(|one| bytes_of(one.key(), one.value())).sum(),
+            Self::Transaction { operations, .. } => operations.iter().map(Self::payload_bytes).sum(),
         }
-        let key_bytes: usize = self.keys().into_iter().map(<[u8]>::len).sum();
-        let value_bytes = match self {
-            Self::Set { value, .. } | Self::SetIf { value, .. } => value.len(),
-            Self::Update { action, .. } => action.value().map_or(0, <[u8]>::len),
-            Self::Transaction { operations, .. } => {
-                return operations.iter().map(Self::payload_bytes).sum();
-            }
-            Self::Batch(_) | Self::Get { .. } | Self::Remove { .. } | Self::Take { .. } => 0,
-        };
-        key_bytes + value_bytes
+    }
+
+    /// A transaction that reads these keys. An engine removes the expired keys that an operation reads.
+    pub(crate) fn get_all(keys: impl IntoIterator<Item = Vec<u8>>) -> Self {
+        let operations = keys.into_iter().map(|key| Self::Get { key }).collect();
+        Self::Transaction { conditions: Vec::new(), operations, stops_at_error: false }
     }
 
     /// The keys that the operation reads or changes, in order; a key can occur several times.
@@ -262,13 +263,6 @@ pub enum Mutation {
     },
 }
 
-impl Outcome {
-    /// The result of an [`Operation::SetIf`].
-    pub(crate) fn of_set_if(stored: bool, wants_old: bool, old: Option<Vec<u8>>) -> Self {
-        if wants_old { Self::Value(old) } else { Self::Stored(stored) }
-    }
-}
-
 impl Mutation {
     /// The key that is changed.
     #[must_use]
@@ -278,10 +272,11 @@ impl Mutation {
         }
     }
 
-    fn value_bytes(&self) -> usize {
+    /// The new value; `None` for a removal.
+    pub(crate) fn value(&self) -> Option<&[u8]> {
         match self {
-            Self::Set { value, .. } => value.len(),
-            Self::Remove { .. } => 0,
+            Self::Set { value, .. } => Some(value),
+            Self::Remove { .. } => None,
         }
     }
 }

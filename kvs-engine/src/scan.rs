@@ -114,11 +114,6 @@ impl Cursor {
         Self([&[AT_NUMBER][..], &number.to_be_bytes()].concat())
     }
 
-    /// A cursor that continues after a key.
-    fn after_key(key: &[u8]) -> Self {
-        Self([&[AFTER_KEY], key].concat())
-    }
-
     /// The key after which the scan continues.
     fn key(&self) -> Result<Vec<u8>> {
         self.0.strip_prefix(&[AFTER_KEY]).map(<[u8]>::to_vec).ok_or(Error::WrongCursor)
@@ -130,15 +125,15 @@ impl Cursor {
         Self([&[AT_HASH][..], &mark.to_be_bytes(), &shard, &bits.to_be_bytes()].concat())
     }
 
-    /// Whether the index with this mark created the cursor.
-    pub(crate) fn is_of(&self, mark: u32) -> Result<bool> {
-        let (found, ..) = self.hash()?;
-        let known = if self.0[0] == AT_NUMBER { NUMBERED_MARK } else { u32::MAX };
-        Ok(found == mark & known)
+    /// The shard and hash at which the scan continues, if the index with this mark created the cursor.
+    pub(crate) fn position_in(&self, mark: u32) -> Result<(u16, u32)> {
+        let (found, shard, bits) = self.hash()?;
+        let mask = if self.0[0] == AT_NUMBER { NUMBERED_MARK } else { u32::MAX };
+        if found == mark & mask { Ok((shard, bits)) } else { Err(Error::WrongCursor) }
     }
 
     /// The mark of the index, and the shard and hash at which the scan continues.
-    pub(crate) fn hash(&self) -> Result<(u32, u16, u32)> {
+    fn hash(&self) -> Result<(u32, u16, u32)> {
         match *self.0.as_slice() {
             [AT_NUMBER, a, b, c, d, e, f, g, h] => {
                 Ok((u32::from_be_bytes([0, a, b, c]), u16::from(d), u32::from_be_bytes([e, f, g, h])))
@@ -223,17 +218,16 @@ impl<'a> Gathering<'a> {
         mut self,
         entries: impl Iterator<Item = Result<(K, V, Option<u64>)>>,
     ) -> Result<Page> {
-        let mut last: Option<Vec<u8>> = None;
         for entry in entries {
             let (key, value, expires_at) = entry?;
             if !key.as_ref().starts_with(&self.scan.prefix) {
                 break;
             }
             let (key, value) = (key.as_ref().to_vec(), self.scan.values.then(|| value.as_ref().to_vec()));
-            if !self.take(1, vec![Entry { key: key.clone(), value, expires_at }]) {
-                return Ok(self.finish(last.map(|key| Cursor::after_key(&key))));
+            if !self.take(1, vec![Entry { key, value, expires_at }]) {
+                let next = self.entries.last().map(|last| Cursor([&[AFTER_KEY], &last.key[..]].concat()));
+                return Ok(self.finish(next));
             }
-            last = Some(key);
         }
         Ok(self.finish(None))
     }

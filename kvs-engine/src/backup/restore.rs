@@ -44,9 +44,8 @@ pub fn restore(backup: impl AsRef<Path>, folder: impl AsRef<Path>) -> Result<Res
     let (backup, folder) = (backup.as_ref(), folder.as_ref());
     let from = existing(backup)?;
     // Check this before creating a directory.
-    Contents::read(&from)?.ok_or_else(|| no_backup(&from))?;
-    let to = new_copy_of(backup, folder)?;
-    restore_storage(&from, &to)
+    contents_of(&from)?;
+    restore_storage(&from, &new_copy_of(backup, folder)?)
 }
 
 /// As [`restore`], between any two [`Storage`]s.
@@ -57,7 +56,7 @@ pub fn restore_storage(from: &dyn Storage, to: &dyn Storage) -> Result<Restored>
     let _from_lock = lock_to_read(from)?;
     let _to_lock = lock_to_write(to)?;
     check_empty(to)?;
-    let (contents, _) = Contents::read(from)?.ok_or_else(|| no_backup(from))?;
+    let contents = contents_of(from)?;
     copy_all(from, to, &contents).inspect_err(|_| {
         // Best effort: the remaining files have no manifest, so they can't be opened as a store.
         for name in contents.files.iter().map(|entry| entry.name.as_str()).chain([NEW_MANIFEST_NAME]) {
@@ -66,50 +65,43 @@ pub fn restore_storage(from: &dyn Storage, to: &dyn Storage) -> Result<Restored>
     })
 }
 
-fn no_backup(storage: &dyn Storage) -> Error {
+/// Reads the list of a backup, which must exist.
+fn contents_of(storage: &dyn Storage) -> Result<Contents> {
     let reason = "holds no backup of this engine (no file BACKUP); name the directory that `backup` wrote".to_owned();
-    Error::WrongFolder { folder: storage.path(""), reason }
+    let (contents, _) = Contents::read(storage)?.ok_or(Error::WrongFolder { folder: storage.path(""), reason })?;
+    Ok(contents)
 }
 
 fn copy_all(from: &dyn Storage, to: &dyn Storage, contents: &Contents) -> Result<Restored> {
-    let mut restored = Restored { last_sequence: contents.last, files: 0, bytes: 0, records: 0 };
     let failed = |error| Error::io(format!("restoring into {}", to.path("").display()), error);
-    let mut copied = |entry: &FileEntry, name: &str| {
-        restored.files += 1;
-        restored.bytes += entry.bytes;
-        copy(from, to, entry, name)
-    };
     let (segments, others): (Vec<_>, Vec<_>) = contents.files.iter().partition(|entry| id_of(&entry.name).is_some());
-    segments.iter().try_for_each(|entry| copied(entry, &entry.name))?;
+    segments.iter().try_for_each(|entry| copy(from, to, entry, &entry.name))?;
     // Sync these names before any other file is created: a directory with only the other files would open as an empty
     // store.
     to.sync_folder().map_err(failed)?;
     let (manifest, others): (Vec<_>, Vec<_>) = others.into_iter().partition(|entry| entry.name == MANIFEST_NAME);
-    others.iter().try_for_each(|entry| copied(entry, &entry.name))?;
+    others.iter().try_for_each(|entry| copy(from, to, entry, &entry.name))?;
     let wrong = |reason: &str| Error::corrupt(from.path(BACKUP_NAME), reason);
-    copied(manifest.first().ok_or_else(|| wrong("the backup lists no manifest"))?, NEW_MANIFEST_NAME)?;
+    copy(from, to, manifest.first().ok_or_else(|| wrong("the backup lists no manifest"))?, NEW_MANIFEST_NAME)?;
     to.sync_folder().map_err(failed)?;
     let manifest = Manifest::read(from)?.ok_or_else(|| wrong("the manifest is missing"))?;
     // Verify the copy, not the backup, because the copy will be used.
     let mut report = Report::default();
     verify::check_segments(to, &manifest, &mut report)?;
     report.check("the copy is damaged: ")?;
-    restored.records = report.records;
     Manifest::commit(to).map_err(failed)?;
-    Ok(restored)
+    let (files, bytes) = (contents.files.len() as u64, contents.files.iter().map(|entry| entry.bytes).sum());
+    Ok(Restored { last_sequence: contents.last, files, bytes, records: report.records })
 }
 
 /// Copies one file and makes it durable, if it matches its entry.
 fn copy(from: &dyn Storage, to: &dyn Storage, entry: &FileEntry, name: &str) -> Result<()> {
     let path = from.path(&entry.name);
     let corrupt = |reason: String| Error::corrupt(&path, reason);
-    let source = match from.open_to_read(&entry.name) {
-        Ok(source) => source,
-        Err(error) if absence(&error).is_some() => {
-            return Err(corrupt("this file of the backup is missing".to_owned()));
-        }
-        Err(error) => return Err(Error::io(format!("opening {}", path.display()), error)),
-    };
+    let source = from.open_to_read(&entry.name).map_err(|error| match absence(&error) {
+        Some(_) => corrupt("this file of the backup is missing".to_owned()),
+        None => Error::io(format!("opening {}", path.display()), error),
+    })?;
     let copied = to.create(name).and_then(|target| {
         let difference =
             entry.compare(source.as_ref(), |chunk, offset| write_all_at(target.as_ref(), chunk, offset))?;

@@ -54,13 +54,10 @@ impl KvStore {
     /// # Errors
     /// As [`KvsEngine::remove`](crate::KvsEngine::remove).
     pub fn leave_group(&self) -> Result<()> {
-        for key in GROUP_KEYS {
-            match self.remove(key) {
-                Ok(()) | Err(Error::KeyNotFound) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(())
+        GROUP_KEYS.into_iter().try_for_each(|key| match self.remove(key) {
+            Err(Error::KeyNotFound) => Ok(()),
+            removed => removed,
+        })
     }
 
     fn back_up(&self, target: &dyn Storage, also: &[&str], links: bool) -> Result<Backup> {
@@ -84,10 +81,10 @@ struct Writing<'a> {
 
 impl Writing<'_> {
     fn run(mut self, also: &[&str]) -> Result<Backup> {
-        let Snapshot { manifest, parts, mut last_sequence } = {
-            self.core.log.commit.flush()?;
-            Snapshot::of(&self.core.log.segments, self.core.log.commit.visible_sequence())?
-        };
+        let log = &self.core.log;
+        log.commit.flush()?;
+        let Snapshot { manifest, parts, mut last_sequence } =
+            Snapshot::of(&log.segments, log.commit.visible_sequence())?;
         // Do not link the segment with the newest record: either the source or a store opened from the backup may
         // append to it.
         let newest = parts.iter().rev().find(|part| part.end > part.segment.header_bytes && !is_compacted(part));
@@ -110,14 +107,14 @@ impl Writing<'_> {
         let generation = manifest.generation + 1;
         let manifest =
             Manifest { generation, durable: last_sequence, sealed_through: last_sequence, segments, ..manifest };
-        self.list(FileEntry::of(MANIFEST_NAME, &manifest.to_line()));
-        self.backup.last_sequence = last_sequence;
+        self.files.push(FileEntry::of(MANIFEST_NAME, &manifest.to_line()));
+        let (files, bytes) = (self.files.len() as u64, self.files.iter().map(|entry| entry.bytes).sum());
         let listed = Contents::new(last_sequence, std::mem::take(&mut self.files)).write(self.target);
         listed.map_err(|error| self.failed(BACKUP_NAME, error))?;
         self.sync_names()?;
         let done = manifest.stage(self.target).and_then(|()| Manifest::commit(self.target));
         done.map_err(|error| self.failed(MANIFEST_NAME, error))?;
-        Ok(self.backup)
+        Ok(Backup { last_sequence, files, bytes, ..self.backup })
     }
 
     fn failed(&self, name: &str, error: std::io::Error) -> Error {
@@ -126,12 +123,6 @@ impl Writing<'_> {
 
     fn sync_names(&self) -> Result<()> {
         self.target.sync_folder().map_err(|error| self.failed("the directory", error))
-    }
-
-    fn list(&mut self, entry: FileEntry) {
-        self.backup.files += 1;
-        self.backup.bytes += entry.bytes;
-        self.files.push(entry);
     }
 
     /// Verifies a segment and adds it to the backup, unless it has no records; returns what it contains.
@@ -155,22 +146,20 @@ impl Writing<'_> {
             self.put(&name, &bytes, part.sealed.map(|_| part.segment.file.as_ref()))?;
         }
         self.backup.records += sealed.records;
-        self.list(FileEntry::of(&name, &bytes));
+        self.files.push(FileEntry::of(&name, &bytes));
         Ok(sealed)
     }
 
     /// Copies a file that does not belong to the engine, if it exists.
     fn put_other(&mut self, name: &str) -> Result<()> {
-        let read = self.core.storage.open_to_read(name).and_then(|file| read_all(file.as_ref(), file.length()?));
-        match read {
-            Ok(bytes) => {
-                self.put(name, &bytes, None)?;
-                self.list(FileEntry::of(name, &bytes));
-                Ok(())
-            }
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(Error::io(format!("reading {}", self.core.storage.path(name).display()), error)),
-        }
+        let storage = &self.core.storage;
+        let read = storage.open_to_read(name).and_then(|file| read_all(file.as_ref(), file.length()?));
+        let bytes = match read {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
+            read => read.map_err(|error| Error::io(format!("reading {}", storage.path(name).display()), error))?,
+        };
+        self.files.push(FileEntry::of(name, &bytes));
+        self.put(name, &bytes, None)
     }
 
     /// Writes a file of the backup and syncs it. If the file system supports reflinks, it shares the blocks of

@@ -13,11 +13,11 @@ use std::ops::Range;
 use super::core::{Core, Waiting};
 use super::index::{KeyHash, Shard};
 use super::location::Location;
-use super::mutate::TOGETHER;
+use super::mutate::{PENDING, TOGETHER};
 use super::read::Found;
 use super::record::{self, Write};
 use crate::completion::Completion;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::log::commit::Placed;
 use crate::log::space::Purpose;
 use crate::operation::{Mutation, Outcome};
@@ -42,18 +42,14 @@ pub(super) struct Lines<'a> {
 }
 
 impl<'a> Lines<'a> {
-    pub(super) fn of(writes: &'a [Write<'a>], hashes: &'a [KeyHash]) -> Self {
+    /// Encodes the writes. With `uses_reserve`, sets may also use the space that is reserved for removals.
+    pub(super) fn of(writes: &'a [Write<'a>], hashes: &'a [KeyHash], uses_reserve: bool) -> Self {
         let elements: Vec<Vec<u8>> = writes.iter().map(|write| record::encode(*write)).collect();
         let lines = lines_of(&elements, hashes);
         let payloads = lines.iter().map(|line| record::join(&elements[line.clone()])).collect();
         let only_removes = writes.iter().all(|write| write.value.is_none());
-        let purpose = if only_removes { Purpose::Shrink } else { Purpose::Grow };
+        let purpose = if uses_reserve || only_removes { Purpose::Shrink } else { Purpose::Grow };
         Self { writes, hashes, elements, lines, payloads, purpose }
-    }
-
-    /// The same, with the space that is reserved for removals.
-    pub(super) fn with_reserve(self) -> Self {
-        Self { purpose: Purpose::Shrink, ..self }
     }
 }
 
@@ -61,13 +57,13 @@ impl Core {
     /// Applies mutations together under the locks of all their keys; the response waits until they are durable.
     pub(super) fn batch(&self, mutations: &[Mutation], completion: &mut Option<Completion>) -> Result<()> {
         if mutations.is_empty() {
-            completion.take().expect("nobody answered yet").complete(Ok(Outcome::Done));
+            completion.take().expect(PENDING).complete(Ok(Outcome::Done));
             return Ok(());
         }
         let writes: Vec<Write<'_>> = last_of_each_key(mutations).into_iter().map(Write::from).collect();
         let keys: Vec<&[u8]> = writes.iter().map(|write| write.key).collect();
         let hashes: Vec<KeyHash> = keys.iter().map(|key| self.index.hash(key)).collect();
-        let lines = Lines::of(&writes, &hashes);
+        let lines = Lines::of(&writes, &hashes, false);
         let (found, shards) = self.find_and_lock_all(&keys, &hashes, false)?;
         let places = found.into_iter().map(|found| found.place);
         self.write_all(&lines, places, shards, Ok(Outcome::Done), completion)
@@ -118,13 +114,9 @@ impl Core {
         if let [payload] = payloads {
             return self.append(payload, purpose, result, completion).map(|placed| vec![placed]);
         }
-        if self.closed.load(Ordering::Acquire) {
-            return Err(Error::Closed);
-        }
-        self.log.commit.append_group(payloads, purpose, || Waiting {
-            completion: completion.take().expect("nobody answered yet"),
-            result,
-        })
+        self.check_open()?;
+        let response = || Waiting { completion: completion.take().expect(PENDING), result };
+        self.log.commit.append_group(payloads, purpose, response)
     }
 
     /// Looks up different keys, on request with their values, and locks all their shards in ascending order. Ensures

@@ -45,14 +45,14 @@ use std::collections::BTreeMap;
 use std::io;
 
 use super::index::{HashKey, Index, SHARDS, Shard};
-use super::location::{Location, MAX_SLOTS};
+use super::location::MAX_SLOTS;
 use crate::log::recovery::Folder;
 use crate::log::recovery::checkpoint_state::{CheckpointState, CoveredSegment};
 use crate::parallel;
 use crate::storage::Storage;
 use crate::verify::FindingKind;
 pub(crate) use lines::Unusable;
-use lines::{Covered, Head, HeadFields, parsed};
+use lines::{Covered, INVALID_LINE, Payload};
 use reader::Reader;
 
 /// The checkpoint's name in the directory.
@@ -105,8 +105,7 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
     // Start reading ahead: the first pass only reads lengths, and would wait for the disk at each one.
     file.begin_reading();
     let mut reader = Reader { file: file.as_ref(), offset: 0, bytes: file_bytes };
-    let (sequence, payload) = reader.line()?;
-    let Head { checkpoint: HeadFields { version, log, hash_key } } = parsed(&payload)?;
+    let (sequence, Payload::Checkpoint { version, log, hash_key }) = reader.line()? else { return Err(INVALID_LINE) };
     if !(OLDEST_VERSION..=VERSION).contains(&version) {
         return Err(Unusable::Damaged("it has an unsupported version"));
     }
@@ -137,23 +136,16 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
     let known = parts.iter().flat_map(|part| &part.segments);
     start.known.highest_segment = known.map(|known| known.id).max().unwrap_or(0);
     // Indexed by slot for fast lookups, because every entry is checked. Slots without a listed segment are `false`.
-    let mut alive = Vec::new();
+    let mut alive = vec![false; MAX_SLOTS as usize];
     // If a segment begins after the checkpoint, the checkpoint's segment with the same number was an empty or deleted
     // one.
     let is_known = |known: &&Covered| folder.lists(known.id) && !folder.begins_behind(known.id, newest.sequence);
-    let listed = newest.segments.iter().filter(is_known);
-    for Covered { slot, id, sealed_bytes, kept_bytes } in listed.copied() {
+    for Covered { slot, id, sealed_bytes, kept_bytes } in newest.segments.iter().filter(is_known).copied() {
         if !folder.is_still(id, sealed_bytes) {
             return Err(Unusable::Damaged("it refers to an earlier segment with a reused number"));
         }
-        if slot >= MAX_SLOTS {
-            return Err(Unusable::Damaged("a segment has an invalid slot"));
-        }
-        let place = slot as usize;
-        if place >= alive.len() {
-            alive.resize(place + 1, false);
-        }
-        if std::mem::replace(&mut alive[place], true) {
+        let is_alive = alive.get_mut(slot as usize).ok_or(Unusable::Damaged("a segment has an invalid slot"))?;
+        if std::mem::replace(is_alive, true) {
             return Err(Unusable::Damaged("two segments have the same slot"));
         }
         if start.known.segments.insert(id, CoveredSegment { slot, sealed_bytes }).is_some() {
@@ -171,8 +163,7 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
         for number in numbers {
             let entries = parts.iter().map(|part| part.blocks[number].entries(file.as_ref(), &mut buffer));
             let mut entries = changes::applied(entries.collect::<Result<_, Unusable>>()?);
-            let is_alive = |place: Location| alive.get(place.slot() as usize).copied().unwrap_or(false);
-            entries.retain(|(_, place)| !place.is_tombstone() && is_alive(*place));
+            entries.retain(|(_, place)| !place.is_tombstone() && alive[place.slot() as usize]);
             let more = more.min(entries.len() / 8);
             *start.index.lock_shard(number) = Shard::from_sorted(entries.into_iter(), more);
         }
@@ -213,7 +204,7 @@ pub(crate) fn check(storage: &dyn Storage, folder: &Folder) -> io::Result<Option
 /// The block of a shard, for fuzzing with checkpoints that this program never writes.
 #[cfg(fuzzing)]
 pub(crate) fn block_of(entries: &[(u32, u64)]) -> Vec<u8> {
-    let entry = |(hash, bits): &(u32, u64)| Some((*hash, Location::from_bits(*bits)?));
+    let entry = |(hash, bits): &(u32, u64)| Some((*hash, super::location::Location::from_bits(*bits)?));
     block::encode(&entries.iter().filter_map(entry).collect::<Vec<_>>())
 }
 
@@ -225,13 +216,14 @@ mod tests {
 
     use super::writer::Writer;
     use super::*;
+    use crate::kvs::location::Location;
     use crate::storage::{MemoryStorage, read_exact_at};
 
     /// Replaces the checkpoint by one without entries.
     fn put_empty(storage: &MemoryStorage, sequence: u64, log: &str, hash_key: HashKey, segments: Vec<Covered>) {
         let _ = storage.remove(CHECKPOINT_NAME);
         let file = storage.create(CHECKPOINT_NAME).unwrap();
-        let mut writer = Writer::begin(file.as_ref(), sequence, log, hash_key).unwrap();
+        let mut writer = Writer::begin(file.as_ref(), sequence, log, hash_key);
         for _ in 0..SHARDS {
             writer.block(&[]).unwrap();
         }
@@ -249,7 +241,7 @@ mod tests {
             index.lock(hash).insert(hash, Location::new(slot, 100 + number, false, 50));
         }
         let file = storage.create(CHECKPOINT_NAME).unwrap();
-        let mut writer = Writer::begin(file.as_ref(), 300, folder.log(), index.hash_key()).unwrap();
+        let mut writer = Writer::begin(file.as_ref(), 300, folder.log(), index.hash_key());
         index.for_each_shard(|shard| {
             writer.block(&shard.entries_from(0).collect::<Vec<_>>()).unwrap();
         });

@@ -1,7 +1,7 @@
 //! Compaction: rewrites segments with much reclaimable space, while reads and writes continue.
 //!
 //! This file runs compactions when enough space is reclaimable ([`trigger`]), until another one would free too little.
-//! [`picker`] chooses the segments, [`step`] rewrites them, and [`state`] wakes the thread and counts.
+//! [`picker`] chooses the segments, [`step`] rewrites them, and [`state`] wakes the thread.
 
 mod picker;
 pub(in crate::kvs) mod rate_limiter;
@@ -13,7 +13,6 @@ pub(in crate::kvs) mod window;
 use std::time::{Duration, Instant};
 
 use super::core::Core;
-use super::expiry::ExpirySchedule;
 use crate::error::{Error, Result};
 use crate::log::segments::segment::Segment;
 use crate::repeated::Repeated;
@@ -48,12 +47,12 @@ impl Core {
         let mut retry = RETRY;
         let failures = Repeated::default();
         let mut awaits_seal = false;
-        let mut expiry = ExpirySchedule::new();
+        let mut next_expiry_search = Instant::now();
         while !self.compaction.wait(LOOK) {
             if self.log.commit.poisoned().is_some() {
                 return;
             }
-            self.remove_expired(&mut expiry);
+            self.remove_expired(&mut next_expiry_search);
             // Check once more after a segment was sealed, whenever that was.
             let awaited_seal = std::mem::replace(&mut awaits_seal, self.awaits_seal());
             if !awaits_seal && !awaited_seal && !self.is_look_due() {
@@ -189,9 +188,7 @@ impl Core {
     /// Rewrites all segments with reclaimable space or removals.
     pub(super) fn compact_all(&self) -> Result<()> {
         let _running = self.compaction.running.lock().unwrap_or_else(PoisonError::into_inner);
-        if self.closed.load(Ordering::Acquire) {
-            return Err(Error::Closed);
-        }
+        self.check_open()?;
         // The caller asked for everything, including the newest records. So wait as long as the disk needs.
         self.retire_active(Duration::MAX);
         let mut left: Vec<_> = self.log.segments.all();
@@ -242,26 +239,27 @@ impl Core {
     fn compact(&self, inputs: &[Arc<Segment>]) -> Result<bool> {
         let started = Instant::now();
         let least_percent = self.least_gain_percent();
-        self.compaction.set_compacting(true);
-        let done = self.compact_once(inputs).or_else(|error| {
-            if !matches!(error, Error::NoSpace) {
-                return Err(error);
-            }
+        self.compaction.compacting.store(true, Ordering::Relaxed);
+        let mut done = self.compact_once(inputs);
+        if matches!(done, Err(Error::NoSpace)) {
             self.log.space.lend_ballast();
-            let done = self.compact_once(inputs);
+            done = self.compact_once(inputs);
             self.log.space.end_loan();
-            done
-        });
+        }
         self.log.look_for_space();
-        self.compaction.set_compacting(false);
-        let (read_bytes, written_bytes) = done.inspect_err(|_| self.compaction.count_failure())?;
-        let took = started.elapsed();
-        self.compaction.count(took, read_bytes.saturating_sub(written_bytes));
+        self.compaction.compacting.store(false, Ordering::Relaxed);
+        let (read_bytes, written_bytes) = done.inspect_err(|_| self.counters().compaction_failures += 1)?;
+        let (took, reclaimed_bytes) = (started.elapsed(), read_bytes.saturating_sub(written_bytes));
+        let mut counters = self.counters();
+        counters.compactions += 1;
+        counters.compaction_us += microseconds(took);
+        counters.compaction_reclaimed_bytes += reclaimed_bytes;
+        drop(counters);
         // Ignore the result: the compaction checks by itself whether a checkpoint is due.
         self.checkpoints.count(written_bytes);
         observe(self.options.observer.as_ref(), |observer| observer.compacted(took, read_bytes, written_bytes));
         tracing::debug!(read_bytes, written_bytes, took_us = microseconds(took), "compacted");
-        Ok(read_bytes.saturating_sub(written_bytes) * 100 >= read_bytes * least_percent)
+        Ok(reclaimed_bytes * 100 >= read_bytes * least_percent)
     }
 }
 

@@ -10,9 +10,10 @@ use crate::log::Log;
 use crate::log::commit::Waiter;
 use crate::operation::{Operation, Outcome};
 use crate::options::Options;
+use crate::stats::Stats;
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use crate::sync::{Arc, Mutex, PoisonError, StdArc};
+use crate::sync::{Arc, Mutex, MutexGuard, PoisonError, StdArc};
 
 /// The access for which a store was opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,8 +37,8 @@ pub(super) struct Core {
     pub(super) index_bytes: AtomicU64,
     pub(super) compaction: State,
     pub(super) checkpoints: CheckpointScheduler,
-    pub(super) torn_bytes: u64,
-    pub(super) replayed_bytes: u64,
+    /// The statistics of the opening, of compactions and of checkpoints. Locked alone, and never across I/O.
+    pub(super) counters: Mutex<Stats>,
     pub(super) access: Access,
     pub(super) closed: AtomicBool,
     /// Locks the directory against other processes until the store is closed and all holders have released it.
@@ -56,27 +57,21 @@ pub(super) struct Waiting {
     pub(super) result: Result<Outcome>,
 }
 
-impl Waiting {
-    pub(super) fn answer(self) {
-        self.completion.complete(self.result);
-    }
-}
-
 impl Waiter for Waiting {
-    fn notify(self, result: Result<()>) {
-        match result {
-            Ok(()) => self.answer(),
-            Err(error) => self.completion.complete(Err(error)),
-        }
+    fn notify(self, committed: Result<()>) {
+        self.completion.complete(committed.and(self.result));
     }
 }
 
 impl Core {
-    /// Whether the store allows this access at present.
+    /// Returns [`Error::Closed`] if the store is closing or closed.
+    pub(super) fn check_open(&self) -> Result<()> {
+        if self.closed.load(Ordering::Acquire) { Err(Error::Closed) } else { Ok(()) }
+    }
+
+    /// Refuses every access to a closed store, and writes to a store that was opened for reading.
     pub(super) fn check_access(&self, wanted: Access) -> Result<()> {
-        if self.closed.load(Ordering::Acquire) {
-            return Err(Error::Closed);
-        }
+        self.check_open()?;
         if (self.access, wanted) == (Access::Read, Access::Write) {
             let context = format!("{} was opened for reading", self.storage.path("").display());
             return Err(Error::io(context, std::io::ErrorKind::ReadOnlyFilesystem.into()));
@@ -109,6 +104,10 @@ impl Core {
     pub(super) fn hold_folder(&self) -> Result<FolderLock> {
         let lock = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
         lock.clone().filter(|_| !self.closed.load(Ordering::Acquire)).ok_or(Error::Closed)
+    }
+
+    pub(super) fn counters(&self) -> MutexGuard<'_, Stats> {
+        self.counters.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Refuses further operations and stops the store's threads, which the caller joins.

@@ -34,21 +34,10 @@ const KEYS_AT_ONCE: usize = 100;
 /// How long one search may take. The last segment is read to its end.
 const LONGEST: Duration = Duration::from_millis(500);
 
-/// When to search for expired keys again.
-pub(super) struct ExpirySchedule {
-    next: Instant,
-}
-
-impl ExpirySchedule {
-    pub(super) fn new() -> Self {
-        Self { next: Instant::now() }
-    }
-}
-
 impl Core {
-    /// Removes the expired keys of segments whose time has come, unless it is too early after the last search.
-    pub(super) fn remove_expired(&self, schedule: &mut ExpirySchedule) {
-        if !self.log.segments.may_have_expiry() || Instant::now() < schedule.next {
+    /// Removes the expired keys of segments that are due, unless it is before `next_search`. Updates `next_search`.
+    pub(super) fn remove_expired(&self, next_search: &mut Instant) {
+        if !self.log.segments.may_have_expiry() || Instant::now() < *next_search {
             return;
         }
         // A compaction on a caller's thread creates a segment before the index refers to it. A search would find no
@@ -69,17 +58,16 @@ impl Core {
             });
             segment.first_expiry.fetch_min(next, Ordering::Relaxed);
         }
-        schedule.next = Instant::now() + began.elapsed() * factor;
+        *next_search = Instant::now() + began.elapsed() * factor;
     }
 
     /// The segments in which a key may have expired, beginning with the earliest expiry.
     fn segments_to_search(&self, now: u64) -> Vec<Arc<Segment>> {
-        let with_expiry = |segment: Arc<Segment>| (segment.first_expiry.load(Ordering::Relaxed), segment);
-        let mut due: Vec<_> = self.log.segments.all().into_iter().map(with_expiry).collect();
-        due.retain(|(first_expiry, _)| *first_expiry <= now);
-        // Writers change the times meanwhile, so sort by these copies.
-        due.sort_by_key(|(first_expiry, _)| *first_expiry);
-        due.into_iter().map(|(_, segment)| segment).collect()
+        let mut due = self.log.segments.all();
+        due.retain(|segment| segment.first_expiry.load(Ordering::Relaxed) <= now);
+        // Writers change the times meanwhile, so read each sort key only once.
+        due.sort_by_cached_key(|segment| segment.first_expiry.load(Ordering::Relaxed));
+        due
     }
 
     /// Removes the expired keys of a segment. Returns when to search it again; `u64::MAX` if no other key expires.
@@ -127,11 +115,9 @@ impl Core {
 
     /// Removes those of the keys that have expired: reading them does that. Does not wait until it is durable.
     pub(super) fn remove_if_expired(&self, keys: Vec<Vec<u8>>) {
-        let mut gets = keys.into_iter().map(|key| Operation::Get { key }).peekable();
-        while gets.peek().is_some() {
-            let operations = gets.by_ref().take(KEYS_AT_ONCE).collect();
-            let transaction = Operation::Transaction { conditions: Vec::new(), operations, stops_at_error: false };
-            self.read_expired(transaction, Completion::call(drop));
+        let mut keys = keys.into_iter();
+        while keys.len() > 0 {
+            self.read_expired(Operation::get_all(keys.by_ref().take(KEYS_AT_ONCE)), Completion::call(drop));
             self.log.commit.request_commit();
         }
     }
@@ -166,7 +152,7 @@ mod tests {
     }
 
     fn search(store: &KvStore) {
-        store.core().remove_expired(&mut ExpirySchedule::new());
+        store.core().remove_expired(&mut Instant::now());
     }
 
     #[test]

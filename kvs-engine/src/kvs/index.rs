@@ -91,6 +91,11 @@ impl Index {
         self.shards[shard].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Prefetches the slots that a search for this hash reads.
+    pub(crate) fn prefetch(&self, hash: KeyHash) {
+        self.lock(hash).prefetch(hash);
+    }
+
     /// Visits all shards, one after another.
     pub(crate) fn for_each_shard(&self, mut visit: impl FnMut(&mut Shard)) {
         for shard in 0..SHARDS {

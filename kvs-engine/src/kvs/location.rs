@@ -32,15 +32,6 @@ pub(crate) const MAX_SLOTS: u32 = 1 << SLOT_BITS;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Location(u64);
 
-/// The parts of a location, as they are stored.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Parts {
-    pub(crate) slot: u32,
-    pub(crate) offset: u64,
-    pub(crate) batch: bool,
-    pub(crate) charge: u64,
-}
-
 impl Location {
     /// The location of a record, or of an element in a batch, with this size.
     pub(crate) fn new(slot: u32, offset: u64, batch: bool, bytes: u64) -> Self {
@@ -54,12 +45,8 @@ impl Location {
 
     fn with_charge(slot: u32, offset: u64, batch: bool, charge: u64) -> Self {
         debug_assert!(offset > 0 && offset < MAX_SEGMENT_BYTES, "a record comes after the header of a segment");
-        Self(
-            u64::from(slot) << (OFFSET_BITS + 1 + CHARGE_BITS)
-                | offset << (1 + CHARGE_BITS)
-                | u64::from(batch) << CHARGE_BITS
-                | charge,
-        )
+        let position = u64::from(slot) << OFFSET_BITS | offset;
+        Self((position << 1 | u64::from(batch)) << CHARGE_BITS | charge)
     }
 
     /// Restores a location from the result of [`to_bits`](Self::to_bits); `None` for zero.
@@ -71,15 +58,9 @@ impl Location {
         self.0
     }
 
-    /// Its parts.
-    pub(crate) fn parts(self) -> Parts {
-        Parts { slot: self.slot(), offset: self.offset(), batch: self.is_batch(), charge: self.0 & CHARGE_MASK }
-    }
-
     /// Combines parts, each of which must fit into its bits; `None` if they are neither the location of a record nor a
     /// tombstone.
-    pub(crate) fn from_parts(parts: Parts) -> Option<Self> {
-        let Parts { slot, offset, batch, charge } = parts;
+    pub(crate) fn from_parts(slot: u32, offset: u64, batch: bool, charge: u64) -> Option<Self> {
         let is_place = offset > 0 && (charge == 0 || charge & MAX_MANTISSA > 0);
         is_place.then(|| Self::with_charge(slot, offset, batch, charge))
     }
@@ -99,13 +80,18 @@ impl Location {
         self.0 >> CHARGE_BITS & 1 == 1
     }
 
+    /// The charge in its encoded form: exponent and mantissa.
+    pub(crate) fn charge(self) -> u64 {
+        self.0 & CHARGE_MASK
+    }
+
     pub(crate) fn is_tombstone(self) -> bool {
-        self.0 & CHARGE_MASK == 0
+        self.charge() == 0
     }
 
     /// How many bytes the record counts for in the totals of live and dead bytes: its size, rounded up.
     pub(crate) fn charge_bytes(self) -> u64 {
-        let charge = self.0 & CHARGE_MASK;
+        let charge = self.charge();
         (charge & MAX_MANTISSA) << (STEP_BITS * u32::try_from(charge >> MANTISSA_BITS).expect("3 bits"))
     }
 

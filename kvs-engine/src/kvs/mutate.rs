@@ -21,13 +21,11 @@ use crate::sync::atomic::Ordering;
 /// Describes two steps that must both be done, for the error after a panic between them. Otherwise, an acknowledged
 /// record would exist that no reader finds.
 pub(super) const TOGETHER: &str = "appending a record and updating the index";
+/// Why a mutation still has its completion: only the log or the response takes it, as the last step.
+pub(super) const PENDING: &str = "the response is still pending";
 
-/// The result of looking up a key, with the lock of its shard: it stays valid until this is dropped.
-struct Locked<'a> {
-    hash: KeyHash,
-    found: Found,
-    shard: MutexGuard<'a, Shard>,
-}
+/// A key's lookup and the lock of its shard, which keeps the lookup valid.
+type Locked<'a> = (Found, MutexGuard<'a, Shard>);
 
 impl Core {
     /// Applies a mutation under its key's lock. The response waits until the record is durable, but this does not
@@ -35,11 +33,11 @@ impl Core {
     pub(super) fn mutate(&self, operation: Operation, completion: Completion) {
         let mut completion = Some(completion);
         let done = match operation {
-            Operation::Get { key } => return self.get(key, completion.take().expect("it was put there above")),
+            Operation::Get { key } => return self.get(key, completion.take().expect(PENDING)),
             Operation::Set { key, value } => self.set(&Mutation::Set { key, value }, &mut completion),
             Operation::Remove { key } => self.remove(key, &mut completion),
             Operation::Batch(mutations) => self.batch(&mutations, &mut completion),
-            operation => return self.decide(operation, completion.take().expect("it was put there above")),
+            operation => return self.decide(operation, completion.take().expect(PENDING)),
         };
         if let (Err(error), Some(completion)) = (done, completion) {
             self.refuse(error, completion);
@@ -58,23 +56,19 @@ impl Core {
 
     fn set(&self, mutation: &Mutation, completion: &mut Option<Completion>) -> Result<()> {
         let payload = record::encode(mutation);
-        let locked = self.find_and_lock(mutation.key())?;
-        self.write(locked, &payload, Purpose::Grow, Ok(Outcome::Done), completion)
+        self.write(self.find_and_lock(mutation.key())?, &payload, Purpose::Grow, Ok(Outcome::Done), completion)
     }
 
     fn remove(&self, key: Vec<u8>, completion: &mut Option<Completion>) -> Result<()> {
-        let locked = self.find_and_lock(&key)?;
-        if locked.found.place.is_none() {
-            let sequence = locked.found.sequence;
-            drop(locked);
-            let completion = completion.take().expect("nobody answered yet");
-            self.answer_when_visible(sequence, Err(Error::KeyNotFound), completion);
+        let (found, shard) = self.find_and_lock(&key)?;
+        if found.place.is_none() {
+            drop(shard);
+            self.answer_when_visible(found.sequence, Err(Error::KeyNotFound), completion.take().expect(PENDING));
             return Ok(());
         }
-        let is_expired = locked.found.is_expired(&self.options.clock);
-        let result = if is_expired { Err(Error::KeyNotFound) } else { Ok(Outcome::Done) };
+        let result = if found.is_expired(&self.options.clock) { Err(Error::KeyNotFound) } else { Ok(Outcome::Done) };
         let payload = record::encode(&Mutation::Remove { key });
-        self.write(locked, &payload, Purpose::Shrink, result, completion)
+        self.write((found, shard), &payload, Purpose::Shrink, result, completion)
     }
 
     /// Appends a record of a key, updates the index and releases the lock. With [`Purpose::Grow`], the record is the
@@ -82,7 +76,7 @@ impl Core {
     #[inline]
     fn write(
         &self,
-        mut locked: Locked<'_>,
+        (found, mut shard): Locked<'_>,
         payload: &[u8],
         purpose: Purpose,
         result: Result<Outcome>,
@@ -90,12 +84,10 @@ impl Core {
     ) -> Result<()> {
         let _together = self.log.commit.or_poison(TOGETHER);
         let placed = self.append(payload, purpose, result, completion)?;
-        let new = match purpose {
-            Purpose::Grow => Some(Location::new(placed.segment.slot(), placed.offset, false, placed.bytes)),
-            Purpose::Shrink => None,
-        };
-        self.point(&mut locked.shard, locked.hash, locked.found.place, new, placed.sequence);
-        drop(locked);
+        let is_set = matches!(purpose, Purpose::Grow);
+        let new = is_set.then(|| Location::new(placed.segment.slot(), placed.offset, false, placed.bytes));
+        self.point(&mut shard, found.hash, found.place, new, placed.sequence);
+        drop(shard);
         self.count_appended(placed.bytes);
         Ok(())
     }
@@ -108,7 +100,7 @@ impl Core {
             let found = self.find(hash, key, false)?;
             let shard = self.index.lock(hash);
             if found.candidates.are_those_of(&shard, hash) {
-                return Ok(Locked { hash, found, shard });
+                return Ok((found, shard));
             }
         }
     }
@@ -122,13 +114,8 @@ impl Core {
         result: Result<Outcome>,
         completion: &mut Option<Completion>,
     ) -> Result<Placed> {
-        if self.closed.load(Ordering::Acquire) {
-            return Err(Error::Closed);
-        }
-        self.log.commit.append(payload, purpose, |_| Waiting {
-            completion: completion.take().expect("nobody answered yet"),
-            result,
-        })
+        self.check_open()?;
+        self.log.commit.append(payload, purpose, |_| Waiting { completion: completion.take().expect(PENDING), result })
     }
 
     /// Replaces a key's old record by its new one in the index, and updates the totals.

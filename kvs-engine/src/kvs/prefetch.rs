@@ -7,10 +7,9 @@
 use super::batch;
 use super::core::Core;
 use super::index::KeyHash;
-use super::location::Location;
+use super::read::Lookup;
 use super::record::Elements;
 use crate::log::format::frame;
-use crate::log::segments::table::View;
 use crate::prefetch::{self, LINE_BYTES};
 
 /// How many keys are prefetched together: more would evict each other from the first-level cache.
@@ -25,20 +24,36 @@ impl Core {
     /// Prefetches everything that looking up these keys needs.
     pub(super) fn prefetch(&self, keys: &[&[u8]]) {
         for keys in keys.chunks(KEYS) {
-            let mut hashes = [KeyHash::at(0, 0); KEYS];
-            for (hash, key) in hashes.iter_mut().zip(keys) {
-                *hash = self.index.hash(key);
-                self.index.lock(*hash).prefetch(*hash);
-            }
-            for hash in &hashes[..keys.len()] {
-                self.prefetch_record(*hash);
+            for hash in &self.hash_and_prefetch(keys)[..keys.len()] {
+                self.look_up_and_prefetch(*hash);
             }
         }
     }
 
-    /// Prefetches the index slots of these hashes.
-    pub(super) fn prefetch_slots(&self, hashes: impl Iterator<Item = KeyHash>) {
-        hashes.for_each(|hash| self.index.lock(hash).prefetch(hash));
+    /// Hashes at most [`KEYS`] keys and prefetches their index slots. A single key has no other wait to overlap with.
+    pub(super) fn hash_and_prefetch(&self, keys: &[&[u8]]) -> [KeyHash; KEYS] {
+        let mut hashes = [KeyHash::at(0, 0); KEYS];
+        for (hash, key) in hashes.iter_mut().zip(keys) {
+            *hash = self.index.hash(key);
+            if keys.len() > 1 {
+                self.index.prefetch(*hash);
+            }
+        }
+        hashes
+    }
+
+    /// Searches the index for a hash, and prefetches the record of its first entry if the file is mapped.
+    pub(super) fn look_up_and_prefetch(&self, hash: KeyHash) -> Lookup {
+        let lookup = self.look_up(hash);
+        if let Some(place) = lookup.candidates.iter().next()
+            && let Some(file) = lookup.view.segment(place.slot()).mapped()
+        {
+            let offset = usize::try_from(place.offset()).expect("an offset into memory");
+            let length = place.line_bytes_at_most().map_or(BATCH_BYTES, |bytes| bytes.min(RECORD_BYTES));
+            // Begin at the start of the record's first cache line, or the last cache line would often be missed.
+            prefetch::elements(file, offset - offset % LINE_BYTES..offset + length);
+        }
+        lookup
     }
 
     /// Prefetches the index slots for the first key of each of the next lines, and returns the size of these lines in
@@ -52,32 +67,12 @@ impl Core {
             };
             let first = Elements::of(&line[frame::PREFIX_BYTES..line.len() - 1]).next();
             if let Some(Ok(key)) = first.and_then(|first| Some(first.ok()?.key.to_bytes())) {
-                let hash = self.index.hash(&key);
-                self.index.lock(hash).prefetch(hash);
+                self.index.prefetch(self.index.hash(&key));
             }
             rest = behind;
         }
         (lines.len() - rest.len()) as u64
     }
-
-    fn prefetch_record(&self, hash: KeyHash) {
-        let (place, view) = {
-            let shard = self.index.lock(hash);
-            let Some(place) = shard.candidates(hash).next() else { return };
-            // Get the view under the lock: a segment is removed only after the index no longer refers to it.
-            (place, self.log.segments.view())
-        };
-        record_at(&view, place);
-    }
-}
-
-/// Prefetches the record at a location, if its file is mapped.
-pub(super) fn record_at(view: &View, place: Location) {
-    let Some(bytes) = view.segment(place.slot()).mapped() else { return };
-    let offset = usize::try_from(place.offset()).expect("an offset into memory");
-    let length = place.line_bytes_at_most().map_or(BATCH_BYTES, |bytes| bytes.min(RECORD_BYTES));
-    // Begin at the start of the record's first cache line. Otherwise, the last cache line would often be missed.
-    prefetch::elements(bytes, offset - offset % LINE_BYTES..offset + length);
 }
 
 #[cfg(test)]

@@ -15,7 +15,6 @@ use crate::completion::Completion;
 use crate::decide::{Held, version_of};
 use crate::error::{Error, Result};
 use crate::log::format::frame::{self, Line};
-use crate::log::segments::segment::Segment;
 use crate::log::segments::table::View;
 use crate::operation::{Operation, Outcome};
 use crate::storage::{StorageFile, read_exact_at};
@@ -56,8 +55,18 @@ impl Candidates {
     }
 }
 
-/// The result of looking up a key at one moment.
+/// The index entries of a hash at one moment.
+pub(super) struct Lookup {
+    pub(super) candidates: Candidates,
+    /// The sequence of the last removal in the shard.
+    pub(super) removed_at: u64,
+    /// Keeps the segments of the candidates open.
+    pub(super) view: View,
+}
+
+/// The record of a key at one moment.
 pub(super) struct Found {
+    pub(super) hash: KeyHash,
     /// All candidates of the hash at that moment, to detect later changes.
     pub(super) candidates: Candidates,
     /// The location of the key's record, if it has one.
@@ -79,13 +88,14 @@ impl Found {
 }
 
 impl Core {
-    /// The candidates of a key, the last removal in its shard, and a view with their segments.
-    pub(super) fn candidates(&self, hash: KeyHash) -> (Candidates, u64, View) {
+    /// Searches the index for a hash. Reads no record.
+    pub(super) fn look_up(&self, hash: KeyHash) -> Lookup {
         let shard = self.index.lock(hash);
         // A shard has hashes and locations in two arrays: prefetching both costs one memory latency instead of two.
         shard.prefetch(hash);
         // Get the view under the lock: a segment is removed only after the index no longer refers to its records.
-        (Candidates::of(&shard, hash), shard.removed_at, self.log.segments.view())
+        let view = self.log.segments.view();
+        Lookup { candidates: Candidates::of(&shard, hash), removed_at: shard.removed_at, view }
     }
 
     /// An upper bound for the size of a key's value, in bytes: a record is at least as long as its value.
@@ -110,14 +120,10 @@ impl Core {
         mut read: impl FnMut(&Line<'_>) -> std::result::Result<Option<T>, RecordError>,
     ) -> Result<Option<(Location, T)>> {
         for place in candidates.iter() {
-            let segment = view.segment(place.slot());
-            let found = self.with_line(segment, place, buffer, |line| {
-                let found = match read(&line) {
-                    Ok(None) => check_collision(&self.index, key, line.payload).map(|()| None),
-                    found => found,
-                };
-                found.map_err(|error| self.damaged(segment, place, line.sequence, &error))
-            })??;
+            let found = self.with_line(view, place, buffer, |line| match read(&line)? {
+                None => check_collision(&self.index, key, line.payload).map(|()| None),
+                found => Ok(found),
+            })?;
             if let Some(found) = found {
                 return Ok(Some((place, found)));
             }
@@ -130,7 +136,7 @@ impl Core {
     /// # Errors
     /// As [`search`](Self::search).
     pub(super) fn find(&self, hash: KeyHash, key: &[u8], wants_value: bool) -> Result<Found> {
-        let (candidates, removed_at, view) = self.candidates(hash);
+        let Lookup { candidates, removed_at, view } = self.look_up(hash);
         let mut buffer = SPARE.take();
         let found = self.search(key, &candidates, &view, &mut buffer, |line| {
             let Some(element) = record::last_element(line.payload, key)? else { return Ok(None) };
@@ -143,7 +149,7 @@ impl Core {
         }
         let (place, sequence, held) =
             found.map_or((None, removed_at, None), |(place, (sequence, held))| (Some(place), sequence, Some(held)));
-        Ok(Found { candidates, place, held, sequence })
+        Ok(Found { hash, candidates, place, held, sequence })
     }
 
     /// Sends the response to a get once everything that it shows is durable.
@@ -187,58 +193,46 @@ impl Core {
 
     /// Sends a response once everything up to a sequence is visible.
     pub(super) fn answer_when_visible(&self, sequence: u64, result: Result<Outcome>, completion: Completion) {
-        if let Some(waiting) = self.log.commit.wait_for_sequence(sequence, Waiting { completion, result }) {
-            waiting.answer();
+        if let Some(visible) = self.log.commit.wait_for_sequence(sequence, Waiting { completion, result }) {
+            visible.completion.complete(visible.result);
         }
     }
 
-    /// Reads the line at a location and passes it to `show`. Uses `buffer` unless the line is in memory already.
+    /// Reads the line at a location, verifies it and passes it to `parse`. Uses `buffer` unless the line is still
+    /// queued.
     ///
     /// # Errors
-    /// [`Error::Corruption`] if the line is damaged, [`Error::Poisoned`] if it was never written to the file, and I/O
-    /// errors.
+    /// [`Error::Corruption`] if the line is damaged or `parse` fails, [`Error::Poisoned`] if the line was never written
+    /// to the file, and I/O errors.
     pub(super) fn with_line<T>(
         &self,
-        segment: &Segment,
+        view: &View,
         location: Location,
         buffer: &mut Vec<u8>,
-        show: impl FnOnce(Line<'_>) -> T,
+        parse: impl FnOnce(Line<'_>) -> std::result::Result<T, RecordError>,
     ) -> Result<T> {
-        let offset = location.offset();
-        let shown = |bytes: &[u8]| match frame::read_line(bytes) {
-            Ok(line) => Ok(show(line)),
-            Err(defect) => Err(segment.corruption(self.storage.as_ref(), offset, 0, defect.reason())),
+        let (segment, offset) = (view.segment(location.slot()), location.offset());
+        let corrupt = |sequence, reason: &str| segment.corruption(self.storage.as_ref(), offset, sequence, reason);
+        let parsed = |bytes: &[u8]| {
+            let line = frame::read_line(bytes).map_err(|defect| corrupt(0, defect.reason()))?;
+            parse(line).map_err(|error| corrupt(line.sequence, &error.to_string()))
         };
         if let Some(bytes) = self.log.commit.unwritten_bytes(segment, offset, 0) {
-            return shown(&bytes);
+            return parsed(&bytes);
         }
-        if offset >= segment.written.load(Ordering::Acquire)
+        let end = segment.written.load(Ordering::Acquire);
+        if offset >= end
             && let Some(error) = self.log.commit.poisoned()
         {
             return Err(error);
         }
-        self.read_line_into(segment, location, buffer)?;
-        shown(buffer)
-    }
-
-    /// Fills `buffer` with the line at a location, and possibly bytes after it.
-    fn read_line_into(&self, segment: &Segment, location: Location, buffer: &mut Vec<u8>) -> Result<()> {
-        let offset = location.offset();
-        if let Some(bytes) = segment.mapped() {
-            copy_line(bytes, location, buffer);
-            return Ok(());
+        match segment.mapped() {
+            Some(file) => copy_line(file, location, buffer),
+            None => read_line_at(segment.file.as_ref(), location, end, buffer).map_err(|error| {
+                Error::io(format!("reading {} at byte {offset}", segment.path(self.storage.as_ref()).display()), error)
+            })?,
         }
-        let end = segment.written.load(Ordering::Acquire);
-        let failed = |error| {
-            let path = segment.path(self.storage.as_ref());
-            Error::io(format!("reading {} at byte {offset}", path.display()), error)
-        };
-        read_line_at(segment.file.as_ref(), location, end, buffer).map_err(failed)
-    }
-
-    /// The error for an intact line without a valid record: another program wrote it.
-    pub(super) fn damaged(&self, segment: &Segment, place: Location, sequence: u64, error: &RecordError) -> Error {
-        segment.corruption(self.storage.as_ref(), place.offset(), sequence, error.to_string())
+        parsed(buffer)
     }
 }
 

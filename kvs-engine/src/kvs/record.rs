@@ -39,11 +39,7 @@ pub(crate) struct Write<'a> {
 
 impl<'a> From<&'a Mutation> for Write<'a> {
     fn from(mutation: &'a Mutation) -> Self {
-        let value = match mutation {
-            Mutation::Set { value, .. } => Some(&value[..]),
-            Mutation::Remove { .. } => None,
-        };
-        Self { key: mutation.key(), value, expires_at: None }
+        Self { key: mutation.key(), value: mutation.value(), expires_at: None }
     }
 }
 

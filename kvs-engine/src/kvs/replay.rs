@@ -11,24 +11,15 @@ use super::checkpoint::Start;
 use super::index::{Index, KeyHash, SHARDS};
 use super::location::Location;
 use super::read::{check_collision, read_line_at};
-use super::record::{self, Part};
+use super::record;
 use crate::error::{Error, Result};
 use crate::log::format::frame::{self, Line};
-use crate::log::segments::SegmentManager;
 use crate::log::segments::segment::Segment;
 use crate::log::segments::table::SegmentTable;
 use crate::parallel;
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
-
-/// The position of a record that is replayed.
-struct Replayed {
-    slot: u32,
-    offset: u64,
-    sequence: u64,
-    is_batch: bool,
-}
 
 /// An index that is being built.
 pub(super) struct Replay<'a> {
@@ -72,46 +63,31 @@ impl<'a> Replay<'a> {
                 .map_err(|error| segment.corruption(self.storage, *offset, line.sequence, error.to_string()))?;
             let hashes: Vec<KeyHash> = parts.iter().map(|part| self.index.hash(&part.key)).collect();
             // Prefetch the slots of all records, so that the memory latency is paid only once.
-            hashes.iter().for_each(|hash| self.index.lock(*hash).prefetch(*hash));
+            hashes.iter().for_each(|hash| self.index.prefetch(*hash));
             read.push((*offset, line.sequence, parts, is_batch, hashes));
         }
-        for (offset, sequence, parts, is_batch, hashes) in read {
-            let line = Replayed { slot: segment.slot(), offset, sequence, is_batch };
-            self.take_all(table, segment.id, &line, &parts, hashes)?;
+        for (offset, sequence, parts, is_batch, mut hashes) in read {
+            let sets = parts.iter().filter(|part| part.sets()).count();
+            // If there are sets, only they share the overhead of the line.
+            let sharing = is_batch.then_some(if sets > 0 { sets } else { parts.len() });
+            for (part, hash) in parts.iter().zip(&hashes) {
+                let bytes = record::counted_bytes(part.element.json.len(), sharing);
+                let place = if part.sets() {
+                    Location::new(segment.slot(), offset, is_batch, bytes)
+                } else {
+                    *self.removal_bytes().entry(segment.id).or_default() += bytes;
+                    self.tombstones.store(true, Ordering::Relaxed);
+                    Location::tombstone(segment.slot(), offset, is_batch)
+                };
+                self.take(table, *hash, &part.key, place, sequence)?;
+            }
+            hashes.sort_unstable();
+            if hashes.windows(2).any(|pair| pair[0] == pair[1]) {
+                self.collided.store(true, Ordering::Relaxed);
+            }
         }
         let bytes: usize = records.iter().map(|(_, line)| line.bytes()).sum();
         self.replayed_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-        Ok(())
-    }
-
-    /// Makes the index refer to a record for all its keys.
-    fn take_all(
-        &self,
-        table: &SegmentTable,
-        segment: u64,
-        line: &Replayed,
-        parts: &[Part<'_>],
-        mut hashes: Vec<KeyHash>,
-    ) -> Result<()> {
-        let Replayed { slot, offset, sequence, is_batch } = *line;
-        let sets = parts.iter().filter(|part| part.sets()).count();
-        // If there are sets, only they share the overhead of the line.
-        let sharing = if sets > 0 { sets } else { parts.len() };
-        for (part, hash) in parts.iter().zip(&hashes) {
-            let bytes = record::counted_bytes(part.element.json.len(), is_batch.then_some(sharing));
-            let place = if part.sets() {
-                Location::new(slot, offset, is_batch, bytes)
-            } else {
-                *self.removal_bytes().entry(segment).or_default() += bytes;
-                self.tombstones.store(true, Ordering::Relaxed);
-                Location::tombstone(slot, offset, is_batch)
-            };
-            self.take(table, *hash, &part.key, place, sequence)?;
-        }
-        hashes.sort_unstable();
-        if hashes.windows(2).any(|pair| pair[0] == pair[1]) {
-            self.collided.store(true, Ordering::Relaxed);
-        }
         Ok(())
     }
 
@@ -155,58 +131,35 @@ impl<'a> Replay<'a> {
         Ok(is_about.map_err(|error| corrupt(&error.to_string()))?.then_some(line.sequence))
     }
 
-    /// Removes the tombstones and counts the live bytes.
-    pub(super) fn finish(&self, segments: &SegmentManager) -> Sums {
-        let live_bytes = self.settle_shards();
-        let removal_bytes = self.removal_bytes();
-        let mut record_bytes = 0;
-        for segment in segments.all() {
-            record_bytes += segment.record_bytes();
-            let live_bytes = live_bytes.get(segment.slot() as usize).copied().unwrap_or(0);
-            segment.live_bytes.store(live_bytes, Ordering::Relaxed);
-            // A compaction has already seen these removals and could not drop them.
-            let compacted = segment.sealed.get().is_some_and(|sealed| sealed.compacted_at.is_some());
-            if let (true, Some(bytes)) = (compacted, removal_bytes.get(&segment.id)) {
-                segment.kept_bytes.store(*bytes, Ordering::Relaxed);
-            }
-        }
-        let live_bytes = live_bytes.iter().sum();
-        Sums { record_bytes, live_bytes, replayed_bytes: self.replayed_bytes.load(Ordering::Relaxed) }
-    }
-
-    /// Removes the tombstones; returns the live bytes of each slot's segment.
-    fn settle_shards(&self) -> Vec<u64> {
-        let sums: Mutex<Vec<u64>> = Mutex::default();
+    /// Removes the tombstones, and sets the live and kept bytes of all segments. Returns the replayed bytes.
+    pub(super) fn finish(&self, segments: &[Arc<Segment>]) -> u64 {
+        let slots = segments.iter().map(|segment| segment.slot() as usize + 1).max().unwrap_or(0);
         let Ok(()) = parallel::share(SHARDS, parallel::threads(), |numbers| {
-            let mut live_bytes: Vec<u64> = Vec::new();
+            let mut live_bytes = vec![0; slots];
             for number in numbers {
                 let mut shard = self.index.lock_shard(number);
                 if self.tombstones.load(Ordering::Relaxed) {
                     shard.retain(|place| !place.is_tombstone());
                 }
                 for (_, place) in shard.entries_from(0) {
-                    let slot = place.slot() as usize;
-                    if slot >= live_bytes.len() {
-                        live_bytes.resize(slot + 1, 0);
+                    if let Some(bytes) = live_bytes.get_mut(place.slot() as usize) {
+                        *bytes += place.charge_bytes();
                     }
-                    live_bytes[slot] += place.charge_bytes();
                 }
             }
-            let mut sums = sums.lock().unwrap_or_else(PoisonError::into_inner);
-            let slots = sums.len().max(live_bytes.len());
-            sums.resize(slots, 0);
-            sums.iter_mut().zip(live_bytes).for_each(|(sum, bytes)| *sum += bytes);
+            for segment in segments {
+                segment.live_bytes.fetch_add(live_bytes[segment.slot() as usize], Ordering::Relaxed);
+            }
             Ok::<(), Infallible>(())
         });
-        sums.into_inner().unwrap_or_else(PoisonError::into_inner)
+        let removal_bytes = self.removal_bytes();
+        for segment in segments {
+            // The removals in the output of a compaction are those that the compaction could not drop.
+            let compacted = segment.sealed.get().is_some_and(|sealed| sealed.compacted_at.is_some());
+            if let (true, Some(bytes)) = (compacted, removal_bytes.get(&segment.id)) {
+                segment.kept_bytes.store(*bytes, Ordering::Relaxed);
+            }
+        }
+        self.replayed_bytes.load(Ordering::Relaxed)
     }
-}
-
-/// The totals of a replay.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Sums {
-    pub(super) record_bytes: u64,
-    pub(super) live_bytes: u64,
-    /// Bytes of the records that were replayed.
-    pub(super) replayed_bytes: u64,
 }

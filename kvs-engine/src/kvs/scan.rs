@@ -10,12 +10,11 @@ use std::borrow::Cow;
 use super::core::Core;
 use super::index::{KeyHash, SHARDS};
 use super::location::Location;
-use super::record::{self, Text};
+use super::record::{self, RecordError, Text};
 use crate::error::{Error, Result};
 use crate::log::segments::table::View;
 use crate::operation::Outcome;
 use crate::scan::{Cursor, Entry, Gathering, Page, Scan};
-use crate::sync::atomic::Ordering;
 
 /// How many entries of a shard are copied at once under its lock, which takes some microseconds.
 const SLICE_ENTRIES: usize = 256;
@@ -23,32 +22,11 @@ const SLICE_ENTRIES: usize = 256;
 /// completely, even if its key does not match, so a page ends after about 20 MB of long records.
 const COUNTED_BYTES: u64 = 1024;
 
-/// Some entries of a shard, and what a response with them depends on.
-struct Slice {
-    /// Sorted by hash.
-    entries: Vec<(u32, Location)>,
-    view: View,
-    /// The hash at which the shard continues; `None` at its end.
-    next: Option<u32>,
-    removed_at: u64,
-}
-
-/// The keys of the records with one hash.
-struct Group {
-    entries: Vec<Entry>,
-    /// Keys that have expired.
-    expired: Vec<Vec<u8>>,
-    /// The highest sequence of these records.
-    sequence: u64,
-}
-
 impl Core {
     /// Reads one page.
     pub(super) fn scan(&self, scan: &Scan) -> Result<Page> {
         let (mut shard, mut bits) = self.begin_of(scan)?;
-        if self.closed.load(Ordering::Acquire) {
-            return Err(Error::Closed);
-        }
+        self.check_open()?;
         let (mut page, mut buffer) = (Gathering::new(scan), Vec::new());
         // The page may be returned once this sequence is durable: the highest one of its records, and of removals in
         // its shards.
@@ -58,18 +36,29 @@ impl Core {
             if shard == SHARDS {
                 break None;
             }
-            let slice = self.slice(shard, bits);
-            sequence = sequence.max(slice.removed_at);
-            for group in slice.entries.chunk_by(|(one, _), (next, _)| one == next) {
+            let locked = self.index.lock_shard(shard);
+            let (slice, next_bits) = locked.slice(bits, SLICE_ENTRIES);
+            // Get the view under the lock: a segment is removed only after the index no longer refers to its records.
+            let view = self.log.segments.view();
+            sequence = sequence.max(locked.removed_at);
+            drop(locked);
+            for group in slice.chunk_by(|(one, _), (next, _)| one == next) {
                 let hash = KeyHash::at(shard, group[0].0);
-                let found = self.read_group(hash, group, &slice.view, scan, &mut buffer)?;
-                if !page.take(count_of(group), found.entries) {
+                let mut entries = Vec::new();
+                for (_, place) in group {
+                    let read = self.read_entry(hash, *place, &view, scan, &mut buffer)?;
+                    let Some((written, entry)) = read else { continue };
+                    sequence = sequence.max(written);
+                    match entry.expires_at.is_some_and(|at| at <= self.options.clock.now()) {
+                        true => expired.push(entry.key),
+                        false => entries.push(entry),
+                    }
+                }
+                if !page.take(count_of(group), entries) {
                     break 'page Some(hash);
                 }
-                sequence = sequence.max(found.sequence);
-                expired.extend(found.expired);
             }
-            (shard, bits) = slice.next.map_or((shard + 1, 0), |bits| (shard, bits));
+            (shard, bits) = next_bits.map_or((shard + 1, 0), |bits| (shard, bits));
         };
         if !expired.is_empty() {
             self.remove_if_expired(expired);
@@ -81,9 +70,7 @@ impl Core {
 
     /// The number of keys. Waits until all of them, and all earlier removals, are durable.
     pub(super) fn count_keys(&self) -> Result<u64> {
-        if self.closed.load(Ordering::Acquire) {
-            return Err(Error::Closed);
-        }
+        self.check_open()?;
         // Each key has exactly one entry.
         let (keys, _) = self.index.size();
         self.await_visible(self.log.commit.appended_sequence())?;
@@ -97,75 +84,30 @@ impl Core {
     /// The shard and the hash at which a page begins.
     fn begin_of(&self, scan: &Scan) -> Result<(usize, u32)> {
         let Some(cursor) = scan.checked()? else { return Ok((0, 0)) };
-        let (_, shard, bits) = cursor.hash()?;
-        let shard = usize::from(shard);
-        if !cursor.is_of(self.index.mark())? || shard >= SHARDS { Err(Error::WrongCursor) } else { Ok((shard, bits)) }
+        let (shard, bits) = cursor.position_in(self.index.mark())?;
+        if usize::from(shard) < SHARDS { Ok((shard.into(), bits)) } else { Err(Error::WrongCursor) }
     }
 
-    fn slice(&self, shard: usize, bits: u32) -> Slice {
-        let locked = self.index.lock_shard(shard);
-        let (entries, next) = locked.slice(bits, SLICE_ENTRIES);
-        // Get the view under the lock: a segment is removed only after the index no longer refers to its records.
-        Slice { entries, view: self.log.segments.view(), next, removed_at: locked.removed_at }
-    }
-
-    /// Reads the records with one hash: nearly always a single one.
-    fn read_group(
+    /// Reads the record of an index entry. Returns its sequence and entry if the key has the scan's prefix. The keys of
+    /// a line have different hashes, so `hash` selects exactly one of them.
+    fn read_entry(
         &self,
         hash: KeyHash,
-        group: &[(u32, Location)],
+        place: Location,
         view: &View,
         scan: &Scan,
         buffer: &mut Vec<u8>,
-    ) -> Result<Group> {
-        let mut found: Vec<(u64, Entry)> = Vec::new();
-        for (_, place) in group {
-            let segment = view.segment(place.slot());
-            let read = self.with_line(segment, *place, buffer, |line| {
-                let entries = self.entries_of(hash, line.payload, scan);
-                entries
-                    .map(|entries| (line.sequence, entries))
-                    .map_err(|error| self.damaged(segment, *place, line.sequence, &error))
-            });
-            let (sequence, entries) = read??;
-            for entry in entries {
-                // If two keys with one hash are in one batch, the record of one key may also have an older value of the
-                // other.
-                match found.iter_mut().find(|(_, other)| other.key == entry.key) {
-                    Some(other) if other.0 < sequence => *other = (sequence, entry),
-                    Some(_) => {}
-                    None => found.push((sequence, entry)),
-                }
+    ) -> Result<Option<(u64, Entry)>> {
+        self.with_line(view, place, buffer, |line| {
+            let part = record::parts(line.payload)?.0.into_iter().find(|part| self.index.hash(&part.key) == hash);
+            let part = part.ok_or(RecordError::Misplaced)?;
+            if !part.sets() || !part.key.starts_with(&scan.prefix) {
+                return Ok(None);
             }
-        }
-        let sequence = found.iter().map(|(sequence, _)| *sequence).max().unwrap_or(0);
-        let is_expired = |entry: &Entry| entry.expires_at.is_some_and(|at| at <= self.options.clock.now());
-        let entries = found.into_iter().map(|(_, entry)| entry);
-        let (expired, entries): (Vec<Entry>, _) = entries.partition(is_expired);
-        Ok(Group { entries, expired: expired.into_iter().map(|entry| entry.key).collect(), sequence })
-    }
-
-    /// The keys with this hash and the scan's prefix that a record sets. If it has no key with this hash, it is the
-    /// wrong record.
-    fn entries_of(
-        &self,
-        hash: KeyHash,
-        payload: &[u8],
-        scan: &Scan,
-    ) -> std::result::Result<Vec<Entry>, record::RecordError> {
-        let mut entries = Vec::new();
-        let (mut parts, _) = record::parts(payload)?;
-        parts.retain(|part| self.index.hash(&part.key) == hash);
-        if parts.is_empty() {
-            return Err(record::RecordError::Misplaced);
-        }
-        let is_wanted = |part: &record::Part<'_>| part.sets() && part.key.starts_with(&scan.prefix);
-        for part in parts.into_iter().filter(is_wanted) {
             let value = part.element.value.filter(|_| scan.values).map(Text::to_bytes).transpose()?;
-            let value = value.map(Cow::into_owned);
-            entries.push(Entry { key: part.key.into_owned(), value, expires_at: part.element.expires_at });
-        }
-        Ok(entries)
+            let (key, expires_at) = (part.key.into_owned(), part.element.expires_at);
+            Ok(Some((line.sequence, Entry { key, value: value.map(Cow::into_owned), expires_at })))
+        })
     }
 
     /// Blocks until everything up to a sequence is visible.

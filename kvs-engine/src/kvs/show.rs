@@ -6,75 +6,43 @@
 //! later. So a client that sees a write to one key also sees it for the keys after it.
 
 use super::core::Core;
-use super::index::KeyHash;
-use super::prefetch::{self, KEYS};
-use super::read::Candidates;
+use super::prefetch::KEYS;
+use super::read::Lookup;
 use super::record::{self, Text};
-use crate::log::segments::table::View;
 
 /// How many records are prefetched while one is read: few, so that they are still in the cache when they are read.
 const AHEAD: usize = 4;
 
-/// The result of looking up a key in the index.
-struct Looked {
-    candidates: Candidates,
-    /// The last removal in the key's shard.
-    removed_at: u64,
-    view: View,
-}
-
 impl Core {
     /// As [`KvsEngine::show_values`](crate::KvsEngine::show_values), for keys within the limits.
     pub(super) fn show(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
-        for keys in keys.chunks(KEYS) {
-            if !self.show_some(keys, show) {
-                return;
-            }
-        }
-    }
-
-    /// Shows the values of at most [`KEYS`] keys; returns whether to continue with the next ones.
-    fn show_some(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) -> bool {
-        let mut hashes = [KeyHash::at(0, 0); KEYS];
-        for (hash, key) in hashes.iter_mut().zip(keys) {
-            *hash = self.index.hash(key);
-            if keys.len() > 1 {
-                self.index.lock(*hash).prefetch(*hash);
-            }
-        }
-        let mut ahead: [Option<Looked>; AHEAD] = Default::default();
         let mut buffer = Vec::new();
-        for place in 0..keys.len() + AHEAD {
-            let slot = &mut ahead[place % AHEAD];
-            if let Some(looked) = slot.take()
-                && !self.show_one(keys[place - AHEAD], &looked, &mut buffer, show)
-            {
-                return false;
-            }
-            if place < keys.len() {
-                *slot = Some(self.look_ahead(hashes[place]));
+        for keys in keys.chunks(KEYS) {
+            let hashes = self.hash_and_prefetch(keys);
+            let mut ahead: [Option<Lookup>; AHEAD] = Default::default();
+            for place in 0..keys.len() + AHEAD {
+                let slot = &mut ahead[place % AHEAD];
+                if let Some(lookup) = slot.take()
+                    && !self.show_one(keys[place - AHEAD], &lookup, &mut buffer, show)
+                {
+                    return;
+                }
+                if place < keys.len() {
+                    *slot = Some(self.look_up_and_prefetch(hashes[place]));
+                }
             }
         }
-        true
-    }
-
-    fn look_ahead(&self, hash: KeyHash) -> Looked {
-        let (candidates, removed_at, view) = self.candidates(hash);
-        if let Some(place) = candidates.iter().next() {
-            prefetch::record_at(&view, place);
-        }
-        Looked { candidates, removed_at, view }
     }
 
     /// Shows the value of a key; returns whether to continue with the next one.
     fn show_one(
         &self,
         key: &[u8],
-        looked: &Looked,
+        lookup: &Lookup,
         buffer: &mut Vec<u8>,
         show: &mut dyn FnMut(Option<&[u8]>) -> bool,
     ) -> bool {
-        let Looked { candidates, removed_at, view } = looked;
+        let Lookup { candidates, removed_at, view } = lookup;
         let visible_sequence = self.log.commit.visible_sequence();
         let shown = self.search(key, candidates, view, buffer, |line| {
             let Some(element) = record::last_element(line.payload, key)? else { return Ok(None) };

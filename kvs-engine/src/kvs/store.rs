@@ -55,16 +55,9 @@ struct Handle {
     core: Arc<Core>,
     /// Held while the store is closed.
     threads: Mutex<Vec<JoinHandle<()>>>,
-    /// Set when the store is closed.
-    closed: OnceLock<Closed>,
-}
-
-/// The final state of a closed store, whose directory other processes may change from then on.
-struct Closed {
-    /// The result of closing the store, returned again by later calls.
-    result: Result<()>,
-    /// The files that were missing at that time.
-    missing: Vec<PathBuf>,
+    /// The result of closing the store, with the files that were missing at that time. Later calls return this result,
+    /// because other processes may change the directory after the close.
+    closed: OnceLock<Result<Vec<PathBuf>>>,
 }
 
 impl KvStore {
@@ -96,15 +89,14 @@ impl KvStore {
     /// # Errors
     /// As [`set`](KvsEngine::set): none of the operations took effect.
     pub fn apply(&self, operations: Vec<Operation>, now: u64, limits: Limits) -> Result<Vec<Result<Outcome>>> {
-        let core = &self.handle.core;
-        core.check_access(Access::Write)?;
-        core.apply(operations, now, limits)
+        self.core().check_access(Access::Write)?;
+        self.core().apply(operations, now, limits)
     }
 
     /// Whether the disk is full, so that the store refuses to grow.
     #[must_use]
     pub fn is_read_only(&self) -> bool {
-        self.handle.core.log.space.is_read_only()
+        self.core().log.space.is_read_only()
     }
 
     /// Rewrites every segment with reclaimable space, and returns when that is done. Reads and writes continue
@@ -114,9 +106,8 @@ impl KvStore {
     /// [`Error::NoSpace`], [`Error::Poisoned`], [`Error::Closed`], [`Error::Corruption`] and I/O errors. The data
     /// is unchanged in all cases.
     pub fn compact(&self) -> Result<()> {
-        let core = &self.handle.core;
-        core.check_access(Access::Write)?;
-        core.compact_all()
+        self.core().check_access(Access::Write)?;
+        self.core().compact_all()
     }
 }
 
@@ -132,41 +123,40 @@ impl KvsEngine for KvStore {
     }
 
     fn enqueue(&self, operation: Operation, completion: Completion) {
-        let core = &self.handle.core;
-        if let Err(error) = core.check(&operation) {
-            return completion.complete(Err(error));
+        match self.core().check(&operation) {
+            Ok(()) => self.core().mutate(operation, completion),
+            Err(error) => completion.complete(Err(error)),
         }
-        core.mutate(operation, completion);
     }
 
     fn kick(&self) {
-        self.handle.core.log.commit.request_commit();
+        self.core().log.commit.request_commit();
     }
 
     fn prefetch(&self, keys: &[&[u8]]) {
-        self.handle.core.prefetch(keys);
+        self.core().prefetch(keys);
     }
 
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
-        let core = &self.handle.core;
-        if !core.closed.load(Ordering::Acquire) {
+        let core = self.core();
+        if core.check_open().is_ok() {
             core.show(core.options.limits.keys_within(keys), show);
         }
     }
 
     fn version(&self, key: &[u8]) -> Result<u64> {
-        let core = &self.handle.core;
+        let core = self.core();
         core.check_access(Access::Read)?;
         core.options.limits.check_key(key)?;
         core.version(key)
     }
 
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {
-        self.handle.core.value_bytes_at_most(key)
+        self.core().value_bytes_at_most(key)
     }
 
     fn execute(&self, operation: Operation) -> Result<Outcome> {
-        let core = &self.handle.core;
+        let core = self.core();
         core.check(&operation)?;
         match operation {
             Operation::Get { key } => core.get_and_wait(key),
@@ -175,11 +165,11 @@ impl KvsEngine for KvStore {
     }
 
     fn scan(&self, scan: &Scan) -> Result<Page> {
-        self.handle.core.scan(scan)
+        self.core().scan(scan)
     }
 
     fn count(&self) -> Result<u64> {
-        self.handle.core.count_keys()
+        self.core().count_keys()
     }
 
     fn backup_into(&self, target: &dyn Storage, also: &[&str]) -> Result<Backup> {
@@ -187,7 +177,9 @@ impl KvsEngine for KvStore {
     }
 
     fn stats(&self) -> Stats {
-        let core = &self.handle.core;
+        let core = self.core();
+        // Read the counters first, so that the sizes include the effect of every counted compaction and checkpoint.
+        let counters = *core.counters();
         let segments = core.log.segments.all();
         let (appended_bytes, syncs) = core.log.commit.counters();
         let sum = |bytes: fn(&Segment) -> u64| segments.iter().map(|one| bytes(one)).sum::<u64>();
@@ -195,7 +187,7 @@ impl KvsEngine for KvStore {
         let record_bytes = sum(Segment::record_bytes);
         let dead_bytes = record_bytes.saturating_sub(live_bytes);
         let kept_bytes = sum(Segment::kept_bytes);
-        core.compaction.stats(Stats {
+        Stats {
             keys: core.keys.load(Ordering::Relaxed),
             live_bytes: live_bytes.min(record_bytes),
             dead_bytes,
@@ -206,32 +198,28 @@ impl KvsEngine for KvStore {
             index_bytes: core.index_bytes.load(Ordering::Relaxed),
             appended_bytes,
             syncs,
-            checkpoints: core.checkpoints.written(),
-            replayed_bytes: core.replayed_bytes,
-            torn_bytes: core.torn_bytes,
+            compacting: core.compaction.compacting.load(Ordering::Relaxed),
             read_only: core.log.space.is_read_only(),
             append_stall_us: core.log.commit.stall_us(),
-            ..Stats::default()
-        })
+            ..counters
+        }
     }
 
     fn missing_files(&self) -> Result<Vec<PathBuf>> {
-        let core = &self.handle.core;
-        if let Some(Closed { result, missing }) = self.handle.closed.get() {
-            return result.clone().map(|()| missing.clone());
+        let core = self.core();
+        if let Some(closed) = self.handle.closed.get() {
+            return closed.clone();
         }
         let _folder = core.hold_folder()?;
         let missing = missing_files(&core.log.segments, |segment| core.log.commit.is_active(segment));
-        if core.closed.load(Ordering::Acquire) {
-            // Files that are missing now may have been changed by the close.
-            return Err(Error::Closed);
-        }
+        // A concurrent close changes files, which then appear to be missing.
+        core.check_open()?;
         // After a failure, either the old or the new manifest may be on disk, so return that error instead of the list.
         core.log.commit.poisoned().map_or(Ok(missing), Err)
     }
 
     fn flush(&self) -> Result<()> {
-        self.handle.core.log.commit.flush()
+        self.core().log.commit.flush()
     }
 
     fn close(&self) -> Result<()> {
@@ -239,7 +227,7 @@ impl KvsEngine for KvStore {
     }
 
     fn fatal(&self) -> Option<Error> {
-        self.handle.core.log.commit.poisoned()
+        self.core().log.commit.poisoned()
     }
 }
 
@@ -247,7 +235,7 @@ impl Handle {
     fn close(&self) -> Result<()> {
         let mut threads = self.threads.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(closed) = self.closed.get() {
-            return closed.result.clone();
+            return closed.clone().map(drop);
         }
         self.core.stop();
         threads::join(&mut threads);
@@ -257,10 +245,10 @@ impl Handle {
             Access::Read => Ok(()),
             Access::Write => self.core.log.seal_all().inspect(|()| self.core.checkpoint_at_close()),
         };
-        let missing = if sealed.is_ok() { missing_files(&self.core.log.segments, |_| false) } else { Vec::new() };
+        let closed = sealed.map(|()| missing_files(&self.core.log.segments, |_| false));
         // From here on, only callers of `hold_folder` access the directory.
         drop(self.core.lock.lock().unwrap_or_else(PoisonError::into_inner).take());
-        self.closed.get_or_init(|| Closed { result: sealed, missing }).result.clone()
+        self.closed.get_or_init(|| closed).clone().map(drop)
     }
 }
 

@@ -6,6 +6,7 @@
 use super::batch::Lines;
 use super::core::{Access, Core};
 use super::index::KeyHash;
+use super::mutate::PENDING;
 use super::read::Found;
 use super::record::Write;
 use crate::completion::Completion;
@@ -21,7 +22,8 @@ impl Core {
         let draft = Draft::new(self.options.limits, self.options.clock.now());
         let wants_values = !needs_no_value(&operation);
         let keys = operation.keys().into_iter().map(<[u8]>::to_vec).collect();
-        let decided = self.decide_locked(keys, wants_values, draft, |draft| draft.apply(operation), &mut completion);
+        let act = |draft: &mut Draft| draft.apply(operation);
+        let decided = self.decide_locked(keys, wants_values, draft, act, false, &mut completion);
         if let (Err(error), Some(completion)) = (decided, completion) {
             self.refuse(error, completion);
         }
@@ -37,7 +39,7 @@ impl Core {
             Ok(Outcome::Done)
         };
         let mut completion = Some(Completion::call(drop));
-        self.decide_locked(keys, wants_values, Draft::new(limits, now).with_reserve(), act, &mut completion)?;
+        self.decide_locked(keys, wants_values, Draft::new(limits, now), act, true, &mut completion)?;
         Ok(results)
     }
 
@@ -49,6 +51,7 @@ impl Core {
         wants_values: bool,
         mut draft: Draft,
         act: impl FnOnce(&mut Draft) -> Result<Outcome>,
+        uses_reserve: bool,
         completion: &mut Option<Completion>,
     ) -> Result<()> {
         keys.sort_unstable();
@@ -63,7 +66,6 @@ impl Core {
             draft.add(key, found.held.take().filter(|_| !is_expired));
         }
         let result = act(&mut draft);
-        let uses_reserve = draft.uses_reserve;
         let changes = draft.changes();
         let is_changed = changes.iter().any(Option::is_some);
 
@@ -88,20 +90,15 @@ impl Core {
         if writes.iter().any(|write| write.expires_at.is_some()) {
             self.log.allow_expiry()?;
         }
-        let mut lines = Lines::of(&writes, &written_hashes);
-        if uses_reserve {
-            lines = lines.with_reserve();
-        }
-        let written = self.write_all(&lines, places.into_iter(), shards, result.clone(), completion);
-        match (written, completion.take()) {
+        let lines = Lines::of(&writes, &written_hashes, uses_reserve);
+        match self.write_all(&lines, places.into_iter(), shards, result.clone(), completion) {
             // The disk is full. Expired keys are missing even if their removal can't be written.
-            (Err(Error::NoSpace | Error::TooManyFiles), Some(completion)) if !is_changed => completion.complete(result),
-            (written, left) => {
-                *completion = left;
-                return written;
+            Err(Error::NoSpace | Error::TooManyFiles) if !is_changed => {
+                completion.take().expect(PENDING).complete(result);
+                Ok(())
             }
+            written => written,
         }
-        Ok(())
     }
 }
 

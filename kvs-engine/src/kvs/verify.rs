@@ -20,27 +20,24 @@ impl KvStore {
     /// # Errors
     /// [`Error::Closed`] and I/O errors. Damage is not an error, but part of the report.
     pub fn verify(&self) -> Result<Report> {
-        self.core().verify()
-    }
-}
-
-impl Core {
-    fn verify(&self) -> Result<Report> {
-        let _folder = self.hold_folder()?;
+        let core = self.core();
+        let _lock = core.hold_folder()?;
         let mut report = Report::default();
-        read_manifest(self.storage.as_ref(), &sorted_names(self.storage.as_ref())?, &mut report)?;
-        let mut segments = self.log.segments.all();
+        read_manifest(core.storage.as_ref(), &sorted_names(core.storage.as_ref())?, &mut report)?;
+        let mut segments = core.log.segments.all();
         segments.sort_by_key(|segment| segment.id);
         for segment in segments {
             // In this order: if the segment is sealed after the first line, it is checked up to its last visible
             // record.
             let sealed = segment.sealed.get().copied();
             let end = sealed.map_or_else(|| segment.written.load(Ordering::Acquire), |sealed| sealed.bytes);
-            self.read_checked(&segment, sealed, end, &mut report)?;
+            core.read_checked(&segment, sealed, end, &mut report)?;
         }
         Ok(report)
     }
+}
 
+impl Core {
     /// Reads and checks a segment up to `end`; returns its bytes and their summary.
     pub(super) fn read_checked(
         &self,

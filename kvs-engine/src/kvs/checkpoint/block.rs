@@ -16,7 +16,7 @@
 //! An entry takes about 8 bytes, compared to 12 in memory. The difference matters because two checkpoints can be on
 //! disk at the same time.
 
-use crate::kvs::location::{CHARGE_BITS, Location, OFFSET_BITS, Parts, SLOT_BITS};
+use crate::kvs::location::{CHARGE_BITS, Location, OFFSET_BITS, SLOT_BITS};
 
 /// Bytes of a block without entries.
 pub(super) const EMPTY_BYTES: usize = 8;
@@ -36,12 +36,11 @@ struct Widths {
 impl Widths {
     /// The widths that the largest values in these entries need.
     fn of(entries: &[(u32, Location)]) -> Self {
-        let all = entries.iter().fold(Parts::default(), |all, (_, place)| {
-            let Parts { slot, offset, batch: _, charge } = place.parts();
-            Parts { slot: all.slot | slot, offset: all.offset | offset, batch: false, charge: all.charge | charge }
-        });
+        let Some(all) = Location::from_bits(entries.iter().fold(0, |all, (_, place)| all | place.to_bits())) else {
+            return Self::default();
+        };
         let bits = |number: u64| u64::BITS - number.leading_zeros();
-        Self { slot: bits(u64::from(all.slot)), offset: bits(all.offset), charge: bits(all.charge) }
+        Self { slot: bits(all.slot().into()), offset: bits(all.offset()), charge: bits(all.charge()) }
     }
 
     /// Bits of a location.
@@ -55,9 +54,8 @@ impl Widths {
     }
 
     fn pack(self, place: Location) -> u64 {
-        let Parts { slot, offset, batch, charge } = place.parts();
-        let front = u64::from(slot) << self.offset | offset;
-        (front << 1 | u64::from(batch)) << self.charge | charge
+        let front = u64::from(place.slot()) << self.offset | place.offset();
+        (front << 1 | u64::from(place.is_batch())) << self.charge | place.charge()
     }
 
     /// `None` if the bits are not a valid location.
@@ -65,8 +63,7 @@ impl Widths {
         let low = |bits: u64, width: u32| bits & ((1 << width) - 1);
         let (front, rest) = (bits >> (self.charge + 1), bits >> self.charge);
         let slot = u32::try_from(front >> self.offset).ok()?;
-        let (offset, batch, charge) = (low(front, self.offset), rest & 1 == 1, low(bits, self.charge));
-        Location::from_parts(Parts { slot, offset, batch, charge })
+        Location::from_parts(slot, low(front, self.offset), rest & 1 == 1, low(bits, self.charge))
     }
 }
 
@@ -119,9 +116,9 @@ fn append_places(block: &mut Vec<u8>, entries: &[(u32, Location)], widths: Width
 }
 
 /// The fields after the number of entries, which give the length of the rest.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Rest {
-    count: usize,
+    pub(super) count: usize,
     hash_bytes: usize,
     widths: Widths,
 }
@@ -134,11 +131,8 @@ impl Rest {
         let fit = widths.slot <= SLOT_BITS && widths.offset <= OFFSET_BITS && widths.charge <= CHARGE_BITS;
         let hash_bytes = usize::try_from(u32::from_le_bytes([a, b, c, d])).ok()?;
         // This also limits the number of entries, for which memory is allocated: each entry has at least one byte.
-        (fit && count <= hash_bytes && hash_bytes <= count.checked_mul(MAX_HASH_BYTES)?).then_some(Self {
-            count,
-            hash_bytes,
-            widths,
-        })
+        let is_valid = fit && count <= hash_bytes && hash_bytes <= count.checked_mul(MAX_HASH_BYTES)?;
+        is_valid.then_some(Self { count, hash_bytes, widths })
     }
 
     /// Bytes of the hashes and places.
@@ -153,8 +147,7 @@ impl Rest {
     pub(super) fn entries(&self, body: &[u8]) -> Result<Vec<(u32, Location)>, &'static str> {
         let (mut hashes, places) = body.split_at(self.hash_bytes);
         // Each location is decoded from 16 bytes, so pad the end.
-        let mut padded = places.to_vec();
-        padded.extend_from_slice(&[0; 16]);
+        let padded = [places, &[0; 16]].concat();
         let mask = u128::from(u64::MAX >> (u64::BITS - self.widths.sum()));
         let mut entries = Vec::with_capacity(self.count);
         let mut last = 0_u32;
@@ -174,8 +167,7 @@ impl Rest {
 fn take_number(bytes: &mut &[u8]) -> Option<u32> {
     let mut number = 0_u64;
     for place in 0..MAX_HASH_BYTES {
-        let (byte, rest) = bytes.split_first()?;
-        *bytes = rest;
+        let byte = bytes.split_off_first()?;
         number |= u64::from(byte & 0x7f) << (7 * place);
         if byte & 0x80 == 0 {
             return u32::try_from(number).ok();

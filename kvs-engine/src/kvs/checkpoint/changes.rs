@@ -18,14 +18,9 @@ pub(super) fn applied(mut parts: Vec<Vec<(u32, Location)>>) -> Vec<(u32, Locatio
     }
     // A stable merge sort, which is fast here because each part is sorted already.
     all.sort_by_key(|(hash, part, _)| (*hash, *part));
-    let mut last = (0, Reverse(0));
-    all.retain(|(hash, part, _)| {
-        if *hash != last.0 {
-            last = (*hash, *part);
-        }
-        *part == last.1
-    });
-    all.into_iter().map(|(hash, _, place)| (hash, place)).collect()
+    let of_each_hash = all.chunk_by(|one, next| one.0 == next.0);
+    let newest = of_each_hash.flat_map(|entries| entries.iter().take_while(|(_, part, _)| *part == entries[0].1));
+    newest.map(|(hash, _, place)| (*hash, *place)).collect()
 }
 
 #[cfg(test)]

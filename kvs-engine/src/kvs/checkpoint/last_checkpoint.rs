@@ -41,13 +41,9 @@ impl LastCheckpoint {
 
     /// For each slot, where the new records of its segment begin.
     pub(super) fn new_from(&self, segments: &[Covered]) -> Vec<u64> {
-        let mut new_from = Vec::new();
+        let mut new_from = vec![0; segments.iter().map(|segment| segment.slot as usize + 1).max().unwrap_or(0)];
         for Covered { slot, id, .. } in segments {
-            let slot = *slot as usize;
-            if slot >= new_from.len() {
-                new_from.resize(slot + 1, 0);
-            }
-            new_from[slot] = self.ends.get(id).copied().unwrap_or(0);
+            new_from[*slot as usize] = self.ends.get(id).copied().unwrap_or(0);
         }
         new_from
     }

@@ -2,34 +2,16 @@
 
 use std::io;
 
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+/// The payload of a line.
 #[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Head {
-    pub(super) checkpoint: HeadFields,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct HeadFields {
-    pub(super) version: u32,
-    pub(super) log: String,
-    pub(super) hash_key: String,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Foot {
-    pub(super) covered: FootFields,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct FootFields {
-    pub(super) entries: u64,
-    pub(super) segments: Vec<Covered>,
+#[serde(rename_all = "lowercase", deny_unknown_fields)]
+pub(super) enum Payload {
+    /// The first line of the file.
+    Checkpoint { version: u32, log: String, hash_key: String },
+    /// The last line of a part.
+    Covered { entries: u64, segments: Vec<Covered> },
 }
 
 /// A segment in the checkpoint.
@@ -66,6 +48,5 @@ pub(crate) enum Unusable {
     OtherLog,
 }
 
-pub(super) fn parsed<T: DeserializeOwned>(payload: &[u8]) -> Result<T, Unusable> {
-    serde_json::from_slice(payload).map_err(|_| Unusable::Damaged("a line has invalid JSON"))
-}
+/// The error for a line that is not the expected [`Payload`].
+pub(super) const INVALID_LINE: Unusable = Unusable::Damaged("a line has invalid JSON");

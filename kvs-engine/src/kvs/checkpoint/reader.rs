@@ -3,11 +3,10 @@
 //! Invariants: nothing is used before its checksum is verified; memory is allocated only for bytes that the file has.
 
 use super::block::{self, Rest};
-use super::lines::{Covered, Foot, FootFields, Unusable, parsed};
+use super::lines::{Covered, INVALID_LINE, Payload, Unusable};
 use crate::kvs::index::SHARDS;
 use crate::kvs::location::Location;
-use crate::log::format::frame;
-use crate::log::format::{MAX_FILE_BYTES, MAX_NUMBER};
+use crate::log::format::{MAX_FILE_BYTES, MAX_NUMBER, frame};
 use crate::storage::{StorageFile, read_exact_at};
 
 /// The longest line that is read, in bytes: enough for 100,000 segments.
@@ -41,7 +40,7 @@ impl Reader<'_> {
     }
 
     /// Reads a line; returns its sequence and payload.
-    pub(super) fn line(&mut self) -> Result<(u64, Vec<u8>), Unusable> {
+    pub(super) fn line(&mut self) -> Result<(u64, Payload), Unusable> {
         let start = self.offset;
         let prefix = self.take(frame::PREFIX_BYTES)?;
         let count = frame::announced_bytes(&prefix)
@@ -50,15 +49,14 @@ impl Reader<'_> {
         self.offset = start;
         let bytes = self.take(count)?;
         let line = frame::read_line(&bytes).map_err(|defect| Unusable::Damaged(defect.reason()))?;
-        Ok((line.sequence, line.payload.to_vec()))
+        Ok((line.sequence, serde_json::from_slice(line.payload).map_err(|_| INVALID_LINE)?))
     }
 
     /// Reads the next part without its entries, of which only the lengths are checked so far.
     pub(super) fn part(&mut self) -> Result<Part, Unusable> {
         let blocks: Vec<Block> = (0..SHARDS).map(|_| self.block()).collect::<Result<_, _>>()?;
-        let (sequence, payload) = self.line()?;
-        let Foot { covered: FootFields { entries, segments } } = parsed(&payload)?;
-        let found: usize = blocks.iter().map(|block| block.count).sum();
+        let (sequence, Payload::Covered { entries, segments }) = self.line()? else { return Err(INVALID_LINE) };
+        let found: usize = blocks.iter().map(|block| block.rest.count).sum();
         if entries != found as u64 {
             return Err(Unusable::Damaged("a part has a wrong number of entries"));
         }
@@ -74,15 +72,15 @@ impl Reader<'_> {
         let head = self.take(block::EMPTY_BYTES)?;
         let (wanted, count) = (u32_at(&head, 0), u32_at(&head, 4) as usize);
         let mut checksum = crc32c::crc32c(&head[4..]);
-        let mut rest = None;
+        let mut rest = Rest::default();
         if count > 0 {
             let widths = self.take(block::WIDTHS_BYTES)?;
             checksum = crc32c::crc32c_append(checksum, &widths);
             let read = Rest::read(count, widths.first_chunk().expect("the buffer has this size"));
-            rest = Some(read.ok_or(Unusable::Damaged("a block's lengths"))?);
+            rest = read.ok_or(Unusable::Damaged("a block's lengths"))?;
         }
-        let bytes = rest.as_ref().map_or(0, Rest::bytes);
-        Ok(Block { wanted, checksum, count, rest, start: self.pass(bytes)?, bytes })
+        let bytes = rest.bytes();
+        Ok(Block { wanted, checksum, rest, start: self.pass(bytes)?, bytes })
     }
 }
 
@@ -110,9 +108,7 @@ pub(super) struct Block {
     wanted: u32,
     /// The checksum of the bytes before the body.
     checksum: u32,
-    count: usize,
-    /// The encoding of the body; `None` if there are no entries.
-    rest: Option<Rest>,
+    rest: Rest,
     /// Where the body begins in the file.
     start: u64,
     /// Bytes of the body.
@@ -127,7 +123,7 @@ impl Block {
         buffer: &mut Vec<u8>,
     ) -> Result<Vec<(u32, Location)>, Unusable> {
         self.read(file, buffer)?;
-        self.rest.as_ref().map_or(Ok(Vec::new()), |rest| rest.entries(buffer)).map_err(Unusable::Damaged)
+        self.rest.entries(buffer).map_err(Unusable::Damaged)
     }
 
     /// Reads the body and compares its checksum.

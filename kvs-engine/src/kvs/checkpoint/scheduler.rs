@@ -17,7 +17,6 @@ pub(in crate::kvs) struct CheckpointScheduler {
     grown_bytes: AtomicU64,
     /// The value of `grown_bytes` at which the next part is due.
     due_bytes: AtomicU64,
-    written: AtomicU64,
     /// Size of the checkpoint file.
     file_bytes: AtomicU64,
     /// Changed only by the thread that holds the lock of compactions. Taken with no other lock, and never held across
@@ -34,7 +33,6 @@ impl CheckpointScheduler {
             least_bytes,
             grown_bytes: AtomicU64::new(unknown_bytes),
             due_bytes: AtomicU64::new(least_bytes.max(whole_bytes / GROWTH_DIVISOR)),
-            written: AtomicU64::new(0),
             file_bytes: AtomicU64::new(bytes),
             last: Mutex::new(LastCheckpoint { whole_bytes, bytes, ..LastCheckpoint::default() }),
         }
@@ -62,7 +60,6 @@ impl CheckpointScheduler {
 
     /// Records that a part was written that covers `grown_bytes` of growth.
     pub(super) fn finish(&self, grown_bytes: u64, written: LastCheckpoint) {
-        self.written.fetch_add(1, Ordering::Relaxed);
         self.file_bytes.store(written.bytes, Ordering::Relaxed);
         self.grown_bytes.fetch_sub(grown_bytes, Ordering::Relaxed);
         self.due_bytes.store(self.least_bytes.max(written.whole_bytes / GROWTH_DIVISOR), Ordering::Relaxed);
@@ -72,11 +69,6 @@ impl CheckpointScheduler {
     /// Postpones a part that could not be written. No data is at risk, because the log has it.
     pub(super) fn put_off(&self, grown_bytes: u64) {
         self.due_bytes.store(grown_bytes.saturating_add(self.least_bytes), Ordering::Relaxed);
-    }
-
-    /// How many parts were written.
-    pub(in crate::kvs) fn written(&self) -> u64 {
-        self.written.load(Ordering::Relaxed)
     }
 
     /// Size of the checkpoint file, without a new one that is being written.

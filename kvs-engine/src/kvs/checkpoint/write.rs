@@ -73,6 +73,7 @@ impl Core {
                 let took_us = microseconds(started.elapsed());
                 tracing::debug!(bytes = written.bytes, took_us, "checkpointed the index");
                 self.checkpoints.finish(grown_bytes, written);
+                self.counters().checkpoints += 1;
             }
             Err(error) => {
                 tracing::warn!(%error, "could not write a checkpoint of the index; the next start reads more of the log");
@@ -86,8 +87,8 @@ impl Core {
     }
 
     /// Pauses after a block of a checkpoint, of which `written_bytes` are written by now. `counted` is the growth of
-    /// the log when the checkpoint began. Returns whether the store is closing.
-    fn pace_checkpoint(&self, pace: &mut RateLimiter, bytes: u64, written_bytes: u64, counted: u64) -> bool {
+    /// the log when the checkpoint began. Fails with [`Error::Closed`] if the store is closing.
+    fn pace_checkpoint(&self, pace: &mut RateLimiter, bytes: u64, written_bytes: u64, counted: u64) -> Result<()> {
         // Compactions wait for the checkpoint. So if they are behind, it runs at their higher rate.
         let mut pause = pace.count(bytes, self.background_bytes_per_second());
         while !pause.is_zero() {
@@ -96,15 +97,15 @@ impl Core {
             let grown_bytes = self.checkpoints.grown_bytes().saturating_sub(counted);
             if grown_bytes > written_bytes {
                 pace.forgive();
-                return false;
+                break;
             }
             let step = pause.min(PACE_STEP);
             if self.compaction.pause(step) {
-                return true;
+                return Err(Error::Closed);
             }
             pause -= step;
         }
-        false
+        Ok(())
     }
 
     /// Appends a delta to `last`, or writes a full checkpoint. `counted` is the growth of the log that it covers.
@@ -167,7 +168,7 @@ impl Core {
         let new_from = last.map(|last| last.new_from(&segments));
         let mut writer = match last {
             Some(last) => Writer::behind(last.bytes, file, sequence),
-            None => Writer::begin(file, sequence, self.log.segments.log(), self.index.hash_key()).map_err(failed)?,
+            None => Writer::begin(file, sequence, self.log.segments.log(), self.index.hash_key()),
         };
         let mut written_bytes = 0;
         for number in 0..SHARDS {
@@ -186,9 +187,8 @@ impl Core {
             drop(shard);
             let bytes = writer.block(&entries).map_err(failed)?;
             written_bytes += bytes;
-            let closes = pace.as_mut().is_some_and(|pace| self.pace_checkpoint(pace, bytes, written_bytes, counted));
-            if closes {
-                return Err(Error::Closed);
+            if let Some(pace) = pace {
+                self.pace_checkpoint(pace, bytes, written_bytes, counted)?;
             }
         }
         self.log.commit.wait_until_synced()?;

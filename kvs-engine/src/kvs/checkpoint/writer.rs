@@ -4,9 +4,7 @@
 
 use std::io;
 
-use serde::Serialize;
-
-use super::lines::{Covered, Foot, FootFields, Head, HeadFields};
+use super::lines::{Covered, Payload};
 use super::{VERSION, block};
 use crate::kvs::index::HashKey;
 use crate::kvs::location::Location;
@@ -29,11 +27,11 @@ pub(super) struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     /// Begins a checkpoint with its first line. The first part comes next.
-    pub(super) fn begin(file: &'a dyn StorageFile, sequence: u64, log: &str, hash_key: HashKey) -> io::Result<Self> {
+    pub(super) fn begin(file: &'a dyn StorageFile, sequence: u64, log: &str, hash_key: HashKey) -> Self {
         let mut writer = Self::behind(0, file, sequence);
         let hash_key = format!("{:032x}", u128::from_be_bytes(hash_key.0));
-        writer.line(&Head { checkpoint: HeadFields { version: VERSION, log: log.to_owned(), hash_key } })?;
-        Ok(writer)
+        writer.line(&Payload::Checkpoint { version: VERSION, log: log.to_owned(), hash_key });
+        writer
     }
 
     /// Begins a delta after the first `bytes` bytes of the file.
@@ -44,31 +42,25 @@ impl<'a> Writer<'a> {
     /// Writes the block of a shard; returns its size.
     pub(super) fn block(&mut self, entries: &[(u32, Location)]) -> io::Result<u64> {
         self.entries += entries.len() as u64;
-        self.put(&block::encode(entries))
+        let block = block::encode(entries);
+        self.buffer.extend_from_slice(&block);
+        if self.buffer.len() >= WRITE_BYTES {
+            self.write_buffer()?;
+        }
+        Ok(block.len() as u64)
     }
 
     /// Ends the part and makes it durable; returns the size of the file.
     pub(super) fn finish(mut self, segments: Vec<Covered>) -> io::Result<u64> {
-        let entries = self.entries;
-        self.line(&Foot { covered: FootFields { entries, segments } })?;
+        self.line(&Payload::Covered { entries: self.entries, segments });
         self.write_buffer()?;
         self.file.sync_data()?;
         Ok(self.offset)
     }
 
-    fn line(&mut self, payload: &impl Serialize) -> io::Result<u64> {
+    fn line(&mut self, payload: &Payload) {
         let payload = serde_json::to_vec(payload).expect("numbers and text have a JSON form");
-        let mut line = Vec::with_capacity(payload.len() + frame::OVERHEAD_BYTES);
-        frame::append_line(&mut line, self.sequence, self.sequence, &payload);
-        self.put(&line)
-    }
-
-    fn put(&mut self, bytes: &[u8]) -> io::Result<u64> {
-        self.buffer.extend_from_slice(bytes);
-        if self.buffer.len() >= WRITE_BYTES {
-            self.write_buffer()?;
-        }
-        Ok(bytes.len() as u64)
+        frame::append_line(&mut self.buffer, self.sequence, self.sequence, &payload);
     }
 
     fn write_buffer(&mut self) -> io::Result<()> {

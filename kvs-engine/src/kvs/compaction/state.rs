@@ -1,8 +1,7 @@
-//! `State`: wakes and stops the compaction thread, and counts what it did.
+//! `State`: wakes, pauses and stops the compaction thread.
 
 use std::time::Duration;
 
-use crate::stats::Stats;
 use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
@@ -14,16 +13,12 @@ pub(in crate::kvs) struct State {
     signalled: Condvar,
     /// Held by the thread that compacts: only one compaction runs at a time.
     pub(in crate::kvs) running: Mutex<()>,
-    compacting: AtomicBool,
+    /// Whether a compaction is in progress.
+    pub(in crate::kvs) compacting: AtomicBool,
     /// Bytes of removals that compactions had to keep, at the last check.
     pub(in crate::kvs) kept_bytes: AtomicU64,
     /// With fewer unused bytes than this, there is nothing to do. Raised after a check that freed nothing.
     look_from_bytes: AtomicU64,
-    runs: AtomicU64,
-    failures: AtomicU64,
-    took_us: AtomicU64,
-    reclaimed_bytes: AtomicU64,
-    throttled_us: AtomicU64,
 }
 
 #[derive(Default)]
@@ -69,34 +64,6 @@ impl State {
         self.signalled.notify_all();
     }
 
-    pub(super) fn set_compacting(&self, is_compacting: bool) {
-        self.compacting.store(is_compacting, Ordering::Relaxed);
-    }
-
-    pub(super) fn count_failure(&self) {
-        self.failures.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// Counts a successful compaction.
-    pub(super) fn count(&self, took: Duration, reclaimed_bytes: u64) {
-        self.runs.fetch_add(1, Ordering::Relaxed);
-        self.took_us.fetch_add(microseconds(took), Ordering::Relaxed);
-        self.reclaimed_bytes.fetch_add(reclaimed_bytes, Ordering::Relaxed);
-    }
-
-    /// Adds the statistics of compactions.
-    pub(in crate::kvs) fn stats(&self, stats: Stats) -> Stats {
-        Stats {
-            compactions: self.runs.load(Ordering::Relaxed),
-            compaction_us: self.took_us.load(Ordering::Relaxed),
-            compaction_reclaimed_bytes: self.reclaimed_bytes.load(Ordering::Relaxed),
-            compaction_failures: self.failures.load(Ordering::Relaxed),
-            compacting: self.compacting.load(Ordering::Relaxed),
-            compaction_throttled_us: self.throttled_us.load(Ordering::Relaxed),
-            ..stats
-        }
-    }
-
     fn lock(&self) -> MutexGuard<'_, Signal> {
         self.signal.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -110,12 +77,6 @@ impl State {
         let signal = self.lock();
         let waited = self.signalled.wait_timeout_while(signal, time, |signal| !signal.stopping);
         waited.unwrap_or_else(PoisonError::into_inner).0.stopping
-    }
-
-    /// As [`pause`](Self::pause), to limit the rate.
-    pub(super) fn keep_pace(&self, time: Duration) -> bool {
-        self.throttled_us.fetch_add(microseconds(time), Ordering::Relaxed);
-        self.pause(time)
     }
 
     /// Waits for a wake-up, at most for `longest`; returns whether the store is closing.

@@ -23,6 +23,7 @@
 use std::borrow::Cow;
 
 use super::rate_limiter::RateLimiter;
+use super::state::microseconds;
 use super::window::Window;
 use crate::error::{Error, Result};
 use crate::kvs::core::Core;
@@ -110,10 +111,8 @@ impl Core {
             tracing::warn!(%error, "could not delete the empty output file of a compaction");
         }
         self.log.segments.forget_inputs(&inputs);
-        self.record_bytes.fetch_sub(
-            self.record_bytes.load(Ordering::Relaxed).min(u64::saturating_sub(read_bytes, written_bytes)),
-            Ordering::Relaxed,
-        );
+        let reclaimed_bytes = u64::saturating_sub(read_bytes, written_bytes);
+        self.record_bytes.fetch_sub(reclaimed_bytes.min(self.record_bytes.load(Ordering::Relaxed)), Ordering::Relaxed);
         Ok((read_bytes, written_bytes))
     }
 
@@ -146,15 +145,14 @@ impl Core {
                 Error::Corruption { file: path.clone(), offset, sequence, reason: reason.to_owned() }
             };
             let sealed = input.sealed.get().expect("only sealed segments are compacted");
-            let end = sealed.bytes;
             // The output of a compaction has gaps.
             let mut expected = sealed.compacted_at.is_none().then_some(sealed.first);
             let first_move = output.moves.len();
-            let mut window = Window::new(input.file.as_ref(), end);
+            let mut window = Window::new(input.file.as_ref(), sealed.bytes);
             let mut offset = input.header_bytes;
             let mut paced = 0;
             let mut announced = 0;
-            while offset < end {
+            while offset < sealed.bytes {
                 let bytes = window.from(offset).map_err(|error| {
                     input.note_damage();
                     Error::io(format!("reading {}", path.display()), error)
@@ -167,17 +165,17 @@ impl Core {
                     return Err(corrupt(offset, wanted, "the line's sequence is not the next one"));
                 }
                 expected = expected.map(|wanted| wanted + 1);
-                let line_bytes = line.bytes() as u64;
                 self.copy_line(input, offset, line, droppable, &mut output)
                     .map_err(|error| corrupt(offset, line.sequence, &error.to_string()))?;
-                offset += line_bytes;
+                offset += line.bytes() as u64;
                 if output.buffer.len() >= WRITE_BYTES {
                     output.write_buffer().map_err(|error| self.output_failed("writing", error))?;
                 }
                 if offset - paced > PACED_BYTES {
                     let pause = rate_limiter.count(offset - paced, self.background_bytes_per_second());
                     paced = offset;
-                    if self.compaction.keep_pace(pause) {
+                    self.counters().compaction_throttled_us += microseconds(pause);
+                    if self.compaction.pause(pause) {
                         return Err(Error::Closed);
                     }
                 }
@@ -254,7 +252,7 @@ impl Core {
         let segment = self.log.segments.adopt(segment, sealed);
         for (count, Move { hash, old, offset, bytes, batch }) in moves.iter().copied().enumerate() {
             if count % prefetch::KEYS == 0 {
-                self.prefetch_slots(moves[count..].iter().take(prefetch::KEYS).map(|next| next.hash));
+                moves[count..].iter().take(prefetch::KEYS).for_each(|next| self.index.prefetch(next.hash));
             }
             let new = Location::new(segment.slot(), offset, batch, bytes);
             let mut shard = self.index.lock(hash);

@@ -16,18 +16,21 @@ pub(super) fn is_due(dead_bytes: u64, record_bytes: u64, options: &Options) -> b
         && dead_bytes * 100 >= record_bytes * u64::from(options.compaction_dead_percent)
 }
 
+/// The reclaimable bytes at which a compaction of a log of this size becomes due, rounded down.
+fn threshold_bytes(record_bytes: u64, options: &Options) -> u64 {
+    options.compaction_threshold_bytes.max(record_bytes / 100 * u64::from(options.compaction_dead_percent))
+}
+
 /// How many bytes are reclaimable beyond the amount that makes a compaction due.
 pub(in crate::kvs) fn backlog_bytes(dead_bytes: u64, kept_bytes: u64, record_bytes: u64, options: &Options) -> u64 {
-    let share_bytes = record_bytes / 100 * u64::from(options.compaction_dead_percent);
     // Dead records and kept removals make a compaction due independently.
     let most_bytes = dead_bytes.saturating_sub(kept_bytes).max(kept_bytes);
-    most_bytes.saturating_sub(options.compaction_threshold_bytes.max(share_bytes))
+    most_bytes.saturating_sub(threshold_bytes(record_bytes, options))
 }
 
 /// How many more bytes must at least become reclaimable before a compaction is due.
 pub(super) fn missing_bytes(dead_bytes: u64, record_bytes: u64, options: &Options) -> u64 {
-    let share_bytes = record_bytes / 100 * u64::from(options.compaction_dead_percent);
-    options.compaction_threshold_bytes.max(share_bytes).saturating_sub(dead_bytes)
+    threshold_bytes(record_bytes, options).saturating_sub(dead_bytes)
 }
 
 /// How often to double the configured rate, so that the log is bounded even if it is overwritten faster than that rate.

@@ -41,22 +41,24 @@ pub(crate) struct Shard {
 impl Shard {
     /// Builds a table from entries that are sorted by hash, with room for `more` further ones.
     pub(crate) fn from_sorted(entries: impl ExactSizeIterator<Item = (u32, Location)>, more: usize) -> Self {
-        let count = entries.len();
-        let mut shard = Self::with_homes(homes_for(count + more));
+        let count = entries.len() + more;
+        // The table is less than 5/6 full, so that it has room for a few more entries.
+        Self::with_homes(if count == 0 { 0 } else { (count * 6 / 5).max(MIN_HOMES) }, entries)
+    }
+
+    /// Builds a table with this many home slots from entries that are sorted by hash.
+    fn with_homes(homes: usize, entries: impl Iterator<Item = (u32, Location)>) -> Self {
+        let slots = if homes == 0 { 0 } else { homes + SPARE_SLOTS };
+        let mut shard = Self { hashes: vec![0; slots], places: vec![0; slots], homes, ..Self::default() };
         let mut next = 0;
         for (bits, place) in entries {
             next = shard.home(bits).max(next);
             shard.extend_to(next);
             shard.put(next, bits, place.to_bits());
+            shard.used += 1;
             next += 1;
         }
-        shard.used = count;
         shard
-    }
-
-    fn with_homes(homes: usize) -> Self {
-        let slots = if homes == 0 { 0 } else { homes + SPARE_SLOTS };
-        Self { hashes: vec![0; slots], places: vec![0; slots], homes, used: 0, removed_at: 0, removed: None }
     }
 
     /// Number of entries.
@@ -76,21 +78,17 @@ impl Shard {
 
     /// Prefetches the slots that a search for this hash reads: they often span two cache lines.
     pub(crate) fn prefetch(&self, hash: KeyHash) {
-        if self.homes > 0 {
-            let home = self.home(hash.bits);
-            prefetch::elements(&self.hashes, home..home + NEAR_SLOTS);
-            prefetch::elements(&self.places, home..home + NEAR_SLOTS);
-        }
+        let home = self.home(hash.bits);
+        prefetch::elements(&self.hashes, home..home + NEAR_SLOTS);
+        prefetch::elements(&self.places, home..home + NEAR_SLOTS);
     }
 
     /// All entries sorted by hash, from the first one whose hash is at least `bits`.
     pub(crate) fn entries_from(&self, bits: u32) -> impl Iterator<Item = (u32, Location)> + '_ {
-        let start = if self.homes == 0 { 0 } else { self.home(bits) };
+        let start = self.home(bits);
         let slots = self.hashes[start..].iter().zip(&self.places[start..]);
-        slots.filter(move |(found, _)| **found >= bits.max(1)).filter_map(|(found, place)| {
-            let place = Location::from_bits(*place)?;
-            Some((*found, place))
-        })
+        let used = slots.filter(move |(found, _)| **found >= bits.max(1));
+        used.filter_map(|(found, place)| Some((*found, Location::from_bits(*place)?)))
     }
 
     /// The next entries for a scan, sorted by hash: all from `from` up to, not including, the returned hash. There are
@@ -152,21 +150,17 @@ impl Shard {
 
     /// Replaces `old` by `new`; returns whether `old` was there.
     pub(crate) fn replace(&mut self, hash: KeyHash, old: Location, new: Location) -> bool {
-        let slot = self.slot_of(hash, old);
-        if let Some(slot) = slot {
-            self.places[slot] = new.to_bits();
-        }
-        slot.is_some()
+        let Some(slot) = self.slot_of(hash, old) else { return false };
+        self.places[slot] = new.to_bits();
+        true
     }
 
     /// Removes an entry; returns whether it was there.
     pub(crate) fn remove(&mut self, hash: KeyHash, old: Location) -> bool {
-        let slot = self.slot_of(hash, old);
-        if let Some(slot) = slot {
-            self.remove_slot(slot);
-            self.remember_removed(hash.bits);
-        }
-        slot.is_some()
+        let Some(slot) = self.slot_of(hash, old) else { return false };
+        self.remove_slot(slot);
+        self.remember_removed(hash.bits);
+        true
     }
 
     fn remember_removed(&mut self, bits: u32) {
@@ -195,9 +189,7 @@ impl Shard {
             return;
         }
         let kept: Vec<_> = self.entries_from(0).filter(|(_, place)| keep(*place)).collect();
-        let removed_at = self.removed_at;
-        *self = Self::from_sorted(kept.into_iter(), 0);
-        self.removed_at = removed_at;
+        *self = Self { removed_at: self.removed_at, ..Self::from_sorted(kept.into_iter(), 0) };
     }
 
     fn slot_of(&self, hash: KeyHash, place: Location) -> Option<usize> {
@@ -206,8 +198,7 @@ impl Shard {
 
     /// The slots of the entries with this hash.
     fn run(&self, bits: u32) -> impl Iterator<Item = usize> + '_ {
-        let home = if self.homes == 0 { 0 } else { self.home(bits) };
-        (home..self.hashes.len())
+        (self.home(bits)..self.hashes.len())
             .take_while(move |slot| (1..=bits).contains(&self.hashes[*slot]))
             .filter(move |slot| self.hashes[*slot] == bits)
     }
@@ -248,22 +239,9 @@ impl Shard {
     /// Makes the table an eighth larger. Such a small step wastes little memory, and copying a shard is fast.
     fn grow(&mut self) {
         let homes = (self.homes * 9 / 8).max(self.homes + MIN_HOMES);
-        let mut larger = Self::with_homes(homes);
-        let mut next = 0;
-        for slot in (0..self.hashes.len()).filter(|slot| self.hashes[*slot] != 0) {
-            next = larger.home(self.hashes[slot]).max(next);
-            larger.extend_to(next);
-            larger.put(next, self.hashes[slot], self.places[slot]);
-            next += 1;
-        }
-        (larger.used, larger.removed_at, larger.removed) = (self.used, self.removed_at, self.removed.take());
-        *self = larger;
+        let (removed_at, removed) = (self.removed_at, self.removed.take());
+        *self = Self { removed_at, removed, ..Self::with_homes(homes, self.entries_from(0)) };
     }
-}
-
-/// The number of home slots for `count` entries, with room for a few more: the table is less than 5/6 full.
-fn homes_for(count: usize) -> usize {
-    if count == 0 { 0 } else { (count * 6 / 5).max(MIN_HOMES) }
 }
 
 #[cfg(test)]

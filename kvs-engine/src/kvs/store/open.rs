@@ -16,13 +16,15 @@ use crate::kvs::compaction::state::State;
 use crate::kvs::core::{Access, Core};
 use crate::kvs::location::MAX_SEGMENT_BYTES;
 use crate::kvs::replay;
-use crate::limits::{HIGHEST_MAX_VALUE_BYTES, Limits, MAX_KEY_BYTES};
+use crate::limits::{self, HIGHEST_MAX_VALUE_BYTES, MAX_KEY_BYTES};
 use crate::log::format::id_of;
 use crate::log::format::manifest::{MANIFEST_NAME, needs_manifest};
 use crate::log::recovery::Folder;
 use crate::log::recovery::open::open;
+use crate::log::segments::segment::Segment;
 use crate::options::Options;
 use crate::parallel;
+use crate::stats::Stats;
 use crate::storage::{Overlay, Storage, remove_if_there};
 use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::sync::{Arc, Mutex, OnceLock, StdArc};
@@ -30,9 +32,9 @@ use crate::threads;
 
 /// The smallest segment, in bytes: room for a header and a few records.
 const MIN_SEGMENT_BYTES: u64 = 4 * 1024;
-
 /// How many hash keys are tried for a log: each fails once in millions of times.
 const MAX_HASHES: u32 = 16;
+
 impl KvStore {
     /// Whether a directory has a store, or segments of a store whose manifest is missing.
     #[must_use]
@@ -52,12 +54,8 @@ impl KvStore {
             needs_manifest(name) || [MANIFEST_NAME, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME].contains(&name.as_str())
         };
         let failed = |error| Error::io(format!("removing the store in {}", folder.display()), error);
-        storage
-            .list()
-            .map_err(failed)?
-            .iter()
-            .filter(|name| is_part(name))
-            .try_for_each(|name| storage.remove(name).map_err(failed))
+        let names = storage.list().map_err(failed)?;
+        names.into_iter().filter(is_part).try_for_each(|name| storage.remove(&name).map_err(failed))
     }
 
     /// Opens the store in a directory, which is created if it is missing.
@@ -152,7 +150,7 @@ impl KvStore {
         // may need the space.
         remove(storage.as_ref(), NEW_CHECKPOINT_NAME)?;
         let mut tries = 0;
-        let (log, torn_bytes, sums) = loop {
+        let (log, torn_bytes, replayed_bytes) = loop {
             let replay = replay::Replay::new(&start, storage.as_ref());
             let (log, torn_bytes) = open(
                 Arc::clone(&storage),
@@ -163,8 +161,8 @@ impl KvStore {
                 &|table, segment, records| replay.visit(table, segment, records),
             )?;
             if !replay.collided() {
-                let sums = replay.finish(&log.segments);
-                break (log, torn_bytes, sums);
+                let replayed_bytes = replay.finish(&log.segments.all());
+                break (log, torn_bytes, replayed_bytes);
             }
             // This happens once in billions of openings. The next hash key is random again.
             tries += 1;
@@ -178,32 +176,34 @@ impl KvStore {
             // The attempt has changed the manifest.
             manifest = Folder::read(storage.as_ref())?;
         };
+        let segments = log.segments.all();
         if log.segments.may_have_expiry() {
             // The checkpoint does not say when keys expire, so each segment is read once for that, in the background.
-            log.segments.all().iter().for_each(|segment| segment.first_expiry.store(0, Ordering::Relaxed));
+            segments.iter().for_each(|segment| segment.first_expiry.store(0, Ordering::Relaxed));
         }
-        let checkpoints = CheckpointScheduler::new(options.checkpoint_bytes, &start, sums.replayed_bytes);
-        let index = start.index;
-        let (keys, index_bytes) = index.size();
+        let checkpoints = CheckpointScheduler::new(options.checkpoint_bytes, &start, replayed_bytes);
+        let (keys, index_bytes) = start.index.size();
+        let sum = |bytes: fn(&Arc<Segment>) -> u64| AtomicU64::new(segments.iter().map(bytes).sum());
         let core = Arc::new(Core {
             storage,
             options,
-            index,
+            index: start.index,
             log,
-            record_bytes: AtomicU64::new(sums.record_bytes),
-            live_bytes: AtomicU64::new(sums.live_bytes),
+            record_bytes: sum(|segment| segment.record_bytes()),
+            live_bytes: sum(|segment| segment.live_bytes.load(Ordering::Relaxed)),
             keys: AtomicU64::new(keys),
             index_bytes: AtomicU64::new(index_bytes),
             compaction: State::default(),
             checkpoints,
-            torn_bytes,
-            replayed_bytes: sums.replayed_bytes,
+            counters: Mutex::new(Stats { torn_bytes, replayed_bytes, ..Stats::default() }),
             access,
             closed: AtomicBool::new(false),
             lock: Mutex::new(Some(StdArc::from(lock))),
             #[cfg(test)]
             fault: AtomicBool::new(false),
         });
+        // Release the segments: a compaction deletes or reuses a file only when nothing refers to it.
+        drop(segments);
         let threads = match access {
             Access::Read => Vec::new(),
             Access::Write => {
@@ -234,7 +234,7 @@ fn start_of(storage: &dyn Storage, folder: &Folder) -> Result<Start> {
                     bytes,
                     "the last part of the index checkpoint is incomplete: reading more of the log instead"
                 );
-                cut(storage, CHECKPOINT_NAME, start.bytes)?;
+                truncate_checkpoint(storage, start.bytes)?;
             }
             return Ok(start);
         }
@@ -249,13 +249,10 @@ fn start_of(storage: &dyn Storage, folder: &Folder) -> Result<Start> {
     Ok(Start::empty())
 }
 
-/// Truncates a checkpoint, durably.
-fn cut(storage: &dyn Storage, name: &str, bytes: u64) -> Result<()> {
-    let done = storage.open(name).and_then(|file| {
-        file.set_length(bytes)?;
-        file.sync_data()
-    });
-    done.map_err(|error| Error::io(format!("cutting {}", storage.path(name).display()), error))
+/// Truncates the checkpoint, durably.
+fn truncate_checkpoint(storage: &dyn Storage, bytes: u64) -> Result<()> {
+    let done = storage.open(CHECKPOINT_NAME).and_then(|file| file.set_length(bytes).and_then(|()| file.sync_data()));
+    done.map_err(|error| Error::io(format!("cutting {}", storage.path(CHECKPOINT_NAME).display()), error))
 }
 
 /// Deletes a checkpoint if it exists.
@@ -266,14 +263,8 @@ fn remove(storage: &dyn Storage, name: &str) -> Result<()> {
 
 /// Limits the options to what the format supports.
 fn checked(mut options: Options) -> Result<Options> {
-    let Limits { key_bytes, value_bytes } = options.limits;
-    for (what, bytes, limit_bytes) in
-        [("key limit", key_bytes, MAX_KEY_BYTES), ("value limit", value_bytes, HIGHEST_MAX_VALUE_BYTES)]
-    {
-        if bytes > limit_bytes {
-            return Err(Error::TooLarge { what, bytes, limit_bytes });
-        }
-    }
+    limits::check("key limit", options.limits.key_bytes, MAX_KEY_BYTES)?;
+    limits::check("value limit", options.limits.value_bytes, HIGHEST_MAX_VALUE_BYTES)?;
     options.segment_bytes = options.segment_bytes.clamp(MIN_SEGMENT_BYTES, MAX_SEGMENT_BYTES / 4);
     Ok(options)
 }

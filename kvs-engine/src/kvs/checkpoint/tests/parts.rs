@@ -28,7 +28,7 @@ fn a_part_that_is_not_whole_is_as_if_it_had_never_come() {
         index.lock(hash).insert(hash, place(offset));
     }
     let file = storage.create(CHECKPOINT_NAME).unwrap();
-    let mut writer = Writer::begin(file.as_ref(), 3, folder.log(), index.hash_key()).unwrap();
+    let mut writer = Writer::begin(file.as_ref(), 3, folder.log(), index.hash_key());
     index.for_each_shard(|shard| {
         shard.take_removed();
         writer.block(&shard.entries_from(0).collect::<Vec<_>>()).unwrap();

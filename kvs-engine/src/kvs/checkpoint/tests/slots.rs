@@ -55,7 +55,7 @@ fn folder(slot: u32) -> MemoryStorage {
     let hash = index.hash(b"old");
     index.lock(hash).insert(hash, Location::new(slot, offset, false, bytes - offset));
     let file = storage.create(CHECKPOINT_NAME).unwrap();
-    let mut writer = Writer::begin(file.as_ref(), 1, LOG, index.hash_key()).unwrap();
+    let mut writer = Writer::begin(file.as_ref(), 1, LOG, index.hash_key());
     index.for_each_shard(|shard| {
         writer.block(&shard.entries_from(0).collect::<Vec<_>>()).unwrap();
     });
@@ -93,7 +93,7 @@ fn a_segment_that_is_listed_twice_makes_a_checkpoint_useless() {
     let hash = index.hash(b"new");
     index.lock(hash).insert(hash, Location::new(0, bytes / 2, false, 100));
     let file = storage.create("other").unwrap();
-    let mut writer = Writer::begin(file.as_ref(), 1, LOG, index.hash_key()).unwrap();
+    let mut writer = Writer::begin(file.as_ref(), 1, LOG, index.hash_key());
     index.for_each_shard(|shard| {
         writer.block(&shard.entries_from(0).collect::<Vec<_>>()).unwrap();
     });
