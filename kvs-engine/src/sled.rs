@@ -28,21 +28,22 @@ mod commit;
 mod expiry;
 mod files;
 mod open;
-mod panics;
 mod unsettled;
 
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 use std::thread::{self, JoinHandle};
+
+use ::sled::IVec;
 
 use crate::completion::Completion;
 use crate::decide::version_of;
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
-use crate::operation::{Operation, Outcome};
+use crate::operation::Operation;
 use crate::options::Options;
 use crate::scan::{Gathering, Page, Scan};
 use crate::stats::Stats;
@@ -50,8 +51,7 @@ use crate::storage::{RealStorage, Storage as _, length_by_name};
 
 use commit::{Committer, Held, Queue};
 use files::{Barrier, Files, NamedFile};
-use open::{from_sled, open_sled};
-use panics::panic_message;
+use open::{from_sled, open_sled, panic_message};
 use unsettled::Unsettled;
 
 /// The name of the tree with the expiry times. Older versions ignore it, and their keys never expire.
@@ -150,7 +150,7 @@ impl SledEngine {
             .name("sled-committer".into())
             .spawn(move || committer.run())
             .map_err(|error| Error::io("cannot start the committer thread", error))?;
-        let inner = Inner {
+        let inner = Arc::new(Inner {
             folder: folder.to_owned(),
             options,
             has_expiry: AtomicBool::new(!expiry.is_empty()),
@@ -161,8 +161,7 @@ impl SledEngine {
             named_files,
             appended_bytes: AtomicU64::new(0),
             committer: Mutex::new(Some(committer)),
-        };
-        let inner = Arc::new(inner);
+        });
         let store = Arc::downgrade(&inner);
         thread::Builder::new()
             .name("sled-expiry".into())
@@ -176,136 +175,73 @@ impl KvsEngine for SledEngine {
     const NAME: &'static str = "sled";
 
     fn submit(&self, operation: Operation, completion: Completion) {
-        let inner = &*self.inner;
-        if let Err(error) = inner.options.limits.check_operation(&operation) {
-            return completion.complete(Err(error));
-        }
-        let opened = inner.opened.read().unwrap_or_else(PoisonError::into_inner);
-        let now = match &*opened {
-            None => Some((completion, Err(Error::Closed))),
-            Some(opened) => match inner.queue.poison() {
-                Some(error) => Some((completion, Err(error))),
-                None => inner.apply(opened, operation, completion),
-            },
-        };
-        // The completion runs code of the caller, so hold no lock.
-        drop(opened);
-        if let Some((completion, result)) = now {
-            completion.complete(result);
-        }
+        self.inner.submit(operation, completion);
     }
 
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
         let inner = &*self.inner;
-        let opened = inner.opened.read().unwrap_or_else(PoisonError::into_inner);
-        let Some(opened_now) = opened.as_ref().filter(|_| inner.queue.poison().is_none()) else { return };
-        for key in inner.options.limits.keys_within(keys) {
-            if inner.has_expiry() {
-                return;
-            }
-            // Keep this order; `Inner::get` explains it.
-            let Ok(value) = inner.guarded(|| opened_now.db.get(key)) else { return };
-            let hash = inner.unsettled.hash(key);
-            let is_unsettled = inner.unsettled.lock(hash).contains(hash, inner.queue.settled());
-            if is_unsettled || !show(value.as_deref()) {
+        let opened = inner.opened();
+        let Some(opened) = opened.as_ref().filter(|_| inner.queue.check().is_ok()) else { return };
+        for key in inner.options.limits.keys_within(keys).iter().take_while(|_| !inner.has_expiry()) {
+            if !matches!(inner.read(opened, key), Ok((value, false)) if show(value.as_deref())) {
                 return;
             }
         }
     }
 
     fn version(&self, key: &[u8]) -> Result<u64> {
-        let inner = &*self.inner;
-        inner.options.limits.check_key(key)?;
-        let opened = inner.opened.read().unwrap_or_else(PoisonError::into_inner);
-        let Some(opened) = opened.as_ref() else { return Err(inner.queue.poison().unwrap_or(Error::Closed)) };
-        let _shard = inner.unsettled.lock(inner.unsettled.hash(key));
-        let now = inner.options.clock.now();
-        Ok(version_of(inner.held(opened, key)?.filter(|held| !held.is_expired(now)).as_ref()))
+        self.inner.options.limits.check_key(key)?;
+        self.inner.while_open(|opened| Ok(version_of(self.inner.unexpired(opened, key)?.as_ref())))
     }
 
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {
-        let opened = self.inner.opened.read().unwrap_or_else(PoisonError::into_inner);
-        let value = opened.as_ref().and_then(|opened| self.inner.guarded(|| opened.db.get(key)).ok().flatten());
-        value.map_or(0, |value| value.len())
+        let value = self.inner.while_open(|opened| self.inner.guarded(|| opened.db.get(key)));
+        value.ok().flatten().map_or(0, |value| value.len())
     }
 
     fn scan(&self, scan: &Scan) -> Result<Page> {
-        let begin = scan.begin_in_order()?;
-        let inner = &*self.inner;
-        let opened = inner.opened.read().unwrap_or_else(PoisonError::into_inner);
-        let Some(opened_now) = opened.as_ref() else { return Err(inner.queue.poison().unwrap_or(Error::Closed)) };
-        if let Some(error) = inner.queue.poison() {
-            return Err(error);
-        }
-        let mut entries = opened_now.db.range((begin, Bound::Unbounded));
-        let now = inner.options.clock.now();
-        let entries = std::iter::from_fn(|| {
-            loop {
-                let (key, value) = match inner.guarded(|| entries.next().transpose()).transpose()? {
-                    Ok(entry) => entry,
-                    Err(error) => return Some(Err(error)),
-                };
-                if !inner.has_expiry() {
-                    return Some(Ok((key, value, None)));
-                }
-                let _shard = inner.unsettled.lock(inner.unsettled.hash(&key));
-                match inner.held(opened_now, &key) {
-                    Ok(Some(held)) if !held.is_expired(now) => {
-                        return Some(Ok((key, held.value.into(), held.expires_at)));
-                    }
-                    // It has expired, or was removed meanwhile.
-                    Ok(_) => {}
-                    Err(error) => return Some(Err(error)),
-                }
-            }
-        });
-        let page = Gathering::new(scan).of_ordered(entries)?;
-        // A writer holds its key's lock from before its change is visible until its result is queued. So after each
-        // lock was free once, the results of all writes that the page depends on are queued, and this page's result
-        // comes after them.
-        inner.unsettled.wait_for_writers();
-        let (completion, waiter) = Completion::awaited();
-        inner.queue.push(completion, Ok(Outcome::Done), &Held::Read);
-        drop(opened);
-        waiter.wait().map(|_| page)
+        let (inner, begin) = (&*self.inner, scan.begin_in_order()?);
+        let (page, durable) = inner.while_open(|opened| {
+            inner.queue.check()?;
+            let mut range = opened.db.range((begin, Bound::Unbounded));
+            let with_expiry = |(key, value): (IVec, IVec)| match inner.has_expiry() {
+                true => Ok(inner.unexpired(opened, &key)?.map(|held| (key, held.value.into(), held.expires_at))),
+                false => Ok(Some((key, value, None))),
+            };
+            let entries = std::iter::from_fn(|| inner.guarded(|| range.next().transpose()).transpose());
+            let entries = entries.filter_map(|entry| entry.and_then(with_expiry).transpose());
+            let page = Gathering::new(scan).of_ordered(entries)?;
+            // A writer holds its key's lock from before its change is visible until its result is queued. So once
+            // every lock has been free, all writes that the page depends on are queued before the page's result.
+            inner.unsettled.wait_for_writers();
+            Ok((page, inner.queue.push_marker(&Held::Read)))
+        })?;
+        durable.wait().map(|_| page)
     }
 
     fn stats(&self) -> Stats {
         let inner = &*self.inner;
-        let opened = inner.opened.read().unwrap_or_else(PoisonError::into_inner);
-        let disk_bytes = opened.as_ref().and_then(|opened| opened.db.size_on_disk().ok()).unwrap_or(0);
         Stats {
             is_partial: true,
-            disk_bytes,
+            disk_bytes: inner.opened().as_ref().and_then(|opened| opened.db.size_on_disk().ok()).unwrap_or(0),
             appended_bytes: inner.appended_bytes.load(Ordering::Relaxed),
-            syncs: inner.queue.syncs(),
+            syncs: inner.queue.syncs.load(Ordering::Relaxed),
             ..Stats::default()
         }
     }
 
     fn missing_files(&self) -> Result<Vec<PathBuf>> {
         let inner = &*self.inner;
-        // Keep the lock, so that no other process can open the directory.
-        let opened = inner.opened.read().unwrap_or_else(PoisonError::into_inner);
-        if opened.is_none() {
-            return Err(inner.queue.poison().unwrap_or(Error::Closed));
-        }
         let is_missing = |(name, file): &&NamedFile| {
             length_by_name(&inner.storage, name, file.as_ref()).is_ok_and(|length| length.is_none())
         };
-        Ok(inner.named_files.iter().filter(is_missing).map(|(name, _)| inner.storage.path(name)).collect())
+        let missing = inner.named_files.iter().filter(is_missing).map(|(name, _)| inner.storage.path(name));
+        // While the store is open, no other process can open the directory.
+        inner.while_open(|_| Ok(missing.collect()))
     }
 
     fn flush(&self) -> Result<()> {
-        let inner = &*self.inner;
-        let (completion, waiter) = Completion::awaited();
-        let opened = inner.opened.read().unwrap_or_else(PoisonError::into_inner);
-        if opened.is_none() {
-            return inner.queue.poison().map_or(Err(Error::Closed), Err);
-        }
-        inner.queue.push(completion, Ok(Outcome::Done), &Held::Flush);
-        drop(opened);
-        waiter.wait().map(|_| ())
+        self.inner.while_open(|_| Ok(self.inner.queue.push_marker(&Held::Flush)))?.wait().map(drop)
     }
 
     fn close(&self) -> Result<()> {
@@ -313,7 +249,7 @@ impl KvsEngine for SledEngine {
     }
 
     fn fatal(&self) -> Option<Error> {
-        self.inner.queue.poison()
+        self.inner.queue.check().err()
     }
 }
 
@@ -324,6 +260,17 @@ impl std::fmt::Debug for SledEngine {
 }
 
 impl Inner {
+    /// The resources of the store; `None` if it is closed. A close waits while the guard exists.
+    fn opened(&self) -> RwLockReadGuard<'_, Option<Opened>> {
+        self.opened.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs `work` and keeps the store open meanwhile. For a closed store, returns its fatal error or
+    /// [`Error::Closed`].
+    fn while_open<T>(&self, work: impl FnOnce(&Opened) -> Result<T>) -> Result<T> {
+        self.opened().as_ref().map_or_else(|| self.queue.check().and(Err(Error::Closed)), work)
+    }
+
     /// Calls sled and converts its errors. Fatal errors and panics of sled poison the store.
     fn guarded<T>(&self, call: impl FnOnce() -> ::sled::Result<T>) -> Result<T> {
         match catch_unwind(AssertUnwindSafe(call)) {
@@ -340,23 +287,18 @@ impl Inner {
         let opened = self.opened.write().unwrap_or_else(PoisonError::into_inner).take();
         self.queue.close();
         let mut committer = self.committer.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(handle) = committer.take() {
-            if handle.thread().id() == thread::current().id() {
-                // A completion dropped the last handle on the committer thread itself, which ends after that
-                // completion.
-                drop(handle);
-            } else if handle.join().is_err() {
-                self.queue.set_poison("the committer panicked while closing".into());
-            }
-        }
-        if let Some(opened) = opened
-            && self.queue.poison().is_some()
+        // A completion may drop the last handle on the committer thread, which can't join itself.
+        if let Some(handle) = committer.take().filter(|handle| handle.thread().id() != thread::current().id())
+            && handle.join().is_err()
         {
+            self.queue.set_poison("the committer panicked while closing".into());
+        }
+        if self.queue.check().is_err() {
             // Do not drop it, as in the committer: sled would sync again. The directory stays locked until the process
             // exits.
             std::mem::forget(opened);
         }
-        self.queue.poison().map_or(Ok(()), Err)
+        self.queue.check()
     }
 }
 

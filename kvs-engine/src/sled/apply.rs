@@ -6,42 +6,59 @@
 
 use std::sync::atomic::Ordering;
 
-use ::sled::transaction::{ConflictableTransactionError, TransactionError, Transactional as _};
+use ::sled::transaction::{TransactionError, Transactional as _};
 
 use super::commit::Held as Queued;
 use super::{Inner, Opened};
 use crate::completion::Completion;
 use crate::decide::{Change, Draft, Held};
-use crate::error::Result;
-use crate::operation::{Mutation, Operation, Outcome};
-
-/// A result that need not wait. The caller must deliver it after releasing all locks.
-type Now = Option<(Completion, Result<Outcome>)>;
+use crate::error::{Error, Result};
+use crate::operation::{Operation, Outcome};
 
 impl Inner {
-    /// Applies an operation to sled, then queues its result or returns it.
-    pub(super) fn apply(&self, opened: &Opened, operation: Operation, completion: Completion) -> Now {
+    /// Applies an operation and delivers its result: at once, or through the queue after the next sync.
+    pub(super) fn submit(&self, operation: Operation, completion: Completion) {
+        let mut completion = Some(completion);
+        let result = self.apply(operation, &mut completion).transpose();
+        // The completion runs code of the caller, so no lock may be held here.
+        if let (Some(completion), Some(result)) = (completion, result) {
+            completion.complete(result);
+        }
+    }
+
+    /// Applies an operation to sled. Returns its result, or takes `completion`, queues the result and returns `None`.
+    fn apply(&self, operation: Operation, completion: &mut Option<Completion>) -> Result<Option<Outcome>> {
+        self.options.limits.check_operation(&operation)?;
+        let opened = self.opened();
+        let opened = opened.as_ref().ok_or(Error::Closed)?;
+        self.queue.check()?;
         match operation {
-            Operation::Get { key } if !self.has_expiry() => self.get(&opened.db, &key, completion),
+            Operation::Get { key } if !self.has_expiry() => {
+                let (value, is_pending) = self.read(opened, &key)?;
+                self.finish_read(is_pending, Ok(Outcome::Value(value.map(|value| value.to_vec()))), completion)
+            }
             operation => self.decide(opened, operation, completion),
         }
     }
 
+    /// The value of a key that never expires, and whether the key has a change that is not durable.
+    ///
     /// Reads first and then locks the shard. A writer holds that lock from before its change is visible until the key
-    /// is marked. So if this read saw a change, the key is marked by now, or the change is durable already.
-    fn get(&self, db: &::sled::Db, key: &[u8], completion: Completion) -> Now {
-        let outcome = match self.guarded(|| db.get(key)) {
-            Ok(value) => Ok(Outcome::Value(value.map(|value| value.to_vec()))),
-            Err(error) => return Some((completion, Err(error))),
-        };
+    /// is marked. So if this read saw a change, the key is marked or the change is durable.
+    pub(super) fn read(&self, opened: &Opened, key: &[u8]) -> Result<(Option<::sled::IVec>, bool)> {
+        let value = self.guarded(|| opened.db.get(key))?;
         let hash = self.unsettled.hash(key);
-        let shard = self.unsettled.lock(hash);
-        self.answer_read(shard.contains(hash, self.queue.settled()), completion, outcome)
+        Ok((value, self.unsettled.lock(hash).contains(hash, self.queue.settled())))
     }
 
-    /// Decides an operation under the locks of all its keys, and writes what it changes as one step. Removes its keys
-    /// that have expired: a response that a key is missing must stay true.
-    pub(super) fn decide(&self, opened: &Opened, operation: Operation, completion: Completion) -> Now {
+    /// Decides an operation under the locks of all its keys, and writes its changes as one step. Removes those of its
+    /// keys that have expired: a response that a key is missing must stay true. Returns as [`apply`](Self::apply) does.
+    pub(super) fn decide(
+        &self,
+        opened: &Opened,
+        operation: Operation,
+        completion: &mut Option<Completion>,
+    ) -> Result<Option<Outcome>> {
         let mut keys: Vec<Vec<u8>> = operation.keys().into_iter().map(<[u8]>::to_vec).collect();
         keys.sort_unstable();
         keys.dedup();
@@ -53,10 +70,7 @@ impl Inner {
         let mut expired = Vec::with_capacity(keys.len());
         let reads = !only_sets(&operation);
         for key in &keys {
-            let held = match if reads { self.held(opened, key) } else { Ok(None) } {
-                Ok(held) => held,
-                Err(error) => return Some((completion, Err(error))),
-            };
+            let held = if reads { self.held(opened, key)? } else { None };
             expired.push(held.as_ref().is_some_and(|held| held.is_expired(now)));
             draft.add(key, held.filter(|held| !held.is_expired(now)));
         }
@@ -67,32 +81,35 @@ impl Inner {
         let writes: Vec<(Vec<u8>, Change)> = writes.collect();
 
         if writes.is_empty() {
-            let is_unsettled = hashes.iter().any(|hash| shards.contains(*hash, self.queue.settled()));
-            return self.answer_read(is_unsettled, completion, result);
+            let is_unsettled = hashes.iter().any(|hash| shards.of(*hash).contains(*hash, self.queue.settled()));
+            return self.finish_read(is_unsettled, result, completion);
         }
-        if let Err(error) = self.write(opened, &writes) {
-            return Some((completion, Err(error)));
-        }
+        self.write(opened, &writes)?;
         let bytes_of = |(key, change): &(Vec<u8>, Change)| match change {
             Change::Set(held) => key.len() + held.value.len(),
             Change::Remove => key.len(),
         };
-        let bytes = u64::try_from(writes.iter().map(bytes_of).sum::<usize>()).expect("a length fits 64 bits");
+        let bytes = writes.iter().map(bytes_of).sum::<usize>() as u64;
         self.appended_bytes.fetch_add(bytes, Ordering::Relaxed);
-        let generation = self.queue.push(completion, result, &Queued::Write(bytes));
-        writes.iter().for_each(|(key, _)| shards.mark(self.unsettled.hash(key), generation));
-        None
+        let generation =
+            self.queue.push(completion.take().expect("the result is queued once"), result, &Queued::Write(bytes));
+        for hash in writes.iter().map(|(key, _)| self.unsettled.hash(key)) {
+            shards.of(hash).mark(hash, generation);
+        }
+        Ok(None)
+    }
+
+    /// The value and expiry of a key, unless it has expired. Locks the key's shard.
+    pub(super) fn unexpired(&self, opened: &Opened, key: &[u8]) -> Result<Option<Held>> {
+        let _shard = self.unsettled.lock(self.unsettled.hash(key));
+        Ok(self.held(opened, key)?.filter(|held| !held.is_expired(self.options.clock.now())))
     }
 
     /// What a key holds, also if it has expired. While keys can expire, the caller must hold the lock of its shard.
-    pub(super) fn held(&self, opened: &Opened, key: &[u8]) -> Result<Option<Held>> {
+    fn held(&self, opened: &Opened, key: &[u8]) -> Result<Option<Held>> {
         let Some(value) = self.guarded(|| opened.db.get(key))? else { return Ok(None) };
-        let expires_at = match self.has_expiry() {
-            true => self
-                .guarded(|| opened.expiry.get(key))?
-                .and_then(|time| Some(u64::from_be_bytes(time[..].try_into().ok()?))),
-            false => None,
-        };
+        let time = if self.has_expiry() { self.guarded(|| opened.expiry.get(key))? } else { None };
+        let expires_at = time.and_then(|time| Some(u64::from_be_bytes(time[..].try_into().ok()?)));
         Ok(Some(Held { value: value.to_vec(), expires_at }))
     }
 
@@ -113,37 +130,33 @@ impl Inner {
         self.guarded(|| {
             let written = (&*opened.db, &opened.expiry).transaction(|(values, expiry)| {
                 for (key, change) in writes {
-                    let expires_at = match change {
-                        Change::Set(held) => {
-                            values.insert(&key[..], &held.value[..])?;
-                            held.expires_at
-                        }
-                        Change::Remove => {
-                            values.remove(&key[..])?;
-                            None
-                        }
+                    match change {
+                        Change::Set(held) => values.insert(&key[..], &held.value[..])?,
+                        Change::Remove => values.remove(&key[..])?,
                     };
-                    match expires_at {
-                        Some(at) => expiry.insert(&key[..], &at.to_be_bytes())?,
-                        None => expiry.remove(&key[..])?,
+                    match change {
+                        Change::Set(Held { expires_at: Some(at), .. }) => expiry.insert(&key[..], &at.to_be_bytes())?,
+                        _ => expiry.remove(&key[..])?,
                     };
                 }
-                Ok::<(), ConflictableTransactionError<()>>(())
+                Ok(())
             });
-            written.map_err(|error| match error {
-                TransactionError::Storage(error) => error,
-                TransactionError::Abort(()) => unreachable!("the transaction never aborts"),
-            })
+            written.map_err(|(TransactionError::Storage(error) | TransactionError::Abort(error))| error)
         })
     }
 
     /// Queues the result of a read if it depends on a write that is not durable; otherwise, returns it.
-    fn answer_read(&self, unsettled: bool, completion: Completion, result: Result<Outcome>) -> Now {
-        if !unsettled {
-            return Some((completion, result));
+    fn finish_read(
+        &self,
+        is_pending: bool,
+        result: Result<Outcome>,
+        completion: &mut Option<Completion>,
+    ) -> Result<Option<Outcome>> {
+        if !is_pending {
+            return result.map(Some);
         }
-        self.queue.push(completion, result, &Queued::Read);
-        None
+        self.queue.push(completion.take().expect("the result is queued once"), result, &Queued::Read);
+        Ok(None)
     }
 }
 
@@ -151,7 +164,7 @@ impl Inner {
 fn only_sets(operation: &Operation) -> bool {
     match operation {
         Operation::Set { .. } => true,
-        Operation::Batch(mutations) => mutations.iter().all(|mutation| matches!(mutation, Mutation::Set { .. })),
+        Operation::Batch(mutations) => mutations.iter().all(|mutation| mutation.value().is_some()),
         _ => false,
     }
 }

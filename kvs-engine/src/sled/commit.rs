@@ -12,14 +12,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::completion::Completion;
+use crate::completion::{Completion, Slot};
 use crate::error::{Error, Result};
 use crate::operation::Outcome;
 use crate::options::SyncPolicy;
 use crate::stats::Observer;
 
 use super::files::Barrier;
-use super::panics::panic_message;
+use super::open::panic_message;
 
 /// State shared by the committer and the threads that submit operations.
 pub(super) struct Queue {
@@ -32,7 +32,7 @@ pub(super) struct Queue {
     /// The first failure, if there was one.
     poison: OnceLock<Error>,
     /// Number of successful barriers since the store was opened.
-    syncs: AtomicU64,
+    pub(super) syncs: AtomicU64,
 }
 
 /// The results that are returned after one flush and one sync. Only the number of pending operations limits its length:
@@ -89,6 +89,13 @@ impl Queue {
         group.generation
     }
 
+    /// Queues a result without an operation. The returned slot is filled after all results that are queued now.
+    pub(super) fn push_marker(&self, held: &Held) -> Arc<Slot<Outcome>> {
+        let (completion, slot) = Completion::awaited();
+        self.push(completion, Ok(Outcome::Done), held);
+        slot
+    }
+
     /// Makes the committer end after the queued results.
     pub(super) fn close(&self) {
         self.lock().closing = true;
@@ -100,14 +107,9 @@ impl Queue {
         self.settled.load(Ordering::Acquire)
     }
 
-    /// Number of successful barriers.
-    pub(super) fn syncs(&self) -> u64 {
-        self.syncs.load(Ordering::Relaxed)
-    }
-
-    /// The first failure.
-    pub(super) fn poison(&self) -> Option<Error> {
-        self.poison.get().cloned()
+    /// Returns the first failure, if there was one.
+    pub(super) fn check(&self) -> Result<()> {
+        self.poison.get().cloned().map_or(Ok(()), Err)
     }
 
     /// Ends all acknowledgements; returns the error of the first failure, which every later operation returns as well.
@@ -121,18 +123,10 @@ impl Queue {
 
     /// Waits for a result or for the end, at most until `deadline`, and takes the group.
     fn take(&self, deadline: Option<Instant>) -> Group {
-        let mut group = self.lock();
-        while group.answers.is_empty() && !group.closing {
-            let Some(deadline) = deadline else {
-                group = self.arrived.wait(group).unwrap_or_else(PoisonError::into_inner);
-                continue;
-            };
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left == Duration::ZERO {
-                break;
-            }
-            group = self.arrived.wait_timeout(group, left).unwrap_or_else(PoisonError::into_inner).0;
-        }
+        let timeout = deadline.map_or(Duration::MAX, |deadline| deadline.saturating_duration_since(Instant::now()));
+        let is_idle = |group: &mut Group| group.answers.is_empty() && !group.closing;
+        let waited = self.arrived.wait_timeout_while(self.lock(), timeout, is_idle);
+        let (mut group, _) = waited.unwrap_or_else(PoisonError::into_inner);
         let next = Group { generation: group.generation + 1, closing: group.closing, ..Group::default() };
         std::mem::replace(&mut *group, next)
     }
@@ -202,37 +196,30 @@ impl Committer {
 
     /// Makes a group as durable as the policy requires.
     fn settle(&mut self, group: &Group) -> Result<()> {
-        if let Some(error) = self.queue.poison() {
-            return Err(error);
-        }
+        self.queue.check()?;
         self.unsynced.records += group.records;
         self.unsynced.bytes += group.bytes;
         let due = self.deadline().is_some_and(|deadline| deadline <= Instant::now());
         let always = self.policy == SyncPolicy::Always && group.records > 0;
         if always || due || group.sync_now || group.closing {
-            self.sync()
+            self.sync()?;
         } else if group.records > 0 {
             // Flush, so that a crash of the process loses nothing: sled keeps unflushed data in its own memory.
             self.flush_sled()?;
             self.unsynced.since.get_or_insert_with(Instant::now);
-            Ok(())
-        } else {
-            Ok(())
         }
+        Ok(())
     }
 
     /// Flushes sled and adds the barrier that its flush lacks.
     fn sync(&mut self) -> Result<()> {
         let begin = Instant::now();
-        self.barrier
-            .prepare()
-            .map_err(|error| self.queue.set_poison(format!("sync of sled's blobs failed: {error}")))?;
+        let failed = |files: &str, error| self.queue.set_poison(format!("sync of sled's {files} failed: {error}"));
+        self.barrier.prepare().map_err(|error| failed("blobs", error))?;
         self.flush_sled()?;
         let written_after = begin.elapsed();
         self.observer.written(written_after, self.unsynced.bytes);
-        self.barrier
-            .sync()
-            .map_err(|error| self.queue.set_poison(format!("sync of sled's db file failed: {error}")))?;
+        self.barrier.sync().map_err(|error| failed("db file", error))?;
         self.queue.syncs.fetch_add(1, Ordering::Relaxed);
         let unsynced = std::mem::take(&mut self.unsynced);
         self.observer.synced(begin.elapsed().saturating_sub(written_after), unsynced.records, unsynced.bytes);
@@ -240,9 +227,6 @@ impl Committer {
     }
 
     fn flush_sled(&self) -> Result<()> {
-        match self.db.flush() {
-            Ok(_) => Ok(()),
-            Err(error) => Err(self.queue.set_poison(format!("sled's flush failed: {error}"))),
-        }
+        self.db.flush().map(drop).map_err(|error| self.queue.set_poison(format!("sled's flush failed: {error}")))
     }
 }

@@ -3,8 +3,8 @@
 //! sled keeps the expiry times in a tree of their own, by key. The thread reads all of them, with pauses that limit this
 //! to a small share of the time, and to a larger one while it finds expired keys.
 
+use std::sync::Weak;
 use std::sync::atomic::Ordering;
-use std::sync::{PoisonError, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -32,16 +32,10 @@ impl Inner {
             thread::sleep(pause);
             let Some(inner) = store.upgrade() else { return };
             let began = Instant::now();
-            let opened = inner.opened.read().unwrap_or_else(PoisonError::into_inner);
-            let Some(opened) = opened.as_ref().filter(|_| inner.queue.poison().is_none()) else { return };
-            let mut factor = PAUSE_FACTOR;
-            if inner.has_expiry() {
-                let has_removed;
-                (begin, has_removed) = inner.remove_expired(opened, begin.take().unwrap_or_default());
-                if has_removed {
-                    factor = REMOVAL_PAUSE_FACTOR;
-                }
-            }
+            let opened = inner.opened();
+            let Some(opened) = opened.as_ref().filter(|_| inner.queue.check().is_ok()) else { return };
+            let has_removed = inner.has_expiry() && inner.remove_expired(opened, &mut begin);
+            let factor = if has_removed { REMOVAL_PAUSE_FACTOR } else { PAUSE_FACTOR };
             let shortest = if begin.is_some() { Duration::ZERO } else { PAUSE };
             pause = shortest.max(began.elapsed() * factor);
         }
@@ -52,16 +46,15 @@ impl Inner {
         self.has_expiry.load(Ordering::SeqCst)
     }
 
-    /// Removes expired keys from this key on. Returns the key at which to continue, or `None` at the end, and whether a
-    /// key had expired.
-    fn remove_expired(&self, opened: &Opened, begin: Vec<u8>) -> (Option<Vec<u8>>, bool) {
+    /// Removes expired keys from `begin` on, and sets `begin` to the key at which to continue, or to `None` at the end
+    /// of the tree. Returns whether a key had expired.
+    fn remove_expired(&self, opened: &Opened, begin: &mut Option<Vec<u8>>) -> bool {
         let (began, now) = (Instant::now(), self.options.clock.now());
-        let mut expired = Vec::new();
-        let (mut next, mut has_expired) = (None, false);
-        for entry in opened.expiry.range(begin..) {
+        let (mut expired, mut has_expired) = (Vec::new(), false);
+        for entry in opened.expiry.range(begin.take().unwrap_or_default()..) {
             let Ok((key, time)) = entry else { break };
             if began.elapsed() > LONGEST {
-                next = Some(key.to_vec());
+                *begin = Some(key.to_vec());
                 break;
             }
             if <[u8; 8]>::try_from(&time[..]).is_ok_and(|time| u64::from_be_bytes(time) <= now) {
@@ -73,15 +66,12 @@ impl Inner {
             }
         }
         self.remove_if_expired(opened, expired);
-        (next, has_expired)
+        has_expired
     }
 
     /// Removes those of the keys that have expired: reading them does that. Does not wait until it is durable.
     fn remove_if_expired(&self, opened: &Opened, keys: Vec<Vec<u8>>) {
-        let operations = keys.into_iter().map(|key| Operation::Get { key }).collect();
-        let transaction = Operation::Transaction { conditions: Vec::new(), operations, stops_at_error: false };
-        if let Some((completion, result)) = self.decide(opened, transaction, Completion::call(drop)) {
-            completion.complete(result);
-        }
+        // A fatal error poisons the store. After any other error, the next search finds the keys again.
+        let _ = self.decide(opened, Operation::get_all(keys), &mut Some(Completion::call(drop)));
     }
 }

@@ -37,45 +37,42 @@ pub(super) trait Barrier: Send + 'static {
 /// Locks the directory for this process, and creates it if it is missing. Refuses the data of another engine.
 pub(super) fn lock(folder: &Path) -> Result<Box<dyn Send + Sync>> {
     refuse_other_engine(folder)?;
-    let storage = RealStorage::create(folder);
-    let storage = storage.map_err(|error| Error::io(format!("cannot create {}", folder.display()), error))?;
-    let lock = storage.lock().map_err(|error| Error::io(format!("cannot lock {}", folder.display()), error))?;
-    lock.ok_or_else(|| Error::Locked { folder: folder.to_owned() })
+    let storage = RealStorage::create(folder).map_err(failed("create", folder))?;
+    storage.lock().map_err(failed("lock", folder))?.ok_or_else(|| Error::Locked { folder: folder.to_owned() })
+}
+
+/// Converts the I/O error of an action on the directory.
+fn failed(action: &str, folder: &Path) -> impl FnOnce(io::Error) -> Error {
+    move |error| Error::io(format!("cannot {action} {}", folder.display()), error)
+}
+
+/// The paths of all entries of a directory.
+fn paths_in(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect()
 }
 
 /// Refuses a directory with data of the `kvs` engine, before any write to it.
 fn refuse_other_engine(folder: &Path) -> Result<()> {
-    let entries = match fs::read_dir(folder) {
-        Ok(entries) => entries,
+    let paths = match paths_in(folder) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        Err(error) => return Err(Error::io(format!("cannot read {}", folder.display()), error)),
+        paths => paths.map_err(failed("read", folder))?,
     };
-    for entry in entries {
-        let entry = entry.map_err(|error| Error::io(format!("cannot read {}", folder.display()), error))?;
-        let name = entry.file_name();
-        if name == "MANIFEST" || Path::new(&name).extension().is_some_and(|extension| extension == "log") {
-            return Err(Error::WrongFolder {
-                folder: folder.to_owned(),
-                reason: format!(
-                    "holds data of the kvs engine ({}); open it with --engine kvs, or choose another --data-dir",
-                    name.display()
-                ),
-            });
-        }
-    }
-    Ok(())
+    let is_of_kvs = |path: &&PathBuf| path.ends_with("MANIFEST") || path.extension().is_some_and(|end| end == "log");
+    let Some(name) = paths.iter().find(is_of_kvs).and_then(|path| path.file_name()) else { return Ok(()) };
+    let name = name.display();
+    let reason =
+        format!("holds data of the kvs engine ({name}); open it with --engine kvs, or choose another --data-dir");
+    Err(Error::WrongFolder { folder: folder.to_owned(), reason })
 }
 
 /// Deletes incomplete snapshots. sled would treat one as complete and refuse to open; without it, sled creates a new
 /// one from its log. The directory's lock must be held.
 pub(super) fn remove_unfinished_snapshots(folder: &Path) -> Result<()> {
-    let context = || format!("cannot clean {}", folder.display());
-    for entry in fs::read_dir(folder).map_err(|error| Error::io(context(), error))? {
-        let entry = entry.map_err(|error| Error::io(context(), error))?;
-        let name = entry.file_name().to_string_lossy().into_owned();
+    for path in paths_in(folder).map_err(failed("clean", folder))? {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
         if name.starts_with("snap.") && name.ends_with(".generating") {
-            tracing::warn!(file = %entry.path().display(), "removing a snapshot that sled did not finish");
-            fs::remove_file(entry.path()).map_err(|error| Error::io(context(), error))?;
+            tracing::warn!(file = %path.display(), "removing a snapshot that sled did not finish");
+            fs::remove_file(&path).map_err(failed("clean", folder))?;
         }
     }
     Ok(())
@@ -92,7 +89,7 @@ pub(super) fn open_named(folder: &Path) -> Result<(RealStorage, Vec<NamedFile>)>
         let files = files.collect::<io::Result<_>>()?;
         Ok((storage, files))
     };
-    open().map_err(|error| Error::io(format!("cannot open the files of {}", folder.display()), error))
+    open().map_err(failed("open the files of", folder))
 }
 
 /// The engine's own handles for sled's files, opened before the first write. So the kernel reports every failed write
@@ -125,17 +122,17 @@ impl Files {
         let blobs = folder.join("blobs");
         let mut files = Self { db, blobs, durable_blobs: HashMap::new(), looked_at: None, quiet: false };
         files.prepare()?;
-        let named = File::open(folder)?;
-        give_to_owner(&named)?;
-        named.sync_all()?;
+        sync_directory(folder)?;
         if let Some(parent) = folder.canonicalize()?.parent() {
             File::open(parent)?.sync_all()?;
         }
         Ok(files)
     }
+}
 
+impl Barrier for Files {
     /// Syncs the blobs that are new or have grown since the last call.
-    fn sync_blobs(&mut self) -> io::Result<()> {
+    fn prepare(&mut self) -> io::Result<()> {
         let modified = fs::metadata(&self.blobs)?.modified()?;
         if self.quiet && self.looked_at == Some(modified) {
             return Ok(());
@@ -162,25 +159,24 @@ impl Files {
             found.insert(position, blob);
         }
         if created {
-            let named = File::open(&self.blobs)?;
-            give_to_owner(&named)?;
-            named.sync_all()?;
+            sync_directory(&self.blobs)?;
         }
         self.durable_blobs = found;
         self.looked_at = Some(modified);
         self.quiet = quiet;
         Ok(())
     }
-}
-
-impl Barrier for Files {
-    fn prepare(&mut self) -> io::Result<()> {
-        self.sync_blobs()
-    }
 
     fn sync(&mut self) -> io::Result<()> {
         self.db.sync_data()
     }
+}
+
+/// Gives the files of a directory to its owner, and makes their names durable.
+fn sync_directory(path: &Path) -> io::Result<()> {
+    let directory = File::open(path)?;
+    give_to_owner(&directory)?;
+    directory.sync_all()
 }
 
 /// Makes a blob durable up to its current length.

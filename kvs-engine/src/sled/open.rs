@@ -1,11 +1,11 @@
-//! Opens sled's files, and converts its errors to those of the engine.
+//! Opens sled's files, and converts sled's errors and panics to errors of the engine.
 
+use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::panics::panic_message;
 use crate::error::{Error, Result};
 
 /// How long to wait for sled's own file lock. Threads of sled can hold it briefly after a store was closed.
@@ -19,8 +19,7 @@ pub(super) fn open_sled(folder: &Path, cache_bytes: u64) -> Result<::sled::Db> {
     loop {
         let config = ::sled::Config::new().path(folder).cache_capacity(cache_bytes);
         // sled uses assertions instead of checks while opening, so convert panics to errors.
-        let opened = catch_unwind(AssertUnwindSafe(|| config.open()));
-        match opened {
+        match catch_unwind(AssertUnwindSafe(|| config.open())) {
             Ok(Ok(db)) => return Ok(db),
             Ok(Err(error)) if !is_lock_failure(&error) => return Err(from_sled(folder, error)),
             Ok(Err(_)) if Instant::now() < deadline => thread::sleep(SLED_LOCK_RETRY),
@@ -51,4 +50,10 @@ pub(super) fn from_sled(folder: &Path, error: ::sled::Error) -> Error {
         },
         error => Error::Sled(error.to_string()),
     }
+}
+
+/// The message of a panic.
+pub(super) fn panic_message(panic: &(dyn Any + Send)) -> &str {
+    let text = panic.downcast_ref::<&str>().copied();
+    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("without a message")
 }

@@ -6,7 +6,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
 use super::*;
-use crate::operation::{Condition, Mutation};
+use crate::operation::{Condition, Mutation, Outcome};
 use crate::options::SyncPolicy;
 
 /// The deadline for expected events. It is long, because it is only reached if something is broken.

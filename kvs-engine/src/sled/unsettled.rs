@@ -63,14 +63,9 @@ impl Unsettled {
 pub(super) struct Locked<'a>(Vec<Option<MutexGuard<'a, Shard>>>);
 
 impl Locked<'_> {
-    /// As [`Shard::contains`], for the shard of the hash.
-    pub(super) fn contains(&self, hash: u64, settled: u64) -> bool {
-        self.0[index(hash)].as_ref().expect("the shards of all hashes were locked").contains(hash, settled)
-    }
-
-    /// As [`Shard::mark`], for the shard of the hash.
-    pub(super) fn mark(&mut self, hash: u64, generation: u64) {
-        self.0[index(hash)].as_mut().expect("the shards of all hashes were locked").mark(hash, generation);
+    /// The shard of one of the locked hashes.
+    pub(super) fn of(&mut self, hash: u64) -> &mut Shard {
+        self.0[index(hash)].as_mut().expect("the shards of all hashes were locked")
     }
 }
 
@@ -143,7 +138,7 @@ mod tests {
         let unsettled = Unsettled::new();
         let hashes: Vec<u64> = (0..200_u64).map(|number| unsettled.hash(&number.to_le_bytes())).collect();
         let mut locked = unsettled.lock_all(&hashes);
-        hashes.iter().for_each(|&hash| locked.mark(hash, 1));
+        hashes.iter().for_each(|&hash| locked.of(hash).mark(hash, 1));
         drop(locked);
         assert!(hashes.iter().all(|&hash| unsettled.lock(hash).contains(hash, 0)));
     }
