@@ -1,24 +1,25 @@
-//! Backups: copies of a store, each in a directory of its own, taken while the store serves; and how to restore them.
+//! Backups: copies of a store, each in a directory of its own, taken while the store serves requests. This module also
+//! restores them.
 //!
 //! A backup has every mutation that was acknowledged before the call, perhaps some later ones, and never a part of a
 //! batch. Its files are copies, which share their blocks with the source if the file system has reflinks.
-//! [`KvStore::backup_linked`](crate::KvStore::backup_linked) makes hard links of sealed segments instead, because they
-//! are never written again. The last segment is copied, because the next opening may append to it. Every byte is read
-//! and checked on the way, so that damage is found while the source is still there. `BACKUP` lists every file with its
-//! checksum.
+//! [`KvStore::backup_linked`](crate::KvStore::backup_linked) makes hard links to sealed segments instead, because those
+//! files never change. The last segment is copied, because the next opening may append to it. Every byte is read and
+//! verified during the backup, so that damage is found while the source still exists. `BACKUP` lists every file with
+//! its checksum.
 //!
-//! Invariants: the manifest comes last, so that an incomplete backup does not open; a backup shares no file with its
-//! source that either of them will ever write.
+//! Invariants: the manifest is written last, so that an incomplete backup can't be opened; a file that the backup
+//! shares with its source is never written again.
 //!
 //! | crash after …                       | leaves …                                             |
 //! |-------------------------------------|------------------------------------------------------|
-//! | a segment is copied or linked       | segments without a manifest: an opening is refused   |
-//! | `BACKUP` is written                 | the same, or `BACKUP` alone: refused as well         |
+//! | a segment is copied or linked       | segments without a manifest: opening fails           |
+//! | `BACKUP` is written                 | the same, or `BACKUP` alone: opening fails           |
 //! | `MANIFEST.new` is written           | the same                                             |
-//! | it is renamed                       | the same, or the backup                              |
+//! | `MANIFEST.new` is renamed           | the same, or the complete backup                     |
 //!
-//! A backup that is opened as a store becomes one: its `BACKUP` is removed, because the files will change. To keep the
-//! backup, [`restore`] it instead.
+//! Opening a backup turns it into a store: `BACKUP` is deleted, because the files will change. To keep the backup,
+//! [`restore`] it instead.
 //!
 //! ```
 //! use kvs_engine::{KvStore, KvsEngine, backup, verify};
@@ -45,7 +46,7 @@ pub use restore::{Restored, restore, restore_storage};
 
 pub(crate) use contents::{BACKUP_NAME, Contents, FileEntry};
 
-/// The keys in which a replicated store keeps its members, its position in their log, and the number of its group.
+/// The keys in which a replicated store keeps its members, its position in the Raft log, and the ID of its group.
 pub const GROUP_KEYS: [&[u8]; 3] = [b"\0raft/members", b"\0raft/position", b"\0raft/group"];
 
 /// The contents of a backup.
@@ -57,7 +58,7 @@ pub struct Backup {
     pub files: u64,
     /// Total size of the files, in bytes.
     pub bytes: u64,
-    /// Number of files that are hard links. They take no space of their own as long as the source keeps them.
+    /// Number of files that are hard links. A link takes no extra space while the source has the file.
     pub linked_files: u64,
     /// Number of records.
     pub records: u64,

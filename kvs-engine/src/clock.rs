@@ -1,7 +1,7 @@
 //! `Clock`: the time by which keys expire.
 //!
-//! Invariant: the time never goes back, and does not stand still. If the clock of the machine is set back, an expired key
-//! must not exist again, and a key that is set to expire in a minute must live for a minute.
+//! Invariant: the time never goes backwards and never stops. If the system clock is set back, an expired key must not
+//! reappear, and a key that is set to expire in a minute must live for a minute.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,7 +12,7 @@ use crate::sync::StdArc;
 /// The time by which keys expire: milliseconds since 1970.
 #[derive(Clone, Default)]
 pub struct Clock {
-    /// For tests; `None` for the machine's clock, which all stores of a process share.
+    /// A time source for tests; `None` for the system clock, which all stores of a process share.
     source: Option<StdArc<Source>>,
 }
 
@@ -21,17 +21,18 @@ struct Source {
     highest: AtomicU64,
 }
 
-/// When the process first read the machine's clock, and by how many milliseconds that clock was ahead of the time that
-/// has passed from then on: the highest difference so far.
-static MACHINE: LazyLock<(Instant, AtomicU64)> = LazyLock::new(|| (Instant::now(), AtomicU64::new(0)));
+/// A fixed monotonic instant, and the largest offset so far between the system clock and the time since that instant,
+/// in milliseconds. The current time is the elapsed time plus this offset.
+static SYSTEM: LazyLock<(Instant, AtomicU64)> = LazyLock::new(|| (Instant::now(), AtomicU64::new(0)));
 
 impl Clock {
-    /// A clock that reads the time from a function, for tests. If the time goes back, the clock stands still.
+    /// A clock that reads the time from a function, for tests. If the function's time goes backwards, the clock stays
+    /// at its highest value.
     pub fn new(read: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
         Self { source: Some(StdArc::new(Source { read: Box::new(read), highest: AtomicU64::new(0) })) }
     }
 
-    /// The present time.
+    /// The current time, in milliseconds since 1970.
     #[must_use]
     pub fn now(&self) -> u64 {
         if let Some(source) = &self.source {
@@ -39,18 +40,18 @@ impl Clock {
             return source.highest.fetch_max(now, Ordering::Relaxed).max(now);
         }
         let wall_ms = milliseconds(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
-        let (began, highest_lead_ms) = &*MACHINE;
+        let (began, highest_lead_ms) = &*SYSTEM;
         let passed_ms = milliseconds(began.elapsed());
         let lead_ms = wall_ms.saturating_sub(passed_ms);
         passed_ms + highest_lead_ms.fetch_max(lead_ms, Ordering::Relaxed).max(lead_ms)
     }
 
-    /// Moves the clock forward to this time, if it is behind. The members of a replicated store follow their leader's clock
-    /// in this way.
+    /// Moves the clock forward to this time, if it is behind. The members of a replicated store follow their leader's
+    /// clock in this way.
     pub fn advance_to(&self, time: u64) {
         match &self.source {
             Some(source) => source.highest.fetch_max(time, Ordering::Relaxed),
-            None => MACHINE.1.fetch_max(time.saturating_sub(milliseconds(MACHINE.0.elapsed())), Ordering::Relaxed),
+            None => SYSTEM.1.fetch_max(time.saturating_sub(milliseconds(SYSTEM.0.elapsed())), Ordering::Relaxed),
         };
     }
 }

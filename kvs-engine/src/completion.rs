@@ -1,7 +1,7 @@
 //! `Completion`: returns the result of an operation without blocking the caller.
 //!
-//! Invariants: every completion is called exactly once; one that is dropped without a result returns [`Error::Closed`],
-//! so that no caller waits forever.
+//! Invariants: every completion is called exactly once. A completion that is dropped without a result delivers
+//! [`Error::Closed`], so that no caller waits forever.
 
 use crate::error::{Error, Result};
 use crate::operation::Outcome;
@@ -23,7 +23,7 @@ pub struct Completion {
 }
 
 impl Completion {
-    /// Delivers the result to `sink`, with a token that `sink` can interpret.
+    /// Delivers the result to `sink`, together with a token that identifies the operation to `sink`.
     #[must_use]
     pub fn new(sink: Arc<dyn Complete>, token: u64) -> Self {
         Self { sink: Some(sink), token }
@@ -35,7 +35,7 @@ impl Completion {
         Self::new(Arc::new(Once(Mutex::new(Some(function)))), 0)
     }
 
-    /// Delivers the result to a thread that blocks. Returns the slot with which the thread waits as well.
+    /// A completion for a blocking caller, and the slot on which the caller waits for the result.
     pub(crate) fn awaited() -> (Self, Arc<Slot<Outcome>>) {
         let waiter = Slot::new();
         (Self::new(Arc::clone(&waiter) as Arc<dyn Complete>, 0), waiter)
@@ -75,7 +75,7 @@ impl<F: FnOnce(Result<Outcome>) + Send + 'static> Complete for Once<F> {
     }
 }
 
-/// A slot for one result, and for the thread that waits for it.
+/// Passes one result to a waiting thread.
 pub(crate) struct Slot<T> {
     answer: Mutex<Option<Result<T>>>,
     arrived: Condvar,
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_is_forgotten_hears_that_the_store_closes() {
+    fn a_dropped_completion_delivers_closed() {
         let (completion, waiter) = Completion::awaited();
         drop(completion);
         assert!(waiter.is_answered());

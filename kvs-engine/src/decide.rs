@@ -1,7 +1,8 @@
-//! `Draft`: decides what an operation does, given what its keys hold. All engines share these rules.
+//! `Draft`: computes the result and the changes of an operation from the current values of its keys. All engines share
+//! these rules.
 //!
-//! An engine reads the keys of an operation and keeps others from changing them, passes what they hold to a draft, and
-//! writes the changes of the draft as one atomic step. An expired key counts as missing: the engine must not pass it.
+//! An engine locks and reads the keys of an operation, adds their values to a draft, and writes the draft's changes as
+//! one atomic step. The engine must add an expired key as missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher as _;
@@ -13,7 +14,7 @@ use crate::error::{Error, Result};
 use crate::limits::Limits;
 use crate::operation::{Action, Expected, Expiry, ExpiryCondition, Mutation, Operation, Outcome};
 
-/// What a key holds.
+/// The value and expiry of a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Held {
     pub(crate) value: Vec<u8>,
@@ -27,16 +28,16 @@ impl Held {
     }
 }
 
-/// What an engine must write for a key.
+/// The write that an engine must make for a key.
 pub(crate) enum Change {
     Set(Held),
     Remove,
 }
 
-/// The keys of an operation, and what they hold after it.
+/// The keys of an operation, with their values after the operation.
 pub(crate) struct Draft {
     keys: BTreeMap<Vec<u8>, State>,
-    /// In a transaction, what its operations changed, in order, to undo it.
+    /// The undo log of a running transaction: the previous state of each changed key, oldest first.
     replaced: Option<Vec<(Vec<u8>, State)>>,
     limits: Limits,
     now: u64,
@@ -49,7 +50,7 @@ struct State {
 }
 
 impl Draft {
-    /// A draft at this time. The limits apply to values that grow.
+    /// An empty draft for the time `now`. The limits apply to appended values and to the total size of a transaction.
     pub(crate) fn new(limits: Limits, now: u64) -> Self {
         Self { keys: BTreeMap::new(), replaced: None, limits, now }
     }
@@ -58,18 +59,18 @@ impl Draft {
         self.now
     }
 
-    /// Adds what a key holds, for each key of the operation.
+    /// Adds the current value of a key. Call this for each key of the operation.
     pub(crate) fn add(&mut self, key: &[u8], held: Option<Held>) {
         self.keys.insert(key.to_vec(), State { held, is_changed: false });
     }
 
-    /// How the operation changes each key, in ascending order of the keys; `None` if it does not.
+    /// The change of each key, in ascending order of the keys; `None` for an unchanged key.
     pub(crate) fn changes(self) -> Vec<Option<Change>> {
         let change = |state: State| state.is_changed.then(|| state.held.map_or(Change::Remove, Change::Set));
         self.keys.into_values().map(change).collect()
     }
 
-    /// Applies an operation to the draft. After an error, it has changed nothing.
+    /// Applies an operation to the draft. An operation that fails leaves the draft unchanged.
     pub(crate) fn apply(&mut self, operation: Operation) -> Result<Outcome> {
         if !matches!(operation, Operation::Transaction { .. }) {
             return self.run(operation);
@@ -137,7 +138,7 @@ impl Draft {
             }
             Action::Remove => Ok(Outcome::Stored(self.remove(key))),
             Action::Add { by } => {
-                let old = self.held(key).map_or(Some(0), |held| whole_number(&held.value));
+                let old = self.held(key).map_or(Some(0), |held| parse_integer(&held.value));
                 let old = old.ok_or(wrong("value is not an integer or out of range"))?;
                 let sum = old.checked_add(by).ok_or(wrong("increment or decrement would overflow"))?;
                 self.set(key, sum.to_string().into_bytes(), expires_at);
@@ -176,8 +177,8 @@ impl Draft {
         }
     }
 
-    /// Limits what a transaction writes as one step: a short operation can change a long value. After an error, the
-    /// transaction has changed nothing.
+    /// Undoes a transaction whose writes exceed the batch limit. The size of the request is not enough to check this,
+    /// because a short operation can rewrite a long value.
     fn check_changes(&mut self) -> Result<()> {
         let replaced = self.replaced.take().unwrap_or_default();
         let changed: BTreeSet<&[u8]> = replaced.iter().map(|(key, _)| &key[..]).collect();
@@ -216,11 +217,11 @@ impl Draft {
 
     /// Removes a key; returns whether it existed.
     fn remove(&mut self, key: &[u8]) -> bool {
-        let is_there = self.held(key).is_some();
-        if is_there {
+        let exists = self.held(key).is_some();
+        if exists {
             self.change(key, None);
         }
-        is_there
+        exists
     }
 
     fn change(&mut self, key: &[u8], held: Option<Held>) {
@@ -232,7 +233,7 @@ impl Draft {
 }
 
 impl Expiry {
-    /// The new expiry of a key, given its present one.
+    /// The new expiry of a key, given its current expiry.
     fn after(self, expires_at: Option<u64>) -> Option<u64> {
         match self {
             Self::Never => None,
@@ -257,7 +258,7 @@ impl ExpiryCondition {
     }
 }
 
-/// A number that differs for different values and expiries; 0 if the key is missing.
+/// A hash of the value and the expiry; 0 if the key is missing.
 pub(crate) fn version_of(held: Option<&Held>) -> u64 {
     let Some(Held { value, expires_at }) = held else { return 0 };
     let mut hasher = SipHasher13::new();
@@ -266,8 +267,8 @@ pub(crate) fn version_of(held: Option<&Held>) -> u64 {
     hasher.finish().max(1)
 }
 
-/// Parses a whole number as it is stored: without leading zeros, spaces or a plus sign.
-fn whole_number(value: &[u8]) -> Option<i64> {
+/// Parses an integer in its canonical form: without leading zeros, spaces or a plus sign.
+fn parse_integer(value: &[u8]) -> Option<i64> {
     let text = std::str::from_utf8(value).ok()?;
     let number: i64 = text.parse().ok()?;
     (number.to_string() == text).then_some(number)
@@ -284,7 +285,7 @@ mod tests {
 
     /// Each operation is short, but writes a long value.
     #[test]
-    fn a_transaction_that_would_write_too_much_changes_nothing() {
+    fn a_transaction_over_the_batch_limit_changes_nothing() {
         let keys: Vec<Vec<u8>> = (0..=MAX_BATCH_BYTES / DEFAULT_MAX_VALUE_BYTES).map(|key| vec![b'k'; key]).collect();
         let mut draft = Draft::new(Limits::default(), 0);
         let held = || Held { value: vec![b'v'; DEFAULT_MAX_VALUE_BYTES], expires_at: None };

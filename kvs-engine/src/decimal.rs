@@ -1,11 +1,11 @@
-//! Adds decimal numbers without binary fractions, so that 0.1 and 0.2 are 0.3.
+//! Adds decimal numbers in fixed-point arithmetic, so that 0.1 + 0.2 is exactly 0.3.
 
 /// Digits after the decimal point, as in Redis. Numbers with more digits are rounded.
 const DIGITS: u32 = 17;
 const ONE: i128 = 10_i128.pow(DIGITS);
 
-/// The sum of two numbers as text, without trailing zeros; `None` if one is not a number, or has more than about 20
-/// digits before the decimal point.
+/// The sum of two numbers as text, without trailing zeros; `None` if an operand is not a number, or has more than about
+/// 20 digits before the decimal point.
 pub(crate) fn sum(first: &str, second: &str) -> Option<String> {
     let sum = parse(first)?.checked_add(parse(second)?)?;
     let (whole, part) = (sum.unsigned_abs() / ONE.unsigned_abs(), sum.unsigned_abs() % ONE.unsigned_abs());
@@ -45,7 +45,7 @@ fn parse(text: &str) -> Option<i128> {
     Some(if is_negative { -units } else { units })
 }
 
-/// The number that is left without its last digits.
+/// Drops the last `dropped` digits of a number, rounding half up.
 fn rounded(digits: &str, dropped: usize) -> Option<i128> {
     let Some(left) = digits.len().checked_sub(dropped) else { return Some(0) };
     let number = if left == 0 { 0 } else { digits[..left].parse::<i128>().ok()? };
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sums_are_exact_and_short() {
+    fn sums_are_exact_and_have_no_trailing_zeros() {
         for (first, second, expected) in [
             ("0.1", "0.2", Some("0.3")),
             ("10.50", "0.1", Some("10.6")),

@@ -7,8 +7,8 @@ use crate::error::{Error, Result};
 use crate::log::format::manifest::{MANIFEST_NAME, needs_manifest};
 use crate::storage::{RealStorage, Storage};
 
-/// This file marks a directory whose data is still being written. Such a directory is refused, because it would open
-/// with only a part of its data.
+/// This file marks a directory whose data is still being written. Such a directory is refused, because the store would
+/// lack data.
 pub(crate) const UNFINISHED_NAME: &str = "UNFINISHED";
 
 /// Opens a directory that must exist.
@@ -43,14 +43,14 @@ pub(crate) fn lock_to_read(storage: &dyn Storage) -> Result<Box<dyn Send + Sync>
     lock.ok_or(Error::Locked { folder })
 }
 
-/// As [`lock_to_read`], for a directory that must have a store or the remains of one.
+/// As [`lock_to_read`], for a directory that must contain files of a store.
 pub(crate) fn lock_store(storage: &dyn Storage) -> Result<Box<dyn Send + Sync>> {
     let lock = lock_to_read(storage)?;
     check_holds_store(storage)?;
     Ok(lock)
 }
 
-/// Checks that a directory has a store or the remains of one, and that the store was written completely.
+/// Checks that a directory contains files of a store, and that the store was written completely.
 pub(crate) fn check_holds_store(storage: &dyn Storage) -> Result<()> {
     let names = sorted_names(storage)?;
     check_finished(storage, &names)?;
@@ -70,8 +70,8 @@ pub(crate) fn sorted_names(storage: &dyn Storage) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// Refuses a directory with an incomplete store, given its file names: even if all its files are intact, data is
-/// missing.
+/// Refuses a directory whose file names include [`UNFINISHED_NAME`]. Such a store lacks data even if all its files are
+/// intact.
 ///
 /// # Errors
 /// [`Error::WrongFolder`].

@@ -1,5 +1,5 @@
-//! Dumps: a store as lines of JSON, which `kvs-client import` and other programs can read. Each key is there once, in
-//! no order. Text is in JSON strings, other bytes are in base64 (RFC 4648 section 4).
+//! Dumps: a store as lines of JSON, which `kvs-client import` and other programs can read. Each key appears once, and
+//! the lines are not sorted. Text is in JSON strings, other bytes are in base64 (RFC 4648 section 4).
 //!
 //! ```text
 //! {"key":"k","value":"v"}    {"key64":"/w==","value64":"AAE="}    {"key":"k","value":"v","expiresAtMs":1767225600000}
@@ -74,7 +74,7 @@ mod tests {
     use crate::MemoryEngine;
 
     #[test]
-    fn lines_are_what_the_client_imports() {
+    fn lines_have_the_import_format() {
         let engine = MemoryEngine::new();
         for (key, value) in
             [(&b"a"[..], &b"line\n\"quoted\""[..]), (b"\xff", b"text"), (b"bytes", b"\0\x80"), (b"", b"")]
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dump_that_is_written_in_parts_has_each_line_once() {
+    fn a_dump_larger_than_the_buffer_has_each_line_once() {
         let engine = MemoryEngine::new();
         (0..5_u8).for_each(|key| engine.set([key], vec![b'x'; WRITE_BYTES / 2]).unwrap());
         let mut out = Vec::new();

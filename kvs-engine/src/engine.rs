@@ -3,10 +3,10 @@
 //! Invariants of every engine:
 //! * operations of one thread take effect in the order of their `submit` calls, and one key's operations are
 //!   linearizable;
-//! * a result is returned only when everything that it shows is durable (under the engine's sync policy), reads
-//!   included;
-//! * `submit` never waits for its own sync. It may wait for a read from the disk and, if writes come faster than the
-//!   disk takes them, for room in a bounded queue.
+//! * a result, also that of a read, is returned only when the data that it depends on is durable under the engine's
+//!   sync policy;
+//! * `submit` never waits for its own fsync. It may wait for a read from the disk and, if writes arrive faster than the
+//!   disk stores them, for room in a bounded queue.
 
 use std::path::PathBuf;
 
@@ -42,27 +42,28 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     fn submit(&self, operation: Operation, completion: Completion);
 
     /// As [`submit`](Self::submit), for callers with many operations in a row. The engine may keep their changes in
-    /// memory until [`kick`](Self::kick), so that they share one write and one sync. Call `kick` after the last
+    /// memory until [`kick`](Self::kick), so that they share one write and one fsync. Call `kick` after the last
     /// operation.
     fn enqueue(&self, operation: Operation, completion: Completion) {
         self.submit(operation, completion);
     }
 
-    /// Makes the engine write and sync the [enqueued](Self::enqueue) operations. Returns without waiting for that.
+    /// Makes the engine write and fsync the [enqueued](Self::enqueue) operations. Returns without waiting for that.
     fn kick(&self) {}
 
     /// Announces that these keys will be read or changed soon, in this order. An engine can then prefetch the data for
-    /// all of them at once, instead of waiting for memory for each key. This never changes a result, and an engine may
-    /// ignore it.
+    /// all of them at once, instead of waiting for memory for each key. Prefetching never changes a result, and an
+    /// engine may ignore the call.
     fn prefetch(&self, keys: &[&[u8]]) {
         let _ = keys;
     }
 
-    /// Passes the values of keys to `show`, one after another, `None` for a missing key, until `show` returns `false`.
+    /// Passes the value of each key to `show`, in order, until `show` returns `false`. A missing key is passed as
+    /// `None`.
     ///
-    /// Stops before the first key whose value can't be shown yet, because it is not durable or can't be read. Use
-    /// [`submit`](Self::submit) for that key, which waits or returns the error. This is the fastest way for many gets,
-    /// because it needs no copy and no completion. An engine may show no values at all.
+    /// Stops before the first key whose value can't be shown yet, because it is not durable or can't be read. For that
+    /// key, use [`submit`](Self::submit), which waits or returns the error. This method is the fastest way to read many
+    /// keys, because it needs no copy and no completion. An engine may show no values at all.
     ///
     /// `show` must not call the engine, except for [`kick`](Self::kick).
     ///
@@ -73,7 +74,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// let store = KvStore::open(folder.path())?;
     /// store.set("key", "value")?;
     /// let mut bytes = Vec::new();
-    /// store.show_values(&[b"key", b"nobody"], &mut |value| {
+    /// store.show_values(&[b"key", b"missing"], &mut |value| {
     ///     bytes.push(value.map(<[u8]>::len));
     ///     true
     /// });
@@ -92,7 +93,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     }
 
     /// A number that changes whenever the value or the expiry of a key changes, for [`Expected::Version`]; 0 if the key
-    /// is missing. Does not wait until the value is durable, so the number says nothing about the value by itself.
+    /// is missing. Does not wait until the value is durable, so use the number only as a condition.
     ///
     /// # Errors
     /// As [`get`](Self::get).
@@ -122,7 +123,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
 
     /// Removes all keys. The removal is durable when this returns, whatever the sync policy.
     ///
-    /// Every key that exists at the time of the call, and that is not set meanwhile, is removed when this returns.
+    /// Every key that exists when the call begins is removed, unless it is set again during the call.
     ///
     /// The removal is not atomic, because it consists of many batches. Other threads see some keys disappear before
     /// others. A key that is set meanwhile may stay or be removed. After an error, or a crash before this returns, some
@@ -173,17 +174,17 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// Makes everything that was submitted before this call durable, whatever the sync policy.
     ///
     /// # Errors
-    /// [`Error::Poisoned`](crate::Error::Poisoned) if the sync failed.
+    /// [`Error::Poisoned`](crate::Error::Poisoned) if the fsync failed.
     fn flush(&self) -> Result<()>;
 
     /// Finishes all submitted operations, makes them durable and closes the store. Later operations return
     /// [`Error::Closed`](crate::Error::Closed). Calling it again is not an error.
     ///
     /// # Errors
-    /// [`Error::Poisoned`](crate::Error::Poisoned) if the last sync failed.
+    /// [`Error::Poisoned`](crate::Error::Poisoned) if the last fsync failed.
     fn close(&self) -> Result<()>;
 
-    /// The error after which no operation can be acknowledged any more, if there was one. The server exits in that
+    /// The error that stopped the engine from acknowledging operations, if there was one. The server exits in that
     /// case; the library never ends the process.
     fn fatal(&self) -> Option<Error>;
 
@@ -253,7 +254,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         self.execute(Operation::Update { key: key.into(), condition: Expected::Anything, action }).map(|_| ())
     }
 
-    /// Adds to the whole number that a key holds, or to zero; returns the sum.
+    /// Adds to the integer value of a key and returns the sum. A missing key counts as zero.
     ///
     /// # Errors
     /// [`Error::WrongValue`](crate::Error::WrongValue), and as [`set`](Self::set).
@@ -276,7 +277,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         }
     }
 
-    /// Removes a key that must be there and returns when that is durable.
+    /// Removes a key that must exist, and returns when the removal is durable.
     ///
     /// # Errors
     /// [`Error::KeyNotFound`](crate::Error::KeyNotFound), and as [`set`](Self::set).
@@ -304,8 +305,8 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         Entries::new(self.clone(), Scan { prefix: prefix.into(), ..Scan::default() })
     }
 
-    /// Applies all mutations in order. They are durable when this returns; after a crash, either all of them are there
-    /// or none.
+    /// Applies all mutations in order. They are durable when this returns; after a crash, either all of them have taken
+    /// effect or none.
     ///
     /// The limits are [`MAX_BATCH_OPERATIONS`](crate::limits::MAX_BATCH_OPERATIONS) mutations, and
     /// [`MAX_BATCH_BYTES`](crate::limits::MAX_BATCH_BYTES) bytes of keys and values.
@@ -341,7 +342,7 @@ pub struct Entries<E> {
 }
 
 impl<E: KvsEngine> Entries<E> {
-    /// All entries from where `scan` begins.
+    /// All entries from the position of `scan` on.
     pub fn new(engine: E, scan: Scan) -> Self {
         Self { engine, scan, page: Vec::new().into_iter(), complete: false }
     }

@@ -10,7 +10,7 @@ use rustix::process::geteuid;
 /// The result of an engine's methods.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Why an operation failed. Cheap to clone, because a failed sync returns the same error to a whole group.
+/// Why an operation failed. Cheap to clone, because a failed fsync returns the same error to a whole group.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
     /// The key to remove does not exist. The caller decides whether that matters.
@@ -63,8 +63,8 @@ pub enum Error {
         reason: String,
     },
 
-    /// A sync failed, or a failed write could not be undone. No more writes are acknowledged; the process must exit and
-    /// open the directory again.
+    /// An fsync failed, or a failed write could not be undone. No more writes are acknowledged; the process must exit
+    /// and open the directory again.
     #[error("the store is poisoned: {reason}; end this process, check the disk, and open the directory again")]
     Poisoned {
         /// The first failure.
@@ -97,14 +97,13 @@ pub enum Error {
     /// The directory does not belong to this engine. The caller must choose the right engine or another directory.
     #[error("{} {reason}", folder.display())]
     WrongFolder {
-        /// The directory that should be opened.
+        /// The directory that was refused.
         folder: PathBuf,
         /// What the directory contains, and what to do.
         reason: String,
     },
 
-    /// A scan should continue from a cursor that was not created since the store was opened. The caller must restart
-    /// the scan.
+    /// The cursor of a scan is invalid, or was created before the store was opened. The caller must restart the scan.
     #[error("this cursor is not one that this store gave since it was opened; begin the scan again")]
     WrongCursor,
 
@@ -124,8 +123,8 @@ pub enum Error {
     #[error("the store has no leader: most of its members must be running and connected")]
     NoLeader,
 
-    /// The connection to the leader of a replicated store broke. The operation may take effect or not. The caller must
-    /// read the key to find out.
+    /// The connection to the leader of a replicated store broke. The operation may or may not take effect. The caller
+    /// must read the key to find out.
     #[error("the connection to the leader broke, so the operation may take effect or not; read the key to find out")]
     OutcomeUnknown,
 
@@ -147,7 +146,7 @@ pub enum Error {
     Sled(String),
 }
 
-/// Errors are equal if they say the same.
+/// Errors are equal if their messages are equal.
 impl PartialEq for Error {
     fn eq(&self, other: &Self) -> bool {
         self.to_string() == other.to_string()
@@ -162,7 +161,7 @@ pub(crate) fn is_full(error: &io::Error) -> bool {
 }
 
 impl Error {
-    /// Converts an I/O error that goes away by itself: a full disk, or too many open files.
+    /// Converts a transient I/O error: a full disk, or too many open files.
     pub(crate) fn passing(error: &io::Error) -> Option<Self> {
         let is_out_of_files = matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE));
         if is_full(error) { Some(Self::NoSpace) } else { is_out_of_files.then_some(Self::TooManyFiles) }
@@ -178,7 +177,7 @@ impl Error {
         Self::Io { context: context.into(), source: Arc::new(source) }
     }
 
-    /// Whether the process must end because nothing more can be acknowledged.
+    /// Whether the process must exit, because the store can't acknowledge further operations.
     #[must_use]
     pub const fn is_fatal(&self) -> bool {
         matches!(self, Self::Poisoned { .. } | Self::Corruption { .. })
@@ -195,7 +194,7 @@ impl Error {
 const DISK_FAILS: &str = "; the disk is failing: restore a backup to another disk, or copy the readable data there, \
  for example with ddrescue, and repair that";
 
-/// The advice for I/O errors that do not explain themselves; empty for all others.
+/// The advice to append to the message of an I/O error; empty if the message is enough.
 fn next_step(error: &io::Error) -> String {
     if error.kind() == io::ErrorKind::PermissionDenied {
         let user = geteuid().as_raw();
@@ -221,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_of_the_system_says_what_to_do() {
+    fn io_errors_include_advice() {
         let said = |number| Error::io("reading data", io::Error::from_raw_os_error(number)).to_string();
         let (eio, eacces, enospc) = (said(5), said(13), said(28));
         assert!(eacces.starts_with("reading data: ") && eacces.contains("this process is user"), "{eacces}");

@@ -3,7 +3,7 @@
 //! A `set` goes through [`mutate`]: it locks the key's shard in [`index`], appends the [`record`] to the
 //! [log](crate::log) and points the index at it. The response waits in the log until the record is durable. A `get`
 //! finds the position in the index, reads the line and verifies its checksum; if the record is not durable yet, the
-//! response waits too. Operations that depend on what a key holds go through [`update`]. Meanwhile, [`compaction`]
+//! response waits too. Operations that depend on the current value go through [`update`]. Meanwhile, [`compaction`]
 //! rewrites the segments with the most reclaimable space, and [`expiry`] removes expired keys.
 
 mod backup;

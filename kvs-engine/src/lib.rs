@@ -15,9 +15,9 @@
 //! |---|---|
 //! | open a directory | [`KvStore::open`]; with sizes and a sync policy of your own, [`KvStore::open_with`] |
 //! | write and read one key | [`set`](KvsEngine::set), [`get`](KvsEngine::get), [`remove`](KvsEngine::remove), [`take`](KvsEngine::take), [`set_if`](KvsEngine::set_if) |
-//! | change several keys together | [`write_batch`](KvsEngine::write_batch); depending on what they hold, [`Operation::Transaction`] |
+//! | change several keys together | [`write_batch`](KvsEngine::write_batch); with conditions, [`Operation::Transaction`] |
 //! | count, append, expire | [`Operation::Update`] |
-//! | find keys by their beginning | [`entries`](KvsEngine::entries); page by page, [`scan`](KvsEngine::scan) |
+//! | find keys by prefix | [`entries`](KvsEngine::entries); page by page, [`scan`](KvsEngine::scan) |
 //! | write without waiting | [`submit`](KvsEngine::submit) |
 //! | read many keys without copies | [`show_values`](KvsEngine::show_values) |
 //! | monitor it | [`stats`](KvsEngine::stats), [`Options::observer`] |

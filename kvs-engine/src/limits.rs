@@ -10,11 +10,13 @@ pub const DEFAULT_MAX_VALUE_BYTES: usize = 1024 * 1024;
 /// The highest configurable limit for values, in bytes. Even if escaping makes it six times as long, such a value fits
 /// into one segment and one buffer.
 pub const HIGHEST_MAX_VALUE_BYTES: usize = 64 * 1024 * 1024;
-/// The most operations in one batch. A batch is applied in one step, and requests for its keys wait for that.
+/// The maximum number of operations in one batch. A batch is applied in one step, and requests for its keys wait for
+/// that.
 pub const MAX_BATCH_OPERATIONS: usize = 10_000;
-/// The most conditions and operations in one transaction. Client libraries send whole bulk loads as one.
+/// The maximum number of conditions and operations in one transaction. Client libraries send a whole bulk load as one
+/// transaction.
 pub const MAX_TRANSACTION_OPERATIONS: usize = 100_000;
-/// The most bytes of keys and values in one batch by default. A batch is kept in memory until it is durable.
+/// The default limit for the bytes of keys and values in one batch. A batch is kept in memory until it is durable.
 pub const MAX_BATCH_BYTES: usize = 16 * 1024 * 1024;
 /// The longest payload of a [`FramedLog`](crate::log::FramedLog) by default, in bytes: the largest batch as JSON text.
 pub const DEFAULT_MAX_PAYLOAD_BYTES: usize = 32 * 1024 * 1024;
@@ -22,19 +24,20 @@ pub const DEFAULT_MAX_PAYLOAD_BYTES: usize = 32 * 1024 * 1024;
 /// can fill one.
 pub const HIGHEST_MAX_PAYLOAD_BYTES: usize = 512 * 1024 * 1024;
 
-/// The most entries in one page of a scan. Both the engine and the caller keep a page in memory.
+/// The maximum number of entries in one page of a scan. Both the engine and the caller keep a page in memory.
 pub const MAX_PAGE_KEYS: usize = 10_000;
 /// The default number of entries in a page.
 pub const DEFAULT_PAGE_KEYS: usize = 1_000;
-/// The most bytes of keys and values in one page. A larger single entry is returned as a page of its own.
+/// The limit for the bytes of keys and values in one page. A larger single entry is returned as a page of its own.
 pub const MAX_PAGE_BYTES: usize = 16 * 1024 * 1024;
 /// The default number of bytes in a page.
 pub const DEFAULT_PAGE_BYTES: usize = 1024 * 1024;
-/// The most records that are read for one page, whether their keys match the prefix or not. This limits the duration of
-/// a call. The engine `kvs` reads whole records, and counts a long one as several.
+/// The maximum number of records that are read for one page, whether their keys match the prefix or not. This limits
+/// the duration of a call. The engine `kvs` reads whole records, and counts a long record as several.
 pub const MAX_PAGE_RECORDS: usize = 20_000;
 
-/// The most keys that `clear` removes at once. Other requests wait for the locks of these keys for some milliseconds.
+/// The maximum number of keys that `clear` removes in one batch. Other requests wait for the locks of these keys for
+/// some milliseconds.
 pub const CLEAR_BATCH_KEYS: usize = 1_000;
 
 /// The limits of an open engine.
@@ -122,7 +125,7 @@ mod tests {
 
     /// A repair writes everything that it saves in batches.
     #[test]
-    fn a_batch_may_set_whatever_may_be_set_alone() {
+    fn the_largest_key_and_value_fit_into_a_batch() {
         for value_bytes in [DEFAULT_MAX_VALUE_BYTES, HIGHEST_MAX_VALUE_BYTES] {
             let limits = Limits { value_bytes, ..Limits::default() };
             let largest = Operation::Batch(vec![set(limits.key_bytes, value_bytes)]);
@@ -132,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_may_have_as_many_bytes_as_its_limit_says_and_none_more() {
+    fn the_batch_size_limit_is_exact() {
         let batch_with = |more_bytes| {
             let values = MAX_BATCH_BYTES / DEFAULT_MAX_VALUE_BYTES;
             let sets = (1..values).map(|_| set(0, DEFAULT_MAX_VALUE_BYTES));

@@ -10,7 +10,7 @@ use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::limits::Limits;
 use crate::operation::{Operation, Outcome};
-use crate::scan::{Gathering, Page, Scan};
+use crate::scan::{Page, PageBuilder, Scan};
 use crate::stats::Stats;
 use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -26,7 +26,7 @@ pub struct MemoryEngine {
 #[derive(Debug, Default)]
 struct State {
     entries: BTreeMap<Vec<u8>, Held>,
-    /// Whether a key that expires was ever set.
+    /// Whether any key was ever set with an expiry.
     has_expiry: bool,
     closed: bool,
 }
@@ -105,10 +105,10 @@ impl KvsEngine for MemoryEngine {
     }
 
     fn scan(&self, scan: &Scan) -> Result<Page> {
-        let begin = scan.begin_in_order()?;
+        let begin = scan.start_bound()?;
         let state = self.open_state()?;
         let entries = state.entries.range((begin, Bound::Unbounded));
-        Gathering::new(scan).of_ordered(entries.map(|(key, held)| Ok((key, &held.value, held.expires_at))))
+        PageBuilder::new(scan).fill_from_sorted(entries.map(|(key, held)| Ok((key, &held.value, held.expires_at))))
     }
 
     fn count(&self) -> Result<u64> {

@@ -1,4 +1,4 @@
-//! `Operation` and `Outcome`: what an engine can do, and what it returns.
+//! `Operation` and `Outcome`: the requests to an engine, and their results.
 
 use serde::{Deserialize, Serialize};
 
@@ -49,48 +49,49 @@ pub enum Operation {
         #[serde(with = "text")]
         key: Vec<u8>,
     },
-    /// Applies all mutations. After a crash, either all of them are there or none.
+    /// Applies all mutations. After a crash, either all of them have taken effect or none.
     Batch(Vec<Mutation>),
-    /// Changes a key depending on what it holds, in one atomic step. The result is [`Outcome::Stored`] with `false` if
-    /// the condition does not hold; otherwise, [`Action`] describes it.
+    /// Changes a key depending on its current value, in one atomic step. The result is [`Outcome::Stored`] with `false`
+    /// if the condition does not hold; otherwise, the [`Action`] determines the result.
     Update {
         /// The key.
         #[serde(with = "text")]
         key: Vec<u8>,
-        /// What the key must hold.
+        /// The condition on the key's current value.
         condition: Expected,
         /// What to do with the key.
         action: Action,
     },
     /// Applies operations in order, as one atomic step: no other operation takes effect in between, and after a crash,
-    /// either all of their changes are there or none. The result is [`Outcome::All`], or [`Outcome::Stored`] with
-    /// `false` if a condition does not hold.
+    /// either all of their changes have taken effect or none. The result is [`Outcome::All`], or [`Outcome::Stored`]
+    /// with `false` if a condition does not hold.
     ///
-    /// An operation that fails changes nothing; those before it still take effect.
+    /// An operation that fails changes nothing, but the earlier operations still take effect.
     Transaction {
-        /// What some keys must hold before the first operation. Otherwise, nothing is changed.
+        /// Conditions on keys, checked before the first operation. If one fails, nothing is changed.
         #[serde(with = "text::pairs")]
         conditions: Vec<(Vec<u8>, Expected)>,
         /// The operations. If one of them is a transaction whose conditions do not hold, the others still take effect.
         operations: Vec<Operation>,
-        /// Whether to leave out the operations after one that fails. Its error is then the last result.
+        /// Whether to skip all operations after the first failure. The error is then the last result.
         stops_at_error: bool,
     },
 }
 
-/// What a key must hold for an operation to take effect.
+/// A condition on the current value of a key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Expected {
-    /// Anything, or nothing.
+    /// No condition.
     Anything,
-    /// No value.
+    /// The key does not exist.
     Missing,
-    /// Any value.
+    /// The key exists.
     Present,
-    /// This value.
+    /// The key has this value.
     Value(#[serde(with = "text")] Vec<u8>),
-    /// What it held when [`KvsEngine::version`](crate::KvsEngine::version) returned this number.
+    /// The key has the same value and expiry as when [`KvsEngine::version`](crate::KvsEngine::version) returned this
+    /// number.
     Version(u64),
 }
 
@@ -108,17 +109,19 @@ pub enum Action {
     },
     /// Removes the key; the result is [`Outcome::Stored`] with whether it existed.
     Remove,
-    /// Adds to the whole number that the key holds, or to zero; the result is [`Outcome::Number`], the sum.
+    /// Adds to the key's integer value. A missing key counts as zero. The result is [`Outcome::Number`] with the sum.
     Add {
         /// The number to add.
         by: i64,
     },
-    /// Adds to the decimal number that the key holds, or to zero; the result is [`Outcome::Value`], the sum as text.
+    /// Adds to the key's decimal value. A missing key counts as zero. The result is [`Outcome::Value`] with the sum as
+    /// text.
     AddDecimal {
         /// The number to add, as text.
         by: String,
     },
-    /// Appends bytes to the value, or to an empty one; the result is [`Outcome::Number`], the new length.
+    /// Appends bytes to the value. A missing key counts as empty. The result is [`Outcome::Number`] with the new
+    /// length.
     Append {
         /// The bytes to append.
         #[serde(with = "text")]
@@ -128,7 +131,7 @@ pub enum Action {
     Expire {
         /// When the key expires.
         expiry: Expiry,
-        /// What must hold for the present expiry.
+        /// The condition on the current expiry.
         condition: ExpiryCondition,
     },
     /// Reads when the key expires; the result is [`Outcome::ExpiresAt`], or
@@ -140,9 +143,9 @@ pub enum Action {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Expiry {
-    /// Never.
+    /// The key never expires.
     Never,
-    /// As before.
+    /// The key keeps its current expiry.
     Keep,
     /// At this time. A time in the past removes the key.
     At(u64),
@@ -150,12 +153,12 @@ pub enum Expiry {
     Later(u64),
 }
 
-/// What must hold for the present expiry of a key, so that [`Action::Expire`] changes it. For the comparisons, a key
-/// that never expires has the latest expiry.
+/// The condition under which [`Action::Expire`] changes the expiry of a key. For the comparisons, a key that never
+/// expires has the latest expiry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum ExpiryCondition {
-    /// Anything.
+    /// No condition.
     Always,
     /// The key never expires.
     Missing,
@@ -170,7 +173,7 @@ pub enum ExpiryCondition {
 }
 
 impl Action {
-    /// The bytes that it stores or appends.
+    /// The bytes that the action stores or appends.
     pub(crate) fn value(&self) -> Option<&[u8]> {
         match self {
             Self::Set { value, .. } | Self::Append { value } => Some(value),
@@ -231,13 +234,13 @@ pub enum Condition {
 }
 
 impl Condition {
-    /// Whether the condition is met for a key that exists or not.
+    /// Whether the condition is met, given whether the key exists.
     #[must_use]
-    pub const fn holds(self, is_there: bool) -> bool {
+    pub const fn holds(self, exists: bool) -> bool {
         match self {
             Self::Always => true,
-            Self::Missing => !is_there,
-            Self::Present => is_there,
+            Self::Missing => !exists,
+            Self::Present => exists,
         }
     }
 }
@@ -285,10 +288,10 @@ impl Mutation {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// For [`Operation::Get`]: the value, or `None` if the key is missing. For [`Operation::Take`], and for
-    /// [`Operation::SetIf`] on request: the old value.
+    /// [`Operation::SetIf`] with `old`: the old value.
     Value(Option<Vec<u8>>),
-    /// For [`Operation::SetIf`] otherwise: whether the value was stored. [`Action`] and [`Operation::Transaction`] say
-    /// what it means for them.
+    /// For [`Operation::SetIf`] without `old`: whether the value was stored. For other uses, see [`Action`] and
+    /// [`Operation::Transaction`].
     Stored(bool),
     /// For [`Action::Add`]: the sum. For [`Action::Append`]: the length of the value.
     Number(i64),
@@ -296,6 +299,7 @@ pub enum Outcome {
     ExpiresAt(Option<u64>),
     /// For [`Operation::Transaction`]: the result of each operation.
     All(Vec<Result<Outcome>>),
-    /// For every other operation: it is done and, with [`SyncPolicy::Always`](crate::SyncPolicy::Always), durable.
+    /// For every other operation: the operation succeeded. With [`SyncPolicy::Always`](crate::SyncPolicy::Always), it
+    /// is also durable.
     Done,
 }

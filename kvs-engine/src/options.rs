@@ -25,7 +25,7 @@ pub enum SyncPolicy {
     /// Before the write is acknowledged.
     #[default]
     Always,
-    /// At most this long after the write was acknowledged, plus the duration of the sync. A write is acknowledged once
+    /// At most this long after the write was acknowledged, plus the duration of the fsync. A write is acknowledged once
     /// the operating system has it.
     Interval(Duration),
     /// When the operating system writes its cache, often within 30 seconds. A write is acknowledged once the operating
@@ -61,12 +61,12 @@ pub struct Options {
     /// The size of sled's page cache, in bytes; default 64 MiB, because sled's own default of 1 GiB is too large for
     /// small pods. Other engines ignore it.
     pub sled_cache_bytes: u64,
-    /// Is notified of syncs and compactions.
+    /// Receives events about fsyncs and compactions.
     pub observer: Arc<dyn Observer>,
-    /// The clock by which keys expire; default the machine's clock.
+    /// The clock by which keys expire; by default, the system clock.
     pub clock: Clock,
-    /// Takes over the operations that remove expired keys; by default, the store applies them itself. A replicated store
-    /// appends them to its log, because all copies must remove a key at the same place.
+    /// Runs the operations that remove expired keys; by default, the store applies them itself. A replicated store
+    /// appends them to its Raft log, because all replicas must remove a key at the same log position.
     pub remove_expired: Option<RemoveExpired>,
 }
 

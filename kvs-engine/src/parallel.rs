@@ -4,12 +4,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::{self, Builder, available_parallelism};
 
 /// With more threads than this, memory becomes the bottleneck.
-const MOST_THREADS: usize = 4;
+const MAX_THREADS: usize = 4;
 
 /// How many threads work in parallel on this machine.
 pub(crate) fn threads() -> usize {
     // The concurrency model tests have enough threads to schedule without these.
-    if cfg!(shuttle) { 1 } else { available_parallelism().map_or(1, |count| count.get().min(MOST_THREADS)) }
+    if cfg!(shuttle) { 1 } else { available_parallelism().map_or(1, |count| count.get().min(MAX_THREADS)) }
 }
 
 /// Distributes the numbers below `count` to this many threads, including the caller's. Each thread calls `work` once,
@@ -46,24 +46,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everything_is_done_once_whoever_does_it() {
+    fn each_task_runs_exactly_once() {
         for threads in [1, 3] {
             for count in [0, 1, 100] {
                 let done = Mutex::new(BTreeSet::new());
                 let work = |numbers: &mut dyn Iterator<Item = usize>| {
                     for number in numbers {
-                        assert!(done.lock().unwrap().insert(number), "{number} comes twice");
+                        assert!(done.lock().unwrap().insert(number), "{number} was returned twice");
                     }
                     Ok::<(), ()>(())
                 };
                 share(count, threads, work).unwrap();
-                assert!(done.into_inner().unwrap().into_iter().eq(0..count), "{threads} threads, {count} things");
+                assert!(done.into_inner().unwrap().into_iter().eq(0..count), "{threads} threads, {count} tasks");
             }
         }
     }
 
     #[test]
-    fn a_failure_ends_it() {
+    fn an_error_stops_all_threads() {
         let result = share(usize::MAX / 2, 3, |numbers| {
             for number in numbers {
                 if number == 7 {

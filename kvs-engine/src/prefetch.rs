@@ -1,9 +1,9 @@
 //! Prefetches memory into the CPU cache before it is needed, so that the memory latencies overlap.
 //!
-//! Besides `storage/real/map.rs`, this is the only unsafe code of the engine. Measured on a million records in the page
-//! cache, a third of a get's time was waiting for the index slot and then for the record. Prefetching for some dozens
-//! of keys at a time removes most of that. Reading a byte instead would not help: the locks between two keys order
-//! reads, but not prefetches.
+//! Besides `storage/real/map.rs`, this is the only unsafe code of the engine. With a million records in the page cache,
+//! a get spent a third of its time waiting for the index slot and then for the record. Prefetching for some dozens of
+//! keys at a time removes most of that wait. Reading a byte instead would not help: the lock operations between two
+//! keys serialize reads, but not prefetches.
 //!
 //! Invariants: only the speed changes; CPUs other than x86-64 do not prefetch.
 

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use crate::sync::{Mutex, PoisonError};
 
 /// The time between two log lines about the same kind of event.
-const REPEATED_LOG: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// One kind of event.
+/// Throttles the log lines for one kind of event.
 #[derive(Debug, Default)]
 pub struct Repeated(Mutex<Seen>);
 
@@ -21,7 +21,7 @@ struct Seen {
 }
 
 impl Repeated {
-    /// Counts an event. If it is time for a log line, returns the number of events since the last one.
+    /// Counts an event. If it is time for a log line, returns the number of events since the previous line.
     #[must_use]
     pub fn count(&self) -> Option<u64> {
         self.count_at(Instant::now())
@@ -30,7 +30,7 @@ impl Repeated {
     fn count_at(&self, now: Instant) -> Option<u64> {
         let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         seen.count += 1;
-        if seen.logged.is_some_and(|logged| now.duration_since(logged) < REPEATED_LOG) {
+        if seen.logged.is_some_and(|logged| now.duration_since(logged) < LOG_INTERVAL) {
             return None;
         }
         seen.logged = Some(now);
@@ -43,11 +43,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_thousand_times_are_two_lines() {
+    fn repeated_events_are_logged_once_per_interval() {
         let (repeated, begin) = (Repeated::default(), Instant::now());
         assert_eq!(repeated.count_at(begin), Some(1));
         assert!((0..999).all(|_| repeated.count_at(begin).is_none()));
-        assert_eq!(repeated.count_at(begin + REPEATED_LOG), Some(1000));
-        assert_eq!(repeated.count_at(begin + REPEATED_LOG), None);
+        assert_eq!(repeated.count_at(begin + LOG_INTERVAL), Some(1000));
+        assert_eq!(repeated.count_at(begin + LOG_INTERVAL), None);
     }
 }

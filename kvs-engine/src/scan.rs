@@ -7,7 +7,7 @@
 //! * only durable data is returned, and no key is missing because of a removal that is not durable;
 //! * a scan is not a snapshot: two entries may come from different moments.
 //!
-//! [`Gathering`] applies the limits of a page, which are the same for every engine.
+//! [`PageBuilder`] applies the limits of a page, which are the same for every engine.
 
 use std::fmt;
 use std::ops::Bound;
@@ -26,10 +26,10 @@ pub struct Scan {
     pub prefix: Vec<u8>,
     /// The end of the previous page; `None` starts the scan.
     pub after: Option<Cursor>,
-    /// The most entries, at most [`MAX_PAGE_KEYS`]; 0 counts as 1.
+    /// The maximum number of entries, up to [`MAX_PAGE_KEYS`]; 0 counts as 1.
     pub max_keys: usize,
-    /// The most bytes of keys and values, at most [`MAX_PAGE_BYTES`]. A larger single entry is returned as a page of
-    /// its own.
+    /// The limit for the bytes of keys and values, up to [`MAX_PAGE_BYTES`]. A larger single entry is returned as a
+    /// page of its own.
     pub max_bytes: usize,
     /// Whether to return the values as well.
     pub values: bool,
@@ -79,11 +79,12 @@ const AFTER_KEY: u8 = b'k';
 const AT_HASH: u8 = b'h';
 /// The first byte of a cursor that was restored from the result of [`Cursor::to_number`].
 const AT_NUMBER: u8 = b'n';
-/// The lower bits of a number are shard and hash; the bits above are from the index mark.
-const PLACE_BITS: u32 = 40;
-/// The part of the mark that fits into a number. Redis clients store cursors as JavaScript numbers, which are exact up
-/// to 53 bits, or as signed integers. A longer number could be changed.
-const NUMBERED_MARK: u32 = (1 << (53 - PLACE_BITS)) - 1;
+/// The number of low bits of a numeric cursor that hold the shard and the hash. The higher bits hold part of the
+/// index's fingerprint.
+const POSITION_BITS: u32 = 40;
+/// The bits of the fingerprint that fit into a numeric cursor. Redis clients store cursors as JavaScript numbers, which
+/// are exact up to 53 bits, or as signed integers. A client could round a longer number.
+const FINGERPRINT_MASK: u32 = (1 << (53 - POSITION_BITS)) - 1;
 
 impl Cursor {
     /// The cursor as bytes.
@@ -99,13 +100,13 @@ impl Cursor {
     }
 
     /// The cursor as a number between 1 and 2^53 - 1, for protocols with numeric cursors. It consists of a part of the
-    /// index mark, the shard and the hash. `None` for a cursor with a key.
+    /// index's fingerprint, the shard and the hash. `None` for a cursor with a key.
     #[must_use]
     pub fn to_number(&self) -> Option<u64> {
-        let (mark, shard, bits) = self.hash().ok()?;
+        let (fingerprint, shard, bits) = self.hash().ok()?;
         let place = u64::from(shard) << u32::BITS | u64::from(bits);
-        let mark = u64::from(mark & NUMBERED_MARK);
-        (place >> PLACE_BITS == 0).then_some(mark << PLACE_BITS | place).filter(|number| *number != 0)
+        let fingerprint = u64::from(fingerprint & FINGERPRINT_MASK);
+        (place >> POSITION_BITS == 0).then_some(fingerprint << POSITION_BITS | place).filter(|number| *number != 0)
     }
 
     /// Restores a cursor from the result of [`to_number`](Self::to_number). The scan validates it.
@@ -115,24 +116,24 @@ impl Cursor {
     }
 
     /// The key after which the scan continues.
-    fn key(&self) -> Result<Vec<u8>> {
-        self.0.strip_prefix(&[AFTER_KEY]).map(<[u8]>::to_vec).ok_or(Error::WrongCursor)
+    fn key(&self) -> Result<&[u8]> {
+        self.0.strip_prefix(&[AFTER_KEY]).ok_or(Error::WrongCursor)
     }
 
-    /// A cursor that continues at a hash, with the mark of the index.
-    pub(crate) fn at_hash(mark: u32, shard: u16, bits: u32) -> Self {
+    /// A cursor that continues at a hash, with the fingerprint of the index.
+    pub(crate) fn at_hash(fingerprint: u32, shard: u16, bits: u32) -> Self {
         let shard = shard.to_be_bytes();
-        Self([&[AT_HASH][..], &mark.to_be_bytes(), &shard, &bits.to_be_bytes()].concat())
+        Self([&[AT_HASH][..], &fingerprint.to_be_bytes(), &shard, &bits.to_be_bytes()].concat())
     }
 
-    /// The shard and hash at which the scan continues, if the index with this mark created the cursor.
-    pub(crate) fn position_in(&self, mark: u32) -> Result<(u16, u32)> {
+    /// The shard and hash at which the scan continues, if the index with this fingerprint created the cursor.
+    pub(crate) fn position_in(&self, fingerprint: u32) -> Result<(u16, u32)> {
         let (found, shard, bits) = self.hash()?;
-        let mask = if self.0[0] == AT_NUMBER { NUMBERED_MARK } else { u32::MAX };
-        if found == mark & mask { Ok((shard, bits)) } else { Err(Error::WrongCursor) }
+        let mask = if self.0[0] == AT_NUMBER { FINGERPRINT_MASK } else { u32::MAX };
+        if found == fingerprint & mask { Ok((shard, bits)) } else { Err(Error::WrongCursor) }
     }
 
-    /// The mark of the index, and the shard and hash at which the scan continues.
+    /// The fingerprint of the index, and the shard and hash at which the scan continues.
     fn hash(&self) -> Result<(u32, u16, u32)> {
         match *self.0.as_slice() {
             [AT_NUMBER, a, b, c, d, e, f, g, h] => {
@@ -168,19 +169,16 @@ impl Scan {
         Ok(self.after.as_ref())
     }
 
-    /// Where a page begins for engines with sorted keys: after the cursor's key, or at the prefix if that comes later,
-    /// because the previous page may have had another prefix. Checks the limits as well.
-    pub(crate) fn begin_in_order(&self) -> Result<Bound<Vec<u8>>> {
-        let after = self.checked()?.map(Cursor::key).transpose()?;
-        Ok(match after {
-            Some(key) if key >= self.prefix => Bound::Excluded(key),
-            _ => Bound::Included(self.prefix.clone()),
-        })
+    /// Where a page begins for engines with sorted keys: after the cursor's key, but not before the prefix, because the
+    /// previous page may have had another prefix. Also checks the limits.
+    pub(crate) fn start_bound(&self) -> Result<Bound<Vec<u8>>> {
+        let after = self.checked()?.map(Cursor::key).transpose()?.filter(|key| **key >= *self.prefix);
+        Ok(after.map_or_else(|| Bound::Included(self.prefix.clone()), |key| Bound::Excluded(key.to_vec())))
     }
 }
 
 /// A page that is being built.
-pub(crate) struct Gathering<'a> {
+pub(crate) struct PageBuilder<'a> {
     scan: &'a Scan,
     entries: Vec<Entry>,
     bytes: usize,
@@ -188,13 +186,14 @@ pub(crate) struct Gathering<'a> {
     records: usize,
 }
 
-impl<'a> Gathering<'a> {
+impl<'a> PageBuilder<'a> {
     pub(crate) fn new(scan: &'a Scan) -> Self {
         Self { scan, entries: Vec::new(), bytes: 0, records: 0 }
     }
 
-    /// Adds entries that belong together. Returns `false` and adds none if the page must end before them.
-    pub(crate) fn take(&mut self, records: usize, entries: Vec<Entry>) -> bool {
+    /// Adds entries that must be on the same page, and counts `records` as read. Returns `false` and adds none if the
+    /// page must end before them.
+    pub(crate) fn push_group(&mut self, records: usize, entries: Vec<Entry>) -> bool {
         let bytes_of = |entry: &Entry| entry.key.len() + entry.value.as_ref().map_or(0, Vec::len);
         let bytes = entries.iter().map(bytes_of).sum::<usize>();
         let fits = self.entries.len() + entries.len() <= self.scan.max_keys.max(1)
@@ -213,8 +212,8 @@ impl<'a> Gathering<'a> {
         Page { entries: self.entries, next }
     }
 
-    /// Builds the page from sorted entries, beginning with the first one that may belong to it.
-    pub(crate) fn of_ordered<K: AsRef<[u8]>, V: AsRef<[u8]>>(
+    /// Builds the page from sorted entries, which must begin at the page's start.
+    pub(crate) fn fill_from_sorted<K: AsRef<[u8]>, V: AsRef<[u8]>>(
         mut self,
         entries: impl Iterator<Item = Result<(K, V, Option<u64>)>>,
     ) -> Result<Page> {
@@ -224,7 +223,7 @@ impl<'a> Gathering<'a> {
                 break;
             }
             let (key, value) = (key.as_ref().to_vec(), self.scan.values.then(|| value.as_ref().to_vec()));
-            if !self.take(1, vec![Entry { key, value, expires_at }]) {
+            if !self.push_group(1, vec![Entry { key, value, expires_at }]) {
                 let next = self.entries.last().map(|last| Cursor([&[AFTER_KEY], &last.key[..]].concat()));
                 return Ok(self.finish(next));
             }

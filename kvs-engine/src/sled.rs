@@ -1,26 +1,25 @@
 //! `SledEngine`: the `sled` crate behind [`KvsEngine`].
 //!
-//! Invariants: those of the trait, although sled itself guarantees less. So no result is returned directly after the
-//! call to sled. Writes are applied at once, and their results are queued. One committer thread flushes sled, syncs its
-//! files, and then returns all results that were queued before. The result of a read that saw such a write is queued as
-//! well.
+//! Invariants: those of the trait. sled itself guarantees less, so the result of a write is not returned directly.
+//! Writes are applied at once, and their results are queued. One committer thread flushes sled, fsyncs its files, and
+//! then returns all results that were queued before. The result of a read that saw such a write is queued as well.
 //!
 //! # What sled does and does not guarantee
-//! * Its `flush` writes the data without a barrier: after a power loss, data in the disk's cache, a new file size and
-//!   blobs can be missing. So the engine itself syncs sled's files, through its own file handles, to which the kernel
-//!   also reports errors.
-//! * sled has buffers in its process. So with the policies [`Interval`](crate::SyncPolicy::Interval) and
+//! * sled's `flush` writes the data without a barrier: after a power loss, data in the disk's cache, a new file size
+//!   and blobs can be missing. So the engine fsyncs sled's files through its own file handles, on which the kernel also
+//!   reports write errors.
+//! * sled buffers writes in user space. So with the policies [`Interval`](crate::SyncPolicy::Interval) and
 //!   [`Os`](crate::SyncPolicy::Os), a result still waits for a flush, without the barrier. A crash of the process loses
 //!   no acknowledged write.
-//! * Its own thread writes, cleans and syncs twice a second, whatever the policy. When that thread moves a page of more
-//!   than 128 KiB (values of several KiB and more), the copy becomes durable only with the next sync of a write, or
-//!   when the kernel writes its cache. A power loss in between can lose that page.
-//! * It can't tell a torn tail from damage further back, and may silently cut off what it can't read. The `kvs` engine
-//!   tells the two apart and refuses to open damaged data.
+//! * sled's background thread writes, collects garbage and fsyncs twice a second, whatever the policy. When that thread
+//!   moves a page of more than 128 KiB (values of several KiB and more), the copy becomes durable only with the next
+//!   fsync of a write, or when the kernel writes its cache. A power loss in between can lose that page.
+//! * sled does not distinguish a torn tail from earlier damage, and may silently truncate unreadable data. The `kvs`
+//!   engine distinguishes them and refuses to open damaged data.
 //! * A full disk or any other failed write poisons the store. With `kvs`, reads still work.
 //! * Keys are not counted, because that would read the whole store, including values, at each opening. sled does not
 //!   report reclaimable bytes and compactions. So its statistics are [partial](Stats::is_partial).
-//! * It needs more disk space and memory than its data, and its format may change with its version.
+//! * sled needs more disk space and memory than the size of the data, and its format may change between versions.
 //! * sled does its own file I/O, so the fault injection tests do not cover it.
 
 mod apply;
@@ -28,7 +27,7 @@ mod commit;
 mod expiry;
 mod files;
 mod open;
-mod unsettled;
+mod pending;
 
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -45,16 +44,17 @@ use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::operation::Operation;
 use crate::options::Options;
-use crate::scan::{Gathering, Page, Scan};
+use crate::scan::{Page, PageBuilder, Scan};
 use crate::stats::Stats;
 use crate::storage::{RealStorage, Storage as _, length_by_name};
 
-use commit::{Committer, Held, Queue};
+use commit::{Committer, Queue, Queued};
 use files::{Barrier, Files, NamedFile};
 use open::{from_sled, open_sled, panic_message};
-use unsettled::Unsettled;
+use pending::PendingKeys;
 
-/// The name of the tree with the expiry times. Older versions ignore it, and their keys never expire.
+/// The name of the tree with the expiry times. Older versions of this program ignore the tree, so keys never expire
+/// there.
 const EXPIRY_TREE: &str = "expiry";
 
 /// A sled database: a handle that is cheap to clone. Dropping the last handle closes the store.
@@ -73,7 +73,7 @@ struct Inner {
     /// `None` once closed. Locked for reading while an operation is applied and queued, and for writing only to close
     /// the store, after which nothing more is queued. Rank: before a shard's lock.
     opened: RwLock<Option<Opened>>,
-    unsettled: Unsettled,
+    pending: PendingKeys,
     queue: Arc<Queue>,
     /// The files that sled keeps under fixed names while it is open, to detect their removal by other programs.
     storage: RealStorage,
@@ -82,7 +82,7 @@ struct Inner {
     has_expiry: AtomicBool,
     /// Bytes of keys and values written since the store was opened.
     appended_bytes: AtomicU64,
-    /// The committer thread, until it was joined. Locked while joining, so that a second `close` waits too.
+    /// The committer thread; `None` after it was joined. Locked while joining, so that a second `close` waits too.
     committer: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -155,7 +155,7 @@ impl SledEngine {
             options,
             has_expiry: AtomicBool::new(!expiry.is_empty()),
             opened: RwLock::new(Some(Opened { db, expiry, _lock: lock })),
-            unsettled: Unsettled::new(),
+            pending: PendingKeys::new(),
             queue,
             storage,
             named_files,
@@ -200,7 +200,7 @@ impl KvsEngine for SledEngine {
     }
 
     fn scan(&self, scan: &Scan) -> Result<Page> {
-        let (inner, begin) = (&*self.inner, scan.begin_in_order()?);
+        let (inner, begin) = (&*self.inner, scan.start_bound()?);
         let (page, durable) = inner.while_open(|opened| {
             inner.queue.check()?;
             let mut range = opened.db.range((begin, Bound::Unbounded));
@@ -210,11 +210,11 @@ impl KvsEngine for SledEngine {
             };
             let entries = std::iter::from_fn(|| inner.guarded(|| range.next().transpose()).transpose());
             let entries = entries.filter_map(|entry| entry.and_then(with_expiry).transpose());
-            let page = Gathering::new(scan).of_ordered(entries)?;
+            let page = PageBuilder::new(scan).fill_from_sorted(entries)?;
             // A writer holds its key's lock from before its change is visible until its result is queued. So once
             // every lock has been free, all writes that the page depends on are queued before the page's result.
-            inner.unsettled.wait_for_writers();
-            Ok((page, inner.queue.push_marker(&Held::Read)))
+            inner.pending.wait_for_writers();
+            Ok((page, inner.queue.push_marker(&Queued::Read)))
         })?;
         durable.wait().map(|_| page)
     }
@@ -241,7 +241,7 @@ impl KvsEngine for SledEngine {
     }
 
     fn flush(&self) -> Result<()> {
-        self.inner.while_open(|_| Ok(self.inner.queue.push_marker(&Held::Flush)))?.wait().map(drop)
+        self.inner.while_open(|_| Ok(self.inner.queue.push_marker(&Queued::Flush)))?.wait().map(drop)
     }
 
     fn close(&self) -> Result<()> {
@@ -294,8 +294,8 @@ impl Inner {
             self.queue.set_poison("the committer panicked while closing".into());
         }
         if self.queue.check().is_err() {
-            // Do not drop it, as in the committer: sled would sync again. The directory stays locked until the process
-            // exits.
+            // Leak sled's handle, as the committer does: dropping it would fsync again after a failure. The directory
+            // stays locked until the process exits.
             std::mem::forget(opened);
         }
         self.queue.check()

@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 /// The JSON names of the statistics that every engine has.
 const OF_EVERY_ENGINE: [&str; 4] = ["appendedBytes", "diskBytes", "readOnly", "syncs"];
 
-/// Statistics at one moment. Those that an engine does not have are zero; [`figures`](Self::figures) omits them.
+/// Statistics at one moment. Fields that an engine does not provide are zero; [`figures`](Self::figures) omits them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Stats {
@@ -35,7 +35,7 @@ pub struct Stats {
     pub index_bytes: u64,
     /// Bytes appended to the log since it was opened.
     pub appended_bytes: u64,
-    /// Number of syncs of the log since it was opened.
+    /// Number of fsyncs of the log since it was opened.
     pub syncs: u64,
     /// Number of successful compactions since the store was opened.
     pub compactions: u64,
@@ -57,7 +57,7 @@ pub struct Stats {
     pub checkpoints: u64,
     /// Bytes of log records that were read to build the index when the store was opened.
     pub replayed_bytes: u64,
-    /// Bytes of incomplete writes that were cut off when the store was opened.
+    /// Bytes of torn writes that were truncated when the store was opened.
     pub torn_bytes: u64,
     /// Whether writes are refused because of missing disk space.
     pub read_only: bool,
@@ -76,19 +76,19 @@ impl Stats {
     }
 }
 
-/// Is notified of an engine's events. Every method has an empty default body. The methods are called on the engine's
-/// own threads, and on threads that wait for a write: they must be fast and must not call the engine.
+/// Receives an engine's events. Every method has an empty default body. The methods are called on the engine's own
+/// threads, and on threads that wait for a write: they must be fast and must not call the engine.
 pub trait Observer: Send + Sync + 'static {
-    /// A group of `bytes` bytes was written to its file. If it is also synced, `synced` follows on the same thread.
+    /// A group of `bytes` bytes was written to its file. If it is also fsynced, `synced` follows on the same thread.
     fn written(&self, _took: Duration, _bytes: u64) {}
 
-    /// A sync has made `records` records of `bytes` bytes durable. `took` is the duration of the sync alone.
+    /// An fsync has made `records` records of `bytes` bytes durable. `took` is the duration of the fsync alone.
     fn synced(&self, _took: Duration, _records: u64, _bytes: u64) {}
 
     /// The results of a group are about to be returned, one after another on this thread.
     fn answers(&self) {}
 
-    /// All results of the group were returned. Work that can be done once for many results can be done now.
+    /// All results of the group were returned. An observer can now do work that it has deferred for the group.
     fn answered(&self) {}
 
     /// A compaction has ended, after reading and writing this many bytes.

@@ -10,10 +10,10 @@ use serde::ser::{SerializeMap as _, Serializer};
 
 const BASE64_FIELD: &str = "base64";
 
-/// Writes bytes.
+/// Serializes bytes as a string or as a base64 object.
 ///
 /// # Errors
-/// Those of the serializer.
+/// Errors of the serializer.
 pub fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
     if let Ok(text) = std::str::from_utf8(bytes) {
         return serializer.serialize_str(text);
@@ -23,10 +23,10 @@ pub fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S:
     map.end()
 }
 
-/// Reads bytes.
+/// Deserializes bytes from a string or from a base64 object.
 ///
 /// # Errors
-/// Those of the deserializer, and an error if the value has neither form.
+/// Errors of the deserializer, and an error if the value is not a string or a base64 object.
 pub fn deserialize<'a, D: Deserializer<'a>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
     deserializer.deserialize_any(Bytes)
 }
@@ -56,7 +56,7 @@ impl<'a> Visitor<'a> for Bytes {
     }
 }
 
-/// The same for pairs of a key and something else.
+/// The same encoding for the keys in a list of `(key, T)` pairs.
 pub(crate) mod pairs {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -1,4 +1,4 @@
-//! Starts and joins the threads of a log or a store. Each runs one job until the state that they share is closed.
+//! Starts and joins the threads of a log or a store. Each thread runs one job until the log or store is closed.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

@@ -1,8 +1,8 @@
-//! `BACKUP`: the list of a backup's files. It is one line in the log's frame, whose sequence is the last one in the
-//! backup.
+//! `BACKUP`: the list of a backup's files. The file is one line in the log's frame format. The line's sequence is the
+//! last sequence in the backup.
 //!
 //! Invariants: every other file of the backup is listed with its length and checksum, so that a flipped bit, a missing
-//! file and an unknown file are detected; the frame has the checksum of the list itself.
+//! file and an unknown file are detected; the frame's checksum protects the list itself.
 
 use std::io;
 
@@ -28,7 +28,7 @@ pub(crate) struct Contents {
     version: u32,
     /// Every mutation up to this sequence is in the backup.
     pub(crate) last: u64,
-    /// Every file but `BACKUP` and `LOCK`, the manifest last.
+    /// Every file except `BACKUP` and `LOCK`. The manifest is the last entry.
     pub(crate) files: Vec<FileEntry>,
 }
 
@@ -87,7 +87,7 @@ impl Contents {
         Self { version: VERSION, last, files }
     }
 
-    /// Writes and syncs the file. Its name becomes durable with the next sync of the directory.
+    /// Writes and fsyncs the file. Its name becomes durable with the next fsync of the directory.
     pub(crate) fn write(&self, storage: &dyn Storage) -> io::Result<()> {
         let payload = serde_json::to_vec(&Payload { backup: self.clone() }).expect("numbers and text have a JSON form");
         let mut line = Vec::with_capacity(payload.len() + frame::OVERHEAD_BYTES);
@@ -97,7 +97,7 @@ impl Contents {
         file.sync_data()
     }
 
-    /// Reads the list of a backup; `None` if the directory is not a backup.
+    /// Reads the list of a backup and its size in bytes; `None` if the directory is not a backup.
     ///
     /// # Errors
     /// [`Error::Corruption`] if the file is damaged, [`Error::WrongFolder`] if it has an unsupported version, and I/O
@@ -108,7 +108,7 @@ impl Contents {
         let corrupt = |reason: &str| Error::corrupt(&path, reason);
         let file = match storage.open_to_read(BACKUP_NAME) {
             Ok(file) => file,
-            // A user's directory with this name does not make a store a backup.
+            // A subdirectory named `BACKUP` belongs to the user and does not mark a backup.
             Err(error) if error.kind() == io::ErrorKind::NotFound || is_no_file(&error) => return Ok(None),
             Err(error) => return Err(failed(error)),
         };
@@ -142,7 +142,7 @@ mod tests {
 
     /// Otherwise, restoring a manipulated backup could overwrite any file.
     #[test]
-    fn a_name_that_leads_out_of_the_folder_is_refused() {
+    fn file_names_with_a_path_are_refused() {
         for (name, is_taken) in [("x", true), ("../x", false), ("/etc/x", false), ("a/b", false)] {
             let storage = MemoryStorage::new();
             Contents::new(1, vec![FileEntry::of(name, b"")]).write(&storage).unwrap();
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_read_in_pieces_is_compared_as_a_whole() {
+    fn the_checksum_covers_all_chunks_of_a_file() {
         const NAME: &str = "00000001.log";
         let bytes = vec![b'x'; 2 * CHUNK_BYTES + 100];
         let storage = MemoryStorage::new();

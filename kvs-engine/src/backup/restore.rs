@@ -1,13 +1,13 @@
 //! Restores a backup into a new directory.
 //!
-//! Invariants: exactly the files that the backup lists are restored, byte by byte; the manifest comes last, so that an
-//! incomplete restore does not open.
+//! Invariants: exactly the files that the backup lists are restored, byte by byte; the manifest is written last, so
+//! that an incomplete restore can't be opened.
 //!
 //! | crash after …                       | leaves …                                             |
 //! |-------------------------------------|------------------------------------------------------|
-//! | a segment is copied                 | segments without a manifest: an opening is refused   |
+//! | a segment is copied                 | segments without a manifest: opening fails           |
 //! | `MANIFEST.new` is written           | the same                                             |
-//! | it is renamed                       | the same, or the store                               |
+//! | `MANIFEST.new` is renamed           | the same, or the complete store                      |
 
 use std::path::Path;
 
@@ -43,7 +43,7 @@ pub struct Restored {
 pub fn restore(backup: impl AsRef<Path>, folder: impl AsRef<Path>) -> Result<Restored> {
     let (backup, folder) = (backup.as_ref(), folder.as_ref());
     let from = existing(backup)?;
-    // Check this before creating a directory.
+    // Refuse a source that is not a backup before creating the target directory.
     contents_of(&from)?;
     restore_storage(&from, &new_copy_of(backup, folder)?)
 }
@@ -76,8 +76,8 @@ fn copy_all(from: &dyn Storage, to: &dyn Storage, contents: &Contents) -> Result
     let failed = |error| Error::io(format!("restoring into {}", to.path("").display()), error);
     let (segments, others): (Vec<_>, Vec<_>) = contents.files.iter().partition(|entry| id_of(&entry.name).is_some());
     segments.iter().try_for_each(|entry| copy(from, to, entry, &entry.name))?;
-    // Sync these names before any other file is created: a directory with only the other files would open as an empty
-    // store.
+    // Make the segments' names durable before creating any other file: a directory without segments would open as an
+    // empty store.
     to.sync_folder().map_err(failed)?;
     let (manifest, others): (Vec<_>, Vec<_>) = others.into_iter().partition(|entry| entry.name == MANIFEST_NAME);
     others.iter().try_for_each(|entry| copy(from, to, entry, &entry.name))?;
@@ -94,7 +94,7 @@ fn copy_all(from: &dyn Storage, to: &dyn Storage, contents: &Contents) -> Result
     Ok(Restored { last_sequence: contents.last, files, bytes, records: report.records })
 }
 
-/// Copies one file and makes it durable, if it matches its entry.
+/// Copies one file and makes the copy durable. Fails if the file differs from its entry.
 fn copy(from: &dyn Storage, to: &dyn Storage, entry: &FileEntry, name: &str) -> Result<()> {
     let path = from.path(&entry.name);
     let corrupt = |reason: String| Error::corrupt(&path, reason);

@@ -1,6 +1,6 @@
 //! Copies an open store into a backup.
 //!
-//! Invariants: those of [`crate::backup`]; no lock is held while files are read, linked or copied.
+//! Invariants, besides those of [`crate::backup`]: no mutex is held while files are read, linked or copied.
 
 use std::path::Path;
 
@@ -31,8 +31,8 @@ impl KvStore {
     }
 
     /// As [`backup`](Self::backup), but uses hard links to the store's files where the file system allows it. Such a
-    /// backup takes little time and space, but does not protect against changes to a file itself: its content, owner or
-    /// mode.
+    /// backup takes little time and space, but it shares any damage to a linked file, and any change of the file's
+    /// owner or mode.
     ///
     /// # Errors
     /// As [`backup`](Self::backup).
@@ -48,8 +48,8 @@ impl KvStore {
         self.back_up(target, also, false)
     }
 
-    /// Removes the [`GROUP_KEYS`]. A store that was restored from the backup of a replicated store does not belong to its
-    /// group.
+    /// Removes the [`GROUP_KEYS`]. Call this after restoring the backup of a replicated store: the restored store is
+    /// not a member of the Raft group.
     ///
     /// # Errors
     /// As [`KvsEngine::remove`](crate::KvsEngine::remove).
@@ -62,15 +62,15 @@ impl KvStore {
 
     fn back_up(&self, target: &dyn Storage, also: &[&str], links: bool) -> Result<Backup> {
         let core = self.core();
-        let _source = core.hold_folder()?;
+        let _source = core.hold_directory_lock()?;
         let _lock = lock_to_write(target)?;
         check_empty(target)?;
-        Writing { core, target, links, files: Vec::new(), backup: Backup::default() }.run(also)
+        BackupWriter { core, target, links, files: Vec::new(), backup: Backup::default() }.run(also)
     }
 }
 
 /// A backup in progress.
-struct Writing<'a> {
+struct BackupWriter<'a> {
     core: &'a Core,
     target: &'a dyn Storage,
     /// Whether to use hard links.
@@ -79,7 +79,7 @@ struct Writing<'a> {
     backup: Backup,
 }
 
-impl Writing<'_> {
+impl BackupWriter<'_> {
     fn run(mut self, also: &[&str]) -> Result<Backup> {
         let log = &self.core.log;
         log.commit.flush()?;
@@ -98,8 +98,8 @@ impl Writing<'_> {
                 segments.push(SegmentEntry { id: part.segment.id, sealed: Some(sealed) });
             }
         }
-        // Sync these names before any other file is created: a directory with only the other files would open as an
-        // empty store.
+        // Make the segments' names durable before creating any other file: a directory without segments would open as
+        // an empty store.
         self.sync_names()?;
         for name in also {
             self.put_other(name)?;
@@ -125,7 +125,7 @@ impl Writing<'_> {
         self.target.sync_folder().map_err(|error| self.failed("the directory", error))
     }
 
-    /// Verifies a segment and adds it to the backup, unless it has no records; returns what it contains.
+    /// Verifies a segment and adds it to the backup, unless it has no records. Returns the segment's summary.
     fn put_segment(&mut self, part: &Part, may_link: bool) -> Result<Sealed> {
         let name = name_of(part.segment.id);
         let mut report = Report::default();
@@ -162,8 +162,8 @@ impl Writing<'_> {
         self.put(name, &bytes, None)
     }
 
-    /// Writes a file of the backup and syncs it. If the file system supports reflinks, it shares the blocks of
-    /// `source`, an unchanging file with the same content.
+    /// Writes a file of the backup and fsyncs it. `source` is an immutable file with the same content, if there is one.
+    /// With reflinks, the new file shares its blocks.
     fn put(&self, name: &str, bytes: &[u8], source: Option<&dyn StorageFile>) -> Result<()> {
         let written = self.target.create(name).and_then(|file| {
             let source = source.filter(|source| source.length().is_ok_and(|length| length == bytes.len() as u64));

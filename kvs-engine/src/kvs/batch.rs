@@ -1,19 +1,19 @@
-//! Writes a batch as a few short lines, which the log keeps together.
+//! Writes a batch as a group of short lines, which the log commits atomically.
 //!
-//! Of several mutations of one key, only the last is written, because no reader could see the others. A line takes
-//! mutations up to [`LINE_BYTES`]: fewer lines save 41 bytes each, but a get reads, checks and searches a whole line.
-//! Measured, a get takes 0.9 us from a line with one mutation, 1.4 us from one with three or four, and 400 us from one
-//! with 1,000.
+//! Of several mutations of one key, only the last is written, because no reader could see the others. [`LINE_BYTES`]
+//! limits the mutations of a line: each line costs 41 bytes, but a get reads, verifies and searches a whole line. In a
+//! measurement, a get took 0.9 us from a line with one mutation, 1.4 us from one with three or four, and 400 us from
+//! one with 1,000.
 //!
 //! Invariant: the keys of a line have different hashes, so an index entry (hash and line) belongs to one key.
 
 use std::collections::HashMap;
 use std::ops::Range;
 
-use super::core::{Core, Waiting};
+use super::core::{Core, PendingResponse};
 use super::index::{KeyHash, Shard};
 use super::location::Location;
-use super::mutate::{PENDING, TOGETHER};
+use super::mutate::{APPEND_AND_INDEX, PENDING};
 use super::read::Found;
 use super::record::{self, Write};
 use crate::completion::Completion;
@@ -24,13 +24,13 @@ use crate::operation::{Mutation, Outcome};
 use crate::sync::MutexGuard;
 use crate::sync::atomic::Ordering;
 
-/// A line takes no more mutations once it has this many bytes of them.
+/// A line is full when its mutations have this many bytes.
 pub(super) const LINE_BYTES: usize = 640;
 
 /// The locked shards of a batch, in ascending order.
 pub(super) type Shards<'a> = Vec<(usize, MutexGuard<'a, Shard>)>;
 
-/// Writes of different keys, as the lines that they become.
+/// Writes of different keys, encoded and split into lines.
 pub(super) struct Lines<'a> {
     writes: &'a [Write<'a>],
     hashes: &'a [KeyHash],
@@ -78,7 +78,7 @@ impl Core {
         result: Result<Outcome>,
         completion: &mut Option<Completion>,
     ) -> Result<()> {
-        let _together = self.log.commit.or_poison(TOGETHER);
+        let _poison_on_panic = self.log.commit.or_poison(APPEND_AND_INDEX);
         let placed = self.append_lines(&lines.payloads, lines.purpose, result, completion)?;
         for (line, placed) in lines.lines.iter().zip(&placed) {
             let alone = line.len() == 1;
@@ -115,12 +115,12 @@ impl Core {
             return self.append(payload, purpose, result, completion).map(|placed| vec![placed]);
         }
         self.check_open()?;
-        let response = || Waiting { completion: completion.take().expect(PENDING), result };
+        let response = || PendingResponse { completion: completion.take().expect(PENDING), result };
         self.log.commit.append_group(payloads, purpose, response)
     }
 
-    /// Looks up different keys, on request with their values, and locks all their shards in ascending order. Ensures
-    /// that the lookups are still valid.
+    /// Looks up different keys, with their values if `wants_values` is set, and locks their shards in ascending order.
+    /// The lookups are valid while the locks are held.
     pub(super) fn find_and_lock_all(
         &self,
         keys: &[&[u8]],
@@ -138,7 +138,7 @@ impl Core {
                 }
             }
             let shards: Shards<'_> = numbers.iter().map(|number| (*number, self.index.lock_shard(*number))).collect();
-            // Repeat the lookup only for keys that changed meanwhile, so that this ends even during a compaction.
+            // Repeat the lookup only for keys that changed meanwhile, so that the loop ends even during a compaction.
             for (slot, hash) in found.iter_mut().zip(hashes) {
                 let place = shards.binary_search_by_key(&hash.shard, |(shard, _)| *shard).expect("it was locked");
                 let shard = &shards[place].1;
@@ -161,7 +161,7 @@ fn last_of_each_key(mutations: &[Mutation]) -> Vec<&Mutation> {
     mutations.iter().enumerate().filter(is_last).map(|(_, mutation)| mutation).collect()
 }
 
-/// Distributes the elements over lines.
+/// Splits the elements into lines; returns the range of elements of each line.
 fn lines_of(elements: &[Vec<u8>], hashes: &[KeyHash]) -> Vec<Range<usize>> {
     let mut lines = Vec::new();
     let (mut start, mut bytes) = (0, 0);
@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_short_and_hold_no_hash_twice() {
+    fn lines_are_split_by_size_and_at_duplicate_hashes() {
         let hash = |bits| KeyHash { shard: 0, bits };
         let elements = vec![vec![b'x'; 300]; 7];
         let hashes: Vec<KeyHash> = [1, 2, 3, 4, 5, 5, 6].map(hash).to_vec();
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_last_mutation_of_a_key_counts() {
+    fn only_the_last_mutation_of_a_key_is_written() {
         let set = |key: &str, value: &str| Mutation::Set { key: key.into(), value: value.into() };
         let mutations = [set("a", "1"), set("b", "1"), Mutation::Remove { key: b"a".to_vec() }];
         assert_eq!(last_of_each_key(&mutations), [&mutations[1], &mutations[2]]);

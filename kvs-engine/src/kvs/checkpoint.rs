@@ -1,36 +1,36 @@
-//! `CHECKPOINT`: a copy of the index. An opening reads it and the newest part of the log, instead of the whole log.
+//! `CHECKPOINT`: a copy of the index. Opening a store reads the checkpoint and the newest part of the log, instead of
+//! the whole log.
 //!
 //! ```text
 //! line    {"checkpoint":{"version":4,"log":"…","hash_key":"…"}} in the log's frame, sequence S of the first part
 //! part    all entries of the index
-//! part    what changed since, and so on
+//! part    a delta: the entries that changed since the previous part; more deltas may follow
 //!
 //! and each part is
-//! block   256 times, one for each shard: its entries, hash and place (`block.rs`)
+//! block   256 times, one for each shard: its entries, hash and location (`block.rs`)
 //! line    {"covered":{"entries":…,"segments":[{"slot":0,"id":1,"sealed_bytes":…,"kept_bytes":…}]}}, sequence S
 //! ```
 //!
-//! Each later part is a delta: for every hash that it names it has all entries, or a tombstone if there are none left.
-//! The S and the segments of the last part apply. Deltas are appended until together they are half as long as the first
-//! part, or are 32; then a new checkpoint replaces the file. To find what changed, the whole index is searched;
-//! removals are recorded until then, in 4 bytes each.
+//! Each later part is a delta. For every changed hash, a delta has all index entries, or a tombstone if none are left.
+//! The sequence S and the segment list of the last part apply to the whole checkpoint. A new checkpoint replaces the
+//! file after 32 deltas, or when the deltas reach half the size of the first part. To build a delta, the writer
+//! searches the whole index for new entries. The shards record removals, in 4 bytes each.
 //!
-//! The shards are copied one after another while writes go on, and the log grows after that. An opening can still use
-//! the copy, because:
-//! * a part has every mutation up to its S, and all that it has is durable in the log before its last line is written;
-//! * the opening reads all that the checkpoint lacks: records above S, and segments that it does not list or that begin
-//!   above S;
-//! * the opening drops an entry whose segment no longer exists. Either a compaction moved the record to a segment that
-//!   the opening reads, or the record was dead;
+//! The shards are copied one after another while writes continue, so the copy is not a snapshot. Recovery can still use
+//! it, because:
+//! * a part has every mutation up to its S, and all its entries are durable in the log before its last line is written;
+//! * recovery replays everything that the checkpoint lacks: records above S, and segments that it does not list or that
+//!   begin above S;
+//! * recovery drops an entry whose segment no longer exists. Either a compaction moved the record to a segment that
+//!   recovery replays, or the record was dead;
 //! * removed keys do not come back: a compaction keeps a removal as long as any segment can hold an older value of its
 //!   key.
 //!
-//! So every checkpoint that a log ever had fits the log, and so do its first parts without the later ones. If a part is
-//! incomplete, because the process crashed or a bit flipped, it is cut off together with all later parts, and the opening
-//! reads more of the log. If the first part is damaged or belongs to another log, the file is removed and the whole log
-//! is read.
+//! So any earlier checkpoint of a log is still valid, also without its last parts. If a delta is incomplete or damaged,
+//! the file is truncated before that delta, and recovery replays more of the log. If the first part is damaged or
+//! belongs to another log, the file is removed and the whole log is read.
 //!
-//! Version 3, which had one part, can still be read.
+//! Version 3, which has no deltas, is also readable.
 
 mod block;
 mod changes;
@@ -57,7 +57,7 @@ use reader::Reader;
 
 /// The checkpoint's name in the directory.
 pub(crate) const CHECKPOINT_NAME: &str = "CHECKPOINT";
-/// Its name until it is complete.
+/// The name of a new checkpoint while it is written.
 pub(crate) const NEW_CHECKPOINT_NAME: &str = "CHECKPOINT.new";
 /// The version that this program writes.
 const VERSION: u32 = 4;
@@ -102,7 +102,7 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
         opened => opened?,
     };
     let file_bytes = file.length()?;
-    // Start reading ahead: the first pass only reads lengths, and would wait for the disk at each one.
+    // Start readahead: the first pass reads only the block headers, and would wait for the disk at each one.
     file.begin_reading();
     let mut reader = Reader { file: file.as_ref(), offset: 0, bytes: file_bytes };
     let (sequence, Payload::Checkpoint { version, log, hash_key }) = reader.line()? else { return Err(INVALID_LINE) };
@@ -135,10 +135,10 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
     // Also one that only an older part knows, which may be the last that is whole another day.
     let known = parts.iter().flat_map(|part| &part.segments);
     start.known.highest_segment = known.map(|known| known.id).max().unwrap_or(0);
-    // Indexed by slot for fast lookups, because every entry is checked. Slots without a listed segment are `false`.
+    // Whether the segment of a slot still exists. This is a vector, because every entry is checked against it.
     let mut alive = vec![false; MAX_SLOTS as usize];
-    // If a segment begins after the checkpoint, the checkpoint's segment with the same number was an empty or deleted
-    // one.
+    // Skip a segment whose records begin after the checkpoint: when the checkpoint was written, its number belonged to
+    // an empty or deleted segment.
     let is_known = |known: &&Covered| folder.lists(known.id) && !folder.begins_behind(known.id, newest.sequence);
     for Covered { slot, id, sealed_bytes, kept_bytes } in newest.segments.iter().filter(is_known).copied() {
         if !folder.is_still(id, sealed_bytes) {
@@ -153,16 +153,16 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
         }
         start.kept_bytes.insert(id, kept_bytes);
     }
-    // Reserve room for new keys, because all records after the checkpoint may be such; at most as much as when a table
-    // grows.
+    // Every record after the checkpoint may add a key. Reserve room for these keys, but at most one growth step of a
+    // table.
     let more = usize::try_from(folder.records_behind(newest.sequence)).unwrap_or(usize::MAX) / SHARDS;
-    // The thread that builds a shard also reads its blocks: all blocks in memory would take half as much again as the
-    // index.
+    // The thread that builds a shard also reads its blocks. Reading all blocks first would need 50 % more memory than
+    // the index.
     parallel::share(SHARDS, parallel::threads(), |numbers| {
         let mut buffer = Vec::new();
         for number in numbers {
             let entries = parts.iter().map(|part| part.blocks[number].entries(file.as_ref(), &mut buffer));
-            let mut entries = changes::applied(entries.collect::<Result<_, Unusable>>()?);
+            let mut entries = changes::merge(entries.collect::<Result<_, Unusable>>()?);
             entries.retain(|(_, place)| !place.is_tombstone() && alive[place.slot() as usize]);
             let more = more.min(entries.len() / 8);
             *start.index.lock_shard(number) = Shard::from_sorted(entries.into_iter(), more);
@@ -181,7 +181,7 @@ pub(crate) fn durable_sequence(storage: &dyn Storage, folder: &Folder) -> u64 {
 pub(crate) type Flaw = (FindingKind, &'static str);
 
 /// Reads the whole checkpoint of a directory and returns its size and its problem, if any; `None` if there is no
-/// checkpoint. A checkpoint that only became outdated is not reported as damaged.
+/// checkpoint. An outdated checkpoint is not reported as damaged.
 ///
 /// # Errors
 /// I/O errors.
@@ -191,7 +191,7 @@ pub(crate) fn check(storage: &dyn Storage, folder: &Folder) -> io::Result<Option
         opened => opened?.length()?,
     };
     let flaw = match read(storage, folder) {
-        // A part that a crash cut off can't be told from a damaged one.
+        // A torn part and a damaged part are indistinguishable.
         Ok(start) if start.torn_bytes > 0 => Some((FindingKind::TornTail, "its last part is incomplete")),
         Ok(_) | Err(Unusable::Missing) => None,
         Err(Unusable::OtherLog) => Some((FindingKind::DamagedCheckpoint, "it belongs to another log")),
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_of_segments_that_are_gone_are_dropped() {
+    fn entries_of_deleted_segments_are_dropped() {
         let (storage, mut folder, _) = example();
         folder.manifest_for_tests(&[1, 2]);
         let start = read(&storage, &folder).unwrap();
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_and_every_cut_makes_it_unusable() {
+    fn any_bit_flip_or_truncation_makes_a_checkpoint_unusable() {
         let (storage, folder, content) = example();
         for bit in 0..content.len() as u64 * 8 {
             storage.flip_bit(CHECKPOINT_NAME, bit);

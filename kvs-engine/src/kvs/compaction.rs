@@ -1,7 +1,7 @@
 //! Compaction: rewrites segments with much reclaimable space, while reads and writes continue.
 //!
-//! This file runs compactions when enough space is reclaimable ([`trigger`]), until another one would free too little.
-//! [`picker`] chooses the segments, [`step`] rewrites them, and [`state`] wakes the thread.
+//! This file runs compactions when enough space is reclaimable ([`trigger`]), until another compaction would free too
+//! little. [`picker`] chooses the segments, [`step`] rewrites them, and [`state`] wakes the thread.
 
 mod picker;
 pub(in crate::kvs) mod rate_limiter;
@@ -19,26 +19,25 @@ use crate::repeated::Repeated;
 use crate::stats::observe;
 use crate::sync::atomic::Ordering;
 use crate::sync::{Arc, PoisonError};
-use picker::{choose, fitting, gain_bytes, have_to_stay, is_left_alone, is_worth_it};
+use picker::{choose, damage_pins_removals, fitting, gain_bytes, is_recently_damaged, is_worth_compacting};
 use state::microseconds;
 use trigger::{is_due, missing_bytes};
 
 /// How often the thread checks for work without a wake-up: a full disk may have space again, or a segment may have been
 /// sealed late.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay after a failed compaction. It doubles with each failure in a row, unless the error is temporary, such as a
 /// full disk.
 const RETRY: Duration = Duration::from_secs(1);
 /// The longest delay after a failed compaction.
-const LONGEST_RETRY: Duration = Duration::from_mins(1);
-/// How long the thread waits for a segment to be sealed after it requested that. A later check finds segments that take
-/// longer.
+const MAX_RETRY: Duration = Duration::from_mins(1);
+/// How long the thread waits for a requested seal. If sealing takes longer, a later check finds the segment.
 const SEAL_WAIT: Duration = Duration::from_secs(2);
 /// How often to check whether the segment is sealed.
 const SEAL_POLL: Duration = Duration::from_millis(2);
 /// A step must free at least this percentage of what it reads, or it is not worth its writes.
 const MIN_GAIN_PERCENT: u64 = 10;
-/// The same percentage while the disk is full and writes are refused.
+/// The minimum gain while the disk is full and writes are refused.
 const MIN_GAIN_PERCENT_WHEN_FULL: u64 = 1;
 
 impl Core {
@@ -48,14 +47,14 @@ impl Core {
         let failures = Repeated::default();
         let mut awaits_seal = false;
         let mut next_expiry_search = Instant::now();
-        while !self.compaction.wait(LOOK) {
+        while !self.compaction.wait(POLL_INTERVAL) {
             if self.log.commit.poisoned().is_some() {
                 return;
             }
             self.remove_expired(&mut next_expiry_search);
-            // Check once more after a segment was sealed, whenever that was.
+            // Check for work while a seal is pending, and once more after the seal.
             let awaited_seal = std::mem::replace(&mut awaits_seal, self.awaits_seal());
-            if !awaits_seal && !awaited_seal && !self.is_look_due() {
+            if !awaits_seal && !awaited_seal && !self.may_have_work() {
                 continue;
             }
             let Err(error) = self.compact_while_due() else {
@@ -69,29 +68,30 @@ impl Core {
             if self.compaction.pause(retry) {
                 return;
             }
-            retry = if error.is_temporary() { RETRY } else { (retry * 2).min(LONGEST_RETRY) };
+            retry = if error.is_temporary() { RETRY } else { (retry * 2).min(MAX_RETRY) };
         }
     }
 
     /// Whether there may be work: enough space is reclaimable, a checkpoint is due, the disk is full, or a damaged
     /// segment must be reported again.
-    fn is_look_due(&self) -> bool {
-        let is_told_again = |segment: &Arc<Segment>| segment.is_damaged() && !is_left_alone(segment);
-        self.compaction.is_look_due(self.unused_bytes())
+    fn may_have_work(&self) -> bool {
+        let is_retry_due = |segment: &Arc<Segment>| segment.is_damaged() && !is_recently_damaged(segment);
+        self.compaction.is_over_wake_threshold(self.unused_bytes())
             || self.checkpoints.is_due()
             || self.log.space.is_read_only()
-            || self.log.segments.all().iter().any(is_told_again)
+            || self.log.segments.all().iter().any(is_retry_due)
     }
 
     /// Whether a segment has enough reclaimable space but is not sealed yet.
     fn awaits_seal(&self) -> bool {
-        let least_percent = self.least_gain_percent();
-        let is_late = |segment: &Arc<Segment>| segment.sealed.get().is_none() && is_worth_it(segment, least_percent);
+        let min_percent = self.min_gain_percent();
+        let is_late =
+            |segment: &Arc<Segment>| segment.sealed.get().is_none() && is_worth_compacting(segment, min_percent);
         self.log.segments.all().iter().any(is_late)
     }
 
     /// The percentage of its input that a step must free.
-    fn least_gain_percent(&self) -> u64 {
+    fn min_gain_percent(&self) -> u64 {
         if self.log.space.is_read_only() { MIN_GAIN_PERCENT_WHEN_FULL } else { MIN_GAIN_PERCENT }
     }
 
@@ -110,13 +110,13 @@ impl Core {
             let segments = self.log.segments.all();
             let sum = |bytes: fn(&Segment) -> u64| segments.iter().map(|segment| bytes(segment)).sum::<u64>();
             let (record_bytes, kept_bytes) = (sum(Segment::record_bytes), sum(Segment::kept_bytes));
-            let dead_bytes = sum(|segment| if is_left_alone(segment) { 0 } else { segment.dead_bytes() });
+            let dead_bytes = sum(|segment| if is_recently_damaged(segment) { 0 } else { segment.dead_bytes() });
             self.record_bytes.store(record_bytes, Ordering::Relaxed);
             self.compaction.kept_bytes.store(kept_bytes, Ordering::Relaxed);
             // Read this before compacting: space that becomes reclaimable later counts as additional.
             let unused_bytes = self.unused_bytes();
             let is_due = |bytes| is_due(bytes, record_bytes, &self.options);
-            let is_wanted = is_due(dead_bytes) || self.makes_room(&segments);
+            let is_wanted = is_due(dead_bytes) || self.can_relieve_full_disk(&segments);
             // Release the segments: their files are deleted only when nothing refers to them.
             drop(segments);
             let has_gained = !self.compaction.is_stopping()
@@ -126,15 +126,15 @@ impl Core {
                     true => self.options.compaction_threshold_bytes,
                     false => missing_bytes(dead_bytes, record_bytes, &self.options).max(1),
                 };
-                self.compaction.look_from(unused_bytes.saturating_add(more_bytes));
+                self.compaction.set_wake_threshold(unused_bytes.saturating_add(more_bytes));
                 return Ok(());
             }
         }
     }
 
-    /// Whether writes are refused and compactions can free all the space that is missing. If they can't, rewriting the
-    /// log does not help, except when even removals are refused: these make more space reclaimable.
-    fn makes_room(&self, segments: &[Arc<Segment>]) -> bool {
+    /// Whether to compact because the disk is full. That helps only if compactions can free all the missing space, or
+    /// if removals are refused too: any freed space then admits removals, which make more space reclaimable.
+    fn can_relieve_full_disk(&self, segments: &[Arc<Segment>]) -> bool {
         if !self.log.space.is_read_only() || self.options.compaction_threshold_bytes == u64::MAX {
             return false;
         }
@@ -143,13 +143,13 @@ impl Core {
         self.log.space.refuses_removals() || missing_bytes > 0 && gain_bytes >= missing_bytes
     }
 
-    /// Compacts the segments with the largest share of reclaimable space; returns whether that was worth its writes.
+    /// Compacts the segments with the largest share of reclaimable space; returns whether the gain reached the minimum
+    /// percentage.
     fn compact_dead(&self) -> Result<bool> {
         let choose = || {
-            // If the live records of a segment need more than this, its output fits neither on the volume nor into the
-            // ballast.
+            // The output must fit into the free space or into the ballast.
             let room_bytes = self.storage.free_bytes().max(self.options.segment_bytes);
-            choose(self.log.segments.all(), self.least_gain_percent(), self.options.segment_bytes, room_bytes)
+            choose(self.log.segments.all(), self.min_gain_percent(), self.options.segment_bytes, room_bytes)
         };
         let mut inputs = choose();
         if inputs.is_empty() && self.retire_active(SEAL_WAIT) {
@@ -159,27 +159,26 @@ impl Core {
             return Ok(false);
         }
         match self.compact(&inputs) {
-            // The removals that must be kept are known only after reading them. So the output of all these segments can
-            // be larger than the ballast, but that of a single one can't. Compacting the first one also shows how many
-            // removals it keeps.
+            // The size of the kept removals is known only after reading the inputs, so the output can exceed the
+            // ballast. The output of a single segment always fits. Compacting the first segment also measures its kept
+            // removals.
             Err(Error::NoSpace) if inputs.len() > 1 => self.compact(&inputs[..1]).map(|_| true),
             done => done,
         }
     }
 
-    /// Rewrites all sealed segments to drop removals. They were kept because another segment may have an older value of
-    /// their keys, and that segment is never compacted by itself if all its records are live. Returns whether it
-    /// helped.
+    /// Rewrites all sealed segments to drop removals. A removal is kept while another segment may have an older value
+    /// of its key, and a segment with only live records is never picked for compaction. Returns whether the kept
+    /// removals shrank enough.
     fn drop_removals(&self) -> Result<bool> {
         let kept_bytes = || self.log.segments.all().iter().map(|segment| segment.kept_bytes()).sum::<u64>();
         let before_bytes = kept_bytes();
         let mut segments = self.log.segments.all();
-        if have_to_stay(&segments) {
+        if damage_pins_removals(&segments) {
             return Ok(false);
         }
         segments.retain(|segment| segment.sealed.get().is_some() && !segment.is_damaged());
-        // Begin with segments without removals: once they are rewritten, they no longer prevent dropping the removals
-        // in the others.
+        // Rewrite segments without removals first. After that, the removals in the other segments can be dropped.
         segments.sort_by_key(|segment| (segment.kept_bytes(), segment.id));
         self.rewrite(segments)?;
         Ok(kept_bytes() * 100 <= before_bytes * (100 - MIN_GAIN_PERCENT))
@@ -199,16 +198,16 @@ impl Core {
         let done = self.rewrite(sound).and_then(|()| self.rewrite(damaged));
         self.checkpoint_when_due();
         self.log.segments.delete_reusable();
-        // Wait for this, so that the caller can use the freed space at once.
+        // Wait until the files are deleted, so that the caller can use the freed space at once.
         self.log.await_space();
-        // Wake-ups during this compaction were ignored, and there may be no further write to cause one.
-        self.compaction.look_from(0);
+        // Wake-ups during this compaction were ignored, and no further write may come to wake the thread.
+        self.compaction.set_wake_threshold(0);
         self.compaction.wake();
         done
     }
 
-    /// Rewrites segments in this order, as many at a time as fit into one output. Segments without enough space are
-    /// tried again at the end, when the others have freed some.
+    /// Rewrites segments in this order, as many at a time as fit into one output. If an output does not fit on the
+    /// disk, its inputs are retried at the end, after the other steps have freed space.
     fn rewrite(&self, mut left: Vec<Arc<Segment>>) -> Result<()> {
         let mut without_space = Vec::new();
         while !left.is_empty() {
@@ -227,18 +226,18 @@ impl Core {
         let Some(segment) = self.log.retire_active() else { return false };
         let asked = Instant::now();
         while segment.sealed.get().is_none() {
-            let is_in_vain = self.log.is_seal_put_off() || self.log.commit.poisoned().is_some();
-            if is_in_vain || asked.elapsed() > longest || self.compaction.pause(SEAL_POLL) {
+            let is_blocked = self.log.is_seal_put_off() || self.log.commit.poisoned().is_some();
+            if is_blocked || asked.elapsed() > longest || self.compaction.pause(SEAL_POLL) {
                 return false;
             }
         }
         true
     }
 
-    /// Replaces segments by a new one with their live records; returns whether that was worth its writes.
+    /// Replaces segments by a new one with their live records; returns whether the gain reached the minimum percentage.
     fn compact(&self, inputs: &[Arc<Segment>]) -> Result<bool> {
         let started = Instant::now();
-        let least_percent = self.least_gain_percent();
+        let min_percent = self.min_gain_percent();
         self.compaction.compacting.store(true, Ordering::Relaxed);
         let mut done = self.compact_once(inputs);
         if matches!(done, Err(Error::NoSpace)) {
@@ -259,7 +258,7 @@ impl Core {
         self.checkpoints.count(written_bytes);
         observe(self.options.observer.as_ref(), |observer| observer.compacted(took, read_bytes, written_bytes));
         tracing::debug!(read_bytes, written_bytes, took_us = microseconds(took), "compacted");
-        Ok(reclaimed_bytes * 100 >= read_bytes * least_percent)
+        Ok(reclaimed_bytes * 100 >= read_bytes * min_percent)
     }
 }
 

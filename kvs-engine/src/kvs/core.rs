@@ -27,12 +27,13 @@ pub(super) struct Core {
     pub(super) storage: Arc<dyn Storage>,
     pub(super) options: Options,
     pub(super) index: Index,
-    pub(super) log: Log<Waiting>,
-    /// Bytes of all records, and of those that the index refers to. Approximate; used to decide when to check exactly.
+    pub(super) log: Log<PendingResponse>,
+    /// Bytes of all records, and of the live records. These approximate totals only decide when to wake the compaction
+    /// thread, which then sums the segments.
     pub(super) record_bytes: AtomicU64,
     pub(super) live_bytes: AtomicU64,
-    /// Number of index entries, and bytes of its tables. Counted here because the index would need the locks of its
-    /// shards: an append may hold one of them for as long as the disk hangs, and statistics must be available then.
+    /// Number of index entries, and bytes of its tables. These are atomics so that statistics need no shard lock: an
+    /// append holds that lock for as long as the disk hangs.
     pub(super) keys: AtomicU64,
     pub(super) index_bytes: AtomicU64,
     pub(super) compaction: State,
@@ -41,23 +42,23 @@ pub(super) struct Core {
     pub(super) counters: Mutex<Stats>,
     pub(super) access: Access,
     pub(super) closed: AtomicBool,
-    /// Locks the directory against other processes until the store is closed and all holders have released it.
-    pub(super) lock: Mutex<Option<FolderLock>>,
+    /// Locks the directory against other processes until the store is closed and all copies of the lock are dropped.
+    pub(super) lock: Mutex<Option<DirectoryLock>>,
     /// Set by a test: causes a panic after the next record is appended, before the index refers to it.
     #[cfg(test)]
     pub(super) fault: AtomicBool,
 }
 
 /// Locks the directory against other processes until the last copy is dropped.
-pub(super) type FolderLock = StdArc<dyn Send + Sync>;
+pub(super) type DirectoryLock = StdArc<dyn Send + Sync>;
 
 /// A response that waits until the data it depends on is durable.
-pub(super) struct Waiting {
+pub(super) struct PendingResponse {
     pub(super) completion: Completion,
     pub(super) result: Result<Outcome>,
 }
 
-impl Waiter for Waiting {
+impl Waiter for PendingResponse {
     fn notify(self, committed: Result<()>) {
         self.completion.complete(committed.and(self.result));
     }
@@ -95,13 +96,13 @@ impl Core {
         waiter.wait()
     }
 
-    /// Keeps the directory locked while the result exists, even if the store is closed meanwhile. For callers that use
-    /// file names. Reads of keys do not need it: they use open files, and sealed files are not overwritten while they
-    /// are in use.
+    /// Keeps the directory locked until the result is dropped, even if the store is closed meanwhile. Call this before
+    /// accessing files by name. Reads of keys do not need the lock: they use open files, and sealed files are not
+    /// overwritten while they are in use.
     ///
     /// # Errors
     /// [`Error::Closed`].
-    pub(super) fn hold_folder(&self) -> Result<FolderLock> {
+    pub(super) fn hold_directory_lock(&self) -> Result<DirectoryLock> {
         let lock = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
         lock.clone().filter(|_| !self.closed.load(Ordering::Acquire)).ok_or(Error::Closed)
     }

@@ -1,9 +1,9 @@
-//! Removes expired keys in the background, to free their space. Readers do not depend on it: an expired key is missing
-//! for them at once.
+//! Removes expired keys in the background, to free their space. Readers do not depend on this removal: they treat an
+//! expired key as missing at once.
 //!
-//! No list of expiring keys is kept in memory. Instead, each segment has a time at which it is searched: when its first
-//! key expires, and then whenever a quarter of the other keys has expired. Pauses limit this to a small share of the time,
-//! unless there is more to do.
+//! No list of expiring keys is kept in memory. Instead, a segment is searched when its first key expires, and again
+//! whenever a quarter of its remaining expiring keys has expired. Pauses limit the searches to about 5 % of the time,
+//! or to 50 % if there is a backlog.
 
 use std::time::{Duration, Instant};
 
@@ -20,19 +20,19 @@ use crate::sync::{Arc, PoisonError};
 
 /// A pause is this many times as long as the search before it.
 const PAUSE_FACTOR: u32 = 20;
-/// The same, if segments are left that must be searched: keys expire faster than they are removed.
+/// The pause factor when a search ran out of time, because keys expire faster than they are removed.
 const PAUSE_FACTOR_BEHIND: u32 = 1;
-/// A segment is searched again when this part of its keys has expired. Otherwise, a segment whose keys expire one after
-/// another would be read all the time.
+/// A segment is searched again when one in this many of its expiring keys has expired. Otherwise, a segment whose keys
+/// expire one after another would be read all the time.
 const EXPIRED_SHARE: usize = 4;
-/// When a segment that could not be searched completely is searched again, in milliseconds.
+/// The delay before an incomplete search of a segment is repeated, in milliseconds.
 const RETRY_MS: u64 = 1_000;
-/// The same for a damaged segment.
+/// The delay before a damaged segment is searched again, in milliseconds.
 const RETRY_DAMAGED_MS: u64 = 60_000;
 /// How many keys are removed together.
 const KEYS_AT_ONCE: usize = 100;
-/// How long one search may take. The last segment is read to its end.
-const LONGEST: Duration = Duration::from_millis(500);
+/// The time limit of one search. It is checked between segments.
+const MAX_SEARCH_TIME: Duration = Duration::from_millis(500);
 
 impl Core {
     /// Removes the expired keys of segments that are due, unless it is before `next_search`. Updates `next_search`.
@@ -40,14 +40,14 @@ impl Core {
         if !self.log.segments.may_have_expiry() || Instant::now() < *next_search {
             return;
         }
-        // A compaction on a caller's thread creates a segment before the index refers to it. A search would find no
-        // keys there.
+        // Wait for a compaction on another thread: the index does not refer to its output yet, so a search would miss
+        // the keys in that segment.
         let _running = self.compaction.running.lock().unwrap_or_else(PoisonError::into_inner);
         let began = Instant::now();
         let now = self.options.clock.now();
         let mut factor = PAUSE_FACTOR;
         for segment in self.segments_to_search(now) {
-            if self.compaction.is_stopping() || began.elapsed() > LONGEST {
+            if self.compaction.is_stopping() || began.elapsed() > MAX_SEARCH_TIME {
                 factor = PAUSE_FACTOR_BEHIND;
                 break;
             }
@@ -72,8 +72,8 @@ impl Core {
 
     /// Removes the expired keys of a segment. Returns when to search it again; `u64::MAX` if no other key expires.
     fn remove_expired_of(&self, segment: &Arc<Segment>, now: u64) -> Result<u64> {
-        // A writer appends a record before it lowers this time. So each record is either below `appended`, or lowers the
-        // time again.
+        // A writer appends its record before it lowers `first_expiry`. So each record is either below `appended`, or
+        // its writer lowers `first_expiry` after this reset.
         segment.first_expiry.swap(u64::MAX, Ordering::AcqRel);
         let appended = segment.appended.load(Ordering::Relaxed);
         let end = segment.written.load(Ordering::Acquire);
@@ -113,7 +113,7 @@ impl Core {
         Ok(if later.is_empty() { u64::MAX } else { *later.select_nth_unstable(place).1 })
     }
 
-    /// Removes those of the keys that have expired: reading them does that. Does not wait until it is durable.
+    /// Reads the keys, which removes the expired ones. Does not wait until the removals are durable.
     pub(super) fn remove_if_expired(&self, keys: Vec<Vec<u8>>) {
         let mut keys = keys.into_iter();
         while keys.len() > 0 {
@@ -122,7 +122,7 @@ impl Core {
         }
     }
 
-    /// Runs an operation that reads expired keys, and so removes them.
+    /// Runs a read that removes its expired keys. A replicated store sends the read through its Raft log.
     pub(super) fn read_expired(&self, operation: Operation, completion: Completion) {
         match &self.options.remove_expired {
             Some(remove) => remove(operation, completion),
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_without_keys_that_expire_reads_no_clock() {
+    fn the_clock_is_not_read_without_expiring_keys() {
         let reads = Arc::new(AtomicU64::new(0));
         let counter = Arc::clone(&reads);
         let clock = Clock::new(move || counter.fetch_add(1, Ordering::SeqCst));
@@ -184,7 +184,7 @@ mod tests {
         while store.count().unwrap() >= KEYS / 2 {
             search(&store);
         }
-        // This waits until the other search has ended.
+        // This call waits until the background search has ended.
         search(&store);
         // Of the 19 keys that are left, the first expires next.
         let least = KEYS / 2 + 1 + 19 / EXPIRED_SHARE as u64;
@@ -192,7 +192,7 @@ mod tests {
         assert!(!store.core().segments_to_search(least).is_empty());
     }
 
-    /// Otherwise, it would forget the keys of a segment to which the index does not refer yet.
+    /// Otherwise, the search would miss the keys in the compaction's output, to which the index does not refer yet.
     #[test]
     fn a_search_waits_for_a_compaction_on_another_thread() {
         let now = Arc::new(AtomicU64::new(0));
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_search_beside_a_compaction_forgets_no_key() {
+    fn a_search_during_a_compaction_misses_no_key() {
         let now = Arc::new(AtomicU64::new(0));
         let store = open(&MemoryStorage::new(), &now);
         for round in 0..30 {
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn closing_beside_a_search_loses_nothing() {
+    fn closing_during_a_search_loses_no_data() {
         let disk = MemoryStorage::new();
         for round in 1..20 {
             let now = Arc::new(AtomicU64::new(0));

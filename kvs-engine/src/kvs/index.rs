@@ -2,8 +2,8 @@
 //!
 //! A slot takes 12 bytes, whatever the length of the key; a `HashMap<String, LogPointer>` takes about 117 bytes for a
 //! key of 24 bytes. The hash selects a [`Shard`], which has its own lock, and 32 bits within the shard. Two keys can
-//! share these bits, so a hit is only a candidate: the caller compares the key in the record. It does so without the
-//! shard's lock, because that may read from the disk.
+//! share these bits, so a hit is only a candidate: the caller compares the key in the record. The caller releases the
+//! shard's lock first, because the comparison may read from the disk.
 
 mod shard;
 
@@ -26,13 +26,13 @@ pub(crate) struct Index {
     hash_key: HashKey,
 }
 
-/// The secret key of the hash. It is random, so that no client can choose keys that collide, and it is stored with the
-/// checkpoint, which has hashes.
+/// The secret key of the hash. It is random, so that no client can choose keys that collide, and it is stored in the
+/// checkpoint, whose entries depend on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct HashKey(pub(crate) [u8; 16]);
 
 impl HashKey {
-    /// Creates a random one. The standard library's hasher takes its keys from the random source of the operating
+    /// Creates a random key. The standard library's hasher takes its keys from the random source of the operating
     /// system.
     pub(crate) fn random() -> Self {
         let mut key = [0; 16];
@@ -42,7 +42,7 @@ impl HashKey {
     }
 }
 
-/// The hash of a key: which shard, and 32 bits within it, never zero.
+/// The hash of a key: the number of its shard, and 32 more bits, which are never zero.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct KeyHash {
     pub(crate) shard: usize,
@@ -76,8 +76,8 @@ impl Index {
         }
     }
 
-    /// A number that distinguishes the hashes of this index from those of another one.
-    pub(crate) fn mark(&self) -> u32 {
+    /// A fingerprint of the hash key, to detect scan cursors of another index.
+    pub(crate) fn fingerprint(&self) -> u32 {
         self.hash(b"").bits
     }
 
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hash_depends_on_its_secret_and_on_nothing_else() {
+    fn the_hash_is_deterministic_and_depends_on_the_hash_key() {
         let (first, second) = (Index::new(HashKey([1; 16])), Index::new(HashKey([2; 16])));
         assert_eq!(first.hash(b"key"), Index::new(HashKey([1; 16])).hash(b"key"));
         assert_ne!(first.hash(b"key"), second.hash(b"key"));

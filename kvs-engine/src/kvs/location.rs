@@ -58,8 +58,8 @@ impl Location {
         self.0
     }
 
-    /// Combines parts, each of which must fit into its bits; `None` if they are neither the location of a record nor a
-    /// tombstone.
+    /// Builds a location from its fields, each of which must fit into its bits; `None` if the offset or the charge is
+    /// invalid.
     pub(crate) fn from_parts(slot: u32, offset: u64, batch: bool, charge: u64) -> Option<Self> {
         let is_place = offset > 0 && (charge == 0 || charge & MAX_MANTISSA > 0);
         is_place.then(|| Self::with_charge(slot, offset, batch, charge))
@@ -102,7 +102,7 @@ impl Location {
     }
 }
 
-/// The smallest charge that stands for at least this many bytes.
+/// The smallest encoded charge of at least this many bytes.
 fn charge_of(bytes: u64) -> u64 {
     for exponent in 0..1 << (CHARGE_BITS - MANTISSA_BITS) {
         let mantissa = bytes.div_ceil(1 << (STEP_BITS * exponent));
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_parts_come_back() {
+    fn fields_round_trip_and_sizes_round_up() {
         let location = Location::new(1_048_575, MAX_SEGMENT_BYTES - 1, true, 245);
         assert_eq!((location.slot(), location.offset(), location.is_batch()), (1_048_575, MAX_SEGMENT_BYTES - 1, true));
         assert_eq!(location.charge_bytes(), 245);

@@ -1,11 +1,11 @@
 //! Applies a mutation: finds the key, locks its shard of the index, appends the record and points the index at it.
-//! `batch.rs` does this for several keys, and `update.rs` for operations that depend on what their keys hold.
+//! `batch.rs` does this for several keys, and `update.rs` for operations that depend on the current values.
 //!
-//! Invariants: all of this happens under the shard's lock, before another thread can see the key. Operations that depend
-//! on a key check the index under that lock. So operations on one key take effect in the order of their
-//! sequences, a pipeline reads its own writes, and of two removals of one key only one succeeds.
+//! Invariants: the append and the index update happen under the shard's lock, before another thread can see the key. A
+//! lookup is validated under that lock. So operations on one key take effect in the order of their sequences, a
+//! pipeline reads its own writes, and of two removals of one key only one succeeds.
 
-use super::core::{Core, Waiting};
+use super::core::{Core, PendingResponse};
 use super::index::{KeyHash, Shard};
 use super::location::Location;
 use super::read::Found;
@@ -18,9 +18,9 @@ use crate::operation::{Mutation, Operation, Outcome};
 use crate::sync::MutexGuard;
 use crate::sync::atomic::Ordering;
 
-/// Describes two steps that must both be done, for the error after a panic between them. Otherwise, an acknowledged
-/// record would exist that no reader finds.
-pub(super) const TOGETHER: &str = "appending a record and updating the index";
+/// The text of the error after a panic between the append and the index update. Such a panic poisons the log, because
+/// readers would not find the acknowledged record.
+pub(super) const APPEND_AND_INDEX: &str = "appending a record and updating the index";
 /// Why a mutation still has its completion: only the log or the response takes it, as the last step.
 pub(super) const PENDING: &str = "the response is still pending";
 
@@ -44,11 +44,10 @@ impl Core {
         }
     }
 
-    /// Answers a write that failed.
+    /// Sends the error of a failed write.
     pub(super) fn refuse(&self, error: Error, completion: Completion) {
         if matches!(error, Error::NoSpace) && self.log.space.refuses_removals() {
-            // Wake the compaction thread here: with removals refused, no write can make more space reclaimable and
-            // wake it.
+            // Usually an appended record wakes the compaction thread. With removals refused too, nothing is appended.
             self.compaction.wake();
         }
         completion.complete(Err(error));
@@ -82,7 +81,7 @@ impl Core {
         result: Result<Outcome>,
         completion: &mut Option<Completion>,
     ) -> Result<()> {
-        let _together = self.log.commit.or_poison(TOGETHER);
+        let _poison_on_panic = self.log.commit.or_poison(APPEND_AND_INDEX);
         let placed = self.append(payload, purpose, result, completion)?;
         let is_set = matches!(purpose, Purpose::Grow);
         let new = is_set.then(|| Location::new(placed.segment.slot(), placed.offset, false, placed.bytes));
@@ -105,8 +104,7 @@ impl Core {
         }
     }
 
-    /// Appends a record with `result` as its response. After an error, `completion` is still there for the caller to
-    /// use.
+    /// Appends a record with `result` as its response. After an error, the caller still has `completion`.
     pub(super) fn append(
         &self,
         payload: &[u8],
@@ -115,7 +113,9 @@ impl Core {
         completion: &mut Option<Completion>,
     ) -> Result<Placed> {
         self.check_open()?;
-        self.log.commit.append(payload, purpose, |_| Waiting { completion: completion.take().expect(PENDING), result })
+        self.log
+            .commit
+            .append(payload, purpose, |_| PendingResponse { completion: completion.take().expect(PENDING), result })
     }
 
     /// Replaces a key's old record by its new one in the index, and updates the totals.
@@ -179,7 +179,7 @@ mod tests {
     use crate::{KvStore, KvsEngine as _, Options};
 
     #[test]
-    fn a_fault_between_the_log_and_the_index_ends_all_writing() {
+    fn a_panic_between_append_and_index_update_poisons_the_store() {
         for change in ["set", "remove", "take", "batch"] {
             let disk = MemoryStorage::new();
             let store = KvStore::open_storage(Arc::new(disk.clone()), Options::default()).unwrap();
@@ -199,9 +199,9 @@ mod tests {
         }
     }
 
-    /// They are counted separately, so that reading the statistics needs no lock of the index.
+    /// The statistics have their own counters, so that reading the statistics needs no lock of the index.
     #[test]
-    fn the_figures_of_the_index_are_what_it_holds() {
+    fn index_statistics_match_the_index() {
         let store = KvStore::open_storage(Arc::new(MemoryStorage::new()), Options::default()).unwrap();
         let key = |number: u32| number.to_string().into_bytes();
         let set = |number| Mutation::Set { key: key(number), value: b"v".to_vec() };
@@ -212,9 +212,10 @@ mod tests {
         assert_eq!((stats.keys, stats.index_bytes), store.core().index.size());
     }
 
-    /// Writers use this total to detect that a compaction is due. If it only ever grew, none would become due.
+    /// Writers use this total to detect that a compaction is due. If the total never decreased, no compaction would
+    /// start.
     #[test]
-    fn what_is_live_in_a_store_is_what_is_live_in_its_segments() {
+    fn total_live_bytes_equal_the_sum_over_segments() {
         let options = Options { segment_bytes: 4 * 1024, compaction_threshold_bytes: u64::MAX, ..Options::default() };
         let store = KvStore::open_storage(Arc::new(MemoryStorage::new()), options).unwrap();
         let set = |number: u32| Mutation::Set { key: number.to_string().into_bytes(), value: vec![b'v'; 60] };

@@ -1,8 +1,9 @@
-//! Loads into the processor's cache what several keys need, before they are looked up one after another: first the
-//! index slots of all keys, then their records. So the waits for memory overlap. A compaction has the records already
-//! and needs the slots only.
+//! Prefetches the data of several keys into the CPU cache before they are looked up: first the index slots of all keys,
+//! then their records. So the memory latencies overlap. A compaction has read its records already and prefetches only
+//! the slots.
 //!
-//! Invariant: nothing is decided here. If the data changes before a key is looked up, only the gain in speed is lost.
+//! Invariant: prefetching never changes a result. If the data changes before a key is looked up, the lookup is only
+//! slower.
 
 use super::batch;
 use super::core::Core;
@@ -16,8 +17,8 @@ use crate::prefetch::{self, LINE_BYTES};
 pub(super) const KEYS: usize = 32;
 /// How much of a long record is prefetched, in bytes: the CPU itself prefetches sequential reads.
 const RECORD_BYTES: usize = 512;
-/// How much of a batch's line is prefetched, in bytes. The index does not know its length. This is nearly always the
-/// whole line, which a reader of any of its mutations must verify.
+/// How much of a batch's line is prefetched, in bytes. The index does not store the line's length. This size nearly
+/// always covers the whole line, which a reader of any of its mutations must verify.
 const BATCH_BYTES: usize = batch::LINE_BYTES + 256;
 
 impl Core {
@@ -82,7 +83,7 @@ mod tests {
     use crate::{KvStore, KvsEngine, Mutation, Options};
 
     #[test]
-    fn whatever_is_brought_nearer_is_as_it_was() {
+    fn prefetching_changes_no_value() {
         let options = Options { segment_bytes: 4 * 1024, ..Options::default() };
         let store = KvStore::open_storage(Arc::new(MemoryStorage::new()), options).unwrap();
         let keys: Vec<String> = (0..300).map(|number| format!("key {number}")).collect();

@@ -1,12 +1,11 @@
 //! Reads a record, from memory while it is queued and from its file afterwards, and verifies its checksum each time.
 //!
-//! Invariant: if another record is at the position that the index has, the read fails. It never reports the key as
-//! missing.
+//! Invariant: if the index points at the record of another key, the read fails. It never reports the key as missing.
 
 use std::borrow::Cow;
 use std::cell::Cell;
 
-use super::core::{Core, Waiting};
+use super::core::{Core, PendingResponse};
 use super::index::{Index, KeyHash, Shard};
 use super::location::Location;
 use super::record::{self, RecordError, Text};
@@ -20,19 +19,19 @@ use crate::operation::{Operation, Outcome};
 use crate::storage::{StorageFile, read_exact_at};
 use crate::sync::atomic::Ordering;
 
-/// How much is read of a batch's line at first, in bytes. The index does not know its length. This is nearly always the
-/// whole line, and small enough for a fast allocation.
+/// How much is read of a batch's line at first, in bytes. The index does not store the line's length. This size nearly
+/// always covers the whole line, and is small enough for a fast allocation.
 const BATCH_READ_BYTES: usize = 1000;
 /// The largest buffer that a thread keeps for its next lookup, in bytes: nearly every record is shorter.
 const MAX_SPARE_BYTES: usize = 64 * 1024;
 
 thread_local! {
-    /// The buffer of this thread's last lookup, which saves the next one an allocation.
+    /// The buffer of this thread's last lookup, reused to save an allocation.
     static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// The locations of all records that may belong to a key, at one moment: nearly always at most one, which needs no
-/// allocation.
+/// The locations of all records that may belong to a key, at one moment. There is nearly always at most one, and that
+/// case needs no allocation.
 #[derive(Debug, Default)]
 pub(super) struct Candidates {
     first: Option<Location>,
@@ -71,16 +70,16 @@ pub(super) struct Found {
     pub(super) candidates: Candidates,
     /// The location of the key's record, if it has one.
     pub(super) place: Option<Location>,
-    /// What the record holds, on request with the value, also if it has expired.
+    /// The record's expiry and, if requested, its value. An expired record is included.
     pub(super) held: Option<Held>,
-    /// The result may be shown once everything up to this sequence is durable. It is the sequence of the key's record
-    /// or, if the key is missing, of the last removal in its shard: that may have removed the key, and a crash before
-    /// the removal is durable would restore the key.
+    /// The result may be shown once everything up to this sequence is durable. For an existing key, this is the
+    /// sequence of its record. For a missing key, it is the last removal in the key's shard: that removal may have
+    /// removed this key, and a crash could still undo it.
     pub(super) sequence: u64,
 }
 
 impl Found {
-    /// Whether the key has a record, but does not exist any more.
+    /// Whether the key has a record that has expired.
     pub(super) fn is_expired(&self, clock: &Clock) -> bool {
         // Read the clock only for keys that expire.
         self.held.as_ref().and_then(|held| held.expires_at).is_some_and(|at| at <= clock.now())
@@ -131,7 +130,7 @@ impl Core {
         Ok(None)
     }
 
-    /// Looks up a key, on request with its value.
+    /// Looks up a key, and copies its value if `wants_value` is set.
     ///
     /// # Errors
     /// As [`search`](Self::search).
@@ -152,7 +151,7 @@ impl Core {
         Ok(Found { hash, candidates, place, held, sequence })
     }
 
-    /// Sends the response to a get once everything that it shows is durable.
+    /// Sends the response to a get once the data that it depends on is durable.
     pub(super) fn get(&self, key: Vec<u8>, completion: Completion) {
         match self.look(&key) {
             Ok(Some((value, sequence))) => self.answer_when_visible(sequence, Ok(Outcome::Value(value)), completion),
@@ -164,7 +163,7 @@ impl Core {
         }
     }
 
-    /// A get that blocks until everything in its response is durable, which is nearly always the case at once.
+    /// A get that blocks until the data in its response is durable. It rarely has to wait.
     pub(super) fn get_and_wait(&self, key: Vec<u8>) -> Result<Outcome> {
         let Some((value, sequence)) = self.look(&key)? else {
             return self.wait(|completion| self.read_expired(Operation::Get { key }, completion));
@@ -177,7 +176,7 @@ impl Core {
     }
 
     /// The value of a key, and the sequence up to which everything must be durable before the value may be shown.
-    /// `None` if the key has expired: then [`read_expired`](Self::read_expired) removes it.
+    /// `None` if the key has expired; the caller then removes it with [`read_expired`](Self::read_expired).
     fn look(&self, key: &[u8]) -> Result<Option<(Option<Vec<u8>>, u64)>> {
         let found = self.find(self.index.hash(key), key, true)?;
         let is_expired = found.is_expired(&self.options.clock);
@@ -193,7 +192,7 @@ impl Core {
 
     /// Sends a response once everything up to a sequence is visible.
     pub(super) fn answer_when_visible(&self, sequence: u64, result: Result<Outcome>, completion: Completion) {
-        if let Some(visible) = self.log.commit.wait_for_sequence(sequence, Waiting { completion, result }) {
+        if let Some(visible) = self.log.commit.wait_for_sequence(sequence, PendingResponse { completion, result }) {
             visible.completion.complete(visible.result);
         }
     }
@@ -239,7 +238,7 @@ impl Core {
 /// Checks that a record without the key is a hash collision: it must have another key with the same hash.
 ///
 /// # Errors
-/// [`RecordError::Misplaced`] if it has none, or the reason why the payload is not a record.
+/// [`RecordError::Misplaced`] if the record has no such key, or the reason why the payload is not a record.
 pub(super) fn check_collision(index: &Index, key: &[u8], payload: &[u8]) -> std::result::Result<(), RecordError> {
     let hash = index.hash(key);
     let collides = record::parts(payload)?.0.iter().any(|part| index.hash(&part.key) == hash);

@@ -1,4 +1,5 @@
-//! The JSON inside a line: `{"set":…}`, `{"rm":…}`, `{"batch":[…]}`. A set that expires begins with the time.
+//! The JSON inside a line: `{"set":…}`, `{"rm":…}`, `{"batch":[…]}`. The expiry time, if any, is the first field of a
+//! set.
 //!
 //! Keys and values are bytes: JSON strings (`key`, `value`) if they are UTF-8, otherwise base64 (`key64`, `value64`).
 //! serde_json writes the strings, which never have a raw newline. A compaction writes a set of text as `["k","v"]`,
@@ -23,11 +24,11 @@ pub(crate) use parser::{BEFORE_BATCH, Element, Elements, RecordError, Text};
 const ROOM_BYTES: usize = 48;
 /// Up to this many keys are compared with each other, which is faster than hashing them.
 const FEW_PARTS: usize = 16;
-/// Bytes of a batch's line that do not belong to an element or its comma: the frame and the array, minus one, because
-/// the last element has no comma.
+/// The overhead of a batch's line: the frame and the enclosing JSON. Each element is counted with a comma, but the last
+/// one has none, so one byte is subtracted.
 const BATCH_OVERHEAD_BYTES: usize = OVERHEAD_BYTES + BEFORE_BATCH.len() + AFTER_BATCH.len() - 1;
 
-/// What a record does to one key.
+/// A set or a removal of one key.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Write<'a> {
     pub(crate) key: &'a [u8],
@@ -105,8 +106,9 @@ pub(crate) fn join(elements: &[impl AsRef<[u8]>]) -> Vec<u8> {
 }
 
 /// How many bytes a mutation counts for in the totals of live and dead bytes, given the length of its JSON. In a batch,
-/// this includes its comma and its share of the remaining bytes. `sharing` is the number of elements that share these
-/// bytes, so that a line of live elements has no dead bytes. `None` for a mutation with its own line.
+/// this includes the element's comma and its share of the line's overhead, so that a line of live elements has no
+/// reclaimable space. `sharing` is the number of elements that share the overhead, or `None` for a mutation with its
+/// own line.
 pub(crate) fn counted_bytes(json_bytes: usize, sharing: Option<usize>) -> u64 {
     let overhead_bytes = match sharing {
         Some(sharing) => 1 + BATCH_OVERHEAD_BYTES.div_ceil(sharing.max(1)),
@@ -158,7 +160,7 @@ pub(crate) fn parts(payload: &[u8]) -> Result<(Vec<Part<'_>>, bool), RecordError
 /// Checks that the payload of an intact line is a record or announces a group.
 ///
 /// # Errors
-/// The reason why it is not valid.
+/// The reason why the payload is invalid.
 pub(crate) fn check(payload: &[u8]) -> Result<(), RecordError> {
     if group::announced(payload).is_some() {
         return Ok(());

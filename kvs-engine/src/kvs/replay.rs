@@ -45,7 +45,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Whether a line has two keys with the same hash. In that case, another hash key is needed.
+    /// Whether a line has two keys with the same hash. In that case, the replay must be repeated with another hash key.
     pub(super) fn collided(&self) -> bool {
         self.collided.load(Ordering::Relaxed)
     }
@@ -95,7 +95,7 @@ impl<'a> Replay<'a> {
         self.removal_bytes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes the index refer to a location for a key, unless it has a newer record.
+    /// Makes the index refer to a location for a key, unless the index has a newer record of the key.
     fn take(&self, table: &SegmentTable, hash: KeyHash, key: &[u8], place: Location, sequence: u64) -> Result<()> {
         // Entries with the same hash that belong to other keys.
         let mut others: Vec<Location> = Vec::new();
@@ -107,7 +107,7 @@ impl<'a> Replay<'a> {
             };
             // Without the lock, because this may read from the disk.
             drop(shard);
-            match self.sequence_about(table.segment(old.slot()), old, key)? {
+            match self.sequence_for_key(table.segment(old.slot()), old, key)? {
                 None => others.push(old),
                 Some(newer) if newer > sequence => return Ok(()),
                 Some(_) if self.index.lock(hash).replace(hash, old, place) => return Ok(()),
@@ -117,8 +117,8 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// The sequence of a record that was read before; `None` if it has no mutation of the key.
-    fn sequence_about(&self, segment: &Segment, place: Location, key: &[u8]) -> Result<Option<u64>> {
+    /// Reads an indexed record again and returns its sequence; `None` if the record has no mutation of the key.
+    fn sequence_for_key(&self, segment: &Segment, place: Location, key: &[u8]) -> Result<Option<u64>> {
         let corrupt = |reason: &str| segment.corruption(self.storage, place.offset(), 0, reason);
         let mut buffer = Vec::new();
         read_line_at(segment.file.as_ref(), place, segment.capacity, &mut buffer)

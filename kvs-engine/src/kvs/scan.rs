@@ -2,8 +2,8 @@
 //!
 //! Invariants: a key has one hash, and one entry as long as it exists. So a scan from the lowest to the highest hash
 //! finds every key at most once, and a key that is never removed exactly once, even if its record moves or its shard
-//! grows. Entries with the same hash are on the same page. A page without an expired key waits until the key's removal is
-//! durable, as `update.rs` explains.
+//! grows. Entries with the same hash are on the same page. If a page omits an expired key, the page waits until the
+//! key's removal is durable, as `update.rs` explains.
 
 use std::borrow::Cow;
 
@@ -14,11 +14,11 @@ use super::record::{self, RecordError, Text};
 use crate::error::{Error, Result};
 use crate::log::segments::table::View;
 use crate::operation::Outcome;
-use crate::scan::{Cursor, Entry, Gathering, Page, Scan};
+use crate::scan::{Cursor, Entry, Page, PageBuilder, Scan};
 
 /// How many entries of a shard are copied at once under its lock, which takes some microseconds.
 const SLICE_ENTRIES: usize = 256;
-/// For each of these bytes, a record counts as one more in the limit of records per page. Every record is read
+/// In the limit of records per page, a record counts once more for each block of this many bytes. Every record is read
 /// completely, even if its key does not match, so a page ends after about 20 MB of long records.
 const COUNTED_BYTES: u64 = 1024;
 
@@ -27,9 +27,9 @@ impl Core {
     pub(super) fn scan(&self, scan: &Scan) -> Result<Page> {
         let (mut shard, mut bits) = self.begin_of(scan)?;
         self.check_open()?;
-        let (mut page, mut buffer) = (Gathering::new(scan), Vec::new());
-        // The page may be returned once this sequence is durable: the highest one of its records, and of removals in
-        // its shards.
+        let (mut page, mut buffer) = (PageBuilder::new(scan), Vec::new());
+        // The page may be returned once this sequence is durable: the highest sequence of its records and of the
+        // removals in its shards.
         let mut sequence = 0;
         let mut expired = Vec::new();
         let next = 'page: loop {
@@ -54,7 +54,7 @@ impl Core {
                         false => entries.push(entry),
                     }
                 }
-                if !page.take(count_of(group), entries) {
+                if !page.push_group(count_of(group), entries) {
                     break 'page Some(hash);
                 }
             }
@@ -65,7 +65,8 @@ impl Core {
             sequence = self.log.commit.appended_sequence();
         }
         self.await_visible(sequence)?;
-        Ok(page.finish(next.map(|hash| self.cursor(hash))))
+        let next = next.map(|hash| (u16::try_from(hash.shard).expect("there are 256 shards"), hash.bits));
+        Ok(page.finish(next.map(|(shard, bits)| Cursor::at_hash(self.index.fingerprint(), shard, bits))))
     }
 
     /// The number of keys. Waits until all of them, and all earlier removals, are durable.
@@ -77,14 +78,10 @@ impl Core {
         Ok(keys)
     }
 
-    fn cursor(&self, hash: KeyHash) -> Cursor {
-        Cursor::at_hash(self.index.mark(), u16::try_from(hash.shard).expect("few shards"), hash.bits)
-    }
-
     /// The shard and the hash at which a page begins.
     fn begin_of(&self, scan: &Scan) -> Result<(usize, u32)> {
         let Some(cursor) = scan.checked()? else { return Ok((0, 0)) };
-        let (shard, bits) = cursor.position_in(self.index.mark())?;
+        let (shard, bits) = cursor.position_in(self.index.fingerprint())?;
         if usize::from(shard) < SHARDS { Ok((shard.into(), bits)) } else { Err(Error::WrongCursor) }
     }
 
@@ -133,7 +130,7 @@ mod tests {
     /// This needs a large store: more records before the wanted ones than the limit of a page, and a shard with more
     /// entries than one slice.
     #[test]
-    fn a_scan_goes_on_where_a_page_or_a_slice_of_a_shard_ended() {
+    fn a_scan_resumes_across_page_and_slice_boundaries() {
         let store = KvStore::open_storage(Arc::new(MemoryStorage::new()), Options::default()).unwrap();
         let is_last = |key: &String| store.core().index.hash(key.as_bytes()).shard == SHARDS - 1;
         let names = (0..).map(|number| format!("wanted-{number}")).filter(is_last);
@@ -157,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_looks_at_few_long_records() {
+    fn long_records_end_a_page_early() {
         let store = KvStore::open_storage(Arc::new(MemoryStorage::new()), Options::default()).unwrap();
         for number in 0..100 {
             store.set(format!("other-{number}"), vec![b'x'; 256 * 1024]).unwrap();

@@ -1,9 +1,9 @@
-//! Reads several values that are durable already, as nearly all gets of a server do. The caller gets each value by
-//! reference after its checksum was verified, which saves a copy, an allocation and a completion. Meanwhile, the next
-//! records are prefetched.
+//! The fast path for gets: reads several values that are already durable. The caller gets each value by reference after
+//! its checksum was verified, which saves a copy, an allocation and a completion. Meanwhile, the next records are
+//! prefetched.
 //!
 //! Invariants: only durable values are shown; the index is searched in the order of the keys, although records are read
-//! later. So a client that sees a write to one key also sees it for the keys after it.
+//! later. So the value of a later key is never older than the value of an earlier key.
 
 use super::core::Core;
 use super::prefetch::KEYS;

@@ -53,7 +53,7 @@ impl std::fmt::Debug for KvStore {
 /// Owns the store's threads.
 struct Handle {
     core: Arc<Core>,
-    /// Held while the store is closed.
+    /// Locked during `close`, so that a concurrent `close` waits.
     threads: Mutex<Vec<JoinHandle<()>>>,
     /// The result of closing the store, with the files that were missing at that time. Later calls return this result,
     /// because other processes may change the directory after the close.
@@ -72,7 +72,7 @@ impl KvStore {
     /// Does not wait until the changes are durable. Call [`kick`](KvsEngine::kick) to write them.
     ///
     /// The operations may use the space that is reserved for removals, so that no copy falls behind on a full disk. The
-    /// caller must therefore stop to add data while [`is_read_only`](Self::is_read_only) is true.
+    /// caller must therefore stop adding data while [`is_read_only`](Self::is_read_only) is true.
     ///
     /// ```
     /// use kvs_engine::{KvStore, Limits, Operation, Outcome};
@@ -210,11 +210,11 @@ impl KvsEngine for KvStore {
         if let Some(closed) = self.handle.closed.get() {
             return closed.clone();
         }
-        let _folder = core.hold_folder()?;
+        let _lock = core.hold_directory_lock()?;
         let missing = missing_files(&core.log.segments, |segment| core.log.commit.is_active(segment));
         // A concurrent close changes files, which then appear to be missing.
         core.check_open()?;
-        // After a failure, either the old or the new manifest may be on disk, so return that error instead of the list.
+        // After a fatal error, the list is unreliable, because either the old or the new manifest may be on disk.
         core.log.commit.poisoned().map_or(Ok(missing), Err)
     }
 
@@ -246,7 +246,7 @@ impl Handle {
             Access::Write => self.core.log.seal_all().inspect(|()| self.core.checkpoint_at_close()),
         };
         let closed = sealed.map(|()| missing_files(&self.core.log.segments, |_| false));
-        // From here on, only callers of `hold_folder` access the directory.
+        // From here on, only callers of `hold_directory_lock` access the directory.
         drop(self.core.lock.lock().unwrap_or_else(PoisonError::into_inner).take());
         self.closed.get_or_init(|| closed).clone().map(drop)
     }

@@ -1,7 +1,8 @@
-//! Applies operations that depend on what their keys hold: conditional sets, takes, updates and transactions.
+//! Applies operations that depend on the current values of their keys: conditional sets, takes, updates and
+//! transactions.
 //!
-//! Invariant: a response that a key has expired waits until the key's removal is durable. Otherwise, the key could exist
-//! again after a crash, if the clock of the machine went back.
+//! Invariant: a response that a key has expired waits until the key's removal is durable. Otherwise, the key could
+//! reappear after a crash, if the system clock went backwards.
 
 use super::batch::Lines;
 use super::core::{Access, Core};
@@ -43,8 +44,8 @@ impl Core {
         Ok(results)
     }
 
-    /// Locks the keys, lets `act` change the draft with what they hold, and writes the changes. After an error, nothing is
-    /// written.
+    /// Locks the keys, adds their values to the draft, calls `act` and writes the draft's changes. With `uses_reserve`,
+    /// the changes may use the space that is reserved for removals. After an error, nothing is written.
     fn decide_locked(
         &self,
         mut keys: Vec<Vec<u8>>,

@@ -1,7 +1,7 @@
 //! Verifies an open store while reads and writes go on.
 //!
-//! Invariants: only bytes that no longer change are checked: sealed segments entirely, other segments up to the last
-//! durable record. A segment stays readable while it is in use, even after a compaction has deleted its file's name.
+//! Invariants: only immutable bytes are checked: sealed segments entirely, other segments up to the last durable
+//! record. A segment stays readable while it is in use, even after a compaction has deleted its file's name.
 
 use super::core::Core;
 use super::store::KvStore;
@@ -21,13 +21,13 @@ impl KvStore {
     /// [`Error::Closed`] and I/O errors. Damage is not an error, but part of the report.
     pub fn verify(&self) -> Result<Report> {
         let core = self.core();
-        let _lock = core.hold_folder()?;
+        let _lock = core.hold_directory_lock()?;
         let mut report = Report::default();
         read_manifest(core.storage.as_ref(), &sorted_names(core.storage.as_ref())?, &mut report)?;
         let mut segments = core.log.segments.all();
         segments.sort_by_key(|segment| segment.id);
         for segment in segments {
-            // In this order: if the segment is sealed after the first line, it is checked up to its last visible
+            // Read `sealed` before `written`: a segment that is sealed in between is checked up to its last visible
             // record.
             let sealed = segment.sealed.get().copied();
             let end = sealed.map_or_else(|| segment.written.load(Ordering::Acquire), |sealed| sealed.bytes);

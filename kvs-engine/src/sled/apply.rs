@@ -1,14 +1,14 @@
-//! Applies operations to sled. Other threads see the effect at once, so the results of writes wait for the next sync.
+//! Applies operations to sled. Other threads see the effect at once, so the results of writes wait for the next fsync.
 //! The same holds for the results of reads that depend on such a write.
 //!
 //! Invariants: a writer holds the lock of its key's shard from before the change is visible until its result is queued
-//! and the key is marked; a reader locks the shard only after reading, or for both.
+//! and the key is marked; a reader checks the shard after it has read the value, or holds the lock during the read.
 
 use std::sync::atomic::Ordering;
 
 use ::sled::transaction::{TransactionError, Transactional as _};
 
-use super::commit::Held as Queued;
+use super::commit::Queued;
 use super::{Inner, Opened};
 use crate::completion::Completion;
 use crate::decide::{Change, Draft, Held};
@@ -16,7 +16,7 @@ use crate::error::{Error, Result};
 use crate::operation::{Operation, Outcome};
 
 impl Inner {
-    /// Applies an operation and delivers its result: at once, or through the queue after the next sync.
+    /// Applies an operation and delivers its result: at once, or through the queue after the next fsync.
     pub(super) fn submit(&self, operation: Operation, completion: Completion) {
         let mut completion = Some(completion);
         let result = self.apply(operation, &mut completion).transpose();
@@ -47,8 +47,8 @@ impl Inner {
     /// is marked. So if this read saw a change, the key is marked or the change is durable.
     pub(super) fn read(&self, opened: &Opened, key: &[u8]) -> Result<(Option<::sled::IVec>, bool)> {
         let value = self.guarded(|| opened.db.get(key))?;
-        let hash = self.unsettled.hash(key);
-        Ok((value, self.unsettled.lock(hash).contains(hash, self.queue.settled())))
+        let hash = self.pending.hash(key);
+        Ok((value, self.pending.lock(hash).contains(hash, self.queue.visible_generation())))
     }
 
     /// Decides an operation under the locks of all its keys, and writes its changes as one step. Removes those of its
@@ -62,8 +62,8 @@ impl Inner {
         let mut keys: Vec<Vec<u8>> = operation.keys().into_iter().map(<[u8]>::to_vec).collect();
         keys.sort_unstable();
         keys.dedup();
-        let hashes: Vec<u64> = keys.iter().map(|key| self.unsettled.hash(key)).collect();
-        let mut shards = self.unsettled.lock_all(&hashes);
+        let hashes: Vec<u64> = keys.iter().map(|key| self.pending.hash(key)).collect();
+        let mut shards = self.pending.lock_all(&hashes);
 
         let now = self.options.clock.now();
         let mut draft = Draft::new(self.options.limits, now);
@@ -81,8 +81,9 @@ impl Inner {
         let writes: Vec<(Vec<u8>, Change)> = writes.collect();
 
         if writes.is_empty() {
-            let is_unsettled = hashes.iter().any(|hash| shards.of(*hash).contains(*hash, self.queue.settled()));
-            return self.finish_read(is_unsettled, result, completion);
+            let is_pending =
+                hashes.iter().any(|hash| shards.of(*hash).contains(*hash, self.queue.visible_generation()));
+            return self.finish_read(is_pending, result, completion);
         }
         self.write(opened, &writes)?;
         let bytes_of = |(key, change): &(Vec<u8>, Change)| match change {
@@ -93,7 +94,7 @@ impl Inner {
         self.appended_bytes.fetch_add(bytes, Ordering::Relaxed);
         let generation =
             self.queue.push(completion.take().expect("the result is queued once"), result, &Queued::Write(bytes));
-        for hash in writes.iter().map(|(key, _)| self.unsettled.hash(key)) {
+        for hash in writes.iter().map(|(key, _)| self.pending.hash(key)) {
             shards.of(hash).mark(hash, generation);
         }
         Ok(None)
@@ -101,11 +102,12 @@ impl Inner {
 
     /// The value and expiry of a key, unless it has expired. Locks the key's shard.
     pub(super) fn unexpired(&self, opened: &Opened, key: &[u8]) -> Result<Option<Held>> {
-        let _shard = self.unsettled.lock(self.unsettled.hash(key));
+        let _shard = self.pending.lock(self.pending.hash(key));
         Ok(self.held(opened, key)?.filter(|held| !held.is_expired(self.options.clock.now())))
     }
 
-    /// What a key holds, also if it has expired. While keys can expire, the caller must hold the lock of its shard.
+    /// The value and expiry of a key, even if it has expired. If any key can expire, the caller must hold the lock of
+    /// its shard.
     fn held(&self, opened: &Opened, key: &[u8]) -> Result<Option<Held>> {
         let Some(value) = self.guarded(|| opened.db.get(key))? else { return Ok(None) };
         let time = if self.has_expiry() { self.guarded(|| opened.expiry.get(key))? } else { None };
@@ -160,7 +162,7 @@ impl Inner {
     }
 }
 
-/// Whether the operation does not depend on what its keys hold.
+/// Whether the operation does not depend on the current values of its keys.
 fn only_sets(operation: &Operation) -> bool {
     match operation {
         Operation::Set { .. } => true,

@@ -1,11 +1,11 @@
 //! The committer: a thread that makes groups of writes durable, and then returns the results that waited for it.
 //!
 //! Invariants:
-//! * a result is queued only after its operation was applied to sled, so the flush and the sync of a group cover
+//! * a result is queued only after its operation was applied to sled, so the flush and the fsync of a group cover
 //!   everything that is queued when the group is taken;
 //! * the results of a group are returned only after both succeeded, in the order in which they were queued;
-//! * after the first failure, nothing is acknowledged, synced or flushed any more: a failed sync may have discarded
-//!   data that it could not write, so a later successful sync proves nothing.
+//! * after the first failure, nothing is acknowledged, fsynced or flushed any more: a failed fsync may have discarded
+//!   data that it could not write, so a later successful fsync proves nothing.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,86 +25,86 @@ use super::open::panic_message;
 pub(super) struct Queue {
     /// Held to add a result or to take the group, never during I/O or while a completion runs. Rank: after a shard's
     /// lock.
-    gathering: Mutex<Group>,
+    open_group: Mutex<Group>,
     arrived: Condvar,
     /// The last group whose writes are durable and may be shown.
-    settled: AtomicU64,
+    visible_generation: AtomicU64,
     /// The first failure, if there was one.
     poison: OnceLock<Error>,
     /// Number of successful barriers since the store was opened.
     pub(super) syncs: AtomicU64,
 }
 
-/// The results that are returned after one flush and one sync. Only the number of pending operations limits its length:
-/// `submit` can't wait and is never refused.
+/// The results that are returned after one flush and one fsync. The group has no size limit, because `submit` neither
+/// waits nor refuses operations.
 #[derive(Default)]
 struct Group {
     generation: u64,
-    answers: Vec<(Completion, Result<Outcome>)>,
+    responses: Vec<(Completion, Result<Outcome>)>,
     /// Number of writes among the results.
     records: u64,
     /// Bytes of keys and values of these writes.
     bytes: u64,
-    /// `flush` was called: sync whatever the policy.
-    sync_now: bool,
+    /// `flush` was called: fsync whatever the policy.
+    is_flush_requested: bool,
     closing: bool,
 }
 
-/// What a queued result depends on.
-pub(super) enum Held {
-    /// It is the result of a write of this many bytes of keys and values.
+/// The reason why a result is queued.
+pub(super) enum Queued {
+    /// The result belongs to a write of this many bytes of keys and values.
     Write(u64),
-    /// It depends on a write that is not durable yet.
+    /// The result depends on a write that is not durable yet.
     Read,
-    /// It confirms that everything before it is synced, whatever the policy.
+    /// The result confirms that all earlier writes are fsynced, whatever the policy.
     Flush,
 }
 
 impl Queue {
     pub(super) fn new() -> Self {
         Self {
-            gathering: Mutex::new(Group { generation: 1, ..Group::default() }),
+            open_group: Mutex::new(Group { generation: 1, ..Group::default() }),
             arrived: Condvar::new(),
-            settled: AtomicU64::new(0),
+            visible_generation: AtomicU64::new(0),
             poison: OnceLock::new(),
             syncs: AtomicU64::new(0),
         }
     }
 
     /// Queues a result; returns the generation of its group.
-    pub(super) fn push(&self, completion: Completion, outcome: Result<Outcome>, held: &Held) -> u64 {
+    pub(super) fn push(&self, completion: Completion, outcome: Result<Outcome>, queued: &Queued) -> u64 {
         let mut group = self.lock();
-        match held {
-            Held::Write(bytes) => {
+        match queued {
+            Queued::Write(bytes) => {
                 group.records += 1;
                 group.bytes += bytes;
             }
-            Held::Read => {}
-            Held::Flush => group.sync_now = true,
+            Queued::Read => {}
+            Queued::Flush => group.is_flush_requested = true,
         }
-        group.answers.push((completion, outcome));
-        if group.answers.len() == 1 {
+        group.responses.push((completion, outcome));
+        if group.responses.len() == 1 {
             self.arrived.notify_one();
         }
         group.generation
     }
 
     /// Queues a result without an operation. The returned slot is filled after all results that are queued now.
-    pub(super) fn push_marker(&self, held: &Held) -> Arc<Slot<Outcome>> {
+    pub(super) fn push_marker(&self, queued: &Queued) -> Arc<Slot<Outcome>> {
         let (completion, slot) = Completion::awaited();
-        self.push(completion, Ok(Outcome::Done), held);
+        self.push(completion, Ok(Outcome::Done), queued);
         slot
     }
 
-    /// Makes the committer end after the queued results.
+    /// Makes the committer exit after it has delivered the queued results.
     pub(super) fn close(&self) {
         self.lock().closing = true;
         self.arrived.notify_one();
     }
 
     /// The last group whose writes are durable and may be shown.
-    pub(super) fn settled(&self) -> u64 {
-        self.settled.load(Ordering::Acquire)
+    pub(super) fn visible_generation(&self) -> u64 {
+        self.visible_generation.load(Ordering::Acquire)
     }
 
     /// Returns the first failure, if there was one.
@@ -112,7 +112,8 @@ impl Queue {
         self.poison.get().cloned().map_or(Ok(()), Err)
     }
 
-    /// Ends all acknowledgements; returns the error of the first failure, which every later operation returns as well.
+    /// Poisons the store, so that nothing more is acknowledged. Returns the error of the first failure, which every
+    /// later operation returns as well.
     pub(super) fn set_poison(&self, reason: String) -> Error {
         let error = self.poison.get_or_init(|| {
             tracing::error!(reason, "the sled store is poisoned");
@@ -121,10 +122,10 @@ impl Queue {
         error.clone()
     }
 
-    /// Waits for a result or for the end, at most until `deadline`, and takes the group.
+    /// Waits until a result is queued, the queue is closed or `deadline` has passed. Then takes the group.
     fn take(&self, deadline: Option<Instant>) -> Group {
         let timeout = deadline.map_or(Duration::MAX, |deadline| deadline.saturating_duration_since(Instant::now()));
-        let is_idle = |group: &mut Group| group.answers.is_empty() && !group.closing;
+        let is_idle = |group: &mut Group| group.responses.is_empty() && !group.closing;
         let waited = self.arrived.wait_timeout_while(self.lock(), timeout, is_idle);
         let (mut group, _) = waited.unwrap_or_else(PoisonError::into_inner);
         let next = Group { generation: group.generation + 1, closing: group.closing, ..Group::default() };
@@ -132,7 +133,7 @@ impl Queue {
     }
 
     fn lock(&self) -> MutexGuard<'_, Group> {
-        self.gathering.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open_group.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -146,7 +147,7 @@ pub(super) struct Committer {
     pub(super) unsynced: Unsynced,
 }
 
-/// Acknowledged writes that are not synced yet (policies `Interval` and `Os`).
+/// Acknowledged writes that are not fsynced yet (policies `Interval` and `Os`).
 #[derive(Default)]
 pub(super) struct Unsynced {
     /// When the first of them was acknowledged.
@@ -156,28 +157,28 @@ pub(super) struct Unsynced {
 }
 
 impl Committer {
-    /// Serves until the queue is closed.
+    /// Commits groups until the queue is closed.
     pub(super) fn run(mut self) {
         // A panic in sled or in an observer must not leave callers waiting. It poisons the store, and the loop
         // continues in order to return errors to later callers.
-        while let Err(panic) = catch_unwind(AssertUnwindSafe(|| while self.serve_group() {})) {
+        while let Err(panic) = catch_unwind(AssertUnwindSafe(|| while self.commit_group() {})) {
             self.queue.set_poison(format!("the committer panicked: {}", panic_message(&*panic)));
         }
         if self.queue.poison.get().is_some() {
-            // Do not drop sled's handle: that would flush and sync again, and panic if that fails again.
+            // Do not drop sled's handle: that would flush and fsync again, and panic if that fails again.
             std::mem::forget(self.db);
         }
     }
 
     /// Commits one group; returns `false` after the last one.
-    fn serve_group(&mut self) -> bool {
+    fn commit_group(&mut self) -> bool {
         let group = self.queue.take(self.deadline());
-        let result = self.settle(&group);
+        let result = self.make_durable(&group);
         if result.is_ok() {
-            self.queue.settled.store(group.generation, Ordering::Release);
+            self.queue.visible_generation.store(group.generation, Ordering::Release);
         }
         self.observer.answers();
-        for (completion, outcome) in group.answers {
+        for (completion, outcome) in group.responses {
             completion.complete(result.clone().and(outcome));
         }
         self.observer.answered();
@@ -185,7 +186,7 @@ impl Committer {
         !group.closing
     }
 
-    /// When acknowledged writes must be synced at the latest; `None` if there are none, or if the interval is
+    /// When acknowledged writes must be fsynced at the latest; `None` if there are none, or if the interval is
     /// practically infinite.
     fn deadline(&self) -> Option<Instant> {
         match self.policy {
@@ -195,13 +196,13 @@ impl Committer {
     }
 
     /// Makes a group as durable as the policy requires.
-    fn settle(&mut self, group: &Group) -> Result<()> {
+    fn make_durable(&mut self, group: &Group) -> Result<()> {
         self.queue.check()?;
         self.unsynced.records += group.records;
         self.unsynced.bytes += group.bytes;
         let due = self.deadline().is_some_and(|deadline| deadline <= Instant::now());
         let always = self.policy == SyncPolicy::Always && group.records > 0;
-        if always || due || group.sync_now || group.closing {
+        if always || due || group.is_flush_requested || group.closing {
             self.sync()?;
         } else if group.records > 0 {
             // Flush, so that a crash of the process loses nothing: sled keeps unflushed data in its own memory.
@@ -211,7 +212,7 @@ impl Committer {
         Ok(())
     }
 
-    /// Flushes sled and adds the barrier that its flush lacks.
+    /// Flushes sled and fsyncs its files, because sled's flush is not a barrier.
     fn sync(&mut self) -> Result<()> {
         let begin = Instant::now();
         let failed = |files: &str, error| self.queue.set_poison(format!("sync of sled's {files} failed: {error}"));

@@ -1,7 +1,7 @@
-//! Removes expired keys in the background, to free their space. Readers do not depend on it.
+//! Removes expired keys in the background, to free their space. Readers do not depend on this removal.
 //!
-//! sled keeps the expiry times in a tree of their own, by key. The thread reads all of them, with pauses that limit this
-//! to a small share of the time, and to a larger one while it finds expired keys.
+//! sled keeps the expiry times in a tree of their own, by key. A thread scans this tree repeatedly. Pauses limit the
+//! scan to about 5 % of the time, or to 25 % while it finds expired keys.
 
 use std::sync::Weak;
 use std::sync::atomic::Ordering;
@@ -14,13 +14,13 @@ use crate::operation::Operation;
 
 /// The shortest pause after the whole tree was read.
 const PAUSE: Duration = Duration::from_secs(1);
-/// A pause is at least this many times as long as the reading before it, if no key had expired.
+/// If no key had expired, a pause is at least this many times as long as the scan before it.
 const PAUSE_FACTOR: u32 = 20;
-/// The same, if keys were removed. Removing a key takes sled several times as long as reading it, however many keys are
-/// removed together.
+/// The pause factor if keys were removed. Removing a key takes sled several times as long as reading it, however many
+/// keys are removed together.
 const REMOVAL_PAUSE_FACTOR: u32 = 3;
-/// How long the tree is read at a time. Closing the store waits for that.
-const LONGEST: Duration = Duration::from_millis(100);
+/// The time limit of one scan. Closing the store waits for a scan in progress.
+const MAX_SCAN_TIME: Duration = Duration::from_millis(100);
 /// How many keys are removed together.
 const KEYS_AT_ONCE: usize = 100;
 
@@ -53,7 +53,7 @@ impl Inner {
         let (mut expired, mut has_expired) = (Vec::new(), false);
         for entry in opened.expiry.range(begin.take().unwrap_or_default()..) {
             let Ok((key, time)) = entry else { break };
-            if began.elapsed() > LONGEST {
+            if began.elapsed() > MAX_SCAN_TIME {
                 *begin = Some(key.to_vec());
                 break;
             }
@@ -69,7 +69,7 @@ impl Inner {
         has_expired
     }
 
-    /// Removes those of the keys that have expired: reading them does that. Does not wait until it is durable.
+    /// Reads the keys, which removes the expired ones. Does not wait until the removals are durable.
     fn remove_if_expired(&self, opened: &Opened, keys: Vec<Vec<u8>>) {
         // A fatal error poisons the store. After any other error, the next search finds the keys again.
         let _ = self.decide(opened, Operation::get_all(keys), &mut Some(Completion::call(drop)));

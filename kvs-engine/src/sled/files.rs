@@ -1,4 +1,4 @@
-//! The files of a sled store, and the sync that sled itself does not do.
+//! The files of a sled store, and the fsync that sled itself does not do.
 //!
 //! ```text
 //! <folder>/LOCK       created by this engine; locked while the store is open
@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Invariants: after [`Barrier::prepare`], sled's flush and [`Barrier::sync`], in this order, everything that was
-//! applied before is on stable storage. Blobs come first, because `db` refers to them.
+//! applied before is on stable storage. Blobs are fsynced first, because `db` refers to them.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -23,11 +23,11 @@ use crate::storage::{RealStorage, Storage as _, StorageFile, give_to_owner};
 
 /// How long after its last modification a file or directory is considered complete. The modification time has a low
 /// resolution (up to 10 ms on Linux, 2 s on old file systems), and a blob is written by two or three calls.
-const SETTLED_AFTER: Duration = Duration::from_secs(60);
+const COMPLETE_AFTER: Duration = Duration::from_secs(60);
 
 /// Makes the data durable that sled's flush has written. The tests use barriers that block or fail.
 pub(super) trait Barrier: Send + 'static {
-    /// Call before sled's flush: makes the blobs durable to which the flushed records will refer.
+    /// Call before sled's flush: makes the blobs durable, because the flushed records will refer to them.
     fn prepare(&mut self) -> io::Result<()>;
 
     /// Call after sled's flush: makes the flushed records durable.
@@ -65,8 +65,8 @@ fn refuse_other_engine(folder: &Path) -> Result<()> {
     Err(Error::WrongFolder { folder: folder.to_owned(), reason })
 }
 
-/// Deletes incomplete snapshots. sled would treat one as complete and refuse to open; without it, sled creates a new
-/// one from its log. The directory's lock must be held.
+/// Deletes incomplete snapshots. sled would treat such a snapshot as complete and refuse to open; without it, sled
+/// creates a new one from its log. The directory's lock must be held.
 pub(super) fn remove_unfinished_snapshots(folder: &Path) -> Result<()> {
     for path in paths_in(folder).map_err(failed("clean", folder))? {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -101,15 +101,15 @@ pub(super) struct Files {
     /// front to back, so an unchanged length means no new data.
     durable_blobs: HashMap<i64, Blob>,
     /// The modification time of the blob directory at the last check; `None` before the first one.
-    looked_at: Option<SystemTime>,
+    last_modified: Option<SystemTime>,
     /// Whether the next check can be skipped if the directory is unchanged.
-    quiet: bool,
+    is_idle: bool,
 }
 
 #[derive(Clone, Copy)]
 struct Blob {
     durable_bytes: u64,
-    /// It is written completely.
+    /// Whether sled has finished writing the blob.
     complete: bool,
 }
 
@@ -120,7 +120,7 @@ impl Files {
         File::open(folder.join("conf"))?.sync_all()?;
         db.sync_all()?;
         let blobs = folder.join("blobs");
-        let mut files = Self { db, blobs, durable_blobs: HashMap::new(), looked_at: None, quiet: false };
+        let mut files = Self { db, blobs, durable_blobs: HashMap::new(), last_modified: None, is_idle: false };
         files.prepare()?;
         sync_directory(folder)?;
         if let Some(parent) = folder.canonicalize()?.parent() {
@@ -131,16 +131,16 @@ impl Files {
 }
 
 impl Barrier for Files {
-    /// Syncs the blobs that are new or have grown since the last call.
+    /// Fsyncs the blobs that are new or have grown since the last call.
     fn prepare(&mut self) -> io::Result<()> {
         let modified = fs::metadata(&self.blobs)?.modified()?;
-        if self.quiet && self.looked_at == Some(modified) {
+        if self.is_idle && self.last_modified == Some(modified) {
             return Ok(());
         }
         let now = SystemTime::now();
-        let mut quiet = is_settled(modified, now);
+        let mut is_idle = is_complete(modified, now);
         let mut found = HashMap::with_capacity(self.durable_blobs.len());
-        let mut created = self.looked_at.is_none();
+        let mut created = self.last_modified.is_none();
         for entry in fs::read_dir(&self.blobs)? {
             let entry = entry?;
             let Some(position) = entry.file_name().to_str().and_then(|name| name.parse::<i64>().ok()) else { continue };
@@ -155,15 +155,15 @@ impl Barrier for Files {
                     Err(error) => return Err(error),
                 },
             };
-            quiet &= blob.complete;
+            is_idle &= blob.complete;
             found.insert(position, blob);
         }
         if created {
             sync_directory(&self.blobs)?;
         }
         self.durable_blobs = found;
-        self.looked_at = Some(modified);
-        self.quiet = quiet;
+        self.last_modified = Some(modified);
+        self.is_idle = is_idle;
         Ok(())
     }
 
@@ -186,13 +186,13 @@ fn sync_blob(path: &Path, durable_bytes: u64, now: SystemTime) -> io::Result<Blo
     if metadata.len() != durable_bytes || durable_bytes == 0 {
         file.sync_all()?;
     }
-    Ok(Blob { durable_bytes: metadata.len(), complete: is_settled(metadata.modified()?, now) })
+    Ok(Blob { durable_bytes: metadata.len(), complete: is_complete(metadata.modified()?, now) })
 }
 
 /// Whether a modification time is old enough that no write is in progress. A time in the future, after the clock was
 /// set back, does not count.
-fn is_settled(modified: SystemTime, now: SystemTime) -> bool {
-    now.duration_since(modified).is_ok_and(|age| age > SETTLED_AFTER)
+fn is_complete(modified: SystemTime, now: SystemTime) -> bool {
+    now.duration_since(modified).is_ok_and(|age| age > COMPLETE_AFTER)
 }
 
 #[cfg(test)]
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_blob_is_known_up_to_the_length_that_was_synced() {
+    fn a_blob_is_synced_again_when_it_grows() {
         let folder = folder_of_sled();
         let blob = folder.path().join("blobs/4096");
         let mut files = Files::open(folder.path()).unwrap();
@@ -229,24 +229,24 @@ mod tests {
     }
 
     #[test]
-    fn an_old_folder_is_looked_at_once() {
+    fn an_old_blob_directory_is_idle_until_it_changes() {
         let folder = folder_of_sled();
         let blobs = folder.path().join("blobs");
-        let old = SystemTime::now() - SETTLED_AFTER * 2;
+        let old = SystemTime::now() - COMPLETE_AFTER * 2;
         fs::write(blobs.join("1"), "old").unwrap();
         File::open(blobs.join("1")).unwrap().set_modified(old).unwrap();
         File::open(&blobs).unwrap().set_modified(old).unwrap();
         let mut files = Files::open(folder.path()).unwrap();
-        assert!(files.quiet);
+        assert!(files.is_idle);
 
         fs::write(blobs.join("2"), "new").unwrap();
         files.prepare().unwrap();
-        assert!(files.durable_blobs.contains_key(&2), "a new blob ends the quiet");
-        assert!(!files.quiet);
+        assert!(files.durable_blobs.contains_key(&2), "a new blob is detected in an idle directory");
+        assert!(!files.is_idle);
     }
 
     #[test]
-    fn unfinished_snapshots_go_and_whole_ones_stay() {
+    fn only_unfinished_snapshots_are_deleted() {
         let folder = folder_of_sled();
         fs::write(folder.path().join("snap.000A.generating"), "half").unwrap();
         fs::write(folder.path().join("snap.0009"), "whole").unwrap();

@@ -1,4 +1,5 @@
-//! What only this engine does: results wait for the sync, a failed sync ends writing, and the directory is locked.
+//! Tests of behaviour that is specific to this engine: results wait for the fsync, a failed fsync ends writing, and the
+//! directory is locked.
 
 use std::fs;
 use std::io;
@@ -14,11 +15,11 @@ const DEADLINE: Duration = Duration::from_secs(30);
 /// How long to wait for an event that must not happen.
 const WATCH: Duration = Duration::from_millis(100);
 
-/// A barrier that waits before each sync for the result to return, which the test sends. After the test has dropped the
-/// sender, all syncs succeed.
+/// A barrier whose fsync blocks until the test sends its result. After the test has dropped the sender, all fsyncs
+/// succeed.
 struct Gate {
     reached: Sender<()>,
-    words: Receiver<io::Result<()>>,
+    results: Receiver<io::Result<()>>,
 }
 
 impl Barrier for Gate {
@@ -28,14 +29,14 @@ impl Barrier for Gate {
 
     fn sync(&mut self) -> io::Result<()> {
         let _ = self.reached.send(());
-        self.words.recv().unwrap_or(Ok(()))
+        self.results.recv().unwrap_or(Ok(()))
     }
 }
 
-/// A store with a gate, and the test's ends of its channels. `words` is dropped before the engine, whose last sync must
-/// succeed.
+/// A store with a gate, and the test's ends of its channels. `results` is dropped before the engine, whose last fsync
+/// must succeed.
 struct Gated {
-    words: Sender<io::Result<()>>,
+    results: Sender<io::Result<()>>,
     reached: Receiver<()>,
     engine: SledEngine,
     folder: tempfile::TempDir,
@@ -45,11 +46,11 @@ impl Gated {
     fn new(policy: SyncPolicy) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let (reached_sender, reached) = mpsc::channel();
-        let (words, words_receiver) = mpsc::channel();
+        let (results, results_receiver) = mpsc::channel();
         let options = Options { sync: policy, ..Options::default() };
-        let gate = Gate { reached: reached_sender, words: words_receiver };
+        let gate = Gate { reached: reached_sender, results: results_receiver };
         let engine = SledEngine::open_with_barrier(folder.path(), options, || Ok(Box::new(gate))).unwrap();
-        Self { engine, reached, words, folder }
+        Self { engine, reached, results, folder }
     }
 
     fn submit(&self, operation: Operation) -> Receiver<Result<Outcome>> {
@@ -63,12 +64,12 @@ impl Gated {
         self.reached.recv_timeout(DEADLINE).expect("the committer reaches the barrier");
     }
 
-    fn let_pass(&self) {
-        self.words.send(Ok(())).unwrap();
+    fn allow_sync(&self) {
+        self.results.send(Ok(())).unwrap();
     }
 
     fn fail_sync(&self) {
-        self.words.send(Err(io::Error::other("the disk is gone"))).unwrap();
+        self.results.send(Err(io::Error::other("the disk is gone"))).unwrap();
     }
 }
 
@@ -85,15 +86,15 @@ fn remove(key: &str) -> Operation {
 }
 
 fn assert_held(answer: &Receiver<Result<Outcome>>) {
-    assert_eq!(answer.recv_timeout(WATCH).unwrap_err(), RecvTimeoutError::Timeout, "the answer must be held");
+    assert_eq!(answer.recv_timeout(WATCH).unwrap_err(), RecvTimeoutError::Timeout, "the response must wait");
 }
 
 fn answer(answer: &Receiver<Result<Outcome>>) -> Result<Outcome> {
-    answer.recv_timeout(DEADLINE).expect("an answer comes")
+    answer.recv_timeout(DEADLINE).expect("a response arrives")
 }
 
 #[test]
-fn a_write_and_what_reads_it_wait_for_the_barrier_and_others_do_not() {
+fn only_writes_and_dependent_reads_wait_for_the_fsync() {
     let store = Gated::new(SyncPolicy::Always);
     let written = store.submit(set("key", "new"));
     store.wait_for_sync();
@@ -111,11 +112,11 @@ fn a_write_and_what_reads_it_wait_for_the_barrier_and_others_do_not() {
         assert_held(held);
     }
 
-    store.let_pass();
+    store.allow_sync();
     assert_eq!(answer(&written).unwrap(), Outcome::Done);
     store.wait_for_sync();
     assert_held(&read);
-    store.let_pass();
+    store.allow_sync();
     assert_eq!(answer(&read).unwrap(), Outcome::Value(Some(b"new".to_vec())));
     assert_eq!(answer(&removed).unwrap(), Outcome::Done);
     assert!(matches!(answer(&removed_again), Err(Error::KeyNotFound)));
@@ -126,15 +127,15 @@ fn a_write_and_what_reads_it_wait_for_the_barrier_and_others_do_not() {
 }
 
 #[test]
-fn all_that_is_submitted_during_one_sync_shares_the_next() {
+fn writes_during_one_fsync_share_the_next_fsync() {
     let store = Gated::new(SyncPolicy::Always);
     let first = store.submit(set("first", "value"));
     store.wait_for_sync();
     let others: Vec<_> = (0..500).map(|number| store.submit(set(&format!("key {number}"), "value"))).collect();
-    store.let_pass();
+    store.allow_sync();
     answer(&first).unwrap();
     store.wait_for_sync();
-    store.let_pass();
+    store.allow_sync();
     for other in &others {
         answer(other).unwrap();
     }
@@ -142,7 +143,7 @@ fn all_that_is_submitted_during_one_sync_shares_the_next() {
 }
 
 #[test]
-fn after_a_failed_sync_nothing_is_acknowledged_any_more() {
+fn a_failed_fsync_poisons_the_store() {
     let store = Gated::new(SyncPolicy::Always);
     let written = store.submit(set("key", "value"));
     store.wait_for_sync();
@@ -151,11 +152,11 @@ fn after_a_failed_sync_nothing_is_acknowledged_any_more() {
     let engine = store.engine.clone();
     let page = thread::spawn(move || engine.scan(&Scan::default()));
     thread::sleep(WATCH);
-    assert!(!page.is_finished(), "a page that shows the key must be held");
+    assert!(!page.is_finished(), "a page with the key must wait");
     store.fail_sync();
     assert!(matches!(page.join().unwrap(), Err(Error::Poisoned { .. })));
-    for unlucky in [&written, &gathering, &read] {
-        assert!(matches!(answer(unlucky), Err(Error::Poisoned { .. })));
+    for failed in [&written, &gathering, &read] {
+        assert!(matches!(answer(failed), Err(Error::Poisoned { .. })));
     }
     assert!(store.engine.fatal().unwrap().to_string().contains("the disk is gone"));
     assert!(matches!(store.engine.set("key", "again"), Err(Error::Poisoned { .. })));
@@ -166,23 +167,23 @@ fn after_a_failed_sync_nothing_is_acknowledged_any_more() {
 }
 
 #[test]
-fn the_policy_os_acknowledges_without_the_barrier_and_flush_passes_it() {
+fn policy_os_fsyncs_only_on_flush() {
     let store = Gated::new(SyncPolicy::Os);
     store.engine.set("key", "value").unwrap();
     assert_eq!(store.engine.get("key").unwrap(), Some(b"value".to_vec()));
     assert_eq!(store.engine.stats().syncs, 0);
 
-    store.let_pass();
+    store.allow_sync();
     store.engine.flush().unwrap();
     assert_eq!(store.engine.stats().syncs, 1);
 }
 
 #[test]
-fn the_policy_interval_acknowledges_at_once_and_syncs_by_itself() {
+fn policy_interval_acknowledges_at_once_and_fsyncs_in_the_background() {
     let store = Gated::new(SyncPolicy::Interval(Duration::from_millis(20)));
     store.engine.set("key", "value").unwrap();
     store.wait_for_sync();
-    store.let_pass();
+    store.allow_sync();
 
     store.engine.set("key", "newer").unwrap();
     store.wait_for_sync();
@@ -196,10 +197,10 @@ fn the_policy_interval_acknowledges_at_once_and_syncs_by_itself() {
 
 /// The interval begins with the first unsynced write, whatever follows it.
 #[test]
-fn the_policy_interval_syncs_though_writing_never_pauses() {
+fn policy_interval_fsyncs_under_continuous_writes() {
     let store = Gated::new(SyncPolicy::Interval(WATCH));
-    // More than the store needs.
-    (0..100).for_each(|_| store.let_pass());
+    // Allow more fsyncs than the store needs.
+    (0..100).for_each(|_| store.allow_sync());
     store.engine.set("key", "value").unwrap();
     let begin = Instant::now();
     while begin.elapsed() < WATCH {
@@ -223,7 +224,7 @@ impl Barrier for Unprepared {
 }
 
 #[test]
-fn what_may_refer_to_blobs_that_are_not_durable_is_not_acknowledged() {
+fn a_failed_blob_fsync_poisons_the_store() {
     let folder = tempfile::tempdir().unwrap();
     let options = Options::default();
     let engine = SledEngine::open_with_barrier(folder.path(), options, || Ok(Box::new(Unprepared))).unwrap();
@@ -231,12 +232,12 @@ fn what_may_refer_to_blobs_that_are_not_durable_is_not_acknowledged() {
 }
 
 #[test]
-fn closing_syncs_what_the_policy_left() {
+fn closing_fsyncs_under_every_policy() {
     for policy in [SyncPolicy::Os, SyncPolicy::Interval(Duration::MAX)] {
         let store = Gated::new(policy);
         store.engine.set("key", "early").unwrap();
         store.engine.set("key", "value").unwrap();
-        store.let_pass();
+        store.allow_sync();
         store.engine.close().unwrap();
         assert_eq!(store.engine.stats().syncs, 1, "{policy:?}");
 
@@ -246,7 +247,7 @@ fn closing_syncs_what_the_policy_left() {
 }
 
 #[test]
-fn a_folder_is_open_once() {
+fn a_directory_cannot_be_opened_twice() {
     let folder = tempfile::tempdir().unwrap();
     let engine = SledEngine::open(folder.path()).unwrap();
     let error = SledEngine::open(folder.path()).unwrap_err();
@@ -256,14 +257,14 @@ fn a_folder_is_open_once() {
 }
 
 #[test]
-fn a_lock_that_another_user_of_sled_holds_is_respected_too() {
+fn a_directory_locked_by_plain_sled_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let _foreign = ::sled::open(folder.path()).unwrap();
     assert!(matches!(SledEngine::open(folder.path()), Err(Error::Locked { .. })));
 }
 
 #[test]
-fn a_folder_of_the_other_engine_is_refused_untouched() {
+fn a_kvs_directory_is_refused_and_left_unchanged() {
     for name in ["MANIFEST", "0000000000000001.log"] {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join(name), "precious").unwrap();
@@ -275,7 +276,7 @@ fn a_folder_of_the_other_engine_is_refused_untouched() {
 }
 
 #[test]
-fn its_own_data_is_recognised() {
+fn has_data_detects_a_sled_directory() {
     let folder = tempfile::tempdir().unwrap();
     assert!(!SledEngine::has_data(folder.path()));
     drop(SledEngine::open(folder.path()).unwrap());
@@ -283,7 +284,7 @@ fn its_own_data_is_recognised() {
 }
 
 #[test]
-fn a_damaged_parameter_file_is_an_error_and_no_panic() {
+fn a_damaged_conf_file_returns_an_error() {
     let folder = tempfile::tempdir().unwrap();
     drop(SledEngine::open(folder.path()).unwrap());
     fs::write(folder.path().join("conf"), "segment_size: none of your business\n").unwrap();
@@ -292,7 +293,7 @@ fn a_damaged_parameter_file_is_an_error_and_no_panic() {
 }
 
 #[test]
-fn large_values_live_in_blobs_and_come_back() {
+fn large_values_in_blobs_survive_reopening() {
     let folder = tempfile::tempdir().unwrap();
     let engine = SledEngine::open(folder.path()).unwrap();
     let value = vec![0xA5; 1024 * 1024];
@@ -308,7 +309,7 @@ fn large_values_live_in_blobs_and_come_back() {
 }
 
 #[test]
-fn the_last_handle_may_be_dropped_by_an_answer() {
+fn a_completion_may_drop_the_last_handle() {
     let folder = tempfile::tempdir().unwrap();
     let (sender, receiver) = mpsc::channel();
     {

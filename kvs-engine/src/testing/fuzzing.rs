@@ -1,7 +1,7 @@
 //! Functions for the fuzz targets of `tests/fuzz` that the public interface does not provide. Built with `--cfg
 //! fuzzing` only.
 
-#![expect(clippy::missing_panics_doc, reason = "to panic is what a check of a fuzz target is for")]
+#![expect(clippy::missing_panics_doc, reason = "the checks of fuzz targets report failures by panicking")]
 
 use std::borrow::Cow;
 
@@ -20,8 +20,8 @@ pub fn line(sequence: u64, durable_sequence: u64, payload: &[u8]) -> Vec<u8> {
     line
 }
 
-/// A record in the form that this program appends, given one that a compaction may have written; `None` if the payload
-/// is not a record.
+/// Converts a record, which may be in the short form of compactions, to the form that appends write; `None` if the
+/// payload is not a record.
 #[must_use]
 pub fn canonical(payload: &[u8]) -> Option<Vec<u8>> {
     let write = |(key, value, expires_at): &Written| {
@@ -77,7 +77,7 @@ pub fn check_record(payload: &[u8], key: &[u8]) {
         assert_eq!(writes(written).as_ref(), Some(&wanted));
         for key in wanted.iter().map(|(key, ..)| &key[..]).chain([key]) {
             let last = wanted.iter().rev().find(|(other, ..)| other == key);
-            let found = record::last_element(written, key).expect("what is written is read");
+            let found = record::last_element(written, key).expect("written data can be read");
             assert_eq!(found.and_then(|element| self::written(&element)).as_ref(), last);
         }
     }
@@ -86,6 +86,6 @@ pub fn check_record(payload: &[u8], key: &[u8]) {
 /// Checks that a valid manifest stays the same when it is written and read again.
 pub fn check_manifest(storage: &dyn Storage) {
     let Ok(Some(manifest)) = Manifest::read(storage) else { return };
-    manifest.write(storage).expect("memory takes it");
-    assert_eq!(Manifest::read(storage).expect("what is written is read"), Some(manifest));
+    manifest.write(storage).expect("writing to memory succeeds");
+    assert_eq!(Manifest::read(storage).expect("written data can be read"), Some(manifest));
 }

@@ -1,17 +1,17 @@
-//! A block of a checkpoint: the entries of one shard, with only as many bits as the largest of them needs.
+//! A block of a checkpoint: the entries of one shard, bit-packed to the width that the largest values need.
 //!
 //! ```text
 //! offset  bytes  meaning (little-endian)
-//!      0      4  CRC-32C of what follows
-//!      4      4  entries n; where there are none, nothing follows
+//!      0      4  CRC-32C of the rest of the block
+//!      4      4  number of entries n; if n is 0, the block ends here
 //!      8      4  bytes h of the hashes
 //!     12      3  bits of a slot s, of an offset o, of a charge c
-//!     15      h  the hashes, ascending: each as its distance to the one before, the first as it is, in LEB128
-//! 15 + h      p  the places, each in s + o + 1 + c bits, from the lowest bit of the first byte on: the charge in the
-//!                lowest, the mark of a batch, the offset, the slot; p is what n of them need, the last bits are zero
+//!     15      h  the hashes, ascending: the difference to the previous hash (or to 0), in LEB128
+//! 15 + h      p  n locations of s + o + 1 + c bits each, packed from the lowest bit of the first byte and padded
+//!                with zero bits. From its lowest bit, a location has: charge, batch flag, offset, slot
 //! ```
 //!
-//! A hash whose last entry was removed has one place with the charge 0, a tombstone.
+//! A hash whose last entry was removed has a tombstone: a location with the charge 0.
 //!
 //! An entry takes about 8 bytes, compared to 12 in memory. The difference matters because two checkpoints can be on
 //! disk at the same time.
@@ -22,7 +22,7 @@ use crate::kvs::location::{CHARGE_BITS, Location, OFFSET_BITS, SLOT_BITS};
 pub(super) const EMPTY_BYTES: usize = 8;
 /// Bytes between the number of entries and the hashes.
 pub(super) const WIDTHS_BYTES: usize = 7;
-/// The longest hash, in bytes.
+/// The longest LEB128 encoding of a hash, in bytes.
 const MAX_HASH_BYTES: usize = 5;
 
 /// The width of each part of a location, in bits.
@@ -78,7 +78,8 @@ pub(super) fn encode(entries: &[(u32, Location)]) -> Vec<u8> {
         block.extend_from_slice(&[0; 4]);
         block.extend([widths.slot, widths.offset, widths.charge].map(|bits| u8::try_from(bits).expect("at most 30")));
         append_hashes(&mut block, entries);
-        let hash_bytes = u32::try_from(block.len() - EMPTY_BYTES - WIDTHS_BYTES).expect("at most five for each");
+        let hash_bytes =
+            u32::try_from(block.len() - EMPTY_BYTES - WIDTHS_BYTES).expect("a hash has at most five bytes");
         block[EMPTY_BYTES..EMPTY_BYTES + 4].copy_from_slice(&hash_bytes.to_le_bytes());
         append_places(&mut block, entries, widths);
     }
@@ -101,7 +102,7 @@ fn append_hashes(block: &mut Vec<u8>, entries: &[(u32, Location)]) {
 }
 
 fn append_places(block: &mut Vec<u8>, entries: &[(u32, Location)], widths: Widths) {
-    // Bits that are not in the block yet; fewer than 64 after each location.
+    // `pending` holds the bits that are not in the block yet: fewer than 64 after each iteration.
     let (mut pending, mut bits) = (0_u128, 0);
     for (_, place) in entries {
         pending |= u128::from(widths.pack(*place)) << bits;
@@ -115,22 +116,22 @@ fn append_places(block: &mut Vec<u8>, entries: &[(u32, Location)], widths: Width
     block.extend_from_slice(&pending.to_le_bytes()[..bits.div_ceil(8) as usize]);
 }
 
-/// The fields after the number of entries, which give the length of the rest.
+/// The header fields of a block, which describe its body.
 #[derive(Debug, Default)]
-pub(super) struct Rest {
+pub(super) struct BodyLayout {
     pub(super) count: usize,
     hash_bytes: usize,
     widths: Widths,
 }
 
-impl Rest {
-    /// Reads lengths that are not verified yet; `None` if no valid block has them.
+impl BodyLayout {
+    /// Parses header fields whose checksum is not verified yet; `None` if they are out of range.
     pub(super) fn read(count: usize, bytes: &[u8; WIDTHS_BYTES]) -> Option<Self> {
         let [a, b, c, d, slot, offset, charge] = *bytes;
         let widths = Widths { slot: slot.into(), offset: offset.into(), charge: charge.into() };
         let fit = widths.slot <= SLOT_BITS && widths.offset <= OFFSET_BITS && widths.charge <= CHARGE_BITS;
         let hash_bytes = usize::try_from(u32::from_le_bytes([a, b, c, d])).ok()?;
-        // This also limits the number of entries, for which memory is allocated: each entry has at least one byte.
+        // Each entry has at least one byte. So this check also bounds the memory that is allocated for the entries.
         let is_valid = fit && count <= hash_bytes && hash_bytes <= count.checked_mul(MAX_HASH_BYTES)?;
         is_valid.then_some(Self { count, hash_bytes, widths })
     }
@@ -140,10 +141,10 @@ impl Rest {
         self.hash_bytes + self.widths.bytes_of(self.count)
     }
 
-    /// Decodes the entries from bytes that are verified.
+    /// Decodes the entries from a body whose checksum is verified.
     ///
     /// # Errors
-    /// What is invalid about them.
+    /// A description of the invalid field.
     pub(super) fn entries(&self, body: &[u8]) -> Result<Vec<(u32, Location)>, &'static str> {
         let (mut hashes, places) = body.split_at(self.hash_bytes);
         // Each location is decoded from 16 bytes, so pad the end.
@@ -189,14 +190,14 @@ mod tests {
             assert_eq!(block.len(), EMPTY_BYTES);
             return Vec::new();
         }
-        let rest = Rest::read(count, block[EMPTY_BYTES..].first_chunk().unwrap()).unwrap();
+        let rest = BodyLayout::read(count, block[EMPTY_BYTES..].first_chunk().unwrap()).unwrap();
         assert_eq!(block.len(), EMPTY_BYTES + WIDTHS_BYTES + rest.bytes());
         rest.entries(&block[EMPTY_BYTES + WIDTHS_BYTES..]).unwrap()
     }
 
     proptest! {
         #[test]
-        fn whatever_is_written_comes_back(
+        fn blocks_round_trip(
             entries in proptest::collection::vec(
                 (1_u32.., 0_u32..1 << SLOT_BITS, 1_u64..1 << OFFSET_BITS, any::<bool>(), 1_u64..1 << 30),
                 0..60,
@@ -215,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_of_a_usual_store_takes_at_most_9_bytes() {
+    fn a_typical_entry_takes_at_most_9_bytes() {
         // Two million keys in 256 shards, in files of 8 MiB.
         let count = 2_000_000 / 256;
         let entries: Vec<(u32, Location)> = (0..count)
@@ -230,12 +231,12 @@ mod tests {
     }
 
     #[test]
-    fn lengths_that_no_block_has_take_no_memory() {
+    fn invalid_lengths_are_refused_before_allocation() {
         let read = |count, hash_bytes: u32, widths: [u8; 3]| {
             let mut bytes = [0; WIDTHS_BYTES];
             bytes[..4].copy_from_slice(&hash_bytes.to_le_bytes());
             bytes[4..].copy_from_slice(&widths);
-            Rest::read(count, &bytes)
+            BodyLayout::read(count, &bytes)
         };
         assert!(read(1, 1, [20, 30, 13]).is_some());
         for (count, hash_bytes, widths) in
@@ -246,20 +247,20 @@ mod tests {
     }
 
     #[test]
-    fn what_no_entry_is_is_refused() {
+    fn invalid_entries_are_refused() {
         let entries = |count, hashes: &[u8], places: &[u8]| {
             let mut head = [0; WIDTHS_BYTES];
             head[0] = u8::try_from(hashes.len()).unwrap();
             head[4..].copy_from_slice(&[1, 3, 3]);
-            Rest::read(count, &head).unwrap().entries(&[hashes, places].concat())
+            BodyLayout::read(count, &head).unwrap().entries(&[hashes, places].concat())
         };
         // From the highest bit: the slot, three bits of the offset, the batch bit (0), three bits of the charge.
         let place = 0b1001_0001;
         assert_eq!(entries(1, &[1], &[place]).unwrap(), [(1, Location::new(1, 1, false, 1))]);
-        assert!(entries(1, &[0], &[place]).is_err(), "no hash is zero");
+        assert!(entries(1, &[0], &[place]).is_err(), "a hash of zero is invalid");
         assert!(entries(1, &[1], &[0b1000_0001]).is_err(), "a file begins with its header, not with a record");
         assert!(entries(1, &[1], &[0b1001_0000]).unwrap()[0].1.is_tombstone(), "a charge of zero is a removal");
-        assert!(entries(1, &[1, 1], &[place]).is_err(), "a hash too many");
+        assert!(entries(1, &[1, 1], &[place]).is_err(), "more hashes than entries");
         assert!(entries(1, &[0xff, 0xff, 0xff, 0xff, 0x1f], &[place]).is_err(), "a hash of 33 bits");
         assert!(entries(2, &[0xff, 0xff, 0xff, 0xff, 0x0f, 1], &[place, place]).is_err(), "hashes beyond 32 bits");
     }

@@ -1,6 +1,6 @@
-//! Applies the deltas of a checkpoint: returns what a shard holds after all parts.
+//! Merges the parts of a checkpoint into the entries of a shard.
 //!
-//! Invariant: a part has all entries of a hash or none, so the last part that names a hash decides.
+//! Invariant: a part has all entries of a hash or none, so the last part with a hash replaces the earlier ones.
 
 use std::cmp::Reverse;
 
@@ -8,7 +8,7 @@ use crate::kvs::location::Location;
 
 /// Merges the parts of a checkpoint for one shard. The parts come oldest first, each sorted by hash. A hash without
 /// entries may be left with a tombstone.
-pub(super) fn applied(mut parts: Vec<Vec<(u32, Location)>>) -> Vec<(u32, Location)> {
+pub(super) fn merge(mut parts: Vec<Vec<(u32, Location)>>) -> Vec<(u32, Location)> {
     if parts.len() < 2 {
         return parts.pop().unwrap_or_default();
     }
@@ -42,7 +42,7 @@ mod tests {
     proptest! {
         /// Sets, removals and checkpoint parts in any order. Many keys share a hash.
         #[test]
-        fn changes_bring_a_shard_up_to_date(steps in proptest::collection::vec((0_u32..6, 0_u32..40), 0..200)) {
+        fn merged_deltas_equal_the_shard(steps in proptest::collection::vec((0_u32..6, 0_u32..40), 0..200)) {
             let mut shard = Shard::default();
             shard.take_removed();
             let mut places = BTreeMap::<u32, Location>::new();
@@ -71,17 +71,17 @@ mod tests {
                     }
                 }
             }
-            prop_assert_eq!(sorted(applied(parts)), sorted(shard.entries_from(0).collect()));
+            prop_assert_eq!(sorted(merge(parts)), sorted(shard.entries_from(0).collect()));
         }
     }
 
     #[test]
-    fn the_last_part_that_names_a_hash_decides() {
+    fn the_newest_part_wins_for_each_hash() {
         let place = |offset| Location::new(0, offset, false, 50);
         let gone = Location::tombstone(0, 1, false);
         let old = vec![(1, place(10)), (2, place(20)), (2, place(21)), (3, place(30)), (4, place(40))];
-        assert_eq!(applied(vec![old.clone()]), old);
+        assert_eq!(merge(vec![old.clone()]), old);
         let parts = vec![old, vec![(2, place(22)), (3, gone), (5, place(50))], vec![(3, place(31)), (5, gone)]];
-        assert_eq!(applied(parts), [(1, place(10)), (2, place(22)), (3, place(31)), (4, place(40)), (5, gone)]);
+        assert_eq!(merge(parts), [(1, place(10)), (2, place(22)), (3, place(31)), (4, place(40)), (5, gone)]);
     }
 }

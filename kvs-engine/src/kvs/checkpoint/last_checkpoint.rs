@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use super::lines::Covered;
 
-/// Deltas are appended until together they are as long as the first part divided by this. Larger deltas cost space and
-/// time at the next opening; more frequent full checkpoints cost writes.
-const CHANGES_DIVISOR: u64 = 2;
-/// The most deltas, however short they are, for example if the same few keys are always written. An opening makes about
-/// 1,000 small reads for each delta.
-const MOST_CHANGES: u32 = 32;
+/// Deltas are appended until their total size reaches the size of the first part divided by this number. Larger deltas
+/// cost space and recovery time; more frequent full checkpoints cost writes.
+const DELTA_DIVISOR: u64 = 2;
+/// The maximum number of deltas. It applies if they are small, for example if the same few keys are always written.
+/// Recovery makes about 1,000 small reads for each delta.
+const MAX_DELTAS: u32 = 32;
 
-/// The checkpoint in the directory. By default, none to which a delta can be appended.
+/// The state of the checkpoint file. The default value makes the next checkpoint a full one.
 #[derive(Debug, Default)]
 pub(super) struct LastCheckpoint {
     /// Size of the first part, which has the whole index.
@@ -27,7 +27,7 @@ pub(super) struct LastCheckpoint {
 }
 
 impl LastCheckpoint {
-    /// Whether there is more than the first part.
+    /// Whether the file has at least one delta.
     pub(super) fn has_deltas(&self) -> bool {
         self.bytes > self.whole_bytes
     }
@@ -35,8 +35,8 @@ impl LastCheckpoint {
     /// Whether the next part is appended as a delta, instead of a new checkpoint.
     pub(super) fn takes_delta(&self) -> bool {
         !self.ends.is_empty()
-            && self.changes < MOST_CHANGES
-            && self.bytes - self.whole_bytes < self.whole_bytes / CHANGES_DIVISOR
+            && self.changes < MAX_DELTAS
+            && self.bytes - self.whole_bytes < self.whole_bytes / DELTA_DIVISOR
     }
 
     /// For each slot, where the new records of its segment begin.
@@ -54,16 +54,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_follow_until_they_are_long_or_many() {
+    fn deltas_are_limited_by_size_and_count() {
         let takes_delta = |bytes, changes| {
             LastCheckpoint { whole_bytes: 1_000_000, bytes, changes, ends: BTreeMap::from([(1, 100)]) }.takes_delta()
         };
-        assert!(takes_delta(1_000_000, 0) && takes_delta(1_499_999, MOST_CHANGES - 1));
+        assert!(takes_delta(1_000_000, 0) && takes_delta(1_499_999, MAX_DELTAS - 1));
         assert!(!takes_delta(1_500_000, 1), "the deltas are half as long as the first part");
-        assert!(!takes_delta(1_000_000 + 2_500 * u64::from(MOST_CHANGES), MOST_CHANGES), "there are too many deltas");
+        assert!(!takes_delta(1_000_000 + 2_500 * u64::from(MAX_DELTAS), MAX_DELTAS), "there are too many deltas");
         assert!(
             !LastCheckpoint { whole_bytes: 1_000_000, bytes: 1_000_000, ..LastCheckpoint::default() }.takes_delta(),
-            "another's"
+            "another process wrote the checkpoint"
         );
     }
 }

@@ -37,13 +37,13 @@ pub(crate) enum Unusable {
     /// There is no checkpoint.
     #[error("there is no checkpoint")]
     Missing,
-    /// It can't be read.
+    /// Reading the file failed.
     #[error("reading it failed: {0}")]
     Io(#[from] io::Error),
-    /// It does not have a valid format.
+    /// The file has an invalid format or checksum.
     #[error("it is damaged: {0}")]
     Damaged(&'static str),
-    /// It belongs to another log.
+    /// The file belongs to another log.
     #[error("it belongs to another log")]
     OtherLog,
 }

@@ -2,7 +2,7 @@
 //!
 //! Invariants: nothing is used before its checksum is verified; memory is allocated only for bytes that the file has.
 
-use super::block::{self, Rest};
+use super::block::{self, BodyLayout};
 use super::lines::{Covered, INVALID_LINE, Payload, Unusable};
 use crate::kvs::index::SHARDS;
 use crate::kvs::location::Location;
@@ -52,11 +52,11 @@ impl Reader<'_> {
         Ok((line.sequence, serde_json::from_slice(line.payload).map_err(|_| INVALID_LINE)?))
     }
 
-    /// Reads the next part without its entries, of which only the lengths are checked so far.
+    /// Reads the block headers and the last line of the next part. The entries are read and verified later.
     pub(super) fn part(&mut self) -> Result<Part, Unusable> {
         let blocks: Vec<Block> = (0..SHARDS).map(|_| self.block()).collect::<Result<_, _>>()?;
         let (sequence, Payload::Covered { entries, segments }) = self.line()? else { return Err(INVALID_LINE) };
-        let found: usize = blocks.iter().map(|block| block.rest.count).sum();
+        let found: usize = blocks.iter().map(|block| block.layout.count).sum();
         if entries != found as u64 {
             return Err(Unusable::Damaged("a part has a wrong number of entries"));
         }
@@ -67,20 +67,20 @@ impl Reader<'_> {
         Ok(Part { sequence, blocks, segments })
     }
 
-    /// Reads the next shard's block without its entries, of which only the lengths are checked so far.
+    /// Reads the header of the next block and skips its body.
     fn block(&mut self) -> Result<Block, Unusable> {
         let head = self.take(block::EMPTY_BYTES)?;
         let (wanted, count) = (u32_at(&head, 0), u32_at(&head, 4) as usize);
         let mut checksum = crc32c::crc32c(&head[4..]);
-        let mut rest = Rest::default();
+        let mut layout = BodyLayout::default();
         if count > 0 {
             let widths = self.take(block::WIDTHS_BYTES)?;
             checksum = crc32c::crc32c_append(checksum, &widths);
-            let read = Rest::read(count, widths.first_chunk().expect("the buffer has this size"));
-            rest = read.ok_or(Unusable::Damaged("a block's lengths"))?;
+            let read = BodyLayout::read(count, widths.first_chunk().expect("the buffer has this size"));
+            layout = read.ok_or(Unusable::Damaged("a block's lengths"))?;
         }
-        let bytes = rest.bytes();
-        Ok(Block { wanted, checksum, rest, start: self.pass(bytes)?, bytes })
+        let bytes = layout.bytes();
+        Ok(Block { wanted, checksum, layout, start: self.pass(bytes)?, bytes })
     }
 }
 
@@ -90,7 +90,7 @@ pub(super) struct Part {
     pub(super) sequence: u64,
     /// One for each shard.
     pub(super) blocks: Vec<Block>,
-    /// The segments that existed at that time.
+    /// The segments that existed when the part was written.
     pub(super) segments: Vec<Covered>,
 }
 
@@ -108,7 +108,7 @@ pub(super) struct Block {
     wanted: u32,
     /// The checksum of the bytes before the body.
     checksum: u32,
-    rest: Rest,
+    layout: BodyLayout,
     /// Where the body begins in the file.
     start: u64,
     /// Bytes of the body.
@@ -123,7 +123,7 @@ impl Block {
         buffer: &mut Vec<u8>,
     ) -> Result<Vec<(u32, Location)>, Unusable> {
         self.read(file, buffer)?;
-        self.rest.entries(buffer).map_err(Unusable::Damaged)
+        self.layout.entries(buffer).map_err(Unusable::Damaged)
     }
 
     /// Reads the body and compares its checksum.

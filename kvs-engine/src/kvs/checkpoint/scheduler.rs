@@ -5,34 +5,34 @@ use super::last_checkpoint::LastCheckpoint;
 use crate::sync::atomic::{AtomicU64, Ordering};
 use crate::sync::{Mutex, MutexGuard, PoisonError};
 
-/// The next part is due when the log has grown by the size of a full checkpoint divided by this, unless the configured
-/// growth is larger. A part requires a search of the whole index, and a large store takes long to open anyway.
+/// Between two parts, the log must grow by at least the size of a full checkpoint divided by this number. So a large
+/// store writes parts less often: each part searches the whole index, and such a store is slow to open in any case.
 pub(super) const GROWTH_DIVISOR: u64 = 2;
 
 #[derive(Debug)]
 pub(in crate::kvs) struct CheckpointScheduler {
     /// The configured growth of the log between two parts, in bytes.
-    least_bytes: u64,
+    min_bytes: u64,
     /// Bytes that were appended or written by compactions since the last part.
     grown_bytes: AtomicU64,
     /// The value of `grown_bytes` at which the next part is due.
     due_bytes: AtomicU64,
     /// Size of the checkpoint file.
     file_bytes: AtomicU64,
-    /// Changed only by the thread that holds the lock of compactions. Taken with no other lock, and never held across
-    /// I/O.
+    /// Changed only under the compaction lock. No other lock is taken while this one is held, and it is never held
+    /// across I/O.
     last: Mutex<LastCheckpoint>,
 }
 
 impl CheckpointScheduler {
     /// For a store that was opened with this checkpoint. `unknown_bytes` is the size of the records after it.
-    pub(in crate::kvs) fn new(least_bytes: u64, checkpoint: &Start, unknown_bytes: u64) -> Self {
+    pub(in crate::kvs) fn new(min_bytes: u64, checkpoint: &Start, unknown_bytes: u64) -> Self {
         let Start { whole_bytes, bytes, .. } = *checkpoint;
-        let least_bytes = least_bytes.max(1);
+        let min_bytes = min_bytes.max(1);
         Self {
-            least_bytes,
+            min_bytes,
             grown_bytes: AtomicU64::new(unknown_bytes),
-            due_bytes: AtomicU64::new(least_bytes.max(whole_bytes / GROWTH_DIVISOR)),
+            due_bytes: AtomicU64::new(min_bytes.max(whole_bytes / GROWTH_DIVISOR)),
             file_bytes: AtomicU64::new(bytes),
             last: Mutex::new(LastCheckpoint { whole_bytes, bytes, ..LastCheckpoint::default() }),
         }
@@ -58,17 +58,17 @@ impl CheckpointScheduler {
         self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records that a part was written that covers `grown_bytes` of growth.
+    /// Records a written part, which covers `grown_bytes` of log growth.
     pub(super) fn finish(&self, grown_bytes: u64, written: LastCheckpoint) {
         self.file_bytes.store(written.bytes, Ordering::Relaxed);
         self.grown_bytes.fetch_sub(grown_bytes, Ordering::Relaxed);
-        self.due_bytes.store(self.least_bytes.max(written.whole_bytes / GROWTH_DIVISOR), Ordering::Relaxed);
+        self.due_bytes.store(self.min_bytes.max(written.whole_bytes / GROWTH_DIVISOR), Ordering::Relaxed);
         *self.last() = written;
     }
 
-    /// Postpones a part that could not be written. No data is at risk, because the log has it.
-    pub(super) fn put_off(&self, grown_bytes: u64) {
-        self.due_bytes.store(grown_bytes.saturating_add(self.least_bytes), Ordering::Relaxed);
+    /// Postpones a part that could not be written. No data is at risk, because the log has all records.
+    pub(super) fn postpone(&self, grown_bytes: u64) {
+        self.due_bytes.store(grown_bytes.saturating_add(self.min_bytes), Ordering::Relaxed);
     }
 
     /// Size of the checkpoint file, without a new one that is being written.

@@ -1,18 +1,18 @@
 //! Writes the next part of the checkpoint while the store serves requests. What a crash leaves:
 //!
-//! | crash after …                              | leaves …                                                      |
-//! |--------------------------------------------|---------------------------------------------------------------|
-//! | `CHECKPOINT.new` is written, synced or not | an unused file, which the next opening deletes                |
-//! | it is renamed                              | the old checkpoint or the new one: both fit the log           |
-//! | a part is appended to it, synced or not    | the checkpoint with it, or with an incomplete part            |
+//! | crash after …                                | leaves …                                                 |
+//! |----------------------------------------------|----------------------------------------------------------|
+//! | `CHECKPOINT.new` is written, durable or not  | an unused file, which the next opening deletes           |
+//! | `CHECKPOINT.new` is renamed                  | the old checkpoint or the new one; both are valid        |
+//! | a delta is appended, durable or not          | the checkpoint with that delta, complete or torn         |
 //!
 //! Invariants:
-//! * no compaction runs meanwhile, because it would remove segments that the copy refers to and create ones that it
-//!   lacks;
-//! * the log is synced between the last copied shard and the last line of a part, so that everything in the part is
+//! * no compaction runs meanwhile, because a compaction would delete segments that the checkpoint refers to, and create
+//!   segments that the checkpoint lacks;
+//! * the log is fsynced between the last copied shard and the last line of a part, so that everything in the part is
 //!   durable;
-//! * each process begins with a new file, also after a failure. So no delta is appended to what a crash left, nor to a
-//!   checkpoint since which removals were not recorded.
+//! * the first checkpoint after an opening or a failure is a full one. So a delta never follows a torn part, and never
+//!   lacks a removal.
 
 use std::time::{Duration, Instant};
 
@@ -29,8 +29,8 @@ use crate::kvs::location::Location;
 use crate::storage::{StorageFile, remove_if_there};
 use crate::sync::atomic::Ordering;
 
-/// At a clean shutdown, a checkpoint is not worthwhile if the log has grown by less: reading that takes a few
-/// milliseconds.
+/// At a clean shutdown, no checkpoint is written if the log has grown by less than this: replaying that much takes only
+/// a few milliseconds.
 const MIN_BYTES_AT_CLOSE: u64 = 1024 * 1024;
 /// The longest pause of a checkpoint before it checks again how far the log has grown.
 const PACE_STEP: Duration = Duration::from_millis(5);
@@ -40,26 +40,27 @@ fn failed(error: std::io::Error) -> Error {
 }
 
 impl Core {
-    /// Writes the next part of the checkpoint if it is due. The caller must hold the lock of compactions. After a
-    /// failure, for example because of a full disk, the part is postponed: no data is at risk, because the log has it.
+    /// Writes the next part of the checkpoint if it is due. The caller must hold the compaction lock. After a failure,
+    /// for example because of a full disk, the part is postponed: no data is at risk, because the log has all records.
     pub(in crate::kvs) fn checkpoint_when_due(&self) {
         if self.checkpoints.is_due() && !self.compaction.is_stopping() {
             if !self.checkpoints.last().takes_delta() {
-                // Otherwise, this file and two checkpoints would be on disk at the same time, which would set the peak
-                // disk usage.
+                // Delete the file that is kept for reuse: together with two checkpoints, it would raise the peak disk
+                // usage.
                 self.log.segments.delete_reusable();
             }
             self.checkpoint(Some(RateLimiter::new()));
         }
     }
 
-    /// Writes a checkpoint of a sealed log that no longer changes, if that is worthwhile. The caller must hold the lock
-    /// of compactions.
+    /// Writes a checkpoint after the log was sealed, if it shortens the next opening. The caller must hold the
+    /// compaction lock.
     pub(in crate::kvs) fn checkpoint_at_close(&self) {
-        let least_bytes = self.options.checkpoint_bytes.min(MIN_BYTES_AT_CLOSE);
+        let min_bytes = self.options.checkpoint_bytes.min(MIN_BYTES_AT_CLOSE);
         let has_deltas = self.checkpoints.last().has_deltas();
-        if has_deltas || self.checkpoints.grown_bytes() >= least_bytes {
-            // Write a full checkpoint instead of a delta: there is time, and the next opening has the least to read.
+        if has_deltas || self.checkpoints.grown_bytes() >= min_bytes {
+            // Write a full checkpoint instead of a delta: no request is waiting, and a full checkpoint is the fastest
+            // to read.
             *self.checkpoints.last() = LastCheckpoint::default();
             self.checkpoint(None);
         }
@@ -77,7 +78,7 @@ impl Core {
             }
             Err(error) => {
                 tracing::warn!(%error, "could not write a checkpoint of the index; the next start reads more of the log");
-                self.checkpoints.put_off(grown_bytes);
+                self.checkpoints.postpone(grown_bytes);
                 if !matches!(error, Error::Poisoned { .. }) {
                     let _ = self.storage.remove(NEW_CHECKPOINT_NAME);
                     self.log.look_for_space();
@@ -86,17 +87,24 @@ impl Core {
         }
     }
 
-    /// Pauses after a block of a checkpoint, of which `written_bytes` are written by now. `counted` is the growth of
-    /// the log when the checkpoint began. Fails with [`Error::Closed`] if the store is closing.
-    fn pace_checkpoint(&self, pace: &mut RateLimiter, bytes: u64, written_bytes: u64, counted: u64) -> Result<()> {
-        // Compactions wait for the checkpoint. So if they are behind, it runs at their higher rate.
-        let mut pause = pace.count(bytes, self.background_bytes_per_second());
+    /// Applies the rate limit after a block of `bytes` bytes. `written_bytes` is the size of the part so far, and
+    /// `counted` is the growth of the log when the checkpoint began. Fails with [`Error::Closed`] if the store is
+    /// closing.
+    fn throttle_checkpoint(
+        &self,
+        limiter: &mut RateLimiter,
+        bytes: u64,
+        written_bytes: u64,
+        counted: u64,
+    ) -> Result<()> {
+        // Compactions wait for the checkpoint, so the checkpoint uses their rate, which rises with the backlog.
+        let mut pause = limiter.count(bytes, self.background_bytes_per_second());
         while !pause.is_zero() {
-            // The log that grows meanwhile must be read after a crash: it should not be larger than the checkpoint
+            // A crash replays all records that are appended meanwhile. Stop pausing if they outgrow the checkpoint
             // itself.
             let grown_bytes = self.checkpoints.grown_bytes().saturating_sub(counted);
             if grown_bytes > written_bytes {
-                pace.forgive();
+                limiter.cancel_delay();
                 break;
             }
             let step = pause.min(PACE_STEP);
@@ -108,17 +116,17 @@ impl Core {
         Ok(())
     }
 
-    /// Appends a delta to `last`, or writes a full checkpoint. `counted` is the growth of the log that it covers.
+    /// Appends a delta to `last`, or writes a full checkpoint. `counted` is the growth of the log that the part covers.
     /// Returns the new state of the checkpoint file.
     fn write_checkpoint(
         &self,
         last: &LastCheckpoint,
         counted: u64,
-        mut pace: Option<RateLimiter>,
+        mut limiter: Option<RateLimiter>,
     ) -> Result<LastCheckpoint> {
         if last.takes_delta() {
             let file = self.storage.open(CHECKPOINT_NAME).map_err(failed)?;
-            match self.write_part(file.as_ref(), Some(last), counted, &mut pace) {
+            match self.write_part(file.as_ref(), Some(last), counted, &mut limiter) {
                 Ok(Some(written)) => {
                     return Ok(LastCheckpoint { whole_bytes: last.whole_bytes, changes: last.changes + 1, ..written });
                 }
@@ -131,8 +139,9 @@ impl Core {
         }
         remove_if_there(self.storage.as_ref(), NEW_CHECKPOINT_NAME).map_err(failed)?;
         let file = self.storage.create(NEW_CHECKPOINT_NAME).map_err(failed)?;
-        let written = self.write_part(file.as_ref(), None, counted, &mut pace)?;
-        // From here on, it is unknown which file name a crash would leave, as with a manifest.
+        let written = self.write_part(file.as_ref(), None, counted, &mut limiter)?;
+        // If the rename or its fsync fails, the state of the directory is unknown. So poison the log, as for a
+        // manifest.
         self.storage
             .rename(NEW_CHECKPOINT_NAME, CHECKPOINT_NAME)
             .and_then(|()| self.storage.sync_folder())
@@ -141,18 +150,18 @@ impl Core {
     }
 
     /// Writes a part to a file: the changes since `last`, or everything. Returns the new state of the file, or `None`
-    /// if a shard no longer has the list of its removals.
+    /// if a shard has dropped its list of removals, so that a delta is impossible.
     fn write_part(
         &self,
         file: &dyn StorageFile,
         last: Option<&LastCheckpoint>,
         counted: u64,
-        pace: &mut Option<RateLimiter>,
+        limiter: &mut Option<RateLimiter>,
     ) -> Result<Option<LastCheckpoint>> {
         // Get the segments before the sequence: then a segment that is sealed now has no record above the sequence.
         let segments = self.log.segments.all();
-        // For a visible record, the index entry exists already, or its writer still holds the shard's lock. So the copy
-        // below has it.
+        // For a visible record, the index entry exists already, or its writer still holds the shard's lock. So the
+        // shard copies below include the entry.
         let ends = segments.iter().map(|segment| (segment.id, segment.written.load(Ordering::Acquire))).collect();
         let segments: Vec<Covered> = segments
             .into_iter()
@@ -167,13 +176,13 @@ impl Core {
         let sequence = self.log.commit.appended_sequence();
         let new_from = last.map(|last| last.new_from(&segments));
         let mut writer = match last {
-            Some(last) => Writer::behind(last.bytes, file, sequence),
+            Some(last) => Writer::append_at(last.bytes, file, sequence),
             None => Writer::begin(file, sequence, self.log.segments.log(), self.index.hash_key()),
         };
         let mut written_bytes = 0;
         for number in 0..SHARDS {
             let mut shard = self.index.lock_shard(number);
-            // Do this for a full checkpoint as well: from here on, the shard records removals for the next part.
+            // A full checkpoint takes the list too, because that makes the shard record removals for the next part.
             let removed = shard.take_removed();
             let entries: Vec<(u32, Location)> = match (&new_from, removed) {
                 (None, _) => shard.entries_from(0).collect(),
@@ -187,8 +196,8 @@ impl Core {
             drop(shard);
             let bytes = writer.block(&entries).map_err(failed)?;
             written_bytes += bytes;
-            if let Some(pace) = pace {
-                self.pace_checkpoint(pace, bytes, written_bytes, counted)?;
+            if let Some(limiter) = limiter {
+                self.throttle_checkpoint(limiter, bytes, written_bytes, counted)?;
             }
         }
         self.log.commit.wait_until_synced()?;
@@ -209,10 +218,10 @@ mod tests {
     use crate::{KvStore, KvsEngine as _, Mutation, Options};
 
     /// The checkpoint begins when the log has 1 MiB, and is far smaller than that itself.
-    const MOST_BYTES: u64 = 16 * 1024 * 1024;
+    const MAX_BYTES: u64 = 16 * 1024 * 1024;
 
     #[test]
-    fn a_checkpoint_is_as_fast_as_the_log_grows() {
+    fn a_throttled_checkpoint_keeps_up_with_log_growth() {
         // At one byte per second, this checkpoint would take a day.
         let options = Options {
             checkpoint_bytes: 1024 * 1024,
@@ -224,9 +233,9 @@ mod tests {
         let deadline = Instant::now() + Duration::from_secs(60);
         let mut keys = 0_u64;
         while store.stats().checkpoints == 0 {
-            // Half of it is more than the checkpoint needs. After that, the log grows slowly, in case the checkpoint's
-            // thread is delayed.
-            let is_enough = store.stats().appended_bytes > MOST_BYTES / 2;
+            // Half of the limit is more than the checkpoint needs. After that, the log grows slowly, in case the
+            // checkpoint's thread is delayed.
+            let is_enough = store.stats().appended_bytes > MAX_BYTES / 2;
             let pause = if is_enough { Duration::from_millis(1) } else { Duration::ZERO };
             for _ in 0..100 {
                 store.set(format!("key {keys}"), "x".repeat(100)).unwrap();
@@ -235,7 +244,7 @@ mod tests {
             }
             assert!(Instant::now() < deadline, "no checkpoint after {} bytes", store.stats().appended_bytes);
         }
-        assert!(store.stats().appended_bytes < MOST_BYTES, "{} bytes", store.stats().appended_bytes);
+        assert!(store.stats().appended_bytes < MAX_BYTES, "{} bytes", store.stats().appended_bytes);
     }
 
     /// Checkpoints are written as often as possible.
@@ -257,10 +266,10 @@ mod tests {
         store
     }
 
-    /// After too many removals, the shard drops its list of them. A delta is not possible then, so a full checkpoint is
-    /// written.
+    /// After too many removals, the shard drops its list of removals. A delta is not possible then, so a full
+    /// checkpoint is written.
     #[test]
-    fn what_was_removed_and_forgotten_does_not_come_back() {
+    fn removed_keys_stay_removed_when_the_removal_list_overflows() {
         let disk = MemoryStorage::new();
         let store = open_with_checkpoint(&disk);
         store.remove("key 5").unwrap();

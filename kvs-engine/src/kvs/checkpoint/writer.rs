@@ -1,4 +1,4 @@
-//! Writes a checkpoint file from front to back; `write.rs` decides when, and what.
+//! Writes a checkpoint file from front to back; `write.rs` decides when to write, and which entries.
 //!
 //! Invariants: the last line of a part comes after all its blocks; a part is durable before it counts as written.
 
@@ -28,14 +28,14 @@ pub(super) struct Writer<'a> {
 impl<'a> Writer<'a> {
     /// Begins a checkpoint with its first line. The first part comes next.
     pub(super) fn begin(file: &'a dyn StorageFile, sequence: u64, log: &str, hash_key: HashKey) -> Self {
-        let mut writer = Self::behind(0, file, sequence);
+        let mut writer = Self::append_at(0, file, sequence);
         let hash_key = format!("{:032x}", u128::from_be_bytes(hash_key.0));
         writer.line(&Payload::Checkpoint { version: VERSION, log: log.to_owned(), hash_key });
         writer
     }
 
     /// Begins a delta after the first `bytes` bytes of the file.
-    pub(super) fn behind(bytes: u64, file: &'a dyn StorageFile, sequence: u64) -> Self {
+    pub(super) fn append_at(bytes: u64, file: &'a dyn StorageFile, sequence: u64) -> Self {
         Self { file, sequence, entries: 0, buffer: Vec::new(), offset: bytes }
     }
 

@@ -16,16 +16,16 @@ const MAX_INPUT_SEGMENTS: u64 = 16;
 pub(super) const DAMAGE_RETRY: Duration = Duration::from_mins(1);
 
 /// The sealed segments with the largest share of reclaimable space whose live records fit into one segment. A segment
-/// that keeps more than `room_bytes` is skipped. A damaged one would make the whole step fail, so it is tried alone,
-/// and only from time to time.
+/// whose output would exceed `room_bytes` is skipped. A damaged segment would make the whole step fail, so it is
+/// retried alone, after [`DAMAGE_RETRY`].
 pub(super) fn choose(
     mut segments: Vec<Arc<Segment>>,
-    least_percent: u64,
+    min_percent: u64,
     segment_bytes: u64,
     room_bytes: u64,
 ) -> Vec<Arc<Segment>> {
-    segments.retain(|segment| segment.sealed.get().is_some() && is_worth_it(segment, least_percent));
-    if let Some(damaged) = segments.iter().find(|segment| segment.is_damaged() && !is_left_alone(segment)) {
+    segments.retain(|segment| segment.sealed.get().is_some() && is_worth_compacting(segment, min_percent));
+    if let Some(damaged) = segments.iter().find(|segment| segment.is_damaged() && !is_recently_damaged(segment)) {
         return vec![Arc::clone(damaged)];
     }
     segments.retain(|segment| !segment.is_damaged() && segment.staying_bytes() <= room_bytes);
@@ -36,31 +36,31 @@ pub(super) fn choose(
 }
 
 /// Whether at least this percentage of the segment is reclaimable, and at least one byte.
-pub(super) fn is_worth_it(segment: &Segment, least_percent: u64) -> bool {
+pub(super) fn is_worth_compacting(segment: &Segment, min_percent: u64) -> bool {
     let dead_bytes = segment.dead_bytes();
-    dead_bytes > 0 && dead_bytes * 100 >= segment.record_bytes() * least_percent
+    dead_bytes > 0 && dead_bytes * 100 >= segment.record_bytes() * min_percent
 }
 
-/// Whether a compaction recently found damage in it.
-pub(super) fn is_left_alone(segment: &Segment) -> bool {
+/// Whether a compaction found damage in the segment within the last [`DAMAGE_RETRY`].
+pub(super) fn is_recently_damaged(segment: &Segment) -> bool {
     segment.damaged_since().is_some_and(|time| time < DAMAGE_RETRY)
 }
 
-/// Estimated space that compactions can free even on a full disk, in bytes: that of all eligible segments whose
-/// remaining records fit into the ballast.
-pub(super) fn gain_bytes(segments: &[Arc<Segment>], least_percent: u64, ballast_bytes: u64) -> u64 {
-    let gives_back = |segment: &&Arc<Segment>| {
+/// Estimated space that compactions can free even on a full disk, in bytes. A segment counts only if its remaining
+/// records fit into the ballast.
+pub(super) fn gain_bytes(segments: &[Arc<Segment>], min_percent: u64, ballast_bytes: u64) -> u64 {
+    let is_eligible = |segment: &&Arc<Segment>| {
         segment.sealed.get().is_some()
-            && is_worth_it(segment, least_percent)
+            && is_worth_compacting(segment, min_percent)
             && !segment.is_damaged()
             && segment.staying_bytes() <= ballast_bytes
     };
-    segments.iter().filter(gives_back).map(|segment| segment.dead_bytes()).sum()
+    segments.iter().filter(is_eligible).map(|segment| segment.dead_bytes()).sum()
 }
 
-/// Whether removals must be kept because of a damaged segment, which is not rewritten: all removals after its first
-/// record. Rewriting the log to drop them would have no effect, and would be repeated at every check.
-pub(super) fn have_to_stay(segments: &[Arc<Segment>]) -> bool {
+/// Whether a damaged segment prevents dropping removals. Such a segment can't be rewritten, so all removals after its
+/// first record must be kept. Rewriting the log would then free nothing, and would be repeated at every check.
+pub(super) fn damage_pins_removals(segments: &[Arc<Segment>]) -> bool {
     let sealed_of = |segment: &Arc<Segment>| segment.sealed.get().copied();
     let kept = segments.iter().filter(|segment| segment.kept_bytes() > 0).filter_map(sealed_of);
     let Some(last) = kept.map(|sealed| sealed.last).max() else { return false };
@@ -68,16 +68,15 @@ pub(super) fn have_to_stay(segments: &[Arc<Segment>]) -> bool {
     damaged.any(|sealed| sealed.may_hold_older(last))
 }
 
-/// How many segments, counted from the front, have live records that fit into one segment; at least one. The removals
-/// that must be kept are known only after reading them, and the output is a single file. So the input is limited as
-/// well.
+/// How many segments, counted from the front, have live records that fit into one segment; at least one. The input size
+/// is limited too, because the output is a single file and the size of the kept removals is unknown in advance.
 pub(super) fn fitting(segments: &[Arc<Segment>], segment_bytes: u64) -> usize {
-    let most_bytes = segment_bytes.saturating_mul(MAX_INPUT_SEGMENTS).min(MAX_FILE_BYTES - MAX_HEADER_BYTES as u64);
+    let max_bytes = segment_bytes.saturating_mul(MAX_INPUT_SEGMENTS).min(MAX_FILE_BYTES - MAX_HEADER_BYTES as u64);
     let (mut staying_bytes, mut read_bytes) = (0, 0);
     let count = segments.iter().take_while(|segment| {
         staying_bytes += segment.staying_bytes();
         read_bytes += segment.record_bytes();
-        staying_bytes <= segment_bytes && read_bytes <= most_bytes
+        staying_bytes <= segment_bytes && read_bytes <= max_bytes
     });
     count.count().max(1).min(segments.len())
 }

@@ -22,8 +22,8 @@ impl RateLimiter {
         self.due.saturating_sub(self.started.elapsed())
     }
 
-    /// Drops the remaining delay: continues as if the work so far had taken exactly as long as it should.
-    pub(in crate::kvs) fn forgive(&mut self) {
+    /// Cancels the delay that has accumulated so far.
+    pub(in crate::kvs) fn cancel_delay(&mut self) {
         self.due = self.started.elapsed();
     }
 }
@@ -33,14 +33,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_step_is_paced_by_the_rate_of_its_time() {
+    fn each_step_is_delayed_at_its_own_rate() {
         let mut pace = RateLimiter::new();
         let slow = pace.count(1_000_000, 10_000);
         assert!(slow > Duration::from_secs(90) && slow <= Duration::from_secs(100), "{slow:?}");
         // A faster step adds only a short delay, and does not reduce the existing one.
         let fast = pace.count(1_000_000, 1_000_000);
         assert!(fast > Duration::from_secs(91) && fast <= Duration::from_secs(101), "{fast:?}");
-        pace.forgive();
+        pace.cancel_delay();
         let next = pace.count(1_000_000, 1_000_000);
         assert!(next <= Duration::from_secs(1), "{next:?}: a dropped delay must not come back");
         assert_eq!(RateLimiter::new().count(1, u64::MAX), Duration::ZERO);

@@ -17,13 +17,13 @@ pub(in crate::kvs) struct State {
     pub(in crate::kvs) compacting: AtomicBool,
     /// Bytes of removals that compactions had to keep, at the last check.
     pub(in crate::kvs) kept_bytes: AtomicU64,
-    /// With fewer unused bytes than this, there is nothing to do. Raised after a check that freed nothing.
-    look_from_bytes: AtomicU64,
+    /// Writers wake the thread when the log has this many unused bytes. Raised after a check that freed nothing.
+    wake_threshold_bytes: AtomicU64,
 }
 
 #[derive(Default)]
 struct Signal {
-    look: bool,
+    is_woken: bool,
     stopping: bool,
 }
 
@@ -32,28 +32,28 @@ pub(crate) fn microseconds(time: Duration) -> u64 {
 }
 
 impl State {
-    /// Wakes the compaction thread if this many unused bytes may give it work. Called after each mutation, so it must
-    /// be cheap.
+    /// Wakes the compaction thread if the unused bytes have reached the wake threshold. Called after each mutation, so
+    /// it must be cheap.
     pub(in crate::kvs) fn maybe_wake(&self, unused_bytes: u64) {
-        if self.is_look_due(unused_bytes) && !self.compacting.load(Ordering::Relaxed) {
+        if self.is_over_wake_threshold(unused_bytes) && !self.compacting.load(Ordering::Relaxed) {
             self.wake();
         }
     }
 
-    pub(super) fn is_look_due(&self, unused_bytes: u64) -> bool {
-        unused_bytes >= self.look_from_bytes.load(Ordering::Relaxed)
+    pub(super) fn is_over_wake_threshold(&self, unused_bytes: u64) -> bool {
+        unused_bytes >= self.wake_threshold_bytes.load(Ordering::Relaxed)
     }
 
-    /// Sets the number of unused bytes from which there may be work.
-    pub(super) fn look_from(&self, unused_bytes: u64) {
-        self.look_from_bytes.store(unused_bytes, Ordering::Relaxed);
+    /// Sets the number of unused bytes at which writers wake the thread.
+    pub(super) fn set_wake_threshold(&self, unused_bytes: u64) {
+        self.wake_threshold_bytes.store(unused_bytes, Ordering::Relaxed);
     }
 
     /// Makes the compaction thread check for work.
     pub(in crate::kvs) fn wake(&self) {
         let mut signal = self.lock();
-        if !signal.look {
-            signal.look = true;
+        if !signal.is_woken {
+            signal.is_woken = true;
             self.signalled.notify_all();
         }
     }
@@ -72,7 +72,7 @@ impl State {
         self.lock().stopping
     }
 
-    /// Waits for `time`, unless the store is closing; returns whether it is.
+    /// Waits for `time` or until the store closes; returns whether the store is closing.
     pub(in crate::kvs) fn pause(&self, time: Duration) -> bool {
         let signal = self.lock();
         let waited = self.signalled.wait_timeout_while(signal, time, |signal| !signal.stopping);
@@ -82,10 +82,10 @@ impl State {
     /// Waits for a wake-up, at most for `longest`; returns whether the store is closing.
     pub(super) fn wait(&self, longest: Duration) -> bool {
         let signal = self.lock();
-        let is_idle = |signal: &mut Signal| !signal.look && !signal.stopping;
+        let is_idle = |signal: &mut Signal| !signal.is_woken && !signal.stopping;
         let waited = self.signalled.wait_timeout_while(signal, longest, is_idle);
         let (mut signal, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        signal.look = false;
+        signal.is_woken = false;
         signal.stopping
     }
 }

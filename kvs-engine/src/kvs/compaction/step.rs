@@ -3,22 +3,22 @@
 //! The records keep their sequences and get their shortest form. A step needs a small read buffer, and 48 bytes of
 //! memory for each live record. What a crash leaves:
 //!
-//! | crash after …                                  | leaves …                                              |
-//! |------------------------------------------------|-------------------------------------------------------|
-//! | the output is created, written, synced         | a file that the manifest does not list: removed       |
-//! | all that was appended meanwhile is durable     | the same                                              |
-//! | the manifest lists the output, not the inputs  | the new state; input files that are not listed: removed |
-//! | the index points into the output               | the new state                                         |
-//! | the inputs' files are removed                  | the new state                                         |
-//! | one of them is renamed and written again       | the new state; a file that is not listed: removed     |
+//! | crash after …                                 | leaves …                                               |
+//! |-----------------------------------------------|--------------------------------------------------------|
+//! | the output is created, written, fsynced       | the old state; recovery deletes the unlisted output    |
+//! | the log is fsynced                            | the old state; recovery deletes the unlisted output    |
+//! | the manifest lists the output, not the inputs | the new state; recovery deletes the unlisted inputs    |
+//! | the index points into the output              | the new state                                          |
+//! | the input files are deleted                   | the new state                                          |
+//! | an input file is renamed and reused           | the new state; recovery deletes the unlisted file      |
 //!
 //! Invariants:
-//! * a record is dropped only if the record that replaced it is durable. Therefore the log is synced before the
+//! * a record is dropped only if the record that replaced it is durable. Therefore the log is fsynced before the
 //!   manifest changes;
-//! * a removal is dropped only if no other segment can hold an older value of its key: each of them begins with a
-//!   higher sequence, or was written by a compaction that knew of the removal;
+//! * a removal is dropped only if no other segment can hold an older value of its key. That holds for a segment that
+//!   begins with a higher sequence, or that was compacted after the removal;
 //! * an index entry is moved only if it still points at the old position, so a concurrent write wins;
-//! * a segment is removed only if every record that the index has in it was found there.
+//! * a segment is deleted only if the compaction found all records that the index refers to in that segment.
 
 use std::borrow::Cow;
 
@@ -71,7 +71,7 @@ struct Output {
 }
 
 impl Core {
-    /// One attempt; returns the number of bytes read and written.
+    /// Runs one compaction step without a retry; returns the number of bytes read and written.
     pub(super) fn compact_once(&self, inputs: &[Arc<Segment>]) -> Result<(u64, u64)> {
         // A thread that appended a record up to this sequence updates the index before it releases its shard's lock.
         let known = self.log.commit.appended_sequence();
@@ -120,7 +120,7 @@ impl Core {
         Error::passing(&error).unwrap_or_else(|| Error::io(format!("{step} the output of a compaction"), error))
     }
 
-    /// Copies the live records to the output and syncs it.
+    /// Copies the live records to the output and fsyncs it.
     fn write_output(
         &self,
         inputs: &[Arc<Segment>],
@@ -145,20 +145,20 @@ impl Core {
                 Error::Corruption { file: path.clone(), offset, sequence, reason: reason.to_owned() }
             };
             let sealed = input.sealed.get().expect("only sealed segments are compacted");
-            // The output of a compaction has gaps.
+            // Sequences are consecutive, except in the output of an earlier compaction.
             let mut expected = sealed.compacted_at.is_none().then_some(sealed.first);
             let first_move = output.moves.len();
             let mut window = Window::new(input.file.as_ref(), sealed.bytes);
             let mut offset = input.header_bytes;
             let mut paced = 0;
-            let mut announced = 0;
+            let mut prefetched = 0;
             while offset < sealed.bytes {
                 let bytes = window.from(offset).map_err(|error| {
                     input.note_damage();
                     Error::io(format!("reading {}", path.display()), error)
                 })?;
-                if offset >= announced {
-                    announced = offset + self.prefetch_lines(bytes);
+                if offset >= prefetched {
+                    prefetched = offset + self.prefetch_lines(bytes);
                 }
                 let line = frame::read_line(bytes).map_err(|defect| corrupt(offset, 0, defect.reason()))?;
                 if let Some(wanted) = expected.filter(|wanted| *wanted != line.sequence) {
@@ -180,8 +180,8 @@ impl Core {
                     }
                 }
             }
-            let met_bytes: u64 = output.moves[first_move..].iter().map(|met| met.old.charge_bytes()).sum();
-            if met_bytes < input.live_bytes.load(Ordering::Relaxed) {
+            let found_bytes: u64 = output.moves[first_move..].iter().map(|moved| moved.old.charge_bytes()).sum();
+            if found_bytes < input.live_bytes.load(Ordering::Relaxed) {
                 // Stop: otherwise, the index would refer to a deleted segment.
                 return Err(corrupt(0, 0, "the index refers to a record that is not there"));
             }
@@ -275,7 +275,7 @@ impl Output {
         sealed.bytes = self.written_bytes + self.buffer.len() as u64;
     }
 
-    /// Truncates the file after the last line: it may have been a longer segment before.
+    /// Truncates the file after the last line: a reused file may be longer than the output.
     fn cut(&self) -> std::io::Result<()> {
         let Self { segment, sealed, .. } = self;
         if segment.file.length()? > sealed.bytes { segment.file.set_length(sealed.bytes) } else { Ok(()) }

@@ -5,7 +5,7 @@
 
 use crate::options::Options;
 
-/// The rate doubles for each additional share of reclaimable space of this size, in parts per 1,000 of the log.
+/// The rate doubles each time the backlog grows by this share of the log, in parts per 1,000.
 const DOUBLING_PERMILLE: u64 = 5;
 /// With ten doublings, the rate is higher than that of any disk.
 const MAX_DOUBLINGS: u64 = 10;
@@ -24,27 +24,27 @@ fn threshold_bytes(record_bytes: u64, options: &Options) -> u64 {
 /// How many bytes are reclaimable beyond the amount that makes a compaction due.
 pub(in crate::kvs) fn backlog_bytes(dead_bytes: u64, kept_bytes: u64, record_bytes: u64, options: &Options) -> u64 {
     // Dead records and kept removals make a compaction due independently.
-    let most_bytes = dead_bytes.saturating_sub(kept_bytes).max(kept_bytes);
-    most_bytes.saturating_sub(threshold_bytes(record_bytes, options))
+    let max_bytes = dead_bytes.saturating_sub(kept_bytes).max(kept_bytes);
+    max_bytes.saturating_sub(threshold_bytes(record_bytes, options))
 }
 
-/// How many more bytes must at least become reclaimable before a compaction is due.
+/// A lower bound for the bytes that must still become reclaimable before a compaction is due.
 pub(super) fn missing_bytes(dead_bytes: u64, record_bytes: u64, options: &Options) -> u64 {
     threshold_bytes(record_bytes, options).saturating_sub(dead_bytes)
 }
 
 /// How often to double the configured rate, so that the log is bounded even if it is overwritten faster than that rate.
-/// Only space beyond the amount that makes a compaction due counts: otherwise, with a large threshold, each compaction
-/// would begin at the full speed of the disk, and every write would wait for it.
+/// Only the backlog beyond the threshold counts. Otherwise, with a large threshold, each compaction would begin at the
+/// full speed of the disk and delay all writes.
 fn doublings(dead_bytes: u64, record_bytes: u64, options: &Options) -> u64 {
     let behind_bytes = backlog_bytes(dead_bytes, 0, record_bytes, options);
     let behind_permille = behind_bytes.saturating_mul(1000) / record_bytes.max(1);
     (behind_permille / DOUBLING_PERMILLE).min(MAX_DOUBLINGS)
 }
 
-/// The current rate of background work, based on the configured one. It increases if compactions are behind.
+/// The current rate of background work, in bytes per second. The configured rate is raised if compactions are behind.
 pub(in crate::kvs) fn bytes_per_second(dead_bytes: u64, record_bytes: u64, is_full: bool, options: &Options) -> u64 {
-    // On a full disk, writes wait only for the space that compactions free.
+    // On a full disk, use the highest rate: writes are refused until compactions free space.
     let doublings = if is_full { MAX_DOUBLINGS } else { doublings(dead_bytes, record_bytes, options) };
     options.compaction_bytes_per_second.saturating_mul(1 << doublings)
 }
@@ -53,9 +53,9 @@ pub(in crate::kvs) fn bytes_per_second(dead_bytes: u64, record_bytes: u64, is_fu
 mod tests {
     use super::*;
 
-    /// A large log is not rewritten for a few bytes, and a small one not for a large share.
+    /// A large log is not rewritten for a few bytes, and a small log is not rewritten for its percentage alone.
     #[test]
-    fn a_compaction_is_due_by_bytes_and_by_share_and_is_not_looked_for_too_late() {
+    fn a_compaction_is_due_when_bytes_and_percentage_are_both_reached() {
         let options = Options { compaction_dead_percent: 12, compaction_threshold_bytes: 1_000, ..Options::default() };
         for (dead_bytes, record_bytes, due) in [
             (999, 2_000, false),
@@ -64,18 +64,18 @@ mod tests {
             (11_999, 100_000, false),
             (12_000, 100_000, true),
         ] {
-            let story = format!("{dead_bytes} of {record_bytes} bytes are dead");
-            assert_eq!(is_due(dead_bytes, record_bytes, &options), due, "{story}");
+            let case = format!("{dead_bytes} of {record_bytes} bytes are dead");
+            assert_eq!(is_due(dead_bytes, record_bytes, &options), due, "{case}");
             let missing_bytes = missing_bytes(dead_bytes, record_bytes, &options);
-            assert_eq!(missing_bytes == 0, due, "{story}");
+            assert_eq!(missing_bytes == 0, due, "{case}");
             // Each byte that becomes dead is caused by a new record, so the log grows by the same amount.
             let is_due_with = |more: u64| is_due(dead_bytes + more, record_bytes + more, &options);
-            assert!(!(0..missing_bytes).any(is_due_with), "{story}, and {missing_bytes} are reported as missing");
+            assert!(!(0..missing_bytes).any(is_due_with), "{case}, and {missing_bytes} are reported as missing");
         }
     }
 
     #[test]
-    fn what_is_behind_goes_twice_as_fast_for_every_half_percent() {
+    fn the_rate_doubles_for_each_half_percent_of_backlog() {
         let options = Options { compaction_dead_percent: 20, compaction_threshold_bytes: 1, ..Options::default() };
         for (dead_bytes, expected) in
             [(0, 0), (2_000, 0), (2_049, 0), (2_050, 1), (2_100, 2), (2_500, 10), (10_000, 10)]
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn removals_that_must_stay_are_no_backlog_of_what_is_dead() {
+    fn the_backlog_counts_kept_removals_and_dead_records_separately() {
         let options = Options { compaction_dead_percent: 12, compaction_threshold_bytes: 1, ..Options::default() };
         for (dead_bytes, kept_bytes, expected) in [(14, 0, 2), (14, 9, 0), (14, 14, 2), (12, 0, 0)] {
             let backlog = backlog_bytes(dead_bytes, kept_bytes, 100, &options);

@@ -58,7 +58,7 @@ mod tests {
     use crate::storage::{MemoryStorage, Storage, write_all_at};
 
     #[test]
-    fn every_line_is_seen_whole_whatever_its_length() {
+    fn lines_of_any_length_are_read_completely() {
         let storage = MemoryStorage::new();
         let file = storage.create("file").unwrap();
         let mut bytes = vec![b'x'; 70];

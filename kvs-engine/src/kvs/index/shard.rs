@@ -1,8 +1,8 @@
 //! `Shard`: one part of the index, a hash table with open addressing whose entries are sorted by hash.
 //!
 //! Invariants: no entry is before its home slot, and no empty slot is between an entry and its home; at most 7/8 of the
-//! table are used, so that runs stay short. The table does not wrap around: spare slots at its end take what does not
-//! fit before them.
+//! table are used, so that runs stay short. The table does not wrap around: entries that overflow the last home slot go
+//! into spare slots at the end.
 //!
 //! Source: ordered hash tables with linear probing (Amble and Knuth, The Computer Journal 17, 1974). Because of the
 //! order, a search for a missing key ends early, and a table grows in one pass from front to back.
@@ -15,11 +15,12 @@ use crate::prefetch;
 const MIN_HOMES: usize = 8;
 /// Initial number of slots after the last home slot.
 const SPARE_SLOTS: usize = 16;
-/// How many slots to prefetch from a home slot on: an entry is hardly ever farther away, and a free slot usually not.
+/// How many slots to prefetch from a home slot on: an entry is almost always within this distance, and the next free
+/// slot usually is.
 const NEAR_SLOTS: usize = 20;
-/// How many removals a shard records, plus one for every four entries, until [`take_removed`](Shard::take_removed);
-/// half as many if they have different hashes. Between two parts of a checkpoint, there are usually fewer.
-const LEAST_REMOVED: usize = 4096;
+/// The list of removals holds this many hashes, plus one for every four entries. A full list is deduplicated, and is
+/// dropped if it is still more than half full. The removals between two parts of a checkpoint usually fit.
+const BASE_REMOVALS: usize = 4096;
 
 /// One part of the index.
 #[derive(Debug, Default)]
@@ -91,9 +92,9 @@ impl Shard {
         used.filter_map(|(found, place)| Some((*found, Location::from_bits(*place)?)))
     }
 
-    /// The next entries for a scan, sorted by hash: all from `from` up to, not including, the returned hash. There are
-    /// at least `least` entries, unless the shard has no more; the returned hash is `None` then. The next call
-    /// continues at the returned hash, even if the table has grown meanwhile.
+    /// Returns at least `least` entries for a scan, sorted by hash and beginning at `from`, and the hash at which the
+    /// next call continues. That hash stays valid if the table grows. At the end of the shard, there may be fewer
+    /// entries, and the hash is `None`.
     pub(crate) fn slice(&self, from: u32, least: usize) -> (Vec<(u32, Location)>, Option<u32>) {
         let mut entries: Vec<(u32, Location)> = Vec::new();
         for (bits, place) in self.entries_from(from) {
@@ -105,13 +106,13 @@ impl Shard {
         (entries, None)
     }
 
-    /// The hashes of entries that were removed since the last call, in no order; `None` if they are not known.
+    /// The hashes of entries that were removed since the last call, in no order; `None` if they were not recorded.
     pub(crate) fn take_removed(&mut self) -> Option<Vec<u32>> {
         self.removed.replace(Vec::new())
     }
 
-    /// All entries of each hash that has a new entry or is in `removed`, sorted by hash; a tombstone for a hash without
-    /// entries.
+    /// The delta for a checkpoint, sorted by hash: all entries of each hash that has a new entry or is in `removed`. A
+    /// hash without entries gets a tombstone.
     pub(crate) fn changes(&self, removed: Vec<u32>, is_new: impl Fn(Location) -> bool) -> Vec<(u32, Location)> {
         let new = self.entries_from(0).filter(|(_, place)| is_new(*place)).map(|(bits, _)| bits);
         let mut hashes: Vec<u32> = new.chain(removed).collect();
@@ -164,7 +165,7 @@ impl Shard {
     }
 
     fn remember_removed(&mut self, bits: u32) {
-        let most = LEAST_REMOVED + self.used / 4;
+        let most = BASE_REMOVALS + self.used / 4;
         let Some(removed) = &mut self.removed else { return };
         removed.push(bits);
         if removed.len() > most {
@@ -183,7 +184,7 @@ impl Shard {
         if gone.len() <= self.used / 8 {
             // Remove a few entries one by one: building a new table would take longer, and leave less room.
             for (bits, place) in gone {
-                let slot = self.slot_of(KeyHash::at(0, bits), place).expect("it was there just now");
+                let slot = self.slot_of(KeyHash::at(0, bits), place).expect("the entry was found above");
                 self.remove_slot(slot);
             }
             return;

@@ -3,18 +3,18 @@
 //! Every get parses a record, so the parser only finds the ends of strings and builds no values. Callers must verify
 //! the checksum of a payload first.
 //!
-//! Invariant: the parser returns what `encode` was given.
+//! Invariant: parsing an encoded write returns that write.
 
 use std::borrow::Cow;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
-/// What the record of a batch begins with.
+/// The prefix of a batch's record.
 pub(crate) const BEFORE_BATCH: &[u8] = br#"{"batch":["#;
 pub(super) const AFTER_BATCH: &[u8] = b"]}";
 const BEFORE_SET: &[u8] = br#"{"set":{"#;
-/// The name of the field with the expiry, which is the first one of a set that expires.
+/// The name of the expiry field, which comes first in a set.
 pub(super) const EXPIRY: &str = r#""expiresAtMs":"#;
 const BEFORE_REMOVAL: &[u8] = br#"{"rm":{"#;
 const KEY: &[u8; 7] = br#""key":""#;
@@ -49,8 +49,8 @@ pub(crate) enum Text<'a> {
 }
 
 impl<'a> Text<'a> {
-    /// Takes the first string of `rest`, which begins after an opening quotation mark; returns it with the bytes after
-    /// its closing one. `None` if it has no end.
+    /// Parses a string. `rest` begins after the opening quote. Returns the string and the bytes after the closing
+    /// quote, or `None` if that quote is missing.
     pub(crate) fn first(rest: &'a [u8], is_base64: bool) -> Option<(Self, &'a [u8])> {
         let (mut from, mut is_escaped) = (0, false);
         let end = loop {
@@ -63,7 +63,7 @@ impl<'a> Text<'a> {
         Some((Self::of(&rest[..end], is_base64, is_escaped), &rest[end + 1..]))
     }
 
-    /// The last string of a record. It ends where the record does, so its end need not be searched for.
+    /// Parses the last string of a record. The end of the record gives the end of the string, which saves a search.
     fn last(raw: &'a [u8], is_base64: bool) -> Option<Self> {
         let special = memchr::memchr2(b'"', b'\\', raw).map(|place| raw[place]);
         // `to_bytes` detects a quotation mark after an escape.
@@ -113,8 +113,8 @@ pub(crate) struct Element<'a> {
 }
 
 impl<'a> Element<'a> {
-    /// Takes the first mutation of `rest`; returns it with the bytes after it, of which there are none if it is the
-    /// last one.
+    /// Parses the first mutation of `rest`; returns the mutation and the remaining bytes. With `is_last`, no bytes may
+    /// remain.
     #[inline]
     fn first(rest: &'a [u8], is_last: bool) -> Option<(Self, &'a [u8])> {
         let mut expires_at = None;
@@ -145,8 +145,8 @@ impl<'a> Element<'a> {
         is_whole.then(|| (Self { key, value, expires_at, json: &rest[..rest.len() - behind.len()] }, behind))
     }
 
-    /// Its JSON in the shortest form. A set with base64 has no short form, because the field names show the encoding.
-    /// Neither has one that expires.
+    /// The mutation's JSON in the shortest form. A set with base64 or with an expiry keeps its long form, because it
+    /// needs field names.
     pub(crate) fn shortest(&self) -> Cow<'a, [u8]> {
         match (self.key, self.value.filter(|_| self.expires_at.is_none())) {
             (Text::Plain(key) | Text::Escaped(key), Some(Text::Plain(value) | Text::Escaped(value))) => {
@@ -165,7 +165,7 @@ fn number(rest: &[u8]) -> Option<(u64, &[u8])> {
 }
 
 /// Parses a field's name up to the quotation mark before its value; returns whether the value is base64, and the bytes
-/// from the value on. The lengths are constants, because each comparison would be a function call otherwise.
+/// from the value on. The lengths are const generics, so that the comparisons are inlined instead of calling `memcmp`.
 fn field<'a, const P: usize, const B: usize>(
     rest: &'a [u8],
     plain: &[u8; P],

@@ -13,7 +13,7 @@ fn remove(key: &[u8]) -> Mutation {
 }
 
 #[test]
-fn records_are_what_the_format_document_shows() {
+fn records_match_the_documented_format() {
     assert_eq!(encode(&set(b"k", b"v")), br#"{"set":{"key":"k","value":"v"}}"#);
     assert_eq!(encode(&remove(b"k")), br#"{"rm":{"key":"k"}}"#);
     assert_eq!(encode(&set(b"\xff", b"a\nb")), br#"{"set":{"key64":"/w==","value":"a\nb"}}"#);
@@ -22,7 +22,7 @@ fn records_are_what_the_format_document_shows() {
 }
 
 #[test]
-fn what_is_no_record_is_refused() {
+fn invalid_records_are_refused() {
     for payload in [
         r#"{"set":{"key":"a"}}"#,
         r#"{"set":{"key":"a","key64":"YQ==","value":""}}"#,
@@ -49,7 +49,7 @@ fn what_is_no_record_is_refused() {
 }
 
 #[test]
-fn a_set_that_expires_begins_with_the_time() {
+fn the_expiry_is_the_first_field_of_a_set() {
     for (key, value) in [(&b"k"[..], &b"v"[..]), (b"\xff", b"\xff"), (b"", b"")] {
         let record = encode(Write { key, value: Some(value), expires_at: Some(1_767_225_600_000) });
         assert!(record.starts_with(br#"{"set":{"expiresAtMs":1767225600000,"key"#));
@@ -67,7 +67,7 @@ fn a_set_that_expires_begins_with_the_time() {
 }
 
 #[test]
-fn a_set_of_text_has_a_short_form_and_nothing_else_has() {
+fn only_sets_of_text_have_a_short_form() {
     let shortest = |json: &[u8]| {
         let element = Elements::of(json).next().unwrap().unwrap();
         String::from_utf8(element.shortest().into_owned()).unwrap()
@@ -117,7 +117,7 @@ fn mutations() -> impl Strategy<Value = Mutation> {
 proptest! {
     /// In the long and the short form, alone and in a batch.
     #[test]
-    fn every_mutation_comes_back(batch in proptest::collection::vec(mutations(), 1..8), other in texts()) {
+    fn mutations_round_trip(batch in proptest::collection::vec(mutations(), 1..8), other in texts()) {
         let long: Vec<Vec<u8>> = batch.iter().map(encode).collect();
         let shortest = |json: &Vec<u8>| Elements::of(json).next().unwrap().unwrap().shortest().into_owned();
         let short: Vec<Vec<u8>> = long.iter().map(shortest).collect();

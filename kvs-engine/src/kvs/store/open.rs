@@ -32,7 +32,7 @@ use crate::threads;
 
 /// The smallest segment, in bytes: room for a header and a few records.
 const MIN_SEGMENT_BYTES: u64 = 4 * 1024;
-/// How many hash keys are tried for a log: each fails once in millions of times.
+/// How many hash keys are tried for a log: each one causes a collision about once in millions of tries.
 const MAX_HASHES: u32 = 16;
 
 impl KvStore {
@@ -164,7 +164,7 @@ impl KvStore {
                 let replayed_bytes = replay.finish(&log.segments.all());
                 break (log, torn_bytes, replayed_bytes);
             }
-            // This happens once in billions of openings. The next hash key is random again.
+            // Two keys in one line have the same hash, which is extremely rare. Retry with a new random hash key.
             tries += 1;
             if tries == MAX_HASHES {
                 let context =
@@ -178,7 +178,7 @@ impl KvStore {
         };
         let segments = log.segments.all();
         if log.segments.may_have_expiry() {
-            // The checkpoint does not say when keys expire, so each segment is read once for that, in the background.
+            // The checkpoint has no expiry times, so make the background thread search each segment once.
             segments.iter().for_each(|segment| segment.first_expiry.store(0, Ordering::Relaxed));
         }
         let checkpoints = CheckpointScheduler::new(options.checkpoint_bytes, &start, replayed_bytes);
@@ -216,8 +216,8 @@ impl KvStore {
                 threads::start(&core, &jobs, panicked).inspect_err(|_| core.stop())?
             }
         };
-        // Start a compaction if earlier writes made enough space reclaimable: there may be no further write to cause
-        // one.
+        // Start a compaction if earlier writes made enough space reclaimable, because no further write may come to wake
+        // the thread.
         core.count_appended(0);
         Ok(Self { handle: Arc::new(Handle { core, threads: Mutex::new(threads), closed: OnceLock::new() }) })
     }
@@ -229,7 +229,8 @@ fn start_of(storage: &dyn Storage, folder: &Folder) -> Result<Start> {
         Ok(start) => {
             let bytes = start.torn_bytes;
             if bytes > 0 {
-                // Truncate it, as below: a part that can't be read now might be readable later.
+                // Truncate the file: after a transient read error, the part could become readable again when it is
+                // stale.
                 tracing::warn!(
                     bytes,
                     "the last part of the index checkpoint is incomplete: reading more of the log instead"
@@ -240,8 +241,8 @@ fn start_of(storage: &dyn Storage, folder: &Folder) -> Result<Start> {
         }
         Err(Unusable::Missing) => {}
         Err(reason) => {
-            // Delete it: if the disk returned wrong bytes only this once, the checkpoint could be readable later. By
-            // then, new segments may have reused the numbers in it.
+            // Delete the file: after a transient read error, the checkpoint could become readable again when new
+            // segments have reused its segment numbers.
             tracing::warn!(%reason, "the index checkpoint is unusable and was deleted: reading the whole log instead");
             remove(storage, CHECKPOINT_NAME)?;
         }

@@ -1,7 +1,7 @@
 //! A mutex and a condition variable without a clock, for the concurrency model tests.
 //!
-//! Invariants: a short wait can time out whenever the scheduler chooses, because it polls; a long one never does. The
-//! engine's long waits have time limits only as a safeguard, against a lost wake-up for example. So the model reports a
+//! Invariants: a short wait is a poll, and times out whenever the scheduler chooses; a long wait never times out. The
+//! engine's long waits have time limits only as a safeguard, for example against a lost wake-up. So the model reports a
 //! lost wake-up as a deadlock.
 
 use std::ops::{Deref, DerefMut};

@@ -1,7 +1,7 @@
 //! Two keys with the same hash: the store must always distinguish them.
 //!
-//! With a random secret, one pair of keys in a million millions collides. Here a checkpoint sets the secret, and the
-//! tests use two keys that collide under it.
+//! With a random secret, one pair of keys in 10^12 collides. Here a checkpoint sets the secret, and the tests use two
+//! keys that collide under it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ fn open(storage: &MemoryStorage) -> KvStore {
     KvStore::open_storage(Arc::new(storage.clone()), options).unwrap()
 }
 
-/// Makes the next opening read the whole log with this secret, by means of a checkpoint without entries.
+/// Writes an empty checkpoint, so that the next opening replays the whole log with [`SECRET`].
 fn put_secret(storage: &MemoryStorage) {
     let folder = Folder::read(storage).unwrap();
     put_empty(storage, 0, folder.log(), SECRET, Vec::new());
@@ -109,7 +109,7 @@ fn take(store: &KvStore, model: &mut Model, step: &Step, value: Vec<u8>) {
 }
 
 /// Applies all steps, and compares the store with the map after each one.
-fn tell(steps: &[Step]) {
+fn run_steps(steps: &[Step]) {
     let mut disk = MemoryStorage::new();
     put_secret(&disk);
     let mut store = open(&disk);
@@ -148,15 +148,15 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(60))]
 
     #[test]
-    fn two_keys_of_one_hash_are_two_keys(steps in proptest::collection::vec(step(), 1..20)) {
-        tell(&steps);
+    fn colliding_keys_stay_distinct(steps in proptest::collection::vec(step(), 1..20)) {
+        run_steps(&steps);
     }
 }
 
-/// The keys of this batch have different hashes, so they are in one line. If they get the same hash later, one index
-/// entry would stand for both.
+/// The keys of this batch have different hashes, so they are in one line. With a secret under which they collide, one
+/// index entry would refer to both keys.
 #[test]
-fn a_secret_under_which_keys_of_one_line_meet_is_not_used() {
+fn a_collision_within_a_line_replaces_the_hash_key() {
     let disk = MemoryStorage::new();
     let store = open(&disk);
     let set = |key: &str| Mutation::Set { key: key.into(), value: key.into() };

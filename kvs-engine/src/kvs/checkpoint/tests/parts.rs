@@ -18,7 +18,7 @@ fn covered(slot: u32, id: u64) -> Covered {
 }
 
 #[test]
-fn a_part_that_is_not_whole_is_as_if_it_had_never_come() {
+fn a_torn_or_damaged_delta_is_ignored() {
     let storage = MemoryStorage::new();
     let mut folder = Folder::read(&storage).unwrap();
     folder.manifest_for_tests(&[1]);
@@ -37,7 +37,7 @@ fn a_part_that_is_not_whole_is_as_if_it_had_never_come() {
     let [_, changes, goes] = KEYS.map(|key| index.hash(key));
     assert!(index.lock(changes).replace(changes, place(200), place(400)));
     assert!(index.lock(goes).remove(goes, place(300)));
-    let mut writer = Writer::behind(first_bytes, file.as_ref(), 5);
+    let mut writer = Writer::append_at(first_bytes, file.as_ref(), 5);
     index.for_each_shard(|shard| {
         let removed = shard.take_removed().unwrap();
         writer.block(&shard.changes(removed, |place| place.offset() >= 400)).unwrap();

@@ -35,7 +35,7 @@ fn segment(storage: &MemoryStorage, id: u64, sequence: u64, key: &str) -> (u64, 
     (offset, bytes.len() as u64)
 }
 
-/// A directory with a checkpoint that has segment 2 in a slot, but not segment 1, which was listed later.
+/// A directory whose checkpoint has segment 2 in this slot. Segment 1 is newer than the checkpoint.
 fn folder(slot: u32) -> MemoryStorage {
     let storage = MemoryStorage::new();
     segment(&storage, 1, 2, "new");
@@ -64,7 +64,7 @@ fn folder(slot: u32) -> MemoryStorage {
 }
 
 #[test]
-fn a_segment_that_is_not_known_gets_no_slot_of_one_that_is() {
+fn a_new_segment_does_not_take_a_checkpointed_slot() {
     let storage = folder(0);
     let unusable = read(&storage, &Folder::read(&storage).unwrap()).err();
     assert!(unusable.is_none(), "the checkpoint must be usable for this test: {unusable:?}");
@@ -75,7 +75,7 @@ fn a_segment_that_is_not_known_gets_no_slot_of_one_that_is() {
 }
 
 #[test]
-fn a_slot_that_no_segment_can_have_costs_no_memory() {
+fn an_out_of_range_slot_makes_a_checkpoint_unusable() {
     let storage = folder(MAX_SLOTS - 1);
     assert!(read(&storage, &Folder::read(&storage).unwrap()).is_ok());
     let storage = folder(0);
@@ -86,7 +86,7 @@ fn a_slot_that_no_segment_can_have_costs_no_memory() {
 }
 
 #[test]
-fn a_segment_that_is_listed_twice_makes_a_checkpoint_useless() {
+fn a_duplicate_segment_makes_a_checkpoint_unusable() {
     let storage = folder(0);
     let bytes = storage.open(&name_of(2)).unwrap().length().unwrap();
     let index = Index::new(HashKey([7; 16]));
@@ -105,9 +105,9 @@ fn a_segment_that_is_listed_twice_makes_a_checkpoint_useless() {
     assert_eq!(store.get("new").unwrap(), Some("new".into()));
 }
 
-/// The checkpoint was restored after newer ones had forgotten the number, which a compaction's output then got.
+/// This happens if an old checkpoint is restored after a compaction has reused one of its segment numbers.
 #[test]
-fn a_checkpoint_that_knew_another_segment_by_a_number_is_useless() {
+fn a_reused_segment_number_makes_a_checkpoint_unusable() {
     for sealed_bytes in [None, Some(7)] {
         let storage = folder(0);
         put_empty(&storage, 1, LOG, HashKey([7; 16]), vec![Covered { slot: 0, id: 2, sealed_bytes, kept_bytes: 0 }]);
@@ -118,7 +118,7 @@ fn a_checkpoint_that_knew_another_segment_by_a_number_is_useless() {
 
 /// A checkpoint with valid checksums and invalid numbers: the store must open without it, work, and open again.
 #[test]
-fn numbers_that_nobody_writes_make_a_checkpoint_useless() {
+fn out_of_range_numbers_make_a_checkpoint_unusable() {
     // The correct length: a wrong one would make the checkpoint unusable by itself.
     let sealed_bytes = folder(0).open(&name_of(2)).unwrap().length().ok();
     let known = |id, kept_bytes| Covered { slot: 1, id, sealed_bytes, kept_bytes };
@@ -131,7 +131,7 @@ fn numbers_that_nobody_writes_make_a_checkpoint_useless() {
         store.compact().unwrap();
         store.close().unwrap();
         let unusable = read(&storage, &Folder::read(&storage).unwrap()).err();
-        assert!(!matches!(unusable, Some(Unusable::Damaged(_))), "{known:?} is still there: {unusable:?}");
+        assert!(!matches!(unusable, Some(Unusable::Damaged(_))), "{known:?} is still in the checkpoint: {unusable:?}");
         let store = open();
         assert_eq!(store.get("old").unwrap(), Some("old".into()), "{known:?}");
         assert_eq!(store.get("new").unwrap(), Some("newer".into()), "{known:?}");

@@ -8,7 +8,7 @@ use crate::sync::Arc;
 use crate::{KvStore, KvsEngine as _, Options};
 
 #[test]
-fn a_damaged_segment_is_told_again_after_a_while() {
+fn a_damaged_segment_is_reported_again_after_the_retry_delay() {
     let disk = MemoryStorage::new();
     let options = Options { segment_bytes: 4 * 1024, compaction_threshold_bytes: 4 * 1024, ..Options::default() };
     let store = KvStore::open_storage(Arc::new(disk.clone()), options).unwrap();
@@ -39,7 +39,7 @@ fn a_damaged_segment_is_told_again_after_a_while() {
 }
 
 #[test]
-fn the_log_is_not_rewritten_for_removals_that_a_damaged_segment_has_stay() {
+fn removals_pinned_by_a_damaged_segment_cause_no_rewrite() {
     let disk = MemoryStorage::new();
     let options = Options { segment_bytes: 4 * 1024, compaction_threshold_bytes: u64::MAX, ..Options::default() };
     let store = KvStore::open_storage(Arc::new(disk.clone()), options).unwrap();

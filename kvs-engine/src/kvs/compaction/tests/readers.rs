@@ -42,17 +42,17 @@ fn hold(store: &KvStore) -> Vec<Held> {
 }
 
 #[test]
-fn a_file_that_is_read_or_mapped_is_not_written_again() {
+fn a_file_with_readers_is_not_reused() {
     let folder = tempfile::tempdir().unwrap();
     let store = KvStore::open_with(folder.path(), options()).unwrap();
     fill(&store, 0..KEYS, 0);
     let held = hold(&store);
-    assert!(held.len() > 3, "a compaction of several steps");
+    assert!(held.len() > 3, "the compaction must need several steps");
     for round in 1..4 {
         fill(&store, (0..KEYS).step_by(2), round);
         store.compact().unwrap();
         for Held { segment, bytes } in &held {
-            // Check the file first: reading mapped bytes after the file was truncated would end the process.
+            // Check the length first: reading the mapping of a truncated file raises SIGBUS.
             let length = segment.file.length().unwrap();
             assert_eq!(length, bytes.len() as u64, "round {round}: the file of {segment:?} was cut or grew");
             let read = read_all(segment.file.as_ref(), length).unwrap();
@@ -74,7 +74,7 @@ fn files(folder: &Path) -> Vec<(OsString, u64, File)> {
 }
 
 #[test]
-fn a_file_that_nobody_reads_any_more_is_written_again() {
+fn a_file_without_readers_is_reused() {
     let folder = tempfile::tempdir().unwrap();
     let store = KvStore::open_with(folder.path(), options()).unwrap();
     fill(&store, 0..KEYS, 0);
@@ -94,5 +94,5 @@ fn a_file_that_nobody_reads_any_more_is_written_again() {
             assert_eq!(store.get(format!("key-{number}")).unwrap().unwrap(), wanted.into_bytes(), "round {round}");
         }
     }
-    assert!(again > 0, "no output of a compaction is a file that was read and mapped before");
+    assert!(again > 0, "no compaction reused a file that had been mapped");
 }

@@ -28,7 +28,7 @@ fn check_order(shard: &Shard) {
 proptest! {
     /// The shard is a multimap from hash to place.
     #[test]
-    fn a_crowded_shard_loses_nothing(steps in proptest::collection::vec((any::<bool>(), 0_u64..200), 0..400)) {
+    fn collisions_lose_no_entries(steps in proptest::collection::vec((any::<bool>(), 0_u64..200), 0..400)) {
         let mut shard = Shard::default();
         let mut model = std::collections::BTreeMap::new();
         for (insert, number) in steps {
@@ -53,7 +53,7 @@ proptest! {
 
     /// Iterating from any hash returns exactly the entries from there on.
     #[test]
-    fn a_look_can_begin_anywhere(hashes in proptest::collection::vec(1_u32.., 0..300), from: u32) {
+    fn iteration_can_begin_at_any_hash(hashes in proptest::collection::vec(1_u32.., 0..300), from: u32) {
         let mut shard = Shard::default();
         for bits in &hashes {
             shard.insert(KeyHash { shard: 0, bits: *bits }, place(u64::from(*bits) % 1000));
@@ -66,7 +66,7 @@ proptest! {
 
     /// Slices of any size add up to the whole shard, sorted by hash, and no hash is split between two slices.
     #[test]
-    fn slices_are_the_whole_shard(hashes in proptest::collection::vec(1_u32.., 0..300), least in 0_usize..20) {
+    fn slices_cover_the_whole_shard(hashes in proptest::collection::vec(1_u32.., 0..300), least in 0_usize..20) {
         let mut shard = Shard::default();
         // Half of the hashes belong at the end of the table, so that entries also fill the spare slots.
         let at_the_end = |(at, bits): (usize, &u32)| if at % 2 == 0 { bits | 0xffc0_0000 } else { *bits };
@@ -89,7 +89,7 @@ proptest! {
 }
 
 #[test]
-fn a_table_with_room_for_more_does_not_grow() {
+fn a_table_with_reserved_room_does_not_grow() {
     let entry = |number: u32| (1 + number * 4_000_000, place(u64::from(number)));
     let entries: Vec<_> = (0..1000).map(entry).collect();
     let mut shard = Shard::from_sorted(entries.into_iter(), 125);
@@ -102,7 +102,7 @@ fn a_table_with_room_for_more_does_not_grow() {
 }
 
 #[test]
-fn removals_are_remembered_until_they_are_too_many() {
+fn removals_are_recorded_up_to_a_limit() {
     let mut shard = Shard::default();
     // Adds an entry and removes it again; returns how many removals are recorded after that.
     let come_and_go = |shard: &mut Shard, bits: u32| {
@@ -114,7 +114,7 @@ fn removals_are_remembered_until_they_are_too_many() {
     assert_eq!(shard.take_removed(), None);
     for round in 0..10_000 {
         let count = come_and_go(&mut shard, 1 + round % 2_000);
-        assert!(count.is_some_and(|count| count <= LEAST_REMOVED), "{count:?} after {round}, of 2,000 hashes");
+        assert!(count.is_some_and(|count| count <= BASE_REMOVALS), "{count:?} after {round}, of 2,000 hashes");
     }
     assert!((1..=10_000).any(|bits| come_and_go(&mut shard, bits).is_none()), "there is a bound");
     assert_eq!((shard.take_removed(), shard.take_removed()), (None, Some(Vec::new())));
@@ -123,7 +123,7 @@ fn removals_are_remembered_until_they_are_too_many() {
 /// A response that a key is missing must wait until the last removal is durable, and the next checkpoint must include
 /// the removal.
 #[test]
-fn a_table_that_grows_does_not_forget_removals() {
+fn growing_a_table_keeps_its_recorded_removals() {
     let mut shard = Shard { removed_at: 9, ..Shard::default() };
     shard.take_removed();
     shard.insert(KeyHash::at(0, 1), place(1));
@@ -135,7 +135,7 @@ fn a_table_that_grows_does_not_forget_removals() {
 }
 
 #[test]
-fn what_is_not_wanted_goes_and_the_rest_stays() {
+fn retain_removes_only_rejected_entries() {
     // Remove many entries, a few, or none.
     for step in [3, 20, 200] {
         let goes = |number: u64| number.is_multiple_of(step);

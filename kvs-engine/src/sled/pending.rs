@@ -1,20 +1,20 @@
-//! `Unsettled`: the keys of writes that are not durable yet.
+//! `PendingKeys`: the keys of writes that are not durable yet.
 //!
 //! Invariants: if a reader saw a change, it finds the key here until the change is durable. Two keys can share a hash,
-//! so a key may be found for longer than necessary; the reader's result then waits for one more sync.
+//! so a key may be found for longer than necessary; the reader's result then waits for one more fsync.
 //!
-//! At most two groups are not durable at a time: the one that the committer syncs, and the one that forms meanwhile. So
-//! each shard has two sets of hashes, and old entries need no cleanup.
+//! At most two groups are not durable at a time: the one that the committer fsyncs, and the one that forms meanwhile.
+//! So each shard has two sets of hashes, and old entries need no cleanup.
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Number of shards. It fits a 64-bit mask, so that a batch can lock its shards in order.
+/// Number of shards: at most 64, because a batch collects its shards in a 64-bit mask.
 const SHARDS: usize = 64;
 
-/// The keys of all shards.
-pub(super) struct Unsettled {
+/// The hashes of keys with changes that are not durable, in shards.
+pub(super) struct PendingKeys {
     /// Each lock orders the writes to its keys: it is held while a write is applied to sled and its result queued.
     /// Rank: before the queue's lock; several only in ascending order. sled may do I/O while it is held.
     shards: Vec<Mutex<Shard>>,
@@ -30,7 +30,7 @@ pub(super) struct Shard {
     previous: HashSet<u64>,
 }
 
-impl Unsettled {
+impl PendingKeys {
     pub(super) fn new() -> Self {
         let shards = (0..SHARDS).map(|_| Mutex::new(Shard::default())).collect();
         Self { shards, hasher: RandomState::new() }
@@ -84,10 +84,10 @@ impl Shard {
         self.current.insert(hash);
     }
 
-    /// Whether the key has a change in a group after `settled`, the last durable group.
-    pub(super) fn contains(&self, hash: u64, settled: u64) -> bool {
-        (self.generation > settled && self.current.contains(&hash))
-            || (self.generation > settled + 1 && self.previous.contains(&hash))
+    /// Whether the key has a change in a group after `visible_generation`, the last durable group.
+    pub(super) fn contains(&self, hash: u64, visible_generation: u64) -> bool {
+        (self.generation > visible_generation && self.current.contains(&hash))
+            || (self.generation > visible_generation + 1 && self.previous.contains(&hash))
     }
 }
 
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_is_unsettled_until_its_group_is() {
+    fn a_key_is_pending_until_its_group_is_durable() {
         let mut shard = Shard::default();
         shard.mark(7, 1);
         assert!(shard.contains(7, 0));
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn the_group_under_sync_and_the_gathering_one_are_told_apart() {
+    fn two_consecutive_groups_are_tracked_separately() {
         let mut shard = Shard::default();
         shard.mark(7, 4);
         shard.mark(8, 5);
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_change_is_forgotten_after_two_groups() {
+    fn a_mark_is_dropped_after_two_groups() {
         let mut shard = Shard::default();
         shard.mark(7, 1);
         shard.mark(8, 3);
@@ -135,11 +135,11 @@ mod tests {
 
     #[test]
     fn a_batch_marks_every_shard_that_it_locked() {
-        let unsettled = Unsettled::new();
-        let hashes: Vec<u64> = (0..200_u64).map(|number| unsettled.hash(&number.to_le_bytes())).collect();
-        let mut locked = unsettled.lock_all(&hashes);
+        let pending = PendingKeys::new();
+        let hashes: Vec<u64> = (0..200_u64).map(|number| pending.hash(&number.to_le_bytes())).collect();
+        let mut locked = pending.lock_all(&hashes);
         hashes.iter().for_each(|&hash| locked.of(hash).mark(hash, 1));
         drop(locked);
-        assert!(hashes.iter().all(|&hash| unsettled.lock(hash).contains(hash, 0)));
+        assert!(hashes.iter().all(|&hash| pending.lock(hash).contains(hash, 0)));
     }
 }
