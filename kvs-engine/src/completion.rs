@@ -1,7 +1,7 @@
 //! `Completion`: returns the result of an operation without blocking the caller.
 //!
-//! Invariants: every completion is called exactly once; one that is dropped without a result returns [`Error::Closed`],
-//! so that no caller waits forever.
+//! Invariants: every completion is called exactly once. A completion that is dropped without a result delivers
+//! [`Error::Closed`], so that no caller waits forever.
 
 use crate::error::{Error, Result};
 use crate::operation::Outcome;
@@ -23,7 +23,7 @@ pub struct Completion {
 }
 
 impl Completion {
-    /// Delivers the result to `sink`, with a token that `sink` can interpret.
+    /// Delivers the result to `sink`, together with a token that identifies the operation to `sink`.
     #[must_use]
     pub fn new(sink: Arc<dyn Complete>, token: u64) -> Self {
         Self { sink: Some(sink), token }
@@ -32,10 +32,10 @@ impl Completion {
     /// Delivers the result to a closure.
     #[must_use]
     pub fn call(function: impl FnOnce(Result<Outcome>) + Send + 'static) -> Self {
-        Self::new(Arc::new(Once(Mutex::new(Some(Box::new(function))))), 0)
+        Self::new(Arc::new(Once(Mutex::new(Some(function)))), 0)
     }
 
-    /// Delivers the result to a thread that blocks. Returns the slot with which the thread waits as well.
+    /// A completion for a blocking caller, and the slot on which the caller waits for the result.
     pub(crate) fn awaited() -> (Self, Arc<Slot<Outcome>>) {
         let waiter = Slot::new();
         (Self::new(Arc::clone(&waiter) as Arc<dyn Complete>, 0), waiter)
@@ -63,12 +63,10 @@ impl std::fmt::Debug for Completion {
     }
 }
 
-type Function = Box<dyn FnOnce(Result<Outcome>) + Send>;
-
 /// A closure that receives one result.
-struct Once(Mutex<Option<Function>>);
+struct Once<F>(Mutex<Option<F>>);
 
-impl Complete for Once {
+impl<F: FnOnce(Result<Outcome>) + Send + 'static> Complete for Once<F> {
     fn complete(&self, _token: u64, result: Result<Outcome>) {
         let function = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(function) = function {
@@ -77,7 +75,7 @@ impl Complete for Once {
     }
 }
 
-/// A slot for one result, and for the thread that waits for it.
+/// Passes one result to a waiting thread.
 pub(crate) struct Slot<T> {
     answer: Mutex<Option<Result<T>>>,
     arrived: Condvar,
@@ -104,13 +102,8 @@ impl<T> Slot<T> {
 
     /// Blocks until the result arrives, and takes it.
     pub(crate) fn wait(&self) -> Result<T> {
-        let mut answer = self.lock();
-        loop {
-            if let Some(result) = answer.take() {
-                return result;
-            }
-            answer = self.arrived.wait(answer).unwrap_or_else(PoisonError::into_inner);
-        }
+        let filled = self.arrived.wait_while(self.lock(), |answer| answer.is_none());
+        filled.unwrap_or_else(PoisonError::into_inner).take().expect("the wait ends when the slot is filled")
     }
 }
 
@@ -125,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_is_forgotten_hears_that_the_store_closes() {
+    fn a_dropped_completion_delivers_closed() {
         let (completion, waiter) = Completion::awaited();
         drop(completion);
         assert!(waiter.is_answered());

@@ -1,6 +1,6 @@
 //! Copies an open store into a backup.
 //!
-//! Invariants: those of [`crate::backup`]; no lock is held while files are read, linked or copied.
+//! Invariants, besides those of [`crate::backup`]: no mutex is held while files are read, linked or copied.
 
 use std::path::Path;
 
@@ -31,8 +31,8 @@ impl KvStore {
     }
 
     /// As [`backup`](Self::backup), but uses hard links to the store's files where the file system allows it. Such a
-    /// backup takes little time and space, but does not protect against changes to a file itself: its content, owner or
-    /// mode.
+    /// backup takes little time and space, but it shares any damage to a linked file, and any change of the file's
+    /// owner or mode.
     ///
     /// # Errors
     /// As [`backup`](Self::backup).
@@ -48,32 +48,29 @@ impl KvStore {
         self.back_up(target, also, false)
     }
 
-    /// Removes the [`GROUP_KEYS`]. A store that was restored from the backup of a replicated store does not belong to its
-    /// group.
+    /// Removes the [`GROUP_KEYS`]. Call this after restoring the backup of a replicated store: the restored store is
+    /// not a member of the Raft group.
     ///
     /// # Errors
     /// As [`KvsEngine::remove`](crate::KvsEngine::remove).
     pub fn leave_group(&self) -> Result<()> {
-        for key in GROUP_KEYS {
-            match self.remove(key) {
-                Ok(()) | Err(Error::KeyNotFound) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(())
+        GROUP_KEYS.into_iter().try_for_each(|key| match self.remove(key) {
+            Err(Error::KeyNotFound) => Ok(()),
+            removed => removed,
+        })
     }
 
     fn back_up(&self, target: &dyn Storage, also: &[&str], links: bool) -> Result<Backup> {
         let core = self.core();
-        let _source = core.hold_folder()?;
+        let _source = core.hold_directory_lock()?;
         let _lock = lock_to_write(target)?;
         check_empty(target)?;
-        Writing { core, target, links, files: Vec::new(), backup: Backup::default() }.run(also)
+        BackupWriter { core, target, links, files: Vec::new(), backup: Backup::default() }.run(also)
     }
 }
 
 /// A backup in progress.
-struct Writing<'a> {
+struct BackupWriter<'a> {
     core: &'a Core,
     target: &'a dyn Storage,
     /// Whether to use hard links.
@@ -82,12 +79,12 @@ struct Writing<'a> {
     backup: Backup,
 }
 
-impl Writing<'_> {
+impl BackupWriter<'_> {
     fn run(mut self, also: &[&str]) -> Result<Backup> {
-        let Snapshot { manifest, parts, mut last_sequence } = {
-            self.core.log.commit.flush()?;
-            Snapshot::of(&self.core.log.segments, self.core.log.commit.visible_sequence())?
-        };
+        let log = &self.core.log;
+        log.commit.flush()?;
+        let Snapshot { manifest, parts, mut last_sequence } =
+            Snapshot::of(&log.segments, log.commit.visible_sequence())?;
         // Do not link the segment with the newest record: either the source or a store opened from the backup may
         // append to it.
         let newest = parts.iter().rev().find(|part| part.end > part.segment.header_bytes && !is_compacted(part));
@@ -101,8 +98,8 @@ impl Writing<'_> {
                 segments.push(SegmentEntry { id: part.segment.id, sealed: Some(sealed) });
             }
         }
-        // Sync these names before any other file is created: a directory with only the other files would open as an
-        // empty store.
+        // Make the segments' names durable before creating any other file: a directory without segments would open as
+        // an empty store.
         self.sync_names()?;
         for name in also {
             self.put_other(name)?;
@@ -110,14 +107,14 @@ impl Writing<'_> {
         let generation = manifest.generation + 1;
         let manifest =
             Manifest { generation, durable: last_sequence, sealed_through: last_sequence, segments, ..manifest };
-        self.list(FileEntry::of(MANIFEST_NAME, &manifest.to_line()));
-        self.backup.last_sequence = last_sequence;
+        self.files.push(FileEntry::of(MANIFEST_NAME, &manifest.to_line()));
+        let (files, bytes) = (self.files.len() as u64, self.files.iter().map(|entry| entry.bytes).sum());
         let listed = Contents::new(last_sequence, std::mem::take(&mut self.files)).write(self.target);
         listed.map_err(|error| self.failed(BACKUP_NAME, error))?;
         self.sync_names()?;
         let done = manifest.stage(self.target).and_then(|()| Manifest::commit(self.target));
         done.map_err(|error| self.failed(MANIFEST_NAME, error))?;
-        Ok(self.backup)
+        Ok(Backup { last_sequence, files, bytes, ..self.backup })
     }
 
     fn failed(&self, name: &str, error: std::io::Error) -> Error {
@@ -128,13 +125,7 @@ impl Writing<'_> {
         self.target.sync_folder().map_err(|error| self.failed("the directory", error))
     }
 
-    fn list(&mut self, entry: FileEntry) {
-        self.backup.files += 1;
-        self.backup.bytes += entry.bytes;
-        self.files.push(entry);
-    }
-
-    /// Verifies a segment and adds it to the backup, unless it has no records; returns what it contains.
+    /// Verifies a segment and adds it to the backup, unless it has no records. Returns the segment's summary.
     fn put_segment(&mut self, part: &Part, may_link: bool) -> Result<Sealed> {
         let name = name_of(part.segment.id);
         let mut report = Report::default();
@@ -155,26 +146,24 @@ impl Writing<'_> {
             self.put(&name, &bytes, part.sealed.map(|_| part.segment.file.as_ref()))?;
         }
         self.backup.records += sealed.records;
-        self.list(FileEntry::of(&name, &bytes));
+        self.files.push(FileEntry::of(&name, &bytes));
         Ok(sealed)
     }
 
     /// Copies a file that does not belong to the engine, if it exists.
     fn put_other(&mut self, name: &str) -> Result<()> {
-        let read = self.core.storage.open_to_read(name).and_then(|file| read_all(file.as_ref(), file.length()?));
-        match read {
-            Ok(bytes) => {
-                self.put(name, &bytes, None)?;
-                self.list(FileEntry::of(name, &bytes));
-                Ok(())
-            }
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(Error::io(format!("reading {}", self.core.storage.path(name).display()), error)),
-        }
+        let storage = &self.core.storage;
+        let read = storage.open_to_read(name).and_then(|file| read_all(file.as_ref(), file.length()?));
+        let bytes = match read {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
+            read => read.map_err(|error| Error::io(format!("reading {}", storage.path(name).display()), error))?,
+        };
+        self.files.push(FileEntry::of(name, &bytes));
+        self.put(name, &bytes, None)
     }
 
-    /// Writes a file of the backup and syncs it. If the file system supports reflinks, it shares the blocks of
-    /// `source`, an unchanging file with the same content.
+    /// Writes a file of the backup and fsyncs it. `source` is an immutable file with the same content, if there is one.
+    /// With reflinks, the new file shares its blocks.
     fn put(&self, name: &str, bytes: &[u8], source: Option<&dyn StorageFile>) -> Result<()> {
         let written = self.target.create(name).and_then(|file| {
             let source = source.filter(|source| source.length().is_ok_and(|length| length == bytes.len() as u64));

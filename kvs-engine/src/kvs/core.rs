@@ -10,9 +10,10 @@ use crate::log::Log;
 use crate::log::commit::Waiter;
 use crate::operation::{Operation, Outcome};
 use crate::options::Options;
+use crate::stats::Stats;
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use crate::sync::{Arc, Mutex, PoisonError, StdArc};
+use crate::sync::{Arc, Mutex, MutexGuard, PoisonError, StdArc};
 
 /// The access for which a store was opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,57 +27,52 @@ pub(super) struct Core {
     pub(super) storage: Arc<dyn Storage>,
     pub(super) options: Options,
     pub(super) index: Index,
-    pub(super) log: Log<Waiting>,
-    /// Bytes of all records, and of those that the index refers to. Approximate; used to decide when to check exactly.
+    pub(super) log: Log<PendingResponse>,
+    /// Bytes of all records, and of the live records. These approximate totals only decide when to wake the compaction
+    /// thread, which then sums the segments.
     pub(super) record_bytes: AtomicU64,
     pub(super) live_bytes: AtomicU64,
-    /// Number of index entries, and bytes of its tables. Counted here because the index would need the locks of its
-    /// shards: an append may hold one of them for as long as the disk hangs, and statistics must be available then.
+    /// Number of index entries, and bytes of its tables. These are atomics so that statistics need no shard lock: an
+    /// append holds that lock for as long as the disk hangs.
     pub(super) keys: AtomicU64,
     pub(super) index_bytes: AtomicU64,
     pub(super) compaction: State,
     pub(super) checkpoints: CheckpointScheduler,
-    pub(super) torn_bytes: u64,
-    pub(super) replayed_bytes: u64,
+    /// The statistics of the opening, of compactions and of checkpoints. Locked alone, and never across I/O.
+    pub(super) counters: Mutex<Stats>,
     pub(super) access: Access,
     pub(super) closed: AtomicBool,
-    /// Locks the directory against other processes until the store is closed and all holders have released it.
-    pub(super) lock: Mutex<Option<FolderLock>>,
+    /// Locks the directory against other processes until the store is closed and all copies of the lock are dropped.
+    pub(super) lock: Mutex<Option<DirectoryLock>>,
     /// Set by a test: causes a panic after the next record is appended, before the index refers to it.
     #[cfg(test)]
     pub(super) fault: AtomicBool,
 }
 
 /// Locks the directory against other processes until the last copy is dropped.
-pub(super) type FolderLock = StdArc<dyn Send + Sync>;
+pub(super) type DirectoryLock = StdArc<dyn Send + Sync>;
 
 /// A response that waits until the data it depends on is durable.
-pub(super) struct Waiting {
+pub(super) struct PendingResponse {
     pub(super) completion: Completion,
     pub(super) result: Result<Outcome>,
 }
 
-impl Waiting {
-    pub(super) fn answer(self) {
-        self.completion.complete(self.result);
-    }
-}
-
-impl Waiter for Waiting {
-    fn notify(self, result: Result<()>) {
-        match result {
-            Ok(()) => self.answer(),
-            Err(error) => self.completion.complete(Err(error)),
-        }
+impl Waiter for PendingResponse {
+    fn notify(self, committed: Result<()>) {
+        self.completion.complete(committed.and(self.result));
     }
 }
 
 impl Core {
-    /// Whether the store allows this access at present.
+    /// Returns [`Error::Closed`] if the store is closing or closed.
+    pub(super) fn check_open(&self) -> Result<()> {
+        if self.closed.load(Ordering::Acquire) { Err(Error::Closed) } else { Ok(()) }
+    }
+
+    /// Refuses every access to a closed store, and writes to a store that was opened for reading.
     pub(super) fn check_access(&self, wanted: Access) -> Result<()> {
-        if self.closed.load(Ordering::Acquire) {
-            return Err(Error::Closed);
-        }
+        self.check_open()?;
         if (self.access, wanted) == (Access::Read, Access::Write) {
             let context = format!("{} was opened for reading", self.storage.path("").display());
             return Err(Error::io(context, std::io::ErrorKind::ReadOnlyFilesystem.into()));
@@ -100,15 +96,19 @@ impl Core {
         waiter.wait()
     }
 
-    /// Keeps the directory locked while the result exists, even if the store is closed meanwhile. For callers that use
-    /// file names. Reads of keys do not need it: they use open files, and sealed files are not overwritten while they
-    /// are in use.
+    /// Keeps the directory locked until the result is dropped, even if the store is closed meanwhile. Call this before
+    /// accessing files by name. Reads of keys do not need the lock: they use open files, and sealed files are not
+    /// overwritten while they are in use.
     ///
     /// # Errors
     /// [`Error::Closed`].
-    pub(super) fn hold_folder(&self) -> Result<FolderLock> {
+    pub(super) fn hold_directory_lock(&self) -> Result<DirectoryLock> {
         let lock = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
         lock.clone().filter(|_| !self.closed.load(Ordering::Acquire)).ok_or(Error::Closed)
+    }
+
+    pub(super) fn counters(&self) -> MutexGuard<'_, Stats> {
+        self.counters.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Refuses further operations and stops the store's threads, which the caller joins.

@@ -1,12 +1,11 @@
 //! Reads a record, from memory while it is queued and from its file afterwards, and verifies its checksum each time.
 //!
-//! Invariant: if another record is at the position that the index has, the read fails. It never reports the key as
-//! missing.
+//! Invariant: if the index points at the record of another key, the read fails. It never reports the key as missing.
 
 use std::borrow::Cow;
 use std::cell::Cell;
 
-use super::core::{Core, Waiting};
+use super::core::{Core, PendingResponse};
 use super::index::{Index, KeyHash, Shard};
 use super::location::Location;
 use super::record::{self, RecordError, Text};
@@ -15,25 +14,24 @@ use crate::completion::Completion;
 use crate::decide::{Held, version_of};
 use crate::error::{Error, Result};
 use crate::log::format::frame::{self, Line};
-use crate::log::segments::segment::Segment;
 use crate::log::segments::table::View;
 use crate::operation::{Operation, Outcome};
 use crate::storage::{StorageFile, read_exact_at};
 use crate::sync::atomic::Ordering;
 
-/// How much is read of a batch's line at first, in bytes. The index does not know its length. This is nearly always the
-/// whole line, and small enough for a fast allocation.
+/// How much is read of a batch's line at first, in bytes. The index does not store the line's length. This size nearly
+/// always covers the whole line, and is small enough for a fast allocation.
 const BATCH_READ_BYTES: usize = 1000;
 /// The largest buffer that a thread keeps for its next lookup, in bytes: nearly every record is shorter.
 const MAX_SPARE_BYTES: usize = 64 * 1024;
 
 thread_local! {
-    /// The buffer of this thread's last lookup, which saves the next one an allocation.
+    /// The buffer of this thread's last lookup, reused to save an allocation.
     static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// The locations of all records that may belong to a key, at one moment: nearly always at most one, which needs no
-/// allocation.
+/// The locations of all records that may belong to a key, at one moment. There is nearly always at most one, and that
+/// case needs no allocation.
 #[derive(Debug, Default)]
 pub(super) struct Candidates {
     first: Option<Location>,
@@ -56,22 +54,32 @@ impl Candidates {
     }
 }
 
-/// The result of looking up a key at one moment.
+/// The index entries of a hash at one moment.
+pub(super) struct Lookup {
+    pub(super) candidates: Candidates,
+    /// The sequence of the last removal in the shard.
+    pub(super) removed_at: u64,
+    /// Keeps the segments of the candidates open.
+    pub(super) view: View,
+}
+
+/// The record of a key at one moment.
 pub(super) struct Found {
+    pub(super) hash: KeyHash,
     /// All candidates of the hash at that moment, to detect later changes.
     pub(super) candidates: Candidates,
     /// The location of the key's record, if it has one.
     pub(super) place: Option<Location>,
-    /// What the record holds, on request with the value, also if it has expired.
+    /// The record's expiry and, if requested, its value. An expired record is included.
     pub(super) held: Option<Held>,
-    /// The result may be shown once everything up to this sequence is durable. It is the sequence of the key's record
-    /// or, if the key is missing, of the last removal in its shard: that may have removed the key, and a crash before
-    /// the removal is durable would restore the key.
+    /// The result may be shown once everything up to this sequence is durable. For an existing key, this is the
+    /// sequence of its record. For a missing key, it is the last removal in the key's shard: that removal may have
+    /// removed this key, and a crash could still undo it.
     pub(super) sequence: u64,
 }
 
 impl Found {
-    /// Whether the key has a record, but does not exist any more.
+    /// Whether the key has a record that has expired.
     pub(super) fn is_expired(&self, clock: &Clock) -> bool {
         // Read the clock only for keys that expire.
         self.held.as_ref().and_then(|held| held.expires_at).is_some_and(|at| at <= clock.now())
@@ -79,13 +87,14 @@ impl Found {
 }
 
 impl Core {
-    /// The candidates of a key, the last removal in its shard, and a view with their segments.
-    pub(super) fn candidates(&self, hash: KeyHash) -> (Candidates, u64, View) {
+    /// Searches the index for a hash. Reads no record.
+    pub(super) fn look_up(&self, hash: KeyHash) -> Lookup {
         let shard = self.index.lock(hash);
         // A shard has hashes and locations in two arrays: prefetching both costs one memory latency instead of two.
         shard.prefetch(hash);
         // Get the view under the lock: a segment is removed only after the index no longer refers to its records.
-        (Candidates::of(&shard, hash), shard.removed_at, self.log.segments.view())
+        let view = self.log.segments.view();
+        Lookup { candidates: Candidates::of(&shard, hash), removed_at: shard.removed_at, view }
     }
 
     /// An upper bound for the size of a key's value, in bytes: a record is at least as long as its value.
@@ -110,14 +119,10 @@ impl Core {
         mut read: impl FnMut(&Line<'_>) -> std::result::Result<Option<T>, RecordError>,
     ) -> Result<Option<(Location, T)>> {
         for place in candidates.iter() {
-            let segment = view.segment(place.slot());
-            let found = self.with_line(segment, place, buffer, |line| {
-                let found = match read(&line) {
-                    Ok(None) => check_collision(&self.index, key, line.payload).map(|()| None),
-                    found => found,
-                };
-                found.map_err(|error| self.damaged(segment, place, line.sequence, &error))
-            })??;
+            let found = self.with_line(view, place, buffer, |line| match read(&line)? {
+                None => check_collision(&self.index, key, line.payload).map(|()| None),
+                found => Ok(found),
+            })?;
             if let Some(found) = found {
                 return Ok(Some((place, found)));
             }
@@ -125,12 +130,12 @@ impl Core {
         Ok(None)
     }
 
-    /// Looks up a key, on request with its value.
+    /// Looks up a key, and copies its value if `wants_value` is set.
     ///
     /// # Errors
     /// As [`search`](Self::search).
     pub(super) fn find(&self, hash: KeyHash, key: &[u8], wants_value: bool) -> Result<Found> {
-        let (candidates, removed_at, view) = self.candidates(hash);
+        let Lookup { candidates, removed_at, view } = self.look_up(hash);
         let mut buffer = SPARE.take();
         let found = self.search(key, &candidates, &view, &mut buffer, |line| {
             let Some(element) = record::last_element(line.payload, key)? else { return Ok(None) };
@@ -143,10 +148,10 @@ impl Core {
         }
         let (place, sequence, held) =
             found.map_or((None, removed_at, None), |(place, (sequence, held))| (Some(place), sequence, Some(held)));
-        Ok(Found { candidates, place, held, sequence })
+        Ok(Found { hash, candidates, place, held, sequence })
     }
 
-    /// Sends the response to a get once everything that it shows is durable.
+    /// Sends the response to a get once the data that it depends on is durable.
     pub(super) fn get(&self, key: Vec<u8>, completion: Completion) {
         match self.look(&key) {
             Ok(Some((value, sequence))) => self.answer_when_visible(sequence, Ok(Outcome::Value(value)), completion),
@@ -158,7 +163,7 @@ impl Core {
         }
     }
 
-    /// A get that blocks until everything in its response is durable, which is nearly always the case at once.
+    /// A get that blocks until the data in its response is durable. It rarely has to wait.
     pub(super) fn get_and_wait(&self, key: Vec<u8>) -> Result<Outcome> {
         let Some((value, sequence)) = self.look(&key)? else {
             return self.wait(|completion| self.read_expired(Operation::Get { key }, completion));
@@ -171,7 +176,7 @@ impl Core {
     }
 
     /// The value of a key, and the sequence up to which everything must be durable before the value may be shown.
-    /// `None` if the key has expired: then [`read_expired`](Self::read_expired) removes it.
+    /// `None` if the key has expired; the caller then removes it with [`read_expired`](Self::read_expired).
     fn look(&self, key: &[u8]) -> Result<Option<(Option<Vec<u8>>, u64)>> {
         let found = self.find(self.index.hash(key), key, true)?;
         let is_expired = found.is_expired(&self.options.clock);
@@ -187,65 +192,53 @@ impl Core {
 
     /// Sends a response once everything up to a sequence is visible.
     pub(super) fn answer_when_visible(&self, sequence: u64, result: Result<Outcome>, completion: Completion) {
-        if let Some(waiting) = self.log.commit.wait_for_sequence(sequence, Waiting { completion, result }) {
-            waiting.answer();
+        if let Some(visible) = self.log.commit.wait_for_sequence(sequence, PendingResponse { completion, result }) {
+            visible.completion.complete(visible.result);
         }
     }
 
-    /// Reads the line at a location and passes it to `show`. Uses `buffer` unless the line is in memory already.
+    /// Reads the line at a location, verifies it and passes it to `parse`. Uses `buffer` unless the line is still
+    /// queued.
     ///
     /// # Errors
-    /// [`Error::Corruption`] if the line is damaged, [`Error::Poisoned`] if it was never written to the file, and I/O
-    /// errors.
+    /// [`Error::Corruption`] if the line is damaged or `parse` fails, [`Error::Poisoned`] if the line was never written
+    /// to the file, and I/O errors.
     pub(super) fn with_line<T>(
         &self,
-        segment: &Segment,
+        view: &View,
         location: Location,
         buffer: &mut Vec<u8>,
-        show: impl FnOnce(Line<'_>) -> T,
+        parse: impl FnOnce(Line<'_>) -> std::result::Result<T, RecordError>,
     ) -> Result<T> {
-        let offset = location.offset();
-        let shown = |bytes: &[u8]| match frame::read_line(bytes) {
-            Ok(line) => Ok(show(line)),
-            Err(defect) => Err(segment.corruption(self.storage.as_ref(), offset, 0, defect.reason())),
+        let (segment, offset) = (view.segment(location.slot()), location.offset());
+        let corrupt = |sequence, reason: &str| segment.corruption(self.storage.as_ref(), offset, sequence, reason);
+        let parsed = |bytes: &[u8]| {
+            let line = frame::read_line(bytes).map_err(|defect| corrupt(0, defect.reason()))?;
+            parse(line).map_err(|error| corrupt(line.sequence, &error.to_string()))
         };
         if let Some(bytes) = self.log.commit.unwritten_bytes(segment, offset, 0) {
-            return shown(&bytes);
+            return parsed(&bytes);
         }
-        if offset >= segment.written.load(Ordering::Acquire)
+        let end = segment.written.load(Ordering::Acquire);
+        if offset >= end
             && let Some(error) = self.log.commit.poisoned()
         {
             return Err(error);
         }
-        self.read_line_into(segment, location, buffer)?;
-        shown(buffer)
-    }
-
-    /// Fills `buffer` with the line at a location, and possibly bytes after it.
-    fn read_line_into(&self, segment: &Segment, location: Location, buffer: &mut Vec<u8>) -> Result<()> {
-        let offset = location.offset();
-        if let Some(bytes) = segment.mapped() {
-            copy_line(bytes, location, buffer);
-            return Ok(());
+        match segment.mapped() {
+            Some(file) => copy_line(file, location, buffer),
+            None => read_line_at(segment.file.as_ref(), location, end, buffer).map_err(|error| {
+                Error::io(format!("reading {} at byte {offset}", segment.path(self.storage.as_ref()).display()), error)
+            })?,
         }
-        let end = segment.written.load(Ordering::Acquire);
-        let failed = |error| {
-            let path = segment.path(self.storage.as_ref());
-            Error::io(format!("reading {} at byte {offset}", path.display()), error)
-        };
-        read_line_at(segment.file.as_ref(), location, end, buffer).map_err(failed)
-    }
-
-    /// The error for an intact line without a valid record: another program wrote it.
-    pub(super) fn damaged(&self, segment: &Segment, place: Location, sequence: u64, error: &RecordError) -> Error {
-        segment.corruption(self.storage.as_ref(), place.offset(), sequence, error.to_string())
+        parsed(buffer)
     }
 }
 
 /// Checks that a record without the key is a hash collision: it must have another key with the same hash.
 ///
 /// # Errors
-/// [`RecordError::Misplaced`] if it has none, or the reason why the payload is not a record.
+/// [`RecordError::Misplaced`] if the record has no such key, or the reason why the payload is not a record.
 pub(super) fn check_collision(index: &Index, key: &[u8], payload: &[u8]) -> std::result::Result<(), RecordError> {
     let hash = index.hash(key);
     let collides = record::parts(payload)?.0.iter().any(|part| index.hash(&part.key) == hash);

@@ -1,28 +1,28 @@
-//! A block of a checkpoint: the entries of one shard, with only as many bits as the largest of them needs.
+//! A block of a checkpoint: the entries of one shard, bit-packed to the width that the largest values need.
 //!
 //! ```text
 //! offset  bytes  meaning (little-endian)
-//!      0      4  CRC-32C of what follows
-//!      4      4  entries n; where there are none, nothing follows
+//!      0      4  CRC-32C of the rest of the block
+//!      4      4  number of entries n; if n is 0, the block ends here
 //!      8      4  bytes h of the hashes
 //!     12      3  bits of a slot s, of an offset o, of a charge c
-//!     15      h  the hashes, ascending: each as its distance to the one before, the first as it is, in LEB128
-//! 15 + h      p  the places, each in s + o + 1 + c bits, from the lowest bit of the first byte on: the charge in the
-//!                lowest, the mark of a batch, the offset, the slot; p is what n of them need, the last bits are zero
+//!     15      h  the hashes, ascending: the difference to the previous hash (or to 0), in LEB128
+//! 15 + h      p  n locations of s + o + 1 + c bits each, packed from the lowest bit of the first byte and padded
+//!                with zero bits. From its lowest bit, a location has: charge, batch flag, offset, slot
 //! ```
 //!
-//! A hash whose last entry was removed has one place with the charge 0, a tombstone.
+//! A hash whose last entry was removed has a tombstone: a location with the charge 0.
 //!
 //! An entry takes about 8 bytes, compared to 12 in memory. The difference matters because two checkpoints can be on
 //! disk at the same time.
 
-use crate::kvs::location::{CHARGE_BITS, Location, OFFSET_BITS, Parts, SLOT_BITS};
+use crate::kvs::location::{CHARGE_BITS, Location, OFFSET_BITS, SLOT_BITS};
 
 /// Bytes of a block without entries.
 pub(super) const EMPTY_BYTES: usize = 8;
 /// Bytes between the number of entries and the hashes.
 pub(super) const WIDTHS_BYTES: usize = 7;
-/// The longest hash, in bytes.
+/// The longest LEB128 encoding of a hash, in bytes.
 const MAX_HASH_BYTES: usize = 5;
 
 /// The width of each part of a location, in bits.
@@ -36,12 +36,11 @@ struct Widths {
 impl Widths {
     /// The widths that the largest values in these entries need.
     fn of(entries: &[(u32, Location)]) -> Self {
-        let all = entries.iter().fold(Parts::default(), |all, (_, place)| {
-            let Parts { slot, offset, batch: _, charge } = place.parts();
-            Parts { slot: all.slot | slot, offset: all.offset | offset, batch: false, charge: all.charge | charge }
-        });
+        let Some(all) = Location::from_bits(entries.iter().fold(0, |all, (_, place)| all | place.to_bits())) else {
+            return Self::default();
+        };
         let bits = |number: u64| u64::BITS - number.leading_zeros();
-        Self { slot: bits(u64::from(all.slot)), offset: bits(all.offset), charge: bits(all.charge) }
+        Self { slot: bits(all.slot().into()), offset: bits(all.offset()), charge: bits(all.charge()) }
     }
 
     /// Bits of a location.
@@ -55,9 +54,8 @@ impl Widths {
     }
 
     fn pack(self, place: Location) -> u64 {
-        let Parts { slot, offset, batch, charge } = place.parts();
-        let front = u64::from(slot) << self.offset | offset;
-        (front << 1 | u64::from(batch)) << self.charge | charge
+        let front = u64::from(place.slot()) << self.offset | place.offset();
+        (front << 1 | u64::from(place.is_batch())) << self.charge | place.charge()
     }
 
     /// `None` if the bits are not a valid location.
@@ -65,8 +63,7 @@ impl Widths {
         let low = |bits: u64, width: u32| bits & ((1 << width) - 1);
         let (front, rest) = (bits >> (self.charge + 1), bits >> self.charge);
         let slot = u32::try_from(front >> self.offset).ok()?;
-        let (offset, batch, charge) = (low(front, self.offset), rest & 1 == 1, low(bits, self.charge));
-        Location::from_parts(Parts { slot, offset, batch, charge })
+        Location::from_parts(slot, low(front, self.offset), rest & 1 == 1, low(bits, self.charge))
     }
 }
 
@@ -81,7 +78,8 @@ pub(super) fn encode(entries: &[(u32, Location)]) -> Vec<u8> {
         block.extend_from_slice(&[0; 4]);
         block.extend([widths.slot, widths.offset, widths.charge].map(|bits| u8::try_from(bits).expect("at most 30")));
         append_hashes(&mut block, entries);
-        let hash_bytes = u32::try_from(block.len() - EMPTY_BYTES - WIDTHS_BYTES).expect("at most five for each");
+        let hash_bytes =
+            u32::try_from(block.len() - EMPTY_BYTES - WIDTHS_BYTES).expect("a hash has at most five bytes");
         block[EMPTY_BYTES..EMPTY_BYTES + 4].copy_from_slice(&hash_bytes.to_le_bytes());
         append_places(&mut block, entries, widths);
     }
@@ -104,7 +102,7 @@ fn append_hashes(block: &mut Vec<u8>, entries: &[(u32, Location)]) {
 }
 
 fn append_places(block: &mut Vec<u8>, entries: &[(u32, Location)], widths: Widths) {
-    // Bits that are not in the block yet; fewer than 64 after each location.
+    // `pending` holds the bits that are not in the block yet: fewer than 64 after each iteration.
     let (mut pending, mut bits) = (0_u128, 0);
     for (_, place) in entries {
         pending |= u128::from(widths.pack(*place)) << bits;
@@ -118,27 +116,24 @@ fn append_places(block: &mut Vec<u8>, entries: &[(u32, Location)], widths: Width
     block.extend_from_slice(&pending.to_le_bytes()[..bits.div_ceil(8) as usize]);
 }
 
-/// The fields after the number of entries, which give the length of the rest.
-#[derive(Debug)]
-pub(super) struct Rest {
-    count: usize,
+/// The header fields of a block, which describe its body.
+#[derive(Debug, Default)]
+pub(super) struct BodyLayout {
+    pub(super) count: usize,
     hash_bytes: usize,
     widths: Widths,
 }
 
-impl Rest {
-    /// Reads lengths that are not verified yet; `None` if no valid block has them.
+impl BodyLayout {
+    /// Parses header fields whose checksum is not verified yet; `None` if they are out of range.
     pub(super) fn read(count: usize, bytes: &[u8; WIDTHS_BYTES]) -> Option<Self> {
         let [a, b, c, d, slot, offset, charge] = *bytes;
         let widths = Widths { slot: slot.into(), offset: offset.into(), charge: charge.into() };
         let fit = widths.slot <= SLOT_BITS && widths.offset <= OFFSET_BITS && widths.charge <= CHARGE_BITS;
         let hash_bytes = usize::try_from(u32::from_le_bytes([a, b, c, d])).ok()?;
-        // This also limits the number of entries, for which memory is allocated: each entry has at least one byte.
-        (fit && count <= hash_bytes && hash_bytes <= count.checked_mul(MAX_HASH_BYTES)?).then_some(Self {
-            count,
-            hash_bytes,
-            widths,
-        })
+        // Each entry has at least one byte. So this check also bounds the memory that is allocated for the entries.
+        let is_valid = fit && count <= hash_bytes && hash_bytes <= count.checked_mul(MAX_HASH_BYTES)?;
+        is_valid.then_some(Self { count, hash_bytes, widths })
     }
 
     /// Bytes of the hashes and places.
@@ -146,15 +141,14 @@ impl Rest {
         self.hash_bytes + self.widths.bytes_of(self.count)
     }
 
-    /// Decodes the entries from bytes that are verified.
+    /// Decodes the entries from a body whose checksum is verified.
     ///
     /// # Errors
-    /// What is invalid about them.
+    /// A description of the invalid field.
     pub(super) fn entries(&self, body: &[u8]) -> Result<Vec<(u32, Location)>, &'static str> {
         let (mut hashes, places) = body.split_at(self.hash_bytes);
         // Each location is decoded from 16 bytes, so pad the end.
-        let mut padded = places.to_vec();
-        padded.extend_from_slice(&[0; 16]);
+        let padded = [places, &[0; 16]].concat();
         let mask = u128::from(u64::MAX >> (u64::BITS - self.widths.sum()));
         let mut entries = Vec::with_capacity(self.count);
         let mut last = 0_u32;
@@ -174,8 +168,7 @@ impl Rest {
 fn take_number(bytes: &mut &[u8]) -> Option<u32> {
     let mut number = 0_u64;
     for place in 0..MAX_HASH_BYTES {
-        let (byte, rest) = bytes.split_first()?;
-        *bytes = rest;
+        let byte = bytes.split_off_first()?;
         number |= u64::from(byte & 0x7f) << (7 * place);
         if byte & 0x80 == 0 {
             return u32::try_from(number).ok();
@@ -197,14 +190,14 @@ mod tests {
             assert_eq!(block.len(), EMPTY_BYTES);
             return Vec::new();
         }
-        let rest = Rest::read(count, block[EMPTY_BYTES..].first_chunk().unwrap()).unwrap();
+        let rest = BodyLayout::read(count, block[EMPTY_BYTES..].first_chunk().unwrap()).unwrap();
         assert_eq!(block.len(), EMPTY_BYTES + WIDTHS_BYTES + rest.bytes());
         rest.entries(&block[EMPTY_BYTES + WIDTHS_BYTES..]).unwrap()
     }
 
     proptest! {
         #[test]
-        fn whatever_is_written_comes_back(
+        fn blocks_round_trip(
             entries in proptest::collection::vec(
                 (1_u32.., 0_u32..1 << SLOT_BITS, 1_u64..1 << OFFSET_BITS, any::<bool>(), 1_u64..1 << 30),
                 0..60,
@@ -223,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_of_a_usual_store_takes_at_most_9_bytes() {
+    fn a_typical_entry_takes_at_most_9_bytes() {
         // Two million keys in 256 shards, in files of 8 MiB.
         let count = 2_000_000 / 256;
         let entries: Vec<(u32, Location)> = (0..count)
@@ -238,12 +231,12 @@ mod tests {
     }
 
     #[test]
-    fn lengths_that_no_block_has_take_no_memory() {
+    fn invalid_lengths_are_refused_before_allocation() {
         let read = |count, hash_bytes: u32, widths: [u8; 3]| {
             let mut bytes = [0; WIDTHS_BYTES];
             bytes[..4].copy_from_slice(&hash_bytes.to_le_bytes());
             bytes[4..].copy_from_slice(&widths);
-            Rest::read(count, &bytes)
+            BodyLayout::read(count, &bytes)
         };
         assert!(read(1, 1, [20, 30, 13]).is_some());
         for (count, hash_bytes, widths) in
@@ -254,20 +247,20 @@ mod tests {
     }
 
     #[test]
-    fn what_no_entry_is_is_refused() {
+    fn invalid_entries_are_refused() {
         let entries = |count, hashes: &[u8], places: &[u8]| {
             let mut head = [0; WIDTHS_BYTES];
             head[0] = u8::try_from(hashes.len()).unwrap();
             head[4..].copy_from_slice(&[1, 3, 3]);
-            Rest::read(count, &head).unwrap().entries(&[hashes, places].concat())
+            BodyLayout::read(count, &head).unwrap().entries(&[hashes, places].concat())
         };
         // From the highest bit: the slot, three bits of the offset, the batch bit (0), three bits of the charge.
         let place = 0b1001_0001;
         assert_eq!(entries(1, &[1], &[place]).unwrap(), [(1, Location::new(1, 1, false, 1))]);
-        assert!(entries(1, &[0], &[place]).is_err(), "no hash is zero");
+        assert!(entries(1, &[0], &[place]).is_err(), "a hash of zero is invalid");
         assert!(entries(1, &[1], &[0b1000_0001]).is_err(), "a file begins with its header, not with a record");
         assert!(entries(1, &[1], &[0b1001_0000]).unwrap()[0].1.is_tombstone(), "a charge of zero is a removal");
-        assert!(entries(1, &[1, 1], &[place]).is_err(), "a hash too many");
+        assert!(entries(1, &[1, 1], &[place]).is_err(), "more hashes than entries");
         assert!(entries(1, &[0xff, 0xff, 0xff, 0xff, 0x1f], &[place]).is_err(), "a hash of 33 bits");
         assert!(entries(2, &[0xff, 0xff, 0xff, 0xff, 0x0f, 1], &[place, place]).is_err(), "hashes beyond 32 bits");
     }
