@@ -72,8 +72,7 @@ pub trait Storage: Send + Sync + 'static {
     ///
     /// # Errors
     /// `Unsupported` if there are no hard links, `CrossesDevices`, and other I/O errors.
-    fn link_from(&self, source: &dyn Storage, name: &str) -> io::Result<()> {
-        let _ = (source, name);
+    fn link_from(&self, _source: &dyn Storage, _name: &str) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
@@ -169,8 +168,7 @@ pub trait StorageFile: Send + Sync + 'static {
     ///
     /// # Errors
     /// `Unsupported`, and other I/O errors.
-    fn reflink_to(&self, target: BorrowedFd<'_>) -> io::Result<()> {
-        let _ = target;
+    fn reflink_to(&self, _target: BorrowedFd<'_>) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
@@ -281,8 +279,11 @@ pub(crate) fn is_zero(bytes: &[u8]) -> bool {
 /// # Errors
 /// As [`read_exact_at`].
 pub(crate) fn read_all(file: &dyn StorageFile, length: u64) -> io::Result<Vec<u8>> {
-    let length = usize::try_from(length).map_err(|_| io::Error::from(io::ErrorKind::FileTooLarge))?;
-    let mut bytes = vec![0; length];
+    let mut bytes = vec![0; usize_of(length)?];
     read_exact_at(file, &mut bytes, 0)?;
     Ok(bytes)
+}
+
+fn usize_of(bytes: u64) -> io::Result<usize> {
+    usize::try_from(bytes).map_err(|_| io::ErrorKind::FileTooLarge.into())
 }

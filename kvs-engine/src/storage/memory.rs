@@ -11,12 +11,12 @@
 
 mod content;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::io;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::io::{self, Read as _};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::{Storage, StorageFile};
+use super::{Storage, StorageFile, usize_of};
 use content::Content;
 
 /// The error number of a failing sync: `EIO`, an input or output error.
@@ -25,25 +25,22 @@ const EIO: i32 = 5;
 /// A directory in memory. Clones are the same directory.
 #[derive(Clone, Default)]
 pub struct MemoryStorage {
-    shared: Arc<Shared>,
+    /// Taken before the lock of a file. Every change of a file holds it, so that a crash state is consistent across
+    /// files.
+    directory: Arc<Mutex<Directory>>,
 }
 
-#[derive(Default)]
-struct Shared {
-    /// Locked for reading by calls that change something, and for writing while the state after a crash is computed, so
-    /// that it is consistent for all files. Taken before every other lock.
-    moment: RwLock<()>,
-    /// While it is held, only locks of the files in it are taken.
-    folder: Mutex<Folder>,
-}
+type MemoryFile = Arc<Mutex<Content>>;
+/// One atomic change of the directory: the new file for each affected name, or `None` if the name is removed.
+type Change = Vec<(String, Option<MemoryFile>)>;
 
 #[derive(Default)]
-struct Folder {
+struct Directory {
     /// The names as programs see them.
-    names: BTreeMap<String, Arc<MemoryFile>>,
-    /// The names after a crash that loses every change that was not synced.
-    durable: BTreeMap<String, Arc<MemoryFile>>,
-    /// Changes since the last sync of the directory, in order.
+    names: BTreeMap<String, MemoryFile>,
+    /// The names after a crash that loses every unsynced change.
+    durable: BTreeMap<String, MemoryFile>,
+    /// Changes since the last fsync of the directory, in order.
     changes: Vec<Change>,
     locked: bool,
     /// The limit for the total length of all files; `None` for no limit.
@@ -52,48 +49,36 @@ struct Folder {
     syncs_until_failure: Option<u64>,
 }
 
-impl Shared {
-    /// Prevents the computing of a crash state until the caller's change is complete.
-    fn in_one_moment(&self) -> RwLockReadGuard<'_, ()> {
-        self.moment.read().unwrap_or_else(PoisonError::into_inner)
+impl Directory {
+    fn file(&self, name: &str) -> io::Result<MemoryFile> {
+        Ok(Arc::clone(self.names.get(name).ok_or(io::ErrorKind::NotFound)?))
+    }
+
+    fn change(&mut self, change: Change) {
+        apply(&change, &mut self.names);
+        self.changes.push(change);
+    }
+
+    fn free_bytes(&self) -> u64 {
+        let used_bytes = || self.names.values().map(|file| locked(file).bytes.len() as u64).sum();
+        self.capacity_bytes.map_or(u64::MAX, |limit| limit.saturating_sub(used_bytes()))
+    }
+
+    /// Returns `StorageFull` if there is no space to extend the file to this length.
+    fn check_room(&self, file: &MemoryFile, length: usize) -> io::Result<()> {
+        let more_bytes = length.saturating_sub(locked(file).bytes.len()) as u64;
+        if more_bytes > 0 && more_bytes > self.free_bytes() { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
     }
 }
 
-enum Change {
-    Add(String, Arc<MemoryFile>),
-    Rename(String, String),
-    Remove(String),
-}
-
-impl Change {
-    fn apply(&self, names: &mut BTreeMap<String, Arc<MemoryFile>>) {
-        match self {
-            Self::Add(name, file) => {
-                names.insert(name.clone(), Arc::clone(file));
-            }
-            Self::Rename(from, to) => {
-                if let Some(file) = names.remove(from) {
-                    names.insert(to.clone(), file);
-                }
-            }
-            Self::Remove(name) => {
-                names.remove(name);
-            }
-        }
-    }
-
-    /// The names that it changes.
-    fn names(&self) -> impl Iterator<Item = &str> {
-        let (first, second) = match self {
-            Self::Add(name, _) | Self::Remove(name) => (name, None),
-            Self::Rename(from, to) => (from, Some(to)),
+fn apply(change: &Change, names: &mut BTreeMap<String, MemoryFile>) {
+    for (name, file) in change {
+        match file {
+            Some(file) => names.insert(name.clone(), Arc::clone(file)),
+            None => names.remove(name),
         };
-        std::iter::once(first).chain(second).map(String::as_str)
     }
 }
-
-#[derive(Default)]
-struct MemoryFile(Mutex<Content>);
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -108,19 +93,19 @@ impl MemoryStorage {
 
     /// Limits the total length of all files. Writes beyond it return `StorageFull`.
     pub fn set_capacity(&self, bytes: Option<u64>) {
-        locked(&self.shared.folder).capacity_bytes = bytes;
+        locked(&self.directory).capacity_bytes = bytes;
     }
 
     /// Makes one sync of a file fail, after this many successful ones. Later syncs succeed, but do not write the data
     /// of the failed one.
     pub fn fail_sync_after(&self, syncs: u64) {
-        locked(&self.shared.folder).syncs_until_failure = Some(syncs);
+        locked(&self.directory).syncs_until_failure = Some(syncs);
     }
 
     /// Whether the failing sync is still to come.
     #[must_use]
     pub fn awaits_failing_sync(&self) -> bool {
-        locked(&self.shared.folder).syncs_until_failure.is_some()
+        locked(&self.directory).syncs_until_failure.is_some()
     }
 
     /// A possible state of the directory after a power loss at this moment. `keep` decides what is on the disk. It is
@@ -129,44 +114,38 @@ impl MemoryStorage {
     /// returns `true`. So `|| true` keeps everything, and `|| false` nothing.
     #[must_use]
     pub fn after_power_loss(&self, mut keep: impl FnMut() -> bool) -> Self {
-        let _moment = self.shared.moment.write().unwrap_or_else(PoisonError::into_inner);
-        let folder = locked(&self.shared.folder);
-        let mut names = folder.durable.clone();
-        let mut lost: BTreeSet<&str> = BTreeSet::new();
-        for change in &folder.changes {
-            if change.names().all(|name| !lost.contains(name)) && keep() {
-                change.apply(&mut names);
+        let directory = locked(&self.directory);
+        let mut names = directory.durable.clone();
+        let mut lost = BTreeSet::new();
+        for change in &directory.changes {
+            if change.iter().all(|(name, _)| !lost.contains(name)) && keep() {
+                apply(change, &mut names);
             } else {
-                lost.extend(change.names());
+                lost.extend(change.iter().map(|(name, _)| name));
             }
         }
-        Self::with_files(names.iter().map(|(name, file)| (name, locked(&file.0).after_power_loss(&mut keep))))
+        for file in names.values_mut() {
+            let bytes = locked(file).after_power_loss(&mut keep);
+            *file = Arc::new(Mutex::new(Content::of_disk(bytes)));
+        }
+        Self { directory: Arc::new(Mutex::new(Directory { durable: names.clone(), names, ..Directory::default() })) }
     }
 
     /// The directory as another process finds it after a crash of this one: everything that was written is there, but
     /// is no more durable than before.
     #[must_use]
     pub fn after_kill(&self) -> Self {
-        let _moment = self.shared.moment.write().unwrap_or_else(PoisonError::into_inner);
-        let folder = locked(&self.shared.folder);
+        let directory = locked(&self.directory);
+        let (mut names, mut durable) = (directory.names.clone(), directory.durable.clone());
+        let mut changes = directory.changes.clone();
+        let changed = changes.iter_mut().flatten().filter_map(|(_, file)| file.as_mut());
         // Copy each file only once, even if it has several names.
-        let mut copies: Vec<(Arc<MemoryFile>, Arc<MemoryFile>)> = Vec::new();
-        let mut copy = |file: &Arc<MemoryFile>| match copies.iter().find(|(old, _)| Arc::ptr_eq(old, file)) {
-            Some((_, new)) => Arc::clone(new),
-            None => {
-                let new = Arc::new(MemoryFile(Mutex::new(locked(&file.0).clone())));
-                copies.push((Arc::clone(file), Arc::clone(&new)));
-                new
-            }
-        };
-        let names = folder.names.iter().map(|(name, file)| (name.clone(), copy(file))).collect();
-        let durable = folder.durable.iter().map(|(name, file)| (name.clone(), copy(file))).collect();
-        let changes = folder.changes.iter().map(|change| match change {
-            Change::Add(name, file) => Change::Add(name.clone(), copy(file)),
-            Change::Rename(from, to) => Change::Rename(from.clone(), to.clone()),
-            Change::Remove(name) => Change::Remove(name.clone()),
-        });
-        Self::with_folder(Folder { names, durable, changes: changes.collect(), ..Folder::default() })
+        let mut copies: HashMap<_, MemoryFile> = HashMap::new();
+        for file in names.values_mut().chain(durable.values_mut()).chain(changed) {
+            let copy = copies.entry(Arc::as_ptr(file)).or_insert_with(|| Arc::new(Mutex::new(locked(file).clone())));
+            *file = Arc::clone(copy);
+        }
+        Self { directory: Arc::new(Mutex::new(Directory { names, durable, changes, ..Directory::default() })) }
     }
 
     /// Flips one bit of a file, on the disk as well, without any notification.
@@ -174,117 +153,69 @@ impl MemoryStorage {
     /// # Panics
     /// If there is no such file or no such bit.
     pub fn flip_bit(&self, name: &str, bit: u64) {
-        let file = Arc::clone(locked(&self.shared.folder).names.get(name).expect("the file exists"));
+        let file = locked(&self.directory).file(name).expect("the file exists");
         let byte = usize::try_from(bit / 8).expect("an offset into memory");
-        locked(&file.0).flip_bit(byte, u32::try_from(bit % 8).expect("below 8"));
-    }
-
-    /// A directory in which everything is durable.
-    fn with_files<'a>(files: impl Iterator<Item = (&'a String, Vec<u8>)>) -> Self {
-        let names: BTreeMap<_, _> = files
-            .map(|(name, bytes)| {
-                let content = Content::of_disk(bytes);
-                (name.clone(), Arc::new(MemoryFile(Mutex::new(content))))
-            })
-            .collect();
-        Self::with_folder(Folder { durable: names.clone(), names, ..Folder::default() })
-    }
-
-    fn with_folder(folder: Folder) -> Self {
-        Self { shared: Arc::new(Shared { moment: RwLock::new(()), folder: Mutex::new(folder) }) }
-    }
-
-    fn used_bytes(&self) -> u64 {
-        locked(&self.shared.folder).names.values().map(|file| locked(&file.0).bytes.len() as u64).sum()
-    }
-
-    fn has_room(&self, more_bytes: u64) -> io::Result<()> {
-        let capacity_bytes = locked(&self.shared.folder).capacity_bytes;
-        match capacity_bytes {
-            // Overwriting existing bytes needs no space, even on a full disk.
-            Some(limit) if more_bytes > 0 && self.used_bytes() + more_bytes > limit => {
-                Err(io::ErrorKind::StorageFull.into())
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// Whether this sync must fail.
-    fn sync_fails(&self) -> bool {
-        let mut folder = locked(&self.shared.folder);
-        let left = folder.syncs_until_failure.take();
-        folder.syncs_until_failure = left.and_then(|left| left.checked_sub(1));
-        left == Some(0)
+        locked(&file).flip_bit(byte, u32::try_from(bit % 8).expect("below 8"));
     }
 }
 
 /// Unlocks the directory when it is dropped.
-struct MemoryLock(Arc<Shared>);
+struct MemoryLock(MemoryStorage);
 
 impl Drop for MemoryLock {
     fn drop(&mut self) {
-        locked(&self.0.folder).locked = false;
+        locked(&self.0.directory).locked = false;
     }
 }
 
 impl Storage for MemoryStorage {
     fn lock(&self) -> io::Result<Option<Box<dyn Send + Sync>>> {
-        let mut folder = locked(&self.shared.folder);
-        if std::mem::replace(&mut folder.locked, true) {
-            return Ok(None);
-        }
-        Ok(Some(Box::new(MemoryLock(Arc::clone(&self.shared)))))
+        let was_locked = std::mem::replace(&mut locked(&self.directory).locked, true);
+        Ok(if was_locked { None } else { Some(Box::new(MemoryLock(self.clone()))) })
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn StorageFile>> {
-        let _moment = self.shared.in_one_moment();
-        let mut folder = locked(&self.shared.folder);
-        if folder.names.contains_key(name) {
+        let mut directory = locked(&self.directory);
+        if directory.names.contains_key(name) {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
-        let file = Arc::new(MemoryFile::default());
-        folder.names.insert(name.to_owned(), Arc::clone(&file));
-        folder.changes.push(Change::Add(name.to_owned(), Arc::clone(&file)));
-        Ok(Arc::new(OpenFile { file, storage: self.clone() }))
+        let file = MemoryFile::default();
+        directory.change(vec![(name.to_owned(), Some(Arc::clone(&file)))]);
+        Ok(Arc::new(OpenFile { file, directory: Arc::clone(&self.directory) }))
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn StorageFile>> {
-        let file = locked(&self.shared.folder).names.get(name).cloned().ok_or(io::ErrorKind::NotFound)?;
-        Ok(Arc::new(OpenFile { file, storage: self.clone() }))
+        let file = locked(&self.directory).file(name)?;
+        Ok(Arc::new(OpenFile { file, directory: Arc::clone(&self.directory) }))
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
-        Ok(locked(&self.shared.folder).names.keys().cloned().collect())
+        Ok(locked(&self.directory).names.keys().cloned().collect())
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        let _moment = self.shared.in_one_moment();
-        let mut folder = locked(&self.shared.folder);
-        let file = folder.names.remove(from).ok_or(io::ErrorKind::NotFound)?;
-        folder.names.insert(to.to_owned(), file);
-        folder.changes.push(Change::Rename(from.to_owned(), to.to_owned()));
+        let mut directory = locked(&self.directory);
+        let file = directory.file(from)?;
+        directory.change(vec![(from.to_owned(), None), (to.to_owned(), Some(file))]);
         Ok(())
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        let _moment = self.shared.in_one_moment();
-        let mut folder = locked(&self.shared.folder);
-        folder.names.remove(name).ok_or(io::ErrorKind::NotFound)?;
-        folder.changes.push(Change::Remove(name.to_owned()));
+        let mut directory = locked(&self.directory);
+        directory.file(name)?;
+        directory.change(vec![(name.to_owned(), None)]);
         Ok(())
     }
 
     fn sync_folder(&self) -> io::Result<()> {
-        let _moment = self.shared.in_one_moment();
-        let mut folder = locked(&self.shared.folder);
-        folder.changes.clear();
-        folder.durable = folder.names.clone();
+        let mut directory = locked(&self.directory);
+        directory.changes.clear();
+        directory.durable = directory.names.clone();
         Ok(())
     }
 
     fn free_bytes(&self) -> u64 {
-        let capacity_bytes = locked(&self.shared.folder).capacity_bytes;
-        capacity_bytes.map_or(u64::MAX, |limit| limit.saturating_sub(self.used_bytes()))
+        locked(&self.directory).free_bytes()
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -292,38 +223,33 @@ impl Storage for MemoryStorage {
     }
 }
 
-/// A file with its directory, whose capacity limits it.
+/// A file, and the directory whose capacity limits its size.
 struct OpenFile {
-    file: Arc<MemoryFile>,
-    storage: MemoryStorage,
+    file: MemoryFile,
+    directory: Arc<Mutex<Directory>>,
 }
 
 impl StorageFile for OpenFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        let content = locked(&self.file.0);
-        let start = usize::try_from(offset).unwrap_or(usize::MAX).min(content.bytes.len());
-        let count = buffer.len().min(content.bytes.len() - start);
-        buffer[..count].copy_from_slice(&content.bytes[start..start + count]);
-        Ok(count)
+        locked(&self.file).bytes.get(usize_of(offset)?..).unwrap_or_default().read(buffer)
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
-        let _moment = self.storage.shared.in_one_moment();
-        let start = usize::try_from(offset).map_err(|_| io::ErrorKind::FileTooLarge)?;
-        let end = start + bytes.len();
-        let length = locked(&self.file.0).bytes.len();
-        self.storage.has_room((end.max(length) - length) as u64)?;
-        locked(&self.file.0).write(start, bytes);
+        let (directory, start) = (locked(&self.directory), usize_of(offset)?);
+        directory.check_room(&self.file, start + bytes.len())?;
+        locked(&self.file).write(start, bytes);
         Ok(bytes.len())
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let _moment = self.storage.shared.in_one_moment();
-        if self.storage.sync_fails() {
-            locked(&self.file.0).fail_sync();
+        let mut directory = locked(&self.directory);
+        let left = directory.syncs_until_failure;
+        directory.syncs_until_failure = left.and_then(|left| left.checked_sub(1));
+        if left == Some(0) {
+            locked(&self.file).fail_sync();
             return Err(io::Error::from_raw_os_error(EIO));
         }
-        locked(&self.file.0).sync();
+        locked(&self.file).sync();
         Ok(())
     }
 
@@ -332,20 +258,17 @@ impl StorageFile for OpenFile {
     }
 
     fn links(&self) -> io::Result<u64> {
-        let folder = locked(&self.storage.shared.folder);
-        Ok(folder.names.values().filter(|file| Arc::ptr_eq(file, &self.file)).count() as u64)
+        Ok(locked(&self.directory).names.values().filter(|file| Arc::ptr_eq(file, &self.file)).count() as u64)
     }
 
     fn length(&self) -> io::Result<u64> {
-        Ok(locked(&self.file.0).bytes.len() as u64)
+        Ok(locked(&self.file).bytes.len() as u64)
     }
 
     fn set_length(&self, bytes: u64) -> io::Result<()> {
-        let _moment = self.storage.shared.in_one_moment();
-        let length = usize::try_from(bytes).map_err(|_| io::ErrorKind::FileTooLarge)?;
-        let now = locked(&self.file.0).bytes.len();
-        self.storage.has_room(length.saturating_sub(now) as u64)?;
-        locked(&self.file.0).set_length(length);
+        let (directory, length) = (locked(&self.directory), usize_of(bytes)?);
+        directory.check_room(&self.file, length)?;
+        locked(&self.file).set_length(length);
         Ok(())
     }
 }

@@ -7,12 +7,12 @@
 //! ones.
 
 use std::collections::HashMap;
-use std::io;
+use std::io::{self, Read as _};
 use std::os::fd::BorrowedFd;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 
-use super::{Mapped, Storage, StorageFile, read_all};
+use super::{Mapped, Storage, StorageFile, read_all, usize_of};
 
 /// A directory with changes that stay in memory.
 pub(crate) struct Overlay {
@@ -105,6 +105,11 @@ impl OverlayFile {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// The file on disk; `None` once the content is in memory.
+    fn unchanged(&self) -> Option<Arc<dyn StorageFile>> {
+        if let Content::Unchanged(below) = &*self.content() { Some(Arc::clone(below)) } else { None }
+    }
+
     fn change(&self, change: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
         let mut content = self.0.write().unwrap_or_else(PoisonError::into_inner);
         let mut bytes = match &mut *content {
@@ -121,12 +126,7 @@ impl StorageFile for OverlayFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         match &*self.content() {
             Content::Unchanged(below) => below.read_at(buffer, offset),
-            Content::Changed(bytes) => {
-                let rest = &bytes[usize_of(offset)?.min(bytes.len())..];
-                let count = buffer.len().min(rest.len());
-                buffer[..count].copy_from_slice(&rest[..count]);
-                Ok(count)
-            }
+            Content::Changed(bytes) => bytes.get(usize_of(offset)?..).unwrap_or_default().read(buffer),
         }
     }
 
@@ -145,31 +145,20 @@ impl StorageFile for OverlayFile {
     }
 
     fn begin_reading(&self) {
-        if let Content::Unchanged(below) = &*self.content() {
-            below.begin_reading();
-        }
+        self.unchanged().inspect(|below| below.begin_reading());
     }
 
     fn map(&self) -> Option<Mapped> {
-        match &*self.content() {
-            Content::Unchanged(below) => below.map(),
-            Content::Changed(_) => None,
-        }
+        self.unchanged()?.map()
     }
 
     fn reflink_to(&self, target: BorrowedFd<'_>) -> io::Result<()> {
-        match &*self.content() {
-            Content::Unchanged(below) => below.reflink_to(target),
-            Content::Changed(_) => Err(io::ErrorKind::Unsupported.into()),
-        }
+        self.unchanged().ok_or(io::ErrorKind::Unsupported)?.reflink_to(target)
     }
 
     fn links(&self) -> io::Result<u64> {
-        match &*self.content() {
-            Content::Unchanged(below) => below.links(),
-            // These bytes have no file name on the disk.
-            Content::Changed(_) => Ok(0),
-        }
+        // Bytes in memory have no file name on disk.
+        self.unchanged().map_or(Ok(0), |below| below.links())
     }
 
     fn length(&self) -> io::Result<u64> {
@@ -183,8 +172,4 @@ impl StorageFile for OverlayFile {
         let length = usize_of(bytes)?;
         self.change(|all| all.resize(length, 0))
     }
-}
-
-fn usize_of(bytes: u64) -> io::Result<usize> {
-    usize::try_from(bytes).map_err(|_| io::ErrorKind::FileTooLarge.into())
 }

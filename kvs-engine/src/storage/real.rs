@@ -44,7 +44,7 @@ impl RealStorage {
     pub fn create(folder: impl Into<PathBuf>) -> io::Result<Self> {
         let folder = std::path::absolute(folder.into())?;
         create_durably(&folder, None)?;
-        Self::open_folder(folder)
+        Self::existing(folder)
     }
 
     /// As [`create`](Self::create), for a copy of the data in `source`. If the parent of a new directory belongs to
@@ -55,7 +55,7 @@ impl RealStorage {
     pub(crate) fn create_copy_of(source: &Path, folder: &Path) -> io::Result<Self> {
         let folder = std::path::absolute(folder)?;
         create_durably(&folder, Some(source))?;
-        Self::open_folder(folder)
+        Self::existing(folder)
     }
 
     /// Opens a directory that must exist.
@@ -63,10 +63,7 @@ impl RealStorage {
     /// # Errors
     /// `NotFound`, `NotADirectory`, and other I/O errors.
     pub fn existing(folder: impl Into<PathBuf>) -> io::Result<Self> {
-        Self::open_folder(std::path::absolute(folder.into())?)
-    }
-
-    fn open_folder(folder: PathBuf) -> io::Result<Self> {
+        let folder = std::path::absolute(folder.into())?;
         // Check this first: opening a pipe would block.
         if !std::fs::metadata(&folder)?.is_dir() {
             return Err(io::ErrorKind::NotADirectory.into());
@@ -240,8 +237,7 @@ impl StorageFile for File {
     }
 
     fn map(&self) -> Option<Mapped> {
-        let mapping = map::Mapping::new(self).ok()?;
-        Some(Box::new(mapping))
+        Some(Box::new(map::map(self).ok()?))
     }
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {

@@ -19,28 +19,16 @@ use std::io;
 
 use memmap2::{Advice, Mmap};
 
-/// The bytes of a file that never changes again.
-pub(super) struct Mapping(Mmap);
-
-impl Mapping {
-    /// Maps the whole file.
-    ///
-    /// # Errors
-    /// I/O errors, for example if there are too many maps.
-    pub(super) fn new(file: &File) -> io::Result<Self> {
-        #[expect(unsafe_code, reason = "see the head of this file")]
-        // SAFETY: a mapped file must not change while it is referenced. The comment at the top of this file explains
-        // why it does not, and why a change by another program would only affect bytes that are copied before they are
-        // checked.
-        let map = unsafe { Mmap::map(file)? };
-        // Reads are random, so do not read the pages around them from the disk.
-        map.advise(Advice::Random)?;
-        Ok(Self(map))
-    }
-}
-
-impl AsRef<[u8]> for Mapping {
-    fn as_ref(&self) -> &[u8] {
-        &self.0
-    }
+/// Maps a whole file that never changes again.
+///
+/// # Errors
+/// I/O errors, for example if there are too many maps.
+pub(super) fn map(file: &File) -> io::Result<Mmap> {
+    #[expect(unsafe_code, reason = "see the head of this file")]
+    // SAFETY: a mapped file must not change while it is referenced. The invariants at the top of this file ensure that.
+    // A change by another program would only affect bytes that are copied before they are checked.
+    let map = unsafe { Mmap::map(file)? };
+    // Reads are random, so disable read-ahead.
+    map.advise(Advice::Random)?;
+    Ok(map)
 }
