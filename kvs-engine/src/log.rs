@@ -26,11 +26,11 @@ use crate::repeated::Repeated;
 use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use commit::{GroupCommit, Waiter};
 use format::header::MAX_HEADER_BYTES;
-use format::manifest::{Manifest, Sealed};
+use format::manifest::Sealed;
 use segments::SegmentManager;
 use segments::preallocation::Preallocation;
-use segments::segment::Segment;
-use segments::supply::{Retired, SegmentSupply, Task, Wanted};
+use segments::segment::{Segment, Unsealed};
+use segments::supply::{SegmentSupply, Task, Wanted};
 use space::{SpaceManager, SpaceState};
 
 /// An open log, shared by its threads. To end it, call [`Log::close`], then [`Log::seal_all`].
@@ -55,23 +55,14 @@ impl<W: Waiter> Log<W> {
     fn checked<T>(&self, result: Result<T>) -> Result<T> {
         result.map_err(|error| match error {
             Error::Poisoned { reason } => self.commit.poison(reason),
-            passing => passing,
+            other => other,
         })
-    }
-
-    /// Changes the manifest and makes the change durable.
-    ///
-    /// # Errors
-    /// [`Error::NoSpace`] and [`Error::TooManyFiles`]: nothing changed. [`Error::Poisoned`]: it is unknown which
-    /// manifest is in force.
-    fn change_manifest(&self, change: impl FnOnce(&mut Manifest)) -> Result<()> {
-        self.checked(self.segments.change_manifest(change))
     }
 
     /// Must be called before a set that expires is appended.
     ///
     /// # Errors
-    /// As [`change_manifest`](Self::change_manifest).
+    /// As [`replace`](Self::replace).
     pub(crate) fn allow_expiry(&self) -> Result<()> {
         self.checked(self.segments.allow_expiry())
     }
@@ -81,7 +72,7 @@ impl<W: Waiter> Log<W> {
     /// It never takes a lock of the index: an append may hold its key's lock while it waits for a segment from this
     /// thread.
     pub(crate) fn run_segments(&self) {
-        let unsealed = Repeated::default();
+        let seal_failures = Repeated::default();
         while let Some(task) = self.supply.next_task() {
             let _maintenance = self.maintain();
             match task {
@@ -91,9 +82,9 @@ impl<W: Waiter> Log<W> {
                     let sealed = self.seal(&retired);
                     self.supply.sealed(sealed.is_ok());
                     // `seal_all` seals the remaining segments when the log is closed.
-                    if let Err(error) =
-                        sealed.or_else(|error| if matches!(error, Error::Closed) { Ok(()) } else { Err(error) })
-                        && let Some(failed) = unsealed.count()
+                    if let Err(error) = sealed
+                        && !matches!(error, Error::Closed)
+                        && let Some(failed) = seal_failures.count()
                     {
                         tracing::warn!(%error, failed, segment = retired.segment.id, "sealing a segment failed");
                     }
@@ -128,10 +119,10 @@ impl<W: Waiter> Log<W> {
 
         let taking = self.space.take();
         let ballast = taking.restore_ballast().or_else(failed);
-        let mut made = ballast.clone().and_then(|()| create(usual_capacity.max(capacity)));
-        let refusal = made.as_ref().err().cloned();
+        let mut created = ballast.clone().and_then(|()| create(usual_capacity.max(capacity)));
+        let refusal = created.as_ref().err().cloned();
         if wanted.for_removal && matches!(refusal, Some(Error::NoSpace)) {
-            made = match taking.release_for_removals() {
+            created = match taking.release_for_removals() {
                 Ok(bytes) => create(capacity.max(bytes)),
                 Err(error) => failed(error).map(|()| None),
             };
@@ -139,20 +130,20 @@ impl<W: Waiter> Log<W> {
         drop(taking);
         let state = match refusal {
             None => SpaceState::Available,
-            Some(error) if made.is_err() && (wanted.for_removal || self.space.refuses_removals()) => {
+            Some(error) if created.is_err() && (wanted.for_removal || self.space.refuses_removals()) => {
                 SpaceState::AllRefused(error)
             }
             Some(error) => SpaceState::GrowthRefused(error),
         };
         // If there is no room for a line longer than a segment, there may still be room for shorter lines.
-        if ballast.is_err() || made.is_ok() || wanted.for_removal || capacity <= usual_capacity {
+        if ballast.is_err() || created.is_ok() || wanted.for_removal || capacity <= usual_capacity {
             self.space.set_state(state);
         }
-        self.supply.prepared(made);
+        self.supply.prepared(created);
     }
 
     /// Syncs and seals a segment that takes no more appends.
-    fn seal(&self, retired: &Retired) -> Result<()> {
+    fn seal(&self, retired: &Unsealed) -> Result<()> {
         self.commit.wait_until_synced()?;
         self.checked(self.segments.seal(retired))
     }
@@ -161,14 +152,14 @@ impl<W: Waiter> Log<W> {
     /// returns the segment before it. Returns `None` if all segments are sealed, or if there is no space for another
     /// one.
     pub(crate) fn retire_active(&self) -> Option<Arc<Segment>> {
-        let has_records = |retired: &Retired| retired.sealed.records > 0;
+        let has_records = |retired: &Unsealed| retired.contents.records > 0;
         let last_retired = || Some(self.supply.retired().into_iter().rfind(has_records)?.segment);
         self.commit.retire_active().or_else(last_retired)
     }
 
     /// Whether the last attempt to seal a segment failed, and the next one is still to come.
     pub(crate) fn is_seal_put_off(&self) -> bool {
-        self.supply.is_seal_put_off()
+        self.supply.is_seal_deferred()
     }
 
     /// Replaces a compaction's inputs by its output in the manifest, durably. After that, the inputs can be deleted.
@@ -182,7 +173,7 @@ impl<W: Waiter> Log<W> {
 
     /// Retries at once what failed because of missing space. Called when space may have been freed.
     pub(crate) fn look_for_space(&self) {
-        self.supply.look_again();
+        self.supply.retry_now();
     }
 
     /// If writes are refused, waits until the log has checked again whether there is space.
@@ -207,10 +198,10 @@ impl<W: Waiter> Log<W> {
         self.commit.flush()?;
         let _maintenance = self.maintain();
         let mut retired = self.supply.retired();
-        retired.push(self.commit.take_active());
-        retired.iter().try_for_each(|retired| self.seal(retired))?;
-        let unused: Vec<_> = self.supply.take_ready().into_iter().collect();
-        if unused.is_empty() { Ok(()) } else { self.checked(self.segments.discard(&unused)) }
+        retired.push(self.commit.active());
+        // The prepared segment is empty, so sealing deletes it.
+        retired.extend(self.supply.take_ready());
+        retired.iter().try_for_each(|retired| self.seal(retired))
     }
 }
 

@@ -146,7 +146,7 @@ fn segment_bytes_beside(log_bytes: u64) -> u64 {
 }
 
 /// Operations that are written with one sync.
-fn together(operations: Vec<Operation>) -> Operation {
+fn one_batch(operations: Vec<Operation>) -> Operation {
     Operation::Transaction { conditions: Vec::new(), operations, stops_at_error: false }
 }
 
@@ -205,7 +205,7 @@ impl Plan {
                 let value = value.unwrap_or_default();
                 let entry_bytes = key.len() + value.len();
                 if !batch.is_empty() && (bytes + entry_bytes > BATCH_BYTES || batch.len() == MAX_BATCH_OPERATIONS) {
-                    store.execute(together(std::mem::take(&mut batch)))?;
+                    store.execute(one_batch(std::mem::take(&mut batch)))?;
                     bytes = 0;
                 }
                 bytes += entry_bytes;
@@ -214,7 +214,7 @@ impl Plan {
                 batch.push(Operation::Update { key, condition: Expected::Anything, action });
                 Ok(())
             })?;
-            store.execute(together(batch))?;
+            store.execute(one_batch(batch))?;
             Ok(store.stats().keys)
         })?;
         Ok(Repaired { keys })

@@ -13,7 +13,7 @@ use std::path::Path;
 
 pub use finding::{Finding, FindingKind, MAX_FINDINGS, Report};
 
-pub(crate) use segments::{check_durable_prefix, check_sealed};
+pub(crate) use segments::{check_durable_prefix, check_sealed, check_segments};
 
 use crate::backup::{BACKUP_NAME, Contents};
 use crate::directory::{existing, lock_store, no_store, sorted_names};
@@ -21,13 +21,14 @@ use crate::error::{Error, Result};
 use crate::kvs::checkpoint::{self, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME};
 use crate::log::ballast;
 use crate::log::format::manifest::{Holds, MANIFEST_NAME, Manifest, NEW_MANIFEST_NAME, needs_manifest};
-use crate::log::format::{absence, id_of};
+use crate::log::format::{MAX_FILE_BYTES, absence, id_of};
 use crate::log::recovery::Folder;
 use crate::log::recovery::orphans::{self, Orphan};
-use crate::storage::{Storage, read_exact_at};
+use crate::log::segments::used::read_used;
+use crate::storage::Storage;
 
-/// The chunk size for files that are only checked for zeros, in bytes.
-const CHUNK_BYTES: usize = 1024 * 1024;
+/// The most bytes of a ballast file that are read: more than the ballast for the largest segment size.
+const MAX_BALLAST_BYTES: u64 = 2 * MAX_FILE_BYTES;
 /// Files that are expected in the directory, but do not belong to the engine: the lock, and the server's files with the
 /// identity of the directory, the backup it was restored from, and the reason for the last failure.
 const KNOWN_NAMES: [&str; 4] = ["LOCK", "identity.json", "restored.json", "last-failure.json"];
@@ -55,43 +56,39 @@ pub fn verify_storage(storage: &dyn Storage) -> Result<Report> {
 /// intact, and belongs to these files.
 pub(crate) fn check_folder(storage: &dyn Storage, names: &[String]) -> Result<(Report, Option<Manifest>)> {
     let mut report = Report::default();
-    let found = read_manifest(storage, names, &mut report)?;
-    let durable = found.as_ref().map_or(0, |manifest| manifest.durable);
-    let mut manifest = found.map(|manifest| with_checkpoint(storage, manifest));
-    segments::check_all(storage, names, manifest.as_ref(), &mut report)?;
-    if let Some(wrong) = &manifest
-        && let Some(reason) = unlisted_data(storage, names, wrong, report.last_sequence.max(durable))?
-    {
-        // What the manifest says about other files is unreliable too, so check all files as if there were no manifest.
-        (manifest, report) = (None, Report::default());
-        report.add(Finding::of(FindingKind::DamagedManifest, storage.path(MANIFEST_NAME), reason));
-        segments::check_all(storage, names, None, &mut report)?;
+    let mut manifest = read_manifest(storage, names, &mut report)?;
+    if let Some(found) = &mut manifest {
+        let durable = found.durable;
+        // As in recovery, every record that the checkpoint covers was durable.
+        found.durable = durable.max(checkpoint::durable_sequence(storage, &Folder::of(found.clone())));
+        check_segments(storage, found, &mut report)?;
+        if let Some(reason) = unlisted_data(storage, names, found, report.last_sequence.max(durable))? {
+            // The manifest's entries for the other files are unreliable too, so discard their findings.
+            (manifest, report) = (None, Report::default());
+            report.add(Finding::of(FindingKind::DamagedManifest, storage.path(MANIFEST_NAME), reason));
+        }
     }
-    check_the_rest(storage, names, manifest.as_ref(), &mut report)?;
+    if manifest.is_none() {
+        segments::check_without_manifest(storage, names, &mut report)?;
+    }
+    check_other_files(storage, names, manifest.as_ref(), &mut report)?;
     check_backup(storage, &mut report)?;
     Ok((report, manifest))
-}
-
-/// Checks the segments that a manifest lists.
-pub(crate) fn check_segments(storage: &dyn Storage, manifest: &Manifest, report: &mut Report) -> Result<()> {
-    segments::check_all(storage, &[], Some(manifest), report)
 }
 
 /// Compares a backup with the list of its files. Skips files whose damage was already reported.
 fn check_backup(storage: &dyn Storage, report: &mut Report) -> Result<()> {
     let finding = |name: &str, reason: String| Finding::of(FindingKind::DamagedBackup, storage.path(name), reason);
-    let contents = match Contents::read(storage) {
+    let (contents, bytes) = match Contents::read(storage) {
         Ok(None) => return Ok(()),
-        Ok(Some((contents, bytes))) => {
-            report.count_file(bytes);
-            contents
-        }
+        Ok(Some(found)) => found,
         Err(Error::Corruption { reason, .. }) => {
             report.add(finding(BACKUP_NAME, reason));
             return Ok(());
         }
         Err(error) => return Err(error),
     };
+    report.count_file(bytes);
     for entry in &contents.files {
         let path = storage.path(&entry.name);
         if report.findings.iter().any(|found| found.kind.is_damage() && found.file == path) {
@@ -109,13 +106,6 @@ fn check_backup(storage: &dyn Storage, report: &mut Report) -> Result<()> {
         }
     }
     Ok(())
-}
-
-/// Raises the durable sequence of a manifest to that of the checkpoint, as an opening does.
-fn with_checkpoint(storage: &dyn Storage, mut manifest: Manifest) -> Manifest {
-    let durable = checkpoint::durable_sequence(storage, &Folder::of(manifest.clone()));
-    manifest.durable = manifest.durable.max(durable);
-    manifest
 }
 
 /// Reads the manifest; `None` if it is missing or damaged.
@@ -145,7 +135,7 @@ pub(crate) fn read_manifest(storage: &dyn Storage, names: &[String], report: &mu
 /// opening. `last` is the last sequence in the listed segments.
 fn unlisted_data(storage: &dyn Storage, names: &[String], manifest: &Manifest, last: u64) -> Result<Option<String>> {
     for id in names.iter().filter_map(|name| id_of(name)).filter(|id| !manifest.lists(*id)) {
-        if let Orphan::Data(reason) = orphans::judge(storage, manifest, id, last)? {
+        if let Orphan::Data(reason) = orphans::classify(storage, manifest, id, last)? {
             return Ok(Some(reason));
         }
     }
@@ -153,7 +143,7 @@ fn unlisted_data(storage: &dyn Storage, names: &[String], manifest: &Manifest, l
 }
 
 /// Checks all files that are not listed segments, and reports files that an opening would delete.
-fn check_the_rest(
+fn check_other_files(
     storage: &dyn Storage,
     names: &[String],
     manifest: Option<&Manifest>,
@@ -165,9 +155,9 @@ fn check_the_rest(
             Some(id) => {
                 let Some(manifest) = manifest.filter(|manifest| !manifest.lists(id)) else { continue };
                 let reason = "a crash left this file, which the manifest does not list";
-                report.add(match orphans::judge(storage, manifest, id, u64::MAX)? {
+                report.add(match orphans::classify(storage, manifest, id, u64::MAX)? {
                     Orphan::Foreign => found(FindingKind::UnknownFile, "this file does not belong to the log"),
-                    Orphan::LeftOver | Orphan::Data(_) => found(FindingKind::LeftOver, reason),
+                    Orphan::Deletable | Orphan::Data(_) => found(FindingKind::LeftOver, reason),
                 });
             }
             None if name == CHECKPOINT_NAME => {
@@ -207,17 +197,8 @@ fn first_not_zero(storage: &dyn Storage, name: &str, report: &mut Report) -> io:
     let file = storage.open_to_read(name)?;
     let length = file.length()?;
     report.count_file(length);
-    let mut chunk = vec![0; CHUNK_BYTES];
-    let mut offset = 0;
-    while offset < length {
-        let count = usize::try_from(length - offset).unwrap_or(usize::MAX).min(CHUNK_BYTES);
-        read_exact_at(file.as_ref(), &mut chunk[..count], offset)?;
-        if let Some(place) = chunk[..count].iter().position(|byte| *byte != 0) {
-            return Ok(Some(offset + place as u64));
-        }
-        offset += count as u64;
-    }
-    Ok(None)
+    let used = read_used(file.as_ref(), length.min(MAX_BALLAST_BYTES))?;
+    Ok(used.iter().position(|byte| *byte != 0).map(|offset| offset as u64))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 
 use std::io;
 
-use crate::error::Error;
+use crate::error::{Error, is_full};
 use crate::log::segments::preallocation;
 use crate::storage::{Storage, StorageFile, is_no_file};
 use crate::sync::Arc;
@@ -58,6 +58,11 @@ pub(super) fn length(storage: &dyn Storage) -> io::Result<u64> {
 /// Deletes the ballast file; returns whether it existed.
 pub(crate) fn release(storage: &dyn Storage) -> bool {
     storage.remove(NAME).is_ok()
+}
+
+/// Runs `attempt`. If the disk is full, deletes the ballast file and runs `attempt` once more.
+pub(super) fn release_if_full<T>(storage: &dyn Storage, attempt: impl Fn() -> io::Result<T>) -> io::Result<T> {
+    attempt().or_else(|error| if is_full(&error) && release(storage) { attempt() } else { Err(error) })
 }
 
 /// Grows the file to this size, or leaves it unchanged if there is not enough space; returns the file's length.

@@ -101,12 +101,8 @@ impl FramedLog {
     /// [`Error::Poisoned`]: it is unknown whether the entry will be there when the log is opened again.
     pub fn append(&self, payload: &[u8]) -> Result<u64> {
         let slot = Slot::new();
-        let core = &self.handle.core;
-        core.append(payload, Listener::Thread(Arc::clone(&slot)))?;
-        if !slot.is_answered() {
-            core.log.commit.commit();
-        }
-        slot.wait()
+        self.handle.core.append(payload, Listener::Thread(Arc::clone(&slot)))?;
+        self.handle.core.wait(&slot)
     }
 
     /// Appends an entry and returns its sequence at once. Later calls `durable` once: with the sequence when the entry
@@ -131,7 +127,7 @@ impl FramedLog {
     /// # Errors
     /// As [`append`](Self::append).
     pub fn enqueue(&self, payload: &[u8]) -> Result<u64> {
-        self.handle.core.append(payload, Listener::Nobody)
+        self.handle.core.append(payload, Listener::Discard)
     }
 
     /// Calls `durable` once an entry with this sequence is durable, even if it is not appended yet, or with the error
@@ -154,12 +150,8 @@ impl FramedLog {
     /// As [`when_durable`](Self::when_durable).
     pub fn wait_durable(&self, sequence: u64) -> Result<()> {
         let slot = Slot::new();
-        let core = &self.handle.core;
-        core.watch(sequence, Listener::Thread(Arc::clone(&slot)))?;
-        if !slot.is_answered() {
-            core.log.commit.commit();
-        }
-        slot.wait().map(drop)
+        self.handle.core.watch(sequence, Listener::Thread(Arc::clone(&slot)))?;
+        self.handle.core.wait(&slot).map(drop)
     }
 
     /// Makes every entry that was appended before this call durable, whatever the sync policy.
@@ -204,7 +196,7 @@ impl FramedLog {
     /// [`Error::TooManyFiles`], [`Error::Corruption`], [`Error::Closed`] and I/O errors: the log is unchanged.
     /// [`Error::Poisoned`]: after the next opening, either all of these entries are there or none.
     pub fn truncate_after(&self, after: u64) -> Result<()> {
-        self.handle.core.truncation().truncate(after)
+        truncate::truncate(&self.handle.core, after)
     }
 
     /// Removes entries below `before` to free disk space, in units of whole sealed segments: other entries below
@@ -222,7 +214,7 @@ impl FramedLog {
     /// use the ballast file), [`Error::Closed`] and I/O errors: the log is unchanged.
     /// [`Error::Poisoned`]: after the next opening, either all of these entries are there or none.
     pub fn purge_before(&self, before: u64) -> Result<()> {
-        self.handle.core.truncation().purge(before)
+        truncate::purge(&self.handle.core, before)
     }
 
     /// The lowest sequence that can be read; the sequence of the next entry if the log is empty.
@@ -234,7 +226,7 @@ impl FramedLog {
     /// The highest sequence that was appended; one less than the first if the log is empty.
     #[must_use]
     pub fn last_sequence(&self) -> u64 {
-        self.handle.core.index().next_sequence() - 1
+        self.handle.core.index().next_sequence - 1
     }
 
     /// Every entry up to this sequence is durable under the sync policy.

@@ -10,4 +10,4 @@ pub(crate) mod orphans;
 pub(crate) mod reader;
 pub(crate) mod scan;
 
-pub(crate) use folder::Folder;
+pub(crate) use folder::{Folder, read_or_create};

@@ -38,9 +38,8 @@ use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use preallocation::Preallocation;
 use reuse::reuse;
-use segment::Segment;
-use supply::Retired;
-use table::{SegmentTable, Slots, View};
+use segment::{Segment, Unsealed};
+use table::{SegmentTable, View};
 
 pub(crate) struct SegmentManager {
     storage: Arc<dyn Storage>,
@@ -55,7 +54,7 @@ pub(crate) struct SegmentManager {
     /// Rank 3. Every segment by its slot.
     table: Mutex<SegmentTable>,
     /// The contents of the table, which readers access without a lock.
-    view: ArcSwap<Slots>,
+    view: ArcSwap<SegmentTable>,
     /// The number of the next segment.
     next_id: AtomicU64,
     /// Taken with no other lock, and never held across I/O. The file of a deleted segment, kept for the output of the
@@ -69,7 +68,7 @@ impl SegmentManager {
         manifest: Manifest,
         synced_sequence: Arc<AtomicU64>,
         table: SegmentTable,
-        next_id: u64,
+        next_id: AtomicU64,
     ) -> Self {
         Self {
             storage,
@@ -77,9 +76,9 @@ impl SegmentManager {
             has_expiry: AtomicBool::new(manifest.version >= EXPIRY_VERSION),
             manifest: Mutex::new(manifest),
             synced_sequence,
-            view: ArcSwap::new(table.view()),
+            view: ArcSwap::from_pointee(table.clone()),
             table: Mutex::new(table),
-            next_id: AtomicU64::new(next_id),
+            next_id,
             reusable: Mutex::new(None),
         }
     }
@@ -91,12 +90,12 @@ impl SegmentManager {
 
     /// The current segments, by slot.
     pub(crate) fn view(&self) -> View {
-        View::of(&self.view)
+        self.view.load()
     }
 
     /// All segments, in no order.
     pub(crate) fn all(&self) -> Vec<Arc<Segment>> {
-        self.view.load().iter().flatten().cloned().collect()
+        self.view().iter().cloned().collect()
     }
 
     fn manifest(&self) -> MutexGuard<'_, Manifest> {
@@ -107,7 +106,7 @@ impl SegmentManager {
     pub(super) fn change_table(&self, change: impl FnOnce(&mut SegmentTable)) {
         let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
         change(&mut table);
-        self.view.store(table.view());
+        self.view.store(table.clone().into());
     }
 
     /// Changes the manifest and makes the change durable.
@@ -186,15 +185,21 @@ impl SegmentManager {
                 self.delete(&segment);
             }
         })?;
+        Ok(self.insert(segment))
+    }
+
+    /// Assigns a slot to a segment.
+    fn insert(&self, segment: Segment) -> Arc<Segment> {
         let segment = Arc::new(segment);
         self.change_table(|table| table.insert(Arc::clone(&segment)));
-        Ok(segment)
+        segment
     }
 
     /// Truncates a full, synced segment to its records and marks it as sealed; deletes it if it has no records.
-    pub(super) fn seal(&self, Retired { segment, sealed }: &Retired) -> Result<()> {
+    pub(super) fn seal(&self, Unsealed { segment, contents: sealed }: &Unsealed) -> Result<()> {
         if sealed.records == 0 {
-            return self.discard(std::slice::from_ref(segment));
+            let empty = std::slice::from_ref(segment);
+            return self.replace(empty, None).map(|()| self.forget(empty));
         }
         let failed = "sealing a segment";
         segment.file.set_length(sealed.bytes).map_err(|error| self.failure(failed, &error))?;
@@ -204,16 +209,7 @@ impl SegmentManager {
             manifest.seal(segment.id, *sealed);
             manifest.sealed_through = manifest.sealed_through.max(sealed.last);
         })?;
-        let _ = segment.sealed.set(*sealed);
-        Ok(())
-    }
-
-    /// Removes segments from the log.
-    pub(super) fn discard(&self, segments: &[Arc<Segment>]) -> Result<()> {
-        self.change_manifest(|manifest| {
-            manifest.segments.retain(|entry| segments.iter().all(|segment| segment.id != entry.id));
-        })?;
-        self.forget(segments);
+        segment.mark_sealed(*sealed);
         Ok(())
     }
 
@@ -253,11 +249,8 @@ impl SegmentManager {
 
     /// Assigns a slot to a compaction's output, so that the index can refer to it.
     pub(crate) fn adopt(&self, segment: Segment, sealed: Sealed) -> Arc<Segment> {
-        segment.mark_visible(sealed.bytes);
-        let _ = segment.sealed.set(sealed);
-        let segment = Arc::new(segment);
-        self.change_table(|table| table.insert(Arc::clone(&segment)));
-        segment
+        segment.mark_sealed(sealed);
+        self.insert(segment)
     }
 
     /// Deletes the inputs of a compaction, except one file that the next compaction may overwrite.

@@ -23,7 +23,7 @@ const MAX_KEYS_OF_A_LOSS: usize = 1_000;
 
 /// The location of a key's newest intact record.
 #[derive(Debug, Clone, Copy)]
-struct Place {
+struct Location {
     sequence: u64,
     /// The index of the file in `files`.
     file: usize,
@@ -33,9 +33,10 @@ struct Place {
 }
 
 /// All intact records of a store.
+#[derive(Default)]
 pub(super) struct Salvage {
     files: Vec<String>,
-    keys: HashMap<Vec<u8>, Place>,
+    keys: HashMap<Vec<u8>, Location>,
     pub(super) records: u64,
     /// The sequences of all intact records.
     sequences: BTreeSet<u64>,
@@ -53,11 +54,11 @@ impl Salvage {
         manifest: Option<&Manifest>,
         all: bool,
     ) -> Result<Self> {
-        let mut salvage = Self { files: Vec::new(), keys: HashMap::new(), records: 0, sequences: BTreeSet::new() };
+        let mut salvage = Self::default();
         let is_read =
             |name: &&String| id_of(name).is_some_and(|id| all || manifest.is_some_and(|manifest| manifest.lists(id)));
         let mut durable = manifest.map_or(0, |manifest| manifest.durable);
-        for name in names.iter().filter(|name| is_open(name, manifest)) {
+        for name in names.iter().filter(|name| is_unsealed(name, manifest)) {
             let bytes = read_file(storage, name)?;
             durable = durable.max(scan_of(&bytes).map_or(0, |(_, scan)| scan.durable));
         }
@@ -77,7 +78,7 @@ impl Salvage {
                     return Err(Error::WrongFolder { folder: storage.path(""), reason });
                 }
             }
-            let end = if is_open(name, manifest) { torn_from(&bytes, durable) } else { bytes.len() };
+            let end = if is_unsealed(name, manifest) { torn_from(&bytes, durable) } else { bytes.len() };
             salvage.take(name, &bytes[..end]);
         }
         Ok(salvage)
@@ -100,7 +101,8 @@ impl Salvage {
             self.sequences.insert(line.sequence);
             for Part { key, element } in parts {
                 let removed = element.value.is_none();
-                let place = Place { sequence: line.sequence, file, offset: start as u64, bytes: line.bytes(), removed };
+                let place =
+                    Location { sequence: line.sequence, file, offset: start as u64, bytes: line.bytes(), removed };
                 match self.keys.get_mut(&*key) {
                     Some(known) if known.sequence > line.sequence => {}
                     Some(known) => *known = place,
@@ -187,8 +189,8 @@ impl Salvage {
             return (0, 0);
         }
         let before = self.sequences.range(..sequence).next_back().map_or(1, |below| below + 1);
-        let behind = self.sequences.range(sequence..).next().map_or(sequence, |above| above - 1);
-        (before, behind)
+        let after = self.sequences.range(sequence..).next().map_or(sequence, |above| above - 1);
+        (before, after)
     }
 
     /// The effect on a key of a damaged record whose sequence is at most `highest`; 0 if that is unknown.
@@ -200,10 +202,7 @@ impl Salvage {
             Some(_) => Then::OlderValue,
             None => Then::Missing,
         };
-        let key = match std::str::from_utf8(key) {
-            Ok(text) => text.to_owned(),
-            Err(_) => format!("key64:{}", BASE64.encode(key)),
-        };
+        let key = std::str::from_utf8(key).map_or_else(|_| format!("key64:{}", BASE64.encode(key)), str::to_owned);
         KeyLoss { key, was_removal, then }
     }
 }
@@ -218,10 +217,8 @@ fn read_file(storage: &dyn Storage, name: &str) -> Result<Vec<u8>> {
 }
 
 /// Whether a file is an unsealed segment.
-fn is_open(name: &str, manifest: Option<&Manifest>) -> bool {
-    let id = id_of(name);
-    manifest
-        .is_some_and(|manifest| manifest.segments.iter().any(|entry| Some(entry.id) == id && entry.sealed.is_none()))
+fn is_unsealed(name: &str, manifest: Option<&Manifest>) -> bool {
+    manifest.zip(id_of(name)).is_some_and(|(manifest, id)| manifest.lists(id) && manifest.sealed(id).is_none())
 }
 
 /// Where the first line of a segment begins, and the result of scanning it; `None` if the header is damaged.
@@ -280,10 +277,10 @@ fn count_keys_of_line(line: &[u8]) -> Option<u64> {
 /// The keys that can still be read in damaged bytes, and whether the record of each was a removal.
 fn keys_in(bytes: &[u8]) -> Vec<(Vec<u8>, bool)> {
     let mut found = Vec::new();
-    for (before, behind, removed) in AROUND_KEYS {
+    for (before, after, removed) in AROUND_KEYS {
         for place in memchr::memmem::find_iter(bytes, before) {
             let text = Text::first(&bytes[place + before.len()..], before.ends_with(br#"64":""#));
-            let Some((text, _)) = text.filter(|(_, rest)| rest.starts_with(behind)) else { continue };
+            let Some((text, _)) = text.filter(|(_, rest)| rest.starts_with(after)) else { continue };
             // Decode it as JSON even without escapes, to reject damaged bytes that are not a valid string.
             let text = if let Text::Plain(raw) = text { Text::Escaped(raw) } else { text };
             found.extend(text.to_bytes().ok().map(|key| (key.into_owned(), removed)));

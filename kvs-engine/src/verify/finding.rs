@@ -105,18 +105,7 @@ impl FindingKind {
     /// Whether data is damaged. Other findings are for information only.
     #[must_use]
     pub const fn is_damage(self) -> bool {
-        match self {
-            Self::MissingManifest
-            | Self::DamagedManifest
-            | Self::MissingFile
-            | Self::DamagedHeader
-            | Self::WrongLength
-            | Self::DamagedRecord
-            | Self::DamagedBackup
-            | Self::DamagedCheckpoint
-            | Self::MissingRecords => true,
-            Self::TornTail | Self::LeftOver | Self::NotZero | Self::UnknownFile => false,
-        }
+        !matches!(self, Self::TornTail | Self::LeftOver | Self::NotZero | Self::UnknownFile)
     }
 
     /// What to do about it.
@@ -175,6 +164,6 @@ impl std::fmt::Display for Finding {
 }
 
 /// Serializes a path as text; bytes that are not UTF-8 are replaced.
-pub(crate) fn as_text<S: Serializer>(path: &Path, serializer: S) -> std::result::Result<S::Ok, S::Error> {
+fn as_text<S: Serializer>(path: &Path, serializer: S) -> std::result::Result<S::Ok, S::Error> {
     serializer.serialize_str(&path.to_string_lossy())
 }

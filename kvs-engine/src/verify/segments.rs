@@ -1,18 +1,17 @@
 //! Checks segments: sealed ones byte by byte against the manifest, the others by the rules in `log/recovery/scan.rs`.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use super::finding::{Finding, FindingKind, Report};
 use crate::error::{Error, Result};
 use crate::kvs::record;
 use crate::log::format::frame;
-use crate::log::format::header::{header_bytes_of, is_of_another, read_header};
+use crate::log::format::header::{header_bytes_of, is_of_another, log_of};
 use crate::log::format::manifest::{MANIFEST_NAME, Manifest, Sealed};
 use crate::log::format::{MAX_FILE_BYTES, absence, id_of, name_of};
 use crate::log::recovery::scan::{self, Scan, Verdict};
 use crate::log::segments::used::read_used;
-use crate::storage::{Storage, StorageFile, is_zero, read_all};
+use crate::storage::{Storage, is_zero, read_all};
 
 /// An unsealed segment, with its bytes.
 struct Open {
@@ -22,26 +21,24 @@ struct Open {
     scan: Scan,
 }
 
-/// Checks every segment that the manifest lists; without a manifest, every line of every segment in the directory.
-pub(super) fn check_all(
-    storage: &dyn Storage,
-    names: &[String],
-    manifest: Option<&Manifest>,
-    report: &mut Report,
-) -> Result<()> {
-    let Some(manifest) = manifest else {
-        for name in names.iter().filter(|name| id_of(name).is_some()) {
-            let bytes = read(storage, name, None, report)?.unwrap_or_default();
-            check_lines(&storage.path(name), &bytes, 0, None, report);
-        }
-        return Ok(());
-    };
+/// Checks every line of every segment file in a directory that has no usable manifest.
+pub(super) fn check_without_manifest(storage: &dyn Storage, names: &[String], report: &mut Report) -> Result<()> {
+    for name in names.iter().filter(|name| id_of(name).is_some()) {
+        let bytes = read(storage, name, false, report)?.unwrap_or_default();
+        let header = frame::read_line(&bytes).ok().filter(|line| line.sequence == 0 && log_of(&bytes).is_some());
+        check_lines(&storage.path(name), &bytes, header.map_or(0, |line| line.bytes()), None, report);
+    }
+    Ok(())
+}
+
+/// Checks the segments that a manifest lists.
+pub(crate) fn check_segments(storage: &dyn Storage, manifest: &Manifest, report: &mut Report) -> Result<()> {
     let mut open = Vec::new();
     let mut expected = manifest.sealed_through + 1;
     for entry in &manifest.segments {
         let name = name_of(entry.id);
         let path = storage.path(&name);
-        let bytes = match read(storage, &name, entry.sealed, report)? {
+        let bytes = match read(storage, &name, entry.sealed.is_some(), report)? {
             Ok(bytes) if !bytes.is_empty() && !is_of_another(&bytes, &manifest.log) => bytes,
             found => {
                 let reason = match found {
@@ -56,12 +53,10 @@ pub(super) fn check_all(
                 continue;
             }
         };
-        let header_bytes = header_bytes_of(&bytes, &manifest.log, entry.id);
-        if header_bytes.is_none() {
+        let start = header_bytes_of(&bytes, &manifest.log, entry.id).unwrap_or_else(|| {
             report.add_damaged_header(&path);
-        }
-        let behind = || scan::next_line(&bytes, 1).unwrap_or(bytes.len());
-        let start = header_bytes.unwrap_or_else(behind);
+            scan::next_line(&bytes, 1).unwrap_or(bytes.len())
+        });
         match entry.sealed {
             Some(sealed) => check_sealed(&path, &bytes, start, sealed, report),
             None => {
@@ -75,28 +70,20 @@ pub(super) fn check_all(
     Ok(())
 }
 
-/// Reads a file, or returns why it is missing. For an unsealed segment, most of the zeros at the end are left out.
-fn read(
-    storage: &dyn Storage,
-    name: &str,
-    sealed: Option<Sealed>,
-    report: &mut Report,
-) -> Result<std::result::Result<Vec<u8>, &'static str>> {
-    let file: Arc<dyn StorageFile> = match storage.open_to_read(name) {
+/// The bytes of a file, or the reason why the file is missing.
+type Contents = std::result::Result<Vec<u8>, &'static str>;
+
+/// Reads a segment file. For an unsealed segment, most of the zeros at the end are left out.
+fn read(storage: &dyn Storage, name: &str, is_sealed: bool, report: &mut Report) -> Result<Contents> {
+    let failed = |action, error| Error::io(format!("{action} {}", storage.path(name).display()), error);
+    let file = match storage.open_to_read(name) {
         Ok(file) => file,
-        Err(error) => match absence(&error) {
-            Some(absence) => return Ok(Err(absence)),
-            None => return Err(Error::io(format!("opening {}", storage.path(name).display()), error)),
-        },
+        Err(error) => return absence(&error).map(Err).ok_or_else(|| failed("opening", error)),
     };
-    let failed = |error| Error::io(format!("reading {}", storage.path(name).display()), error);
-    let length = file.length().map_err(failed)?;
+    let length = file.length().map_err(|error| failed("reading", error))?;
     let read_bytes = length.min(MAX_FILE_BYTES);
-    let bytes = match sealed {
-        Some(_) => read_all(file.as_ref(), read_bytes),
-        None => read_used(file.as_ref(), read_bytes),
-    };
-    let bytes = bytes.map_err(failed)?;
+    let bytes = if is_sealed { read_all(file.as_ref(), read_bytes) } else { read_used(file.as_ref(), read_bytes) };
+    let bytes = bytes.map_err(|error| failed("reading", error))?;
     if length > MAX_FILE_BYTES {
         let reason = "the file is too large for a segment, and its end was not read";
         let found = Finding::of(FindingKind::WrongLength, storage.path(name), reason);
@@ -119,8 +106,8 @@ pub(crate) fn check_sealed(path: &Path, bytes: &[u8], start: usize, sealed: Seal
     }
     let expected = sealed.compacted_at.is_none().then_some(sealed.first);
     let found = check_lines(path, bytes, start, expected, report);
-    let sums = Sealed { bytes: sealed.bytes, compacted_at: sealed.compacted_at, ..found };
-    if sums != sealed && count(report) == before {
+    let totals = Sealed { bytes: sealed.bytes, compacted_at: sealed.compacted_at, ..found };
+    if totals != sealed && count(report) == before {
         let reason = format!(
             "found {} records from sequence {} to {}, but the manifest lists {} from {} to {}",
             found.records, found.first, found.last, sealed.records, sealed.first, sealed.last
@@ -139,7 +126,7 @@ pub(crate) fn check_durable_prefix(path: &Path, bytes: &[u8], start: usize, repo
 /// Checks one line after another, and continues after damage; returns a summary. `expected` is the first sequence if
 /// the sequences must be contiguous.
 fn check_lines(path: &Path, bytes: &[u8], start: usize, mut expected: Option<u64>, report: &mut Report) -> Sealed {
-    let mut found = Sealed { bytes: 0, records: 0, first: 0, last: 0, compacted_at: None };
+    let mut found = Sealed::default();
     let has_gaps = expected.is_none();
     let mut records = Vec::new();
     let mut offset = start;
@@ -162,14 +149,8 @@ fn check_lines(path: &Path, bytes: &[u8], start: usize, mut expected: Option<u64
             }
         };
         let end = offset + line.bytes();
-        // Without a manifest, the check begins with the header line.
-        let is_header = offset == 0 && line.sequence == 0 && read_header(line.payload).is_some();
-        if is_header {
-            offset = end;
-            continue;
-        }
         if let Some(wanted) = expected.filter(|wanted| *wanted != line.sequence) {
-            let reason = format!("found sequence {} instead of {wanted}", line.sequence);
+            let reason = frame::out_of_order(line.sequence, wanted);
             report.add(finding(FindingKind::MissingRecords, offset, offset, Some(wanted), reason));
         }
         if let Err(error) = record::check(line.payload) {
@@ -179,12 +160,10 @@ fn check_lines(path: &Path, bytes: &[u8], start: usize, mut expected: Option<u64
             records.push((line.sequence, offset));
         }
         report.count(line.sequence);
-        found.records += 1;
-        found.first = if found.first == 0 { line.sequence } else { found.first.min(line.sequence) };
-        found.last = found.last.max(line.sequence);
+        found.add(line.sequence, 0);
+        found.bytes = end as u64;
         expected = expected.map(|_| line.sequence.saturating_add(1));
         offset = end;
-        found.bytes = end as u64;
     }
     if let Some((sequence, offset)) = scan::repeated(records) {
         let reason = "the record exists twice".to_owned();
@@ -196,19 +175,10 @@ fn check_lines(path: &Path, bytes: &[u8], start: usize, mut expected: Option<u64
 /// Checks the ends of the unsealed segments, as an opening does.
 fn check_open(storage: &dyn Storage, manifest: &Manifest, open: &[Open], report: &mut Report) {
     let durable = open.iter().map(|open| open.scan.durable).fold(manifest.durable, u64::max);
-    for (place, Open { path, bytes, start, scan }) in open.iter().enumerate() {
-        for found in &scan.records {
-            let line = frame::read_line(&bytes[found.offset..]).expect("it was read before");
-            report.count(found.sequence);
-            if let Err(error) = record::check(line.payload) {
-                let (offset, bytes, sequence) = (found.offset as u64, found.bytes as u64, found.sequence);
-                let damaged = Finding::of(FindingKind::DamagedRecord, path, error.to_string());
-                report.add(Finding { offset, bytes, sequence, ..damaged });
-            }
-        }
-        let end = scan.end_offset;
-        let used_end = bytes.iter().rposition(|byte| *byte != 0).map_or(end, |last| last + 1).max(end);
-        let start = if place == 0 { 0 } else { *start };
+    for (index, Open { path, bytes, start, scan }) in open.iter().enumerate() {
+        let (end, used_end) = (scan.end_offset, scan.used_end);
+        check_durable_prefix(path, &bytes[..end], *start, report);
+        let start = if index == 0 { 0 } else { *start };
         let (kind, reason, from, until, sequence) = match scan.verdict(bytes, start, durable) {
             Verdict::Clean => continue,
             Verdict::Torn { offset, expected } => {
@@ -226,9 +196,8 @@ fn check_open(storage: &dyn Storage, manifest: &Manifest, open: &[Open], report:
         // without an expected sequence: a torn end can't be distinguished from damage there.
         if kind == FindingKind::DamagedRecord {
             check_durable_prefix(path, &bytes[..used_end], until, report);
-            for Open { path, bytes, start, .. } in &open[place + 1..] {
-                let used_end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
-                check_durable_prefix(path, &bytes[..used_end], *start, report);
+            for Open { path, bytes, start, scan } in &open[index + 1..] {
+                check_durable_prefix(path, &bytes[..scan.used_end], *start, report);
             }
         }
         return;

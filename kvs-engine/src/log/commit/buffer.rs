@@ -3,14 +3,13 @@
 //! Invariants: chunks are contiguous and in order; every waiter is in exactly one of the two lists; the waiters of a
 //! group registered before the group began, or during its write for one of its records.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::policy::CommitPolicy;
 use crate::error::{Error, Result};
 use crate::log::format::frame;
-use crate::log::format::manifest::Sealed;
-use crate::log::segments::segment::Segment;
-use crate::log::segments::supply::Retired;
+use crate::log::segments::segment::{Segment, Unsealed};
+use crate::options::SyncPolicy;
 use crate::sync::Arc;
 use crate::sync::atomic::{AtomicU64, Ordering};
 
@@ -48,63 +47,30 @@ impl Chunk {
     }
 }
 
-/// The segment that takes appends.
-#[derive(Debug)]
-pub(crate) struct ActiveSegment {
-    pub(crate) segment: Arc<Segment>,
-    /// Where the next line goes.
-    pub(crate) end: u64,
-    pub(crate) records: u64,
-    /// The sequence of its first record; 0 without one.
-    pub(crate) first_sequence: u64,
-}
-
-impl ActiveSegment {
-    pub(crate) fn new(segment: Arc<Segment>) -> Self {
-        Self { end: segment.header_bytes, segment, records: 0, first_sequence: 0 }
-    }
-
-    pub(super) fn has_room(&self, bytes: u64) -> bool {
-        self.end + bytes <= self.segment.capacity
-    }
-
-    /// What it holds, when the record of this sequence is the last one.
-    fn retired(self, last_sequence: u64) -> Retired {
-        let last = if self.records == 0 { 0 } else { last_sequence };
-        let sealed =
-            Sealed { bytes: self.end, records: self.records, first: self.first_sequence, last, compacted_at: None };
-        Retired { segment: self.segment, sealed }
-    }
-}
-
-/// A group of lines that is being written and synced.
-#[derive(Debug)]
+/// A group of lines that is being committed.
 pub(super) struct CommitBatch {
     pub(super) chunks: Arc<Vec<Chunk>>,
-    /// The segments to sync; empty if the group is only written.
-    pub(super) dirty: Vec<Arc<Segment>>,
-    /// The highest sequence in it.
+    /// Total size of the chunks.
+    pub(super) bytes: u64,
+    /// Number of records since the last fsync, including those of earlier groups that were written without one.
+    pub(super) records: u64,
     pub(super) last_sequence: u64,
-    pub(super) is_synced: bool,
+    /// The writes that the group's fsync covers; `None` if the group is written without an fsync.
+    pub(super) to_sync: Option<Unsynced>,
 }
 
-/// What has been written but not synced.
-#[derive(Debug)]
+/// The writes since the last fsync.
 pub(super) struct Unsynced {
     pub(super) bytes: u64,
-    /// When the last sync began.
-    pub(super) since: Instant,
-    segments: Vec<Arc<Segment>>,
+    pub(super) segments: Vec<Arc<Segment>>,
+    /// When the last fsync began.
+    since: Instant,
 }
 
-/// Whether the log takes appends.
-#[derive(Debug, Clone)]
-pub(super) enum LogState {
-    Open,
-    /// The log's threads end; the thread that closes it writes the remaining lines.
-    Closed,
-    /// After a failure that leaves the state on disk unknown. No write is acknowledged any more.
-    Poisoned(Error),
+impl Unsynced {
+    fn new() -> Self {
+        Self { bytes: 0, segments: Vec::new(), since: Instant::now() }
+    }
 }
 
 /// Requests to the commit thread, and the state of the threads that wait.
@@ -118,18 +84,20 @@ pub(super) struct Requests {
     /// The thread waits briefly until this many records are queued.
     pub(super) awaited_records: Option<u64>,
     /// The thread is waiting for work.
-    pub(super) sleeps: bool,
+    pub(super) is_thread_waiting: bool,
     /// Number of threads that wait for a group to end.
     pub(super) group_waiters: usize,
 }
 
 pub(super) struct WriteBuffer<W> {
-    pub(super) state: LogState,
+    /// `None` while the log takes appends. After [`Error::Closed`], the closing thread writes the remaining lines.
+    /// After [`Error::Poisoned`], no write is acknowledged.
+    pub(super) ended: Option<Error>,
     /// Every sequence up to this one is on stable storage; each new manifest records it. Changed under this buffer's
     /// lock.
     pub(super) synced_sequence: Arc<AtomicU64>,
     pub(super) next_sequence: u64,
-    pub(super) active: ActiveSegment,
+    pub(super) active: Unsealed,
     queue: Vec<Chunk>,
     pub(super) queued_bytes: usize,
     /// The emptied buffer of an earlier group, reused because the next group needs about as much memory.
@@ -142,17 +110,17 @@ pub(super) struct WriteBuffer<W> {
     batch_waiters: Vec<W>,
     /// The highest sequence that any group has included since the log was opened; 0 before the first group.
     pub(super) taken_sequence: u64,
-    pub(super) unsynced: Unsynced,
+    unsynced: Unsynced,
     pub(super) policy: CommitPolicy,
     pub(super) requests: Requests,
     /// The end of the log is being moved: appends wait until that is done.
-    pub(super) is_held: bool,
+    pub(super) blocks_appends: bool,
 }
 
 impl<W> WriteBuffer<W> {
-    pub(super) fn new(active: ActiveSegment, next_sequence: u64, synced_sequence: Arc<AtomicU64>) -> Self {
+    pub(super) fn new(active: Unsealed, next_sequence: u64, synced_sequence: Arc<AtomicU64>) -> Self {
         Self {
-            state: LogState::Open,
+            ended: None,
             synced_sequence,
             next_sequence,
             active,
@@ -163,24 +131,20 @@ impl<W> WriteBuffer<W> {
             batch: None,
             batch_waiters: Vec::new(),
             taken_sequence: 0,
-            unsynced: Unsynced { bytes: 0, since: Instant::now(), segments: Vec::new() },
+            unsynced: Unsynced::new(),
             policy: CommitPolicy::default(),
             requests: Requests::default(),
-            is_held: false,
+            blocks_appends: false,
         }
     }
 
     /// Returns an error if the log takes no more appends.
     pub(super) fn check_open(&self) -> Result<()> {
-        match &self.state {
-            LogState::Open => Ok(()),
-            LogState::Closed => Err(Error::Closed),
-            LogState::Poisoned(error) => Err(error.clone()),
-        }
+        self.ended.clone().map_or(Ok(()), Err)
     }
 
     pub(super) fn poisoned(&self) -> Option<Error> {
-        if let LogState::Poisoned(error) = &self.state { Some(error.clone()) } else { None }
+        self.ended.clone().filter(|error| !matches!(error, Error::Closed))
     }
 
     pub(super) fn synced_sequence(&self) -> u64 {
@@ -191,7 +155,7 @@ impl<W> WriteBuffer<W> {
     pub(super) fn push(&mut self, payload: &[u8]) -> Placed {
         let (sequence, synced_sequence) = (self.next_sequence, self.synced_sequence());
         let active = &mut self.active;
-        let (offset, bytes) = (active.end, frame::line_bytes(payload));
+        let (offset, bytes) = (active.contents.bytes, frame::line_bytes(payload));
         if self.queue.last().is_none_or(|chunk| chunk.segment.id != active.segment.id) {
             let bytes = std::mem::take(&mut self.spare_bytes);
             self.queue.push(Chunk { segment: Arc::clone(&active.segment), offset, bytes });
@@ -199,28 +163,20 @@ impl<W> WriteBuffer<W> {
         let chunk = self.queue.last_mut().expect("one was pushed if there was none");
         frame::append_line(&mut chunk.bytes, sequence, synced_sequence, payload);
         debug_assert_eq!(chunk.end(), offset + bytes);
-        if active.records == 0 {
-            active.first_sequence = sequence;
-        }
-        active.records += 1;
-        active.end += bytes;
-        debug_assert!(active.end <= active.segment.capacity, "a record never goes beyond what is zero-filled");
-        active.segment.appended.store(active.end, Ordering::Relaxed);
+        active.contents.add(sequence, bytes);
+        debug_assert!(active.has_room(0), "a record never goes beyond the preallocated space");
+        active.segment.appended.store(offset + bytes, Ordering::Relaxed);
         self.queued_bytes += payload.len() + frame::OVERHEAD_BYTES;
         self.next_sequence += 1;
         Placed { segment: Arc::clone(&active.segment), offset, bytes, sequence }
     }
 
-    /// Makes `next` the active segment; returns the previous one.
-    pub(super) fn activate(&mut self, next: Arc<Segment>) -> Retired {
-        let last_sequence = self.next_sequence - 1;
-        std::mem::replace(&mut self.active, ActiveSegment::new(next)).retired(last_sequence)
-    }
-
     /// Takes the whole queue as one group.
-    pub(super) fn begin_commit(&mut self, is_synced: bool) -> CommitBatch {
+    pub(super) fn begin_commit(&mut self, syncs: bool) -> CommitBatch {
         let chunks = Arc::new(std::mem::take(&mut self.queue));
-        self.queued_bytes = 0;
+        let bytes = std::mem::take(&mut self.queued_bytes) as u64;
+        self.requests.commit = false;
+        self.unsynced.bytes += bytes;
         for chunk in chunks.iter() {
             if !self.unsynced.segments.iter().any(|segment| segment.id == chunk.segment.id) {
                 self.unsynced.segments.push(Arc::clone(&chunk.segment));
@@ -231,27 +187,16 @@ impl<W> WriteBuffer<W> {
         // The next group will have about as many waiters.
         let next_waiters = Vec::with_capacity(self.waiters.len().min(MAX_SPARE_WAITERS));
         self.batch_waiters = std::mem::replace(&mut self.waiters, next_waiters);
-        let mut dirty = Vec::new();
-        if is_synced {
-            dirty = std::mem::take(&mut self.unsynced.segments);
-            self.unsynced.since = Instant::now();
-        }
-        CommitBatch { chunks, dirty, last_sequence: self.taken_sequence, is_synced }
+        let records = self.taken_sequence - self.synced_sequence();
+        let to_sync = syncs.then(|| std::mem::replace(&mut self.unsynced, Unsynced::new()));
+        CommitBatch { chunks, bytes, records, last_sequence: self.taken_sequence, to_sync }
     }
 
-    /// Ends a group and returns the waiters to notify of its result.
-    pub(super) fn finish_commit(&mut self, batch: CommitBatch, result: &Result<()>) -> Vec<W> {
+    /// Ends a group and returns its waiters. If the group failed, the caller has poisoned the log.
+    pub(super) fn finish_commit(&mut self, batch: CommitBatch, is_ok: bool) -> Vec<W> {
         self.batch = None;
-        let mut waiters = std::mem::take(&mut self.batch_waiters);
-        match result {
-            Ok(()) if batch.is_synced => {
-                self.synced_sequence.fetch_max(batch.last_sequence, Ordering::Relaxed);
-            }
-            Ok(()) => {}
-            Err(error) => {
-                self.state = LogState::Poisoned(error.clone());
-                waiters.append(&mut self.waiters);
-            }
+        if is_ok && batch.to_sync.is_some() {
+            self.synced_sequence.fetch_max(batch.last_sequence, Ordering::Relaxed);
         }
         // Reuse the largest buffer: growing a new one for each group costs as much as filling it. `into_inner` succeeds
         // because readers of the group hold this lock.
@@ -261,7 +206,7 @@ impl<W> WriteBuffer<W> {
             bytes.clear();
             self.spare_bytes = bytes;
         }
-        waiters
+        std::mem::take(&mut self.batch_waiters)
     }
 
     /// Registers a waiter for the group that includes this sequence.
@@ -285,19 +230,23 @@ impl<W> WriteBuffer<W> {
         if self.queue.is_empty() { 0 } else { self.next_sequence - 1 - self.taken_sequence }
     }
 
-    /// Whether there are lines without a sync, written or queued.
-    pub(super) fn is_dirty(&self) -> bool {
-        !self.unsynced.segments.is_empty() || !self.queue.is_empty()
+    /// Time until the policy's interval requires an fsync; `None` if the policy has no interval or all lines are synced.
+    pub(super) fn sync_due_in(&self, sync: SyncPolicy) -> Option<Duration> {
+        let SyncPolicy::Interval(interval) = sync else { return None };
+        let is_dirty = !self.unsynced.segments.is_empty() || !self.queue.is_empty();
+        is_dirty.then(|| interval.saturating_sub(self.unsynced.since.elapsed()))
     }
 
-    /// The queued or currently written lines from an offset on, as far as they are contiguous in memory.
+    /// The unwritten bytes of a segment from an offset on, as far as they are contiguous in memory.
     pub(super) fn bytes_from(&self, segment: u64, offset: u64) -> Option<&[u8]> {
-        let of_batch = self.batch.as_ref().and_then(|chunks| find(chunks, segment, offset));
-        of_batch.or_else(|| find(&self.queue, segment, offset))
+        let mut chunks = self.batch.iter().flat_map(|chunks| chunks.iter()).chain(&self.queue);
+        let chunk =
+            chunks.find(|chunk| chunk.segment.id == segment && (chunk.offset..chunk.end()).contains(&offset))?;
+        Some(&chunk.bytes[usize::try_from(offset - chunk.offset).expect("an offset into memory")..])
     }
 
     /// Continues in another segment, with another sequence, after everything was written and synced.
-    pub(super) fn move_end(&mut self, active: ActiveSegment, next_sequence: u64) {
+    pub(super) fn move_end(&mut self, active: Unsealed, next_sequence: u64) {
         self.active = active;
         self.next_sequence = next_sequence;
         // The next sequence may be lower than before: with the old value, `queued_records` would underflow.
@@ -306,12 +255,4 @@ impl<W> WriteBuffer<W> {
         self.requests.sync_up_to = 0;
         self.unsynced.bytes = 0;
     }
-}
-
-/// The bytes of `chunks` from an offset on.
-fn find(chunks: &[Chunk], segment: u64, offset: u64) -> Option<&[u8]> {
-    let chunk =
-        chunks.iter().find(|chunk| chunk.segment.id == segment && (chunk.offset..chunk.end()).contains(&offset))?;
-    let start = usize::try_from(offset - chunk.offset).expect("an offset into memory");
-    Some(&chunk.bytes[start..])
 }

@@ -45,7 +45,7 @@ pub(super) struct CommitPolicy {
     /// Number of unsuccessful waits minus successful ones, at least 0.
     misses: u32,
     /// The next groups that are written without waiting.
-    hurried: u32,
+    skipped_waits: u32,
     has_yielded: bool,
 }
 
@@ -61,7 +61,7 @@ impl CommitPolicy {
     }
 
     /// Records that a group of `records` records was completed in `took`, while `queued` others arrived.
-    pub(super) fn answered(&mut self, records: u64, queued: u64, took: Duration) {
+    pub(super) fn record_commit(&mut self, records: u64, queued: u64, took: Duration) {
         self.expected = (records + queued).min(ENOUGH_RECORDS);
         self.took = took;
     }
@@ -76,22 +76,22 @@ impl CommitPolicy {
         if records >= expected || bytes >= LARGE_BYTES || self.took < SHORTEST_COMMIT {
             return None;
         }
-        if self.hurried > 0 {
-            self.hurried -= 1;
+        if self.skipped_waits > 0 {
+            self.skipped_waits -= 1;
             return None;
         }
         Some(Delay::Wait { records: expected, time: (self.took / 2).min(LONGEST_WAIT) })
     }
 
-    /// Records the result of a wait for `missing` records, of which `came` arrived. Writes that do not depend on a
+    /// Records the result of a wait for `missing` records, of which `arrived` arrived. Writes that do not depend on a
     /// response arrive as well, but half a sync's time brings only half as many as a whole sync: waiting for those does
     /// not pay.
-    pub(super) fn waited(&mut self, missing: u64, came: u64) {
-        if came * 4 >= missing * 3 {
+    pub(super) fn record_wait(&mut self, missing: u64, arrived: u64) {
+        if arrived * 4 >= missing * 3 {
             self.misses = self.misses.saturating_sub(1);
         } else {
             self.misses = (self.misses + 1).min(MOST_MISSES);
-            self.hurried = (1 << self.misses) - 1;
+            self.skipped_waits = (1 << self.misses) - 1;
         }
     }
 }
@@ -107,20 +107,20 @@ mod tests {
         let mut policy = CommitPolicy::default();
         let wait = |records, time| Some(Delay::Wait { records, time });
         assert_eq!(policy.delay(1, 0), None, "no client has received a response yet");
-        policy.answered(6, 2, TOOK);
+        policy.record_commit(6, 2, TOOK);
         assert_eq!(policy.delay(2, 0), wait(8, TOOK / 2));
         assert_eq!(policy.delay(2, 0), None, "it has waited");
-        policy.answered(1, 0, TOOK);
+        policy.record_commit(1, 0, TOOK);
         assert_eq!(policy.delay(1, 0), None, "there is no other client to wait for");
-        policy.answered(40, 1, TOOK);
+        policy.record_commit(40, 1, TOOK);
         assert_eq!(policy.delay(1, 0), wait(ENOUGH_RECORDS, TOOK / 2));
-        policy.answered(40, ENOUGH_RECORDS, TOOK);
+        policy.record_commit(40, ENOUGH_RECORDS, TOOK);
         assert_eq!(policy.delay(ENOUGH_RECORDS, 0), None, "there are enough");
-        policy.answered(6, 2, Duration::from_secs(60));
+        policy.record_commit(6, 2, Duration::from_secs(60));
         assert_eq!(policy.delay(2, 0), wait(8, LONGEST_WAIT));
-        policy.answered(6, 2, SHORTEST_COMMIT / 2);
+        policy.record_commit(6, 2, SHORTEST_COMMIT / 2);
         assert_eq!(policy.delay(2, 0), None, "another sync takes no longer than a wait");
-        policy.answered(6, 2, TOOK);
+        policy.record_commit(6, 2, TOOK);
         assert_eq!(policy.delay(2, LARGE_BYTES), None, "much to write keeps the disk busy");
     }
 
@@ -128,7 +128,7 @@ mod tests {
     fn a_large_group_lets_others_have_the_processor_once() {
         let mut policy = CommitPolicy::default();
         for _ in 0..3 {
-            policy.answered(100, 100, TOOK);
+            policy.record_commit(100, 100, TOOK);
             assert_eq!([(); 2].map(|()| policy.delay(LARGE_RECORDS, 0)), [Some(Delay::Yield), None]);
         }
     }
@@ -136,12 +136,12 @@ mod tests {
     #[test]
     fn where_nobody_comes_back_hardly_any_group_waits() {
         let mut policy = CommitPolicy::default();
-        // Returns how many of `groups` groups wait. Each waits for one record, of which `came` arrive.
-        let mut waits = |groups: u32, came: u64| {
+        // Returns how many of `groups` groups wait. Each waits for one record, of which `arrived` arrive.
+        let mut waits = |groups: u32, arrived: u64| {
             let has_waited = |_: &u32| {
-                policy.answered(1, 1, TOOK);
+                policy.record_commit(1, 1, TOOK);
                 let Some(Delay::Wait { records, .. }) = policy.delay(1, 0) else { return false };
-                policy.waited(records - 1, came);
+                policy.record_wait(records - 1, arrived);
                 true
             };
             (0..groups).filter(has_waited).count()

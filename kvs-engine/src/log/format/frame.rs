@@ -75,6 +75,11 @@ impl Defect {
     }
 }
 
+/// The description for users of a valid line that has the wrong sequence.
+pub(crate) fn out_of_order(sequence: u64, expected: u64) -> String {
+    format!("found sequence {sequence} instead of {expected}")
+}
+
 /// Appends one line. `durable_sequence` is the highest durable sequence; the line stores its distance to `sequence` as
 /// the lag.
 pub(crate) fn append_line(buffer: &mut Vec<u8>, sequence: u64, durable_sequence: u64, payload: &[u8]) {
@@ -142,8 +147,7 @@ pub(crate) fn looks_like_line(bytes: &[u8]) -> bool {
 
 /// Length, sequence, lag and checksum of a prefix.
 fn read_prefix(prefix: &[u8]) -> Option<(usize, u64, u16, u32)> {
-    let spaces = [prefix[8], prefix[17], prefix[34], prefix[39]];
-    if spaces != [b' '; 4] {
+    if [prefix[8], prefix[17], prefix[34], prefix[39]] != [b' '; 4] {
         return None;
     }
     let checksum = u32::try_from(get_hex(&prefix[0..8])?).ok()?;

@@ -10,10 +10,7 @@ const AFTER_LINES: &[u8] = b"}}";
 
 /// The announcement of a group of this many lines.
 pub(crate) fn announcement(lines: usize) -> Vec<u8> {
-    let mut payload = BEFORE_LINES.to_vec();
-    payload.extend_from_slice(lines.to_string().as_bytes());
-    payload.extend_from_slice(AFTER_LINES);
-    payload
+    [BEFORE_LINES, lines.to_string().as_bytes(), AFTER_LINES].concat()
 }
 
 /// The number of lines that a payload announces; `None` for an ordinary payload.

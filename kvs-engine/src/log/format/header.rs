@@ -14,17 +14,9 @@ use crate::storage::{Storage, StorageFile, read_exact_at};
 pub(crate) const MAX_HEADER_BYTES: usize = 256;
 
 #[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct HeaderPayload {
-    segment: Header,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Header {
-    version: u32,
-    log: String,
-    id: u64,
+#[serde(rename_all = "lowercase", deny_unknown_fields)]
+enum Header {
+    Segment { version: u32, log: String, id: u64 },
 }
 
 /// The header line of a segment.
@@ -33,23 +25,18 @@ pub(crate) fn header_line(log: &str, id: u64) -> Vec<u8> {
 }
 
 fn header_line_of(version: u32, log: &str, id: u64) -> Vec<u8> {
-    let header = HeaderPayload { segment: Header { version, log: log.to_owned(), id } };
+    let header = Header::Segment { version, log: log.to_owned(), id };
     let payload = serde_json::to_vec(&header).expect("numbers and text have a JSON form");
     let mut line = Vec::new();
     frame::append_line(&mut line, 0, 0, &payload);
     line
 }
 
-/// The segment number and log ID in a header's payload; `None` if it is not a header of a supported version.
-pub(crate) fn read_header(payload: &[u8]) -> Option<(u64, String)> {
-    let HeaderPayload { segment: Header { version, log, id } } = serde_json::from_slice(payload).ok()?;
-    (OLDEST_VERSION..=FORMAT_VERSION).contains(&version).then_some((id, log))
-}
-
-/// The log ID in the header at the beginning of a file.
+/// The log ID in the header at the beginning of `bytes`; `None` if they do not begin with a header of a supported
+/// version.
 pub(crate) fn log_of(bytes: &[u8]) -> Option<String> {
-    let (_, log) = read_header(frame::read_line(bytes).ok()?.payload)?;
-    Some(log)
+    let Header::Segment { version, log, .. } = serde_json::from_slice(frame::read_line(bytes).ok()?.payload).ok()?;
+    (OLDEST_VERSION..=FORMAT_VERSION).contains(&version).then_some(log)
 }
 
 /// Whether a file begins with the header of a segment of another log.
@@ -80,13 +67,13 @@ pub(crate) fn beginning_of(storage: &dyn Storage, log: &str, id: u64) -> io::Res
     let file = storage.open_to_read(&name_of(id))?;
     let length = file.length()?;
     let header = line_at(file.as_ref(), 0, length)?;
-    let Ok(line) = frame::read_line(&header) else {
+    if frame::read_line(&header).is_err() {
         let written = &header[..header.iter().position(|byte| *byte == 0).unwrap_or(header.len())];
         let is_part_of = |version| header_line_of(version, log, id).starts_with(written);
         let is_unfinished = (OLDEST_VERSION..=FORMAT_VERSION).any(is_part_of);
         return Ok(if is_unfinished { Beginning::Unfinished } else { Beginning::Other });
-    };
-    let log = read_header(line.payload).map(|(_, log)| log).unwrap_or_default();
+    }
+    let log = log_of(&header).unwrap_or_default();
     let first = line_at(file.as_ref(), header.len() as u64, length)?;
     Ok(Beginning::Header { log, first: frame::read_line(&first).map_or(0, |line| line.sequence) })
 }

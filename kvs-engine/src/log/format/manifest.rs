@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{EXPIRY_VERSION, FORMAT_VERSION, MAX_FILE_BYTES, MAX_NUMBER, OLDEST_VERSION, frame, id_of};
 use crate::backup::BACKUP_NAME;
-use crate::error::{Error, Result, is_full};
+use crate::error::{Error, Result};
 use crate::log::ballast;
 use crate::storage::{Storage, is_no_file, read_all, remove_if_there, write_all_at};
 
@@ -27,7 +27,7 @@ const MAX_MANIFEST_BYTES: u64 = 64 * 1024 * 1024;
 const LOG_DIGITS: usize = 32;
 
 /// The list of segments, and the state of the log when it was written.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Manifest {
     /// The format version.
@@ -78,7 +78,7 @@ pub(crate) struct SegmentEntry {
 }
 
 /// The contents of a sealed segment, which takes no more appends.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Sealed {
     /// Bytes of its lines, the header line included; also the length of the file.
@@ -96,6 +96,14 @@ pub(crate) struct Sealed {
 }
 
 impl Sealed {
+    /// Counts one more line of this length.
+    pub(crate) fn add(&mut self, sequence: u64, bytes: u64) {
+        self.bytes += bytes;
+        self.records += 1;
+        self.first = if self.first == 0 { sequence } else { self.first.min(sequence) };
+        self.last = self.last.max(sequence);
+    }
+
     /// Whether it may contain a value that a removal with this sequence made obsolete. If so, the removal must be kept.
     pub(crate) fn may_hold_older(&self, sequence: u64) -> bool {
         self.first <= sequence && self.compacted_at.is_none_or(|at| at < sequence)
@@ -112,6 +120,17 @@ pub(crate) fn needs_manifest(name: &str) -> bool {
 #[serde(deny_unknown_fields)]
 struct Payload {
     manifest: Manifest,
+}
+
+/// The part of the payload that every format version has.
+#[derive(Deserialize)]
+struct Versioned {
+    manifest: Version,
+}
+
+#[derive(Deserialize)]
+struct Version {
+    version: u32,
 }
 
 impl Manifest {
@@ -138,34 +157,23 @@ impl Manifest {
         if line.bytes() != bytes.len() {
             return Err(corrupt("there are extra bytes after the line"));
         }
-        #[derive(Deserialize)]
-        struct Versioned {
-            manifest: Version,
+        let invalid = |error: serde_json::Error| corrupt(&error.to_string());
+        let version = serde_json::from_slice::<Versioned>(line.payload).map_err(invalid)?.manifest.version;
+        if !(OLDEST_VERSION..=EXPIRY_VERSION).contains(&version) {
+            let reason = format!(
+                "has format {version}, this program reads formats {OLDEST_VERSION} to {EXPIRY_VERSION}; \
+                 use the program that wrote it"
+            );
+            return Err(Error::WrongFolder { folder: path, reason });
         }
-        #[derive(Deserialize)]
-        struct Version {
-            version: u32,
-        }
-        let version = serde_json::from_slice::<Versioned>(line.payload).map_err(|error| corrupt(&error.to_string()))?;
-        if !(OLDEST_VERSION..=EXPIRY_VERSION).contains(&version.manifest.version) {
-            return Err(Error::WrongFolder {
-                folder: path.clone(),
-                reason: format!(
-                    "has format {}, this program reads formats {OLDEST_VERSION} to {EXPIRY_VERSION}; \
-                     use the program that wrote it",
-                    version.manifest.version
-                ),
-            });
-        }
-        let payload: Payload = serde_json::from_slice(line.payload).map_err(|error| corrupt(&error.to_string()))?;
-        if line.sequence != payload.manifest.generation {
+        let Payload { manifest } = serde_json::from_slice(line.payload).map_err(invalid)?;
+        if line.sequence != manifest.generation {
             return Err(corrupt("generation and sequence differ"));
         }
-        if let Some(reason) = payload.manifest.defect() {
+        if let Some(reason) = manifest.defect() {
             return Err(corrupt(reason));
         }
-        let version = payload.manifest.version.max(FORMAT_VERSION);
-        Ok(Some(Self { version, ..payload.manifest }))
+        Ok(Some(Self { version: version.max(FORMAT_VERSION), ..manifest }))
     }
 
     /// The manifest as the bytes of its file.
@@ -212,8 +220,8 @@ impl Manifest {
         if segments.last().is_some_and(|last| last.id > MAX_NUMBER) {
             return Some("a segment number is too large");
         }
-        let sealed = segments.iter().filter_map(|entry| entry.sealed);
-        (!sealed.into_iter().all(is_sound)).then_some("the entry of a sealed segment is inconsistent")
+        let mut sealed = segments.iter().filter_map(|entry| entry.sealed);
+        (!sealed.all(is_sound)).then_some("the entry of a sealed segment is inconsistent")
     }
 
     /// Whether a segment is listed.
@@ -272,11 +280,7 @@ impl Manifest {
     /// # Errors
     /// I/O errors; the directory has the old manifest or this one.
     pub(crate) fn write(&self, storage: &dyn Storage) -> Result<()> {
-        self.stage(storage)
-            .or_else(|error| {
-                let retry = is_full(&error) && ballast::release(storage);
-                if retry { self.stage(storage) } else { Err(error) }
-            })
+        ballast::release_if_full(storage, || self.stage(storage))
             .and_then(|()| Self::commit(storage))
             .map_err(|error| Error::io(format!("writing {}", storage.path(MANIFEST_NAME).display()), error))
     }

@@ -2,17 +2,17 @@
 
 use super::lines::Lines;
 use super::options::{Entry, LogOptions, ReadLimits};
-use super::sparse_index::SparseIndex;
-use super::truncate::Truncation;
-use super::waiters::{DurabilityWaiters, Listener, Notice};
+use super::sparse_index::{IndexEntry, SparseIndex};
+use super::waiters::{DurabilityWaiters, EntryWaiter, Listener};
+use crate::completion::Slot;
 use crate::directory::lock_to_write;
 use crate::error::{Error, Result};
 use crate::log::Log;
-use crate::log::format::group;
 use crate::log::format::manifest::Holds;
-use crate::log::recovery::Folder;
+use crate::log::format::{frame, group};
 use crate::log::recovery::checkpoint_state::CheckpointState;
 use crate::log::recovery::open::open;
+use crate::log::recovery::{Folder, read_or_create};
 use crate::log::segments::segment::Segment;
 use crate::log::space::Purpose;
 use crate::storage::Storage;
@@ -24,7 +24,7 @@ use crate::threads;
 /// State shared by handles and threads.
 pub(super) struct Core {
     storage: Arc<dyn Storage>,
-    pub(super) log: Log<Notice>,
+    pub(super) log: Log<EntryWaiter>,
     /// Rank 3, below the write buffer. No I/O under it.
     index: Mutex<SparseIndex>,
     pub(super) waiters: Arc<DurabilityWaiters>,
@@ -34,11 +34,6 @@ pub(super) struct Core {
     closed: AtomicBool,
     /// Locks the directory against other processes until the log is closed and dropped.
     _lock: Box<dyn Send + Sync>,
-}
-
-/// The error for an entry whose sequence is not the next one: another program wrote to the file.
-fn gap(storage: &dyn Storage, segment: &Segment, offset: u64, sequence: u64, expected: u64) -> Error {
-    segment.corruption(storage, offset, sequence, format!("found sequence {sequence} instead of {expected}"))
 }
 
 /// Refuses a payload that can't be stored as one line of the log.
@@ -66,18 +61,19 @@ impl Core {
     pub(super) fn open(storage: Arc<dyn Storage>, options: &LogOptions) -> Result<Self> {
         let log_options = options.checked()?;
         let lock = lock_to_write(storage.as_ref())?;
-        let folder = Folder::read_as(storage.as_ref(), Holds::Entries)?;
+        let folder = Folder::of(read_or_create(storage.as_ref(), Holds::Entries)?);
         let index: Mutex<Option<SparseIndex>> = Mutex::new(None);
-        let nothing = CheckpointState::default();
-        let (log, torn_bytes): (Log<Notice>, _) =
-            open(Arc::clone(&storage), &log_options, folder, &nothing, 1, &|_, segment, records| {
+        let no_checkpoint = CheckpointState::default();
+        let (log, torn_bytes) =
+            open(Arc::clone(&storage), &log_options, folder, &no_checkpoint, 1, &|_, segment, records| {
                 let mut index = index.lock().unwrap_or_else(PoisonError::into_inner);
                 for (offset, line) in records {
                     let index = index.get_or_insert_with(|| SparseIndex::new(line.sequence));
-                    if line.sequence != index.next_sequence() {
-                        return Err(gap(storage.as_ref(), segment, *offset, line.sequence, index.next_sequence()));
+                    if line.sequence != index.next_sequence {
+                        let reason = frame::out_of_order(line.sequence, index.next_sequence);
+                        return Err(segment.corruption(storage.as_ref(), *offset, line.sequence, reason));
                     }
-                    index.note(segment, *offset, line.sequence);
+                    index.add(segment, *offset, line.sequence);
                 }
                 Ok(())
             })?;
@@ -88,7 +84,7 @@ impl Core {
             storage,
             log,
             index: Mutex::new(index),
-            waiters: DurabilityWaiters::new(),
+            waiters: Arc::default(),
             payload_bytes: options.payload_bytes,
             purpose: if options.uses_reserve { Purpose::Shrink } else { Purpose::Grow },
             torn_bytes,
@@ -104,8 +100,8 @@ impl Core {
     pub(super) fn append(&self, payload: &[u8], listener: Listener) -> Result<u64> {
         check(payload, self.payload_bytes)?;
         let placed = self.log.commit.append(payload, self.purpose, |placed| {
-            self.index().note(&placed.segment, placed.offset, placed.sequence);
-            Notice::new(&self.waiters, placed.sequence, listener)
+            self.index().add(&placed.segment, placed.offset, placed.sequence);
+            EntryWaiter::new(&self.waiters, placed.sequence, listener)
         })?;
         Ok(placed.sequence)
     }
@@ -115,9 +111,22 @@ impl Core {
         // Read under the buffer's lock: the thread that commits a group notifies waiters only after the group is
         // visible.
         if sequence <= self.log.commit.visible_sequence_now() {
-            self.waiters.tell_one(watch);
+            self.waiters.notify_one(watch);
         }
         Ok(())
+    }
+
+    /// Blocks until the slot has a result. Commits on this thread first, unless the result is there already.
+    pub(super) fn wait(&self, slot: &Slot<u64>) -> Result<u64> {
+        if !slot.is_answered() {
+            self.log.commit.commit();
+        }
+        slot.wait()
+    }
+
+    /// Reads the lines of a segment from an index entry on.
+    pub(super) fn lines(&self, segment: Arc<Segment>, start: IndexEntry) -> Lines<'_> {
+        Lines::new(self.storage.as_ref(), &self.log.commit, segment, start)
     }
 
     pub(super) fn read(&self, from: u64, limits: ReadLimits, only_durable: bool) -> Result<Vec<Entry>> {
@@ -133,28 +142,28 @@ impl Core {
         loop {
             let (start, through) = {
                 let index = self.index();
-                let (through, moves) = *seen.get_or_insert_with(|| {
-                    let appended = index.next_sequence() - 1;
+                let (through, end_changes) = *seen.get_or_insert_with(|| {
+                    let appended = index.next_sequence - 1;
                     let through = if only_durable { self.log.commit.visible_sequence() } else { appended };
-                    (through, index.moves())
+                    (through, index.end_changes)
                 });
-                if next > through || index.moves() != moves {
+                if next > through || index.end_changes != end_changes {
                     return Ok(entries);
                 }
                 match index.locate(next) {
                     Some(start) => (start, through),
                     None if entries.is_empty() => {
-                        let (first, next) = (index.first_sequence(), index.next_sequence());
+                        let (first, next) = (index.first_sequence(), index.next_sequence);
                         return Err(Error::NotInLog { sequence: from, first, next });
                     }
                     // The entry was purged meanwhile.
                     None => return Ok(entries),
                 }
             };
-            let mut lines = Lines::new(self.storage.as_ref(), &self.log.commit, start.segment, start.mark);
+            let mut lines = self.lines(start.segment, start.entry);
             while lines.position().sequence <= through.min(start.last) {
                 let line = lines.next()?;
-                if line.mark.sequence < next {
+                if line.entry.sequence < next {
                     continue;
                 }
                 let payload = line.payload();
@@ -174,10 +183,6 @@ impl Core {
             [("log-commit", Self::run_commits), ("log-segments", |core| core.log.run_segments())];
         let panicked = |core: &Self, name: &str| core.waiters.end(&core.log.commit.poison_by_panic(name));
         threads::start(self, &jobs, panicked).inspect_err(|_| self.stop())
-    }
-
-    pub(super) fn truncation(&self) -> Truncation<'_> {
-        Truncation { storage: self.storage.as_ref(), log: &self.log, index: &self.index, waiters: &self.waiters }
     }
 
     fn run_commits(&self) {

@@ -5,7 +5,7 @@
 //! bounded, whatever a damaged length says.
 
 use super::sparse_index::IndexEntry;
-use super::waiters::Notice;
+use super::waiters::EntryWaiter;
 use crate::error::{Error, Result};
 use crate::log::commit::GroupCommit;
 use crate::log::format::frame::{self, Defect, PREFIX_BYTES};
@@ -23,7 +23,7 @@ const READ_BYTES: usize = 128 * 1024;
 /// An iterator over the lines of one segment.
 pub(super) struct Lines<'a> {
     storage: &'a dyn Storage,
-    commit: &'a GroupCommit<Notice>,
+    commit: &'a GroupCommit<EntryWaiter>,
     segment: Arc<Segment>,
     /// Bytes of the file from offset `base` on.
     buffer: Vec<u8>,
@@ -38,7 +38,7 @@ pub(super) struct Lines<'a> {
 
 /// One verified line.
 pub(super) struct Found<'a> {
-    pub(super) mark: IndexEntry,
+    pub(super) entry: IndexEntry,
     /// The whole line, newline included.
     pub(super) raw: &'a [u8],
 }
@@ -53,20 +53,12 @@ impl<'a> Lines<'a> {
     /// Iterates over the lines from an index entry on.
     pub(super) fn new(
         storage: &'a dyn Storage,
-        commit: &'a GroupCommit<Notice>,
+        commit: &'a GroupCommit<EntryWaiter>,
         segment: Arc<Segment>,
         start: IndexEntry,
     ) -> Self {
-        Self {
-            storage,
-            commit,
-            segment,
-            buffer: Vec::new(),
-            base: start.offset,
-            position: 0,
-            next: start.sequence,
-            read_bytes: FIRST_READ_BYTES,
-        }
+        let IndexEntry { sequence: next, offset: base } = start;
+        Self { storage, commit, segment, buffer: Vec::new(), base, position: 0, next, read_bytes: FIRST_READ_BYTES }
     }
 
     /// The sequence and offset of the next line.
@@ -82,21 +74,18 @@ impl<'a> Lines<'a> {
         let bytes = loop {
             let defect = match frame::read_line(&self.buffer[self.position..]) {
                 Ok(line) if line.sequence == self.next => break line.bytes(),
-                Ok(line) => {
-                    let reason = format!("found sequence {} instead of {}", line.sequence, self.next);
-                    return Err(self.corruption(&reason));
-                }
+                Ok(line) => return Err(self.corruption(&frame::out_of_order(line.sequence, self.next))),
                 Err(defect) => defect,
             };
             if defect != Defect::Incomplete || !self.fill()? {
                 return Err(self.corruption(defect.reason()));
             }
         };
-        let mark = self.position();
+        let entry = self.position();
         let start = self.position;
         self.position += bytes;
         self.next += 1;
-        Ok(Found { mark, raw: &self.buffer[start..start + bytes] })
+        Ok(Found { entry, raw: &self.buffer[start..start + bytes] })
     }
 
     /// Reads more of an incomplete line; `false` if the bytes can't be the beginning of a line, or if no more bytes
@@ -119,13 +108,11 @@ impl<'a> Lines<'a> {
                 // The length is not verified yet, so read no more than the file has.
                 let count = usize::try_from(written - offset).unwrap_or(usize::MAX).min(wanted);
                 self.buffer.resize(have + count, 0);
-                return read_exact_at(self.segment.file.as_ref(), &mut self.buffer[have..], offset)
-                    .map(|()| true)
-                    .map_err(|error| {
-                        self.buffer.truncate(have);
-                        let path = self.segment.path(self.storage);
-                        Error::io(format!("reading {} at byte {offset}", path.display()), error)
-                    });
+                read_exact_at(self.segment.file.as_ref(), &mut self.buffer[have..], offset).map_err(|error| {
+                    self.buffer.truncate(have);
+                    Error::io(format!("reading {} at byte {offset}", self.segment.path(self.storage).display()), error)
+                })?;
+                return Ok(true);
             }
             if let Some(bytes) = self.commit.unwritten_bytes(&self.segment, offset, wanted) {
                 self.buffer.extend_from_slice(&bytes);

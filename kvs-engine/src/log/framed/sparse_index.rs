@@ -2,7 +2,7 @@
 //! the first sequence and a position every few kilobytes, so that a read begins near the entry that it needs.
 //!
 //! Invariants: segments and positions ascend by sequence; an entry is indexed before any thread but its writer knows
-//! its sequence, because [`SparseIndex::note`] runs under the lock that assigns sequences.
+//! its sequence, because [`SparseIndex::add`] runs under the lock that assigns sequences.
 
 use std::collections::VecDeque;
 
@@ -10,7 +10,7 @@ use crate::log::segments::segment::Segment;
 use crate::sync::Arc;
 
 /// The shortest distance between two index entries, in bytes: 16 bytes of memory for each 4 KiB of log.
-const MARK_BYTES: u64 = 4 * 1024;
+const ENTRY_DISTANCE_BYTES: u64 = 4 * 1024;
 
 /// Sequence and offset of one line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,27 +21,27 @@ pub(super) struct IndexEntry {
 
 /// One segment with entries.
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct SegmentIndex {
     pub(super) segment: Arc<Segment>,
     /// Begins with the segment's first line.
-    marks: Vec<IndexEntry>,
+    entries: Vec<IndexEntry>,
 }
 
-impl Place {
+impl SegmentIndex {
     pub(super) fn new(segment: Arc<Segment>, first: IndexEntry) -> Self {
-        Self { segment, marks: vec![first] }
+        Self { segment, entries: vec![first] }
     }
 
     /// The sequence of its first line.
     fn first(&self) -> u64 {
-        self.marks[0].sequence
+        self.entries[0].sequence
     }
 
     /// Adds one more line of this segment.
-    pub(super) fn note(&mut self, mark: IndexEntry) {
-        let last = self.marks.last().expect("the first line is always indexed");
-        if mark.offset - last.offset >= MARK_BYTES {
-            self.marks.push(mark);
+    pub(super) fn add(&mut self, entry: IndexEntry) {
+        let last = self.entries.last().expect("the first line is always indexed");
+        if entry.offset - last.offset >= ENTRY_DISTANCE_BYTES {
+            self.entries.push(entry);
         }
     }
 }
@@ -51,7 +51,7 @@ impl Place {
 pub(super) struct Start {
     pub(super) segment: Arc<Segment>,
     /// The nearest indexed line at or before the entry.
-    pub(super) mark: IndexEntry,
+    pub(super) entry: IndexEntry,
     /// The segment's first line.
     pub(super) first: IndexEntry,
     /// The sequence of the segment's last line.
@@ -61,47 +61,39 @@ pub(super) struct Start {
 /// The positions of all entries of a log.
 #[derive(Debug)]
 pub(super) struct SparseIndex {
-    segments: VecDeque<Place>,
-    next_sequence: u64,
+    segments: VecDeque<SegmentIndex>,
+    /// The sequence of the next entry.
+    pub(super) next_sequence: u64,
     /// How often the end was moved back or the whole log purged. A read that spans several segments compares it.
-    moves: u64,
+    pub(super) end_changes: u64,
 }
 
 impl SparseIndex {
     /// The index of an empty log whose next entry has this sequence.
     pub(super) const fn new(next_sequence: u64) -> Self {
-        Self { segments: VecDeque::new(), next_sequence, moves: 0 }
+        Self { segments: VecDeque::new(), next_sequence, end_changes: 0 }
     }
 
     /// The lowest sequence that can be read; the sequence of the next entry if the log is empty.
     pub(super) fn first_sequence(&self) -> u64 {
-        self.segments.front().map_or(self.next_sequence, Place::first)
-    }
-
-    /// The sequence of the next entry.
-    pub(super) const fn next_sequence(&self) -> u64 {
-        self.next_sequence
-    }
-
-    pub(super) const fn moves(&self) -> u64 {
-        self.moves
+        self.segments.front().map_or(self.next_sequence, SegmentIndex::first)
     }
 
     /// Adds the next entry.
-    pub(super) fn note(&mut self, segment: &Arc<Segment>, offset: u64, sequence: u64) {
-        let mark = IndexEntry { sequence, offset };
+    pub(super) fn add(&mut self, segment: &Arc<Segment>, offset: u64, sequence: u64) {
+        let entry = IndexEntry { sequence, offset };
         match self.segments.back_mut() {
-            Some(last) if last.segment.id == segment.id => last.note(mark),
-            _ => self.segments.push_back(Place::new(Arc::clone(segment), mark)),
+            Some(last) if last.segment.id == segment.id => last.add(entry),
+            _ => self.segments.push_back(SegmentIndex::new(Arc::clone(segment), entry)),
         }
         self.next_sequence = sequence + 1;
     }
 
     /// Replaces the segments by those of the opened log: some files were opened again after they were read.
     pub(super) fn rebind(&mut self, segments: &[Arc<Segment>]) {
-        for place in &mut self.segments {
-            let found = segments.iter().find(|segment| segment.id == place.segment.id);
-            place.segment = Arc::clone(found.expect("a segment with entries is part of the log"));
+        for part in &mut self.segments {
+            let found = segments.iter().find(|segment| segment.id == part.segment.id);
+            part.segment = Arc::clone(found.expect("a segment with entries is part of the log"));
         }
     }
 
@@ -110,18 +102,22 @@ impl SparseIndex {
         if !(self.first_sequence()..self.next_sequence).contains(&sequence) {
             return None;
         }
-        let number = self.segments.partition_point(|place| place.first() <= sequence) - 1;
-        let place = &self.segments[number];
-        let mark = place.marks[place.marks.partition_point(|mark| mark.sequence <= sequence) - 1];
-        let last = self.segments.get(number + 1).map_or(self.next_sequence, Place::first) - 1;
-        Some(Start { segment: Arc::clone(&place.segment), mark, first: place.marks[0], last })
+        let number = self.segments.partition_point(|part| part.first() <= sequence) - 1;
+        let part = &self.segments[number];
+        let entry = part.entries[part.entries.partition_point(|entry| entry.sequence <= sequence) - 1];
+        let last = self.end_of(number) - 1;
+        Some(Start { segment: Arc::clone(&part.segment), entry, first: part.entries[0], last })
+    }
+
+    /// The sequence that follows the last entry of `segments[number]`.
+    fn end_of(&self, number: usize) -> u64 {
+        self.segments.get(number + 1).map_or(self.next_sequence, SegmentIndex::first)
     }
 
     /// The segments whose entries are all below a sequence, oldest first.
     pub(super) fn below(&self, sequence: u64) -> Vec<Arc<Segment>> {
-        let next_of = |number| self.segments.get(number + 1).map_or(self.next_sequence, Place::first);
-        let count = (0..self.segments.len()).take_while(|number| next_of(*number) <= sequence).count();
-        self.segments.iter().take(count).map(|place| Arc::clone(&place.segment)).collect()
+        let count = (0..self.segments.len()).take_while(|number| self.end_of(*number) <= sequence).count();
+        self.segments.iter().take(count).map(|part| Arc::clone(&part.segment)).collect()
     }
 
     /// Drops the `count` oldest segments.
@@ -130,11 +126,11 @@ impl SparseIndex {
     }
 
     /// Replaces all segments that begin at or after `from` by `last`; the next entry has the sequence `next_sequence`.
-    pub(super) fn move_end(&mut self, from: u64, last: Option<Place>, next_sequence: u64) {
-        self.segments.retain(|place| place.first() < from);
+    pub(super) fn move_end(&mut self, from: u64, last: Option<SegmentIndex>, next_sequence: u64) {
+        self.segments.retain(|part| part.first() < from);
         self.segments.extend(last);
         self.next_sequence = next_sequence;
-        self.moves += 1;
+        self.end_changes += 1;
     }
 }
 
@@ -152,44 +148,44 @@ mod tests {
     fn example() -> SparseIndex {
         let storage = MemoryStorage::new();
         let segments = [segment(&storage, 1), segment(&storage, 2)];
-        let mut places = SparseIndex::new(10);
+        let mut index = SparseIndex::new(10);
         for sequence in 10..25 {
             let (segment, number) = if sequence < 20 { (0, sequence - 10) } else { (1, sequence - 20) };
-            places.note(&segments[segment], 100 + number * 2048, sequence);
+            index.add(&segments[segment], 100 + number * 2048, sequence);
         }
-        places
+        index
     }
 
     #[test]
     fn an_entry_is_found_by_the_mark_before_it() {
-        let places = example();
-        assert_eq!((places.first_sequence(), places.next_sequence()), (10, 25));
-        let start = places.locate(13).unwrap();
-        assert_eq!(start.mark, IndexEntry { sequence: 12, offset: 100 + 2 * 2048 });
+        let index = example();
+        assert_eq!((index.first_sequence(), index.next_sequence), (10, 25));
+        let start = index.locate(13).unwrap();
+        assert_eq!(start.entry, IndexEntry { sequence: 12, offset: 100 + 2 * 2048 });
         assert_eq!((start.segment.id, start.first.sequence, start.last), (1, 10, 19));
-        let start = places.locate(24).unwrap();
-        assert_eq!((start.segment.id, start.mark.sequence, start.last), (2, 24, 24));
-        assert!(places.locate(9).is_none() && places.locate(25).is_none());
+        let start = index.locate(24).unwrap();
+        assert_eq!((start.segment.id, start.entry.sequence, start.last), (2, 24, 24));
+        assert!(index.locate(9).is_none() && index.locate(25).is_none());
     }
 
     #[test]
     fn a_segment_is_below_a_sequence_only_as_a_whole() {
-        let mut places = example();
-        let ids = |places: &SparseIndex, sequence| places.below(sequence).iter().map(|one| one.id).collect::<Vec<_>>();
-        assert_eq!(ids(&places, 19), [0; 0]);
-        assert_eq!(ids(&places, 20), [1]);
-        assert_eq!(ids(&places, 25), [1, 2]);
-        places.drop_oldest(1);
-        assert_eq!((places.first_sequence(), places.next_sequence()), (20, 25));
+        let mut index = example();
+        let ids = |index: &SparseIndex, sequence| index.below(sequence).iter().map(|one| one.id).collect::<Vec<_>>();
+        assert_eq!(ids(&index, 19), [0; 0]);
+        assert_eq!(ids(&index, 20), [1]);
+        assert_eq!(ids(&index, 25), [1, 2]);
+        index.drop_oldest(1);
+        assert_eq!((index.first_sequence(), index.next_sequence), (20, 25));
     }
 
     #[test]
     fn an_end_that_moves_back_takes_the_segments_behind_it() {
-        let mut places = example();
-        places.move_end(20, None, 20);
-        assert_eq!((places.first_sequence(), places.next_sequence(), places.moves()), (10, 20, 1));
-        places.move_end(10, None, 10);
-        assert_eq!((places.first_sequence(), places.next_sequence()), (10, 10));
-        assert!(places.locate(10).is_none());
+        let mut index = example();
+        index.move_end(20, None, 20);
+        assert_eq!((index.first_sequence(), index.next_sequence, index.end_changes), (10, 20, 1));
+        index.move_end(10, None, 10);
+        assert_eq!((index.first_sequence(), index.next_sequence), (10, 10));
+        assert!(index.locate(10).is_none());
     }
 }

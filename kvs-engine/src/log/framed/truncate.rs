@@ -2,7 +2,7 @@
 //! whole segments.
 //!
 //! A truncation takes effect in one step. The lines to keep of the truncated segment are copied to a new segment, and
-//! one manifest lists the copy instead of that segment and all later ones. No file is changed in place, so a crash
+//! one manifest lists the copy instead of that segment and all later ones. No file is changed in part, so a crash
 //! leaves the old log or the new one, and no listed file has a line after the new end. Such a line could come back as
 //! an entry. It would also claim that sequences after the new end were durable, and the next opening would search for
 //! them.
@@ -20,20 +20,18 @@
 //! Removing old segments takes the last three steps of the table. Both operations exclude the thread that prepares and
 //! seals segments, so that the list of segments does not change meanwhile.
 
-use super::lines::Lines;
-use super::sparse_index::{IndexEntry, Place, SparseIndex};
-use super::waiters::{DurabilityWaiters, Notice};
+use super::core::Core;
+use super::sparse_index::{IndexEntry, SegmentIndex};
+use super::waiters::EntryWaiter;
 use crate::error::{Error, Result};
-use crate::log::Log;
-use crate::log::commit::ActiveSegment;
+use crate::log::commit::AppendBlock;
 use crate::log::format::MAX_NUMBER;
 use crate::log::format::header::header_line;
 use crate::log::format::manifest::SegmentEntry;
 use crate::log::segments::preallocation::Preallocation;
-use crate::log::segments::segment::Segment;
-use crate::storage::{Storage, write_all_at};
-use crate::sync::atomic::Ordering;
-use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use crate::log::segments::segment::{Segment, Unsealed};
+use crate::storage::write_all_at;
+use crate::sync::Arc;
 
 /// The size of the writes that fill the copy, in bytes.
 const WRITE_BYTES: usize = 256 * 1024;
@@ -44,225 +42,189 @@ const MAX_FIRST: u64 = MAX_NUMBER / 2;
 /// The new end of the log.
 struct NewEnd {
     /// The segments that begin at or after this sequence are removed.
-    gone_from: u64,
+    removed_from: u64,
     /// The lines to keep of the first removed segment: from the first index entry up to, not including, the second.
     kept: Option<(Arc<Segment>, IndexEntry, IndexEntry)>,
     /// The sequence of the next entry.
     next_sequence: u64,
 }
 
-/// A change of the log's end or beginning.
-pub(super) struct Truncation<'a> {
-    pub(super) storage: &'a dyn Storage,
-    pub(super) log: &'a Log<Notice>,
-    pub(super) index: &'a Mutex<SparseIndex>,
-    pub(super) waiters: &'a DurabilityWaiters,
+/// The lowest sequence that can be read, and the sequence of the next entry.
+fn bounds(core: &Core) -> (u64, u64) {
+    let index = core.index();
+    (index.first_sequence(), index.next_sequence)
 }
 
-/// Blocks appends until it is dropped.
-struct Hold<'a>(&'a Log<Notice>);
+/// Blocks appends, makes all entries durable, and waits until their waiters have been notified.
+fn block_appends(core: &Core) -> Result<AppendBlock<'_, EntryWaiter>> {
+    let block = core.log.commit.block_appends();
+    core.log.commit.wait_until_synced()?;
+    core.waiters.drain();
+    Ok(block)
+}
 
-impl Drop for Hold<'_> {
-    fn drop(&mut self) {
-        self.0.commit.release_appends();
+/// Removes every entry after `after`, durably.
+///
+/// # Errors
+/// [`Error::NotInLog`] if this would remove entries before the first one, [`Error::NoSpace`],
+/// [`Error::TooManyFiles`], [`Error::Corruption`] and I/O errors: the log is unchanged. [`Error::Poisoned`]: the
+/// next opening finds the old log or the new one.
+pub(super) fn truncate(core: &Core, after: u64) -> Result<()> {
+    let (_maintenance, _poison_on_panic) = (core.log.maintain(), core.log.commit.or_poison("truncating the log"));
+    core.log.commit.check_open()?;
+    let _block = block_appends(core)?;
+    let ((first, next), start) = (bounds(core), core.index().locate(after.saturating_add(1)));
+    if after.saturating_add(1) >= next {
+        return Ok(());
+    }
+    let start = start.ok_or(Error::NotInLog { sequence: after, first, next })?;
+    let mut lines = core.lines(Arc::clone(&start.segment), start.entry);
+    while lines.position().sequence <= after {
+        lines.next()?;
+    }
+    let kept = (start.first.sequence <= after).then(|| (Arc::clone(&start.segment), start.first, lines.position()));
+    move_end(core, &NewEnd { removed_from: start.first.sequence, kept, next_sequence: after + 1 })
+}
+
+/// Removes every sealed segment whose entries are all below `before`. If that includes the last entry, removes
+/// everything, and the next entry has the sequence `before`.
+///
+/// # Errors
+/// As [`truncate`]; [`Error::NotInLog`] for a sequence that no log reaches.
+pub(super) fn purge(core: &Core, before: u64) -> Result<()> {
+    let (_maintenance, _poison_on_panic) = (core.log.maintain(), core.log.commit.or_poison("purging the log"));
+    core.log.commit.check_open()?;
+    if before > MAX_FIRST {
+        let (first, next) = bounds(core);
+        return Err(Error::NotInLog { sequence: before, first, next });
+    }
+    if before >= bounds(core).1 {
+        let block = block_appends(core)?;
+        let (first, next) = bounds(core);
+        // Check again: now that appends are held, no more entries can arrive.
+        if before >= next {
+            if (first, next) != (before, before) {
+                move_end(core, &NewEnd { removed_from: 0, kept: None, next_sequence: before })?;
+            }
+            drop(block);
+            // No entry will have one of the skipped sequences, so notify their waiters here.
+            core.waiters.notify(before - 1, &Ok(()));
+            return Ok(());
+        }
+    }
+    seal_retired(core)?;
+    let below = core.index().below(before);
+    let removed: Vec<_> = below.into_iter().take_while(|segment| segment.sealed.get().is_some()).collect();
+    if removed.is_empty() {
+        return Ok(());
+    }
+    with_ballast(core, |_| core.log.replace(&removed, None))?;
+    core.index().drop_oldest(removed.len());
+    core.log.segments.forget(&removed);
+    Ok(())
+}
+
+/// Seals the retired segments, as far as there is space for that.
+fn seal_retired(core: &Core) -> Result<()> {
+    for retired in core.log.supply.retired() {
+        match core.log.seal(&retired) {
+            Err(Error::NoSpace) => return Ok(()),
+            sealed => sealed?,
+        }
+        core.log.supply.sealed(true);
+    }
+    Ok(())
+}
+
+/// Runs `attempt`. If there is no space for it, releases the ballast and runs it once more. `attempt` is passed
+/// whether this is the second run.
+fn with_ballast(core: &Core, attempt: impl Fn(bool) -> Result<()>) -> Result<()> {
+    match attempt(false) {
+        Err(Error::NoSpace) => {
+            core.log.space.lend_ballast();
+            let result = attempt(true);
+            core.log.space.end_loan();
+            core.log.look_for_space();
+            result
+        }
+        result => result,
     }
 }
 
-impl Truncation<'_> {
-    fn index(&self) -> MutexGuard<'_, SparseIndex> {
-        self.index.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// The lowest sequence that can be read, and the sequence of the next entry.
-    fn bounds(&self) -> (u64, u64) {
-        let index = self.index();
-        (index.first_sequence(), index.next_sequence())
-    }
-
-    /// Blocks appends, makes all entries durable, and waits until their waiters have been notified.
-    fn hold_appends(&self) -> Result<Hold<'_>> {
-        self.log.commit.hold_appends();
-        let hold = Hold(self.log);
-        self.log.commit.wait_until_synced()?;
-        self.waiters.wait_until_quiet();
-        Ok(hold)
-    }
-
-    /// Removes every entry after `after`, durably.
-    ///
-    /// # Errors
-    /// [`Error::NotInLog`] if this would remove entries before the first one, [`Error::NoSpace`],
-    /// [`Error::TooManyFiles`], [`Error::Corruption`] and I/O errors: the log is unchanged. [`Error::Poisoned`]: the
-    /// next opening finds the old log or the new one.
-    pub(super) fn truncate(&self, after: u64) -> Result<()> {
-        let (_maintenance, _together) = (self.log.maintain(), self.log.commit.or_poison("truncating the log"));
-        self.log.commit.check_open()?;
-        let _hold = self.hold_appends()?;
-        let ((first, next), start) = (self.bounds(), self.index().locate(after.saturating_add(1)));
-        if after.saturating_add(1) >= next {
-            return Ok(());
-        }
-        let start = start.ok_or(Error::NotInLog { sequence: after, first, next })?;
-        let mut lines = self.lines(&start.segment, start.mark);
-        while lines.position().sequence <= after {
-            lines.next()?;
-        }
-        let kept = (start.first.sequence <= after).then(|| (Arc::clone(&start.segment), start.first, lines.position()));
-        self.move_end(&NewEnd { gone_from: start.first.sequence, kept, next_sequence: after + 1 })
-    }
-
-    fn lines(&self, segment: &Arc<Segment>, start: IndexEntry) -> Lines<'_> {
-        Lines::new(self.storage, &self.log.commit, Arc::clone(segment), start)
-    }
-
-    /// Removes every sealed segment whose entries are all below `before`. If that includes the last entry, removes
-    /// everything, and the next entry has the sequence `before`.
-    ///
-    /// # Errors
-    /// As [`truncate`](Self::truncate); [`Error::NotInLog`] for a sequence that no log reaches.
-    pub(super) fn purge(&self, before: u64) -> Result<()> {
-        let (_maintenance, _together) = (self.log.maintain(), self.log.commit.or_poison("purging the log"));
-        self.log.commit.check_open()?;
-        if before > MAX_FIRST {
-            let (first, next) = self.bounds();
-            return Err(Error::NotInLog { sequence: before, first, next });
-        }
-        if before >= self.bounds().1 {
-            let hold = self.hold_appends()?;
-            let (first, next) = self.bounds();
-            // Check again: now that appends are held, no more entries can arrive.
-            if before >= next {
-                if (first, next) != (before, before) {
-                    self.move_end(&NewEnd { gone_from: 0, kept: None, next_sequence: before })?;
-                }
-                drop(hold);
-                // No entry will have one of the skipped sequences, so notify their waiters here.
-                self.waiters.notify(before - 1, &Ok(()));
-                return Ok(());
+/// Replaces the removed segments by a new last one. Call it only while appends are held and everything is durable.
+fn move_end(core: &Core, end: &NewEnd) -> Result<()> {
+    with_ballast(core, |is_last_attempt| {
+        let room_bytes = if is_last_attempt { 0 } else { core.log.segment_bytes };
+        let segment = create_end(core, end, room_bytes)?;
+        let mut target = Unsealed::empty(Arc::clone(&segment));
+        copy(core, end, &mut target).and_then(|copied| commit_end(core, end, target, copied)).inspect_err(|error| {
+            if !matches!(error, Error::Poisoned { .. }) {
+                core.log.segments.delete(&segment);
             }
-        }
-        self.seal_retired()?;
-        let below = self.index().below(before);
-        let gone: Vec<_> = below.into_iter().take_while(|segment| segment.sealed.get().is_some()).collect();
-        if gone.is_empty() {
-            return Ok(());
-        }
-        self.with_ballast(|_| {
-            self.log.change_manifest(|manifest| {
-                manifest.segments.retain(|entry| gone.iter().all(|segment| segment.id != entry.id));
-            })
-        })?;
-        self.index().drop_oldest(gone.len());
-        self.log.segments.forget(&gone);
-        Ok(())
-    }
-
-    /// Seals the retired segments, as far as there is space for that.
-    fn seal_retired(&self) -> Result<()> {
-        for retired in self.log.supply.retired() {
-            match self.log.seal(&retired) {
-                Err(Error::NoSpace) => return Ok(()),
-                sealed => sealed?,
-            }
-            self.log.supply.sealed(true);
-        }
-        Ok(())
-    }
-
-    /// Runs `attempt`. If there is no space for it, releases the ballast and runs it once more. `attempt` is passed
-    /// whether this is the second run.
-    fn with_ballast(&self, attempt: impl Fn(bool) -> Result<()>) -> Result<()> {
-        match attempt(false) {
-            Err(Error::NoSpace) => {
-                self.log.space.lend_ballast();
-                let result = attempt(true);
-                self.log.space.end_loan();
-                self.log.look_for_space();
-                result
-            }
-            result => result,
-        }
-    }
-
-    /// Replaces the removed segments by a new last one. Call it only while appends are held and everything is durable.
-    fn move_end(&self, end: &NewEnd) -> Result<()> {
-        self.with_ballast(|is_last_attempt| {
-            let room_bytes = if is_last_attempt { 0 } else { self.log.segment_bytes };
-            let segment = self.create_end(end, room_bytes)?;
-            self.copy(end, &segment).and_then(|copied| self.commit_end(end, &segment, copied)).inspect_err(|error| {
-                if !matches!(error, Error::Poisoned { .. }) {
-                    self.log.segments.delete(&segment);
-                }
-            })
         })
-    }
+    })
+}
 
-    fn failed(error: std::io::Error) -> Error {
-        Error::passing(&error).unwrap_or_else(|| Error::io("copying the kept part of a truncated segment", error))
-    }
+fn copy_failed(error: std::io::Error) -> Error {
+    Error::passing(&error).unwrap_or_else(|| Error::io("copying the kept part of a truncated segment", error))
+}
 
-    /// Creates a segment with room for the lines to keep. The manifest does not list it yet.
-    fn create_end(&self, end: &NewEnd, room_bytes: u64) -> Result<Arc<Segment>> {
-        let kept_bytes = end.kept.as_ref().map_or(0, |(_, first, cut)| cut.offset - first.offset);
-        // Allow for the longest possible header, because the segment's number is not known yet. This never exceeds the
-        // largest file: even if the old segment has that size, at least one line is removed, which is longer than the
-        // difference.
-        let capacity = room_bytes.max(header_line(self.log.segments.log(), MAX_NUMBER).len() as u64 + kept_bytes);
-        self.log.segments.create(capacity, Preallocation::Zeros).map(Arc::new).map_err(Self::failed)
-    }
+/// Creates a segment with room for the lines to keep. The manifest does not list it yet.
+fn create_end(core: &Core, end: &NewEnd, room_bytes: u64) -> Result<Arc<Segment>> {
+    let kept_bytes = end.kept.as_ref().map_or(0, |(_, first, cut)| cut.offset - first.offset);
+    // Allow for the longest possible header, because the segment's number is not known yet. This never exceeds the
+    // largest file: even if the old segment has that size, at least one line is removed, which is longer than the
+    // difference.
+    let capacity = room_bytes.max(header_line(core.log.segments.log(), MAX_NUMBER).len() as u64 + kept_bytes);
+    core.log.segments.create(capacity, Preallocation::Zeros).map(Arc::new).map_err(copy_failed)
+}
 
-    /// Copies the lines to keep to the new segment, verifies each one, and syncs them.
-    fn copy(&self, end: &NewEnd, target: &Arc<Segment>) -> Result<Option<Place>> {
-        let Some((source, first, cut)) = &end.kept else { return Ok(None) };
-        let mut lines = self.lines(source, *first);
-        let mut place = Place::new(Arc::clone(target), IndexEntry { offset: target.header_bytes, ..*first });
-        let (mut buffer, mut written) = (Vec::new(), target.header_bytes);
-        while lines.position().sequence < cut.sequence {
-            let line = lines.next()?;
-            place.note(IndexEntry { offset: written + buffer.len() as u64, ..line.mark });
-            buffer.extend_from_slice(line.raw);
-            let is_last = line.mark.sequence + 1 == cut.sequence;
-            if buffer.len() >= WRITE_BYTES || is_last {
-                write_all_at(target.file.as_ref(), &buffer, written).map_err(Self::failed)?;
-                written += buffer.len() as u64;
-                buffer.clear();
-            }
+/// Copies the lines to keep to the new segment, verifies each one, and syncs them.
+fn copy(core: &Core, end: &NewEnd, Unsealed { segment, contents }: &mut Unsealed) -> Result<Option<SegmentIndex>> {
+    let Some((source, first, cut)) = &end.kept else { return Ok(None) };
+    let mut lines = core.lines(Arc::clone(source), *first);
+    let mut part = SegmentIndex::new(Arc::clone(segment), IndexEntry { offset: contents.bytes, ..*first });
+    let mut buffer = Vec::new();
+    while lines.position().sequence < cut.sequence {
+        let line = lines.next()?;
+        part.add(IndexEntry { offset: contents.bytes, ..line.entry });
+        contents.add(line.entry.sequence, line.raw.len() as u64);
+        buffer.extend_from_slice(line.raw);
+        if buffer.len() >= WRITE_BYTES || contents.last + 1 == cut.sequence {
+            write_all_at(segment.file.as_ref(), &buffer, contents.bytes - buffer.len() as u64).map_err(copy_failed)?;
+            buffer.clear();
         }
-        target.file.sync_data().map_err(Self::failed)?;
-        target.mark_visible(written);
-        Ok(Some(place))
     }
+    segment.file.sync_data().map_err(copy_failed)?;
+    segment.mark_visible(contents.bytes);
+    Ok(Some(part))
+}
 
-    /// Puts the new last segment in force instead of the removed ones, makes it the active segment, and deletes the old
-    /// files.
-    fn commit_end(&self, end: &NewEnd, segment: &Arc<Segment>, copied: Option<Place>) -> Result<()> {
-        // Remove empty segments as well: they would come before the new segment, and must not take appends.
-        let kept: Vec<u64> = self.index().below(end.gone_from).iter().map(|segment| segment.id).collect();
-        let mut gone = self.log.segments.all();
-        gone.retain(|segment| !kept.contains(&segment.id));
-        let durable = end.next_sequence - 1;
-        self.log.change_manifest(|manifest| {
-            manifest.segments.retain(|entry| kept.contains(&entry.id));
-            manifest.segments.push(SegmentEntry { id: segment.id, sealed: None });
-            // The first unsealed segment begins after `sealed_through`: that is the new one, unless an earlier one is
-            // not sealed yet.
-            manifest.sealed_through = match end.gone_from {
-                0 => durable,
-                gone_from => manifest.sealed_through.min(gone_from - 1),
-            };
-            manifest.durable = durable;
-        })?;
-        self.log.segments.change_table(|table| table.insert(Arc::clone(segment)));
-        self.log.supply.retain(|retired| kept.contains(&retired.id));
-        drop(self.log.supply.take_ready());
-        let (records, first_sequence) =
-            end.kept.as_ref().map_or((0, 0), |(_, first, cut)| (cut.sequence - first.sequence, first.sequence));
-        let visible = segment.written.load(Ordering::Relaxed);
-        let active = ActiveSegment { segment: Arc::clone(segment), end: visible, records, first_sequence };
-        self.log.commit.move_end(active, end.next_sequence, || {
-            self.index().move_end(end.gone_from, copied, end.next_sequence);
-        });
-        self.log.segments.forget(&gone);
-        Ok(())
-    }
+/// Puts the new last segment in force instead of the removed ones, makes it the active segment, and deletes the old
+/// files.
+fn commit_end(core: &Core, end: &NewEnd, active: Unsealed, copied: Option<SegmentIndex>) -> Result<()> {
+    // Remove empty segments as well: they would come before the new segment, and must not take appends.
+    let kept: Vec<u64> = core.index().below(end.removed_from).iter().map(|segment| segment.id).collect();
+    let mut removed = core.log.segments.all();
+    removed.retain(|segment| !kept.contains(&segment.id));
+    let durable = end.next_sequence - 1;
+    core.log.checked(core.log.segments.change_manifest(|manifest| {
+        manifest.segments.retain(|entry| kept.contains(&entry.id));
+        manifest.segments.push(SegmentEntry { id: active.segment.id, sealed: None });
+        // The first unsealed segment begins after `sealed_through`: that is the new one, unless an earlier one is
+        // not sealed yet.
+        manifest.sealed_through = match end.removed_from {
+            0 => durable,
+            removed_from => manifest.sealed_through.min(removed_from - 1),
+        };
+        manifest.durable = durable;
+    }))?;
+    core.log.segments.change_table(|table| table.insert(Arc::clone(&active.segment)));
+    core.log.supply.retain(|retired| kept.contains(&retired.id));
+    drop(core.log.supply.take_ready());
+    core.log.commit.move_end(active, end.next_sequence, || {
+        core.index().move_end(end.removed_from, copied, end.next_sequence);
+    });
+    core.log.segments.forget(&removed);
+    Ok(())
 }

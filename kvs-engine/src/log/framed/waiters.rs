@@ -6,12 +6,12 @@
 
 use crate::completion::Slot;
 use crate::error::{Error, Result};
-use crate::log::commit::{Waiter, answer_one};
+use crate::log::commit::{Waiter, run_callback};
 use crate::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use crate::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
 /// The most callbacks that can wait for sequences at the same time: each takes memory until its sequence is durable.
-pub(super) const MAX_WATCHES: usize = 100_000;
+const MAX_WATCHES: usize = 100_000;
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -19,66 +19,58 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// How a waiter is notified.
 pub(super) enum Listener {
-    Nobody,
+    Discard,
     Function(Box<dyn FnOnce(Result<u64>) + Send>),
     Thread(Arc<Slot<u64>>),
 }
 
 impl Listener {
-    fn tell(self, result: Result<u64>) {
+    fn notify(self, result: Result<u64>) {
         match self {
-            Self::Nobody => {}
-            Self::Function(function) => answer_one(|| function(result)),
+            Self::Discard => {}
+            Self::Function(function) => run_callback(|| function(result)),
             Self::Thread(slot) => slot.put(result),
         }
     }
 }
 
 /// The notification for one appended entry.
-pub(super) struct Notice {
+pub(super) struct EntryWaiter {
     sequence: u64,
     /// `None` once it was notified.
     listener: Option<Listener>,
-    untold: Untold,
+    waiters: Arc<DurabilityWaiters>,
 }
 
-/// Counts a notification as pending until it is delivered and dropped, even if the callback panics.
-struct Untold(Arc<DurabilityWaiters>);
-
-impl Drop for Untold {
-    fn drop(&mut self) {
-        let last = self.0.untold.fetch_sub(1, Ordering::SeqCst) == 1;
-        if last && self.0.quiet_wanted.load(Ordering::SeqCst) > 0 {
-            drop(locked(&self.0.watches));
-            self.0.quiet.notify_all();
-        }
-    }
-}
-
-impl Notice {
-    /// The notification for an entry that is being appended.
-    pub(super) fn new(notices: &Arc<DurabilityWaiters>, sequence: u64, listener: Listener) -> Self {
-        notices.untold.fetch_add(1, Ordering::SeqCst);
-        Self { sequence, listener: Some(listener), untold: Untold(Arc::clone(notices)) }
+impl EntryWaiter {
+    /// The waiter for an entry that is being appended. It counts as pending until it is dropped.
+    pub(super) fn new(waiters: &Arc<DurabilityWaiters>, sequence: u64, listener: Listener) -> Self {
+        waiters.pending.fetch_add(1, Ordering::SeqCst);
+        Self { sequence, listener: Some(listener), waiters: Arc::clone(waiters) }
     }
 
-    fn tell(&mut self, result: &Result<()>) {
+    fn notify_once(&mut self, result: &Result<()>) {
         if let Some(listener) = self.listener.take() {
-            listener.tell(result.clone().map(|()| self.sequence));
-            self.untold.0.notify(self.sequence, result);
+            listener.notify(result.clone().map(|()| self.sequence));
+            self.waiters.notify(self.sequence, result);
         }
     }
 }
 
-impl Waiter for Notice {
+impl Waiter for EntryWaiter {
     fn notify(mut self, result: Result<()>) {
-        self.tell(&result);
+        self.notify_once(&result);
     }
 }
 
-impl Drop for Notice {
+impl Drop for EntryWaiter {
     fn drop(&mut self) {
-        self.tell(&Err(Error::Closed));
+        self.notify_once(&Err(Error::Closed));
+        let is_last = self.waiters.pending.fetch_sub(1, Ordering::SeqCst) == 1;
+        if is_last && self.waiters.draining_threads.load(Ordering::SeqCst) > 0 {
+            drop(locked(&self.waiters.watches));
+            self.waiters.drained.notify_all();
+        }
     }
 }
 
@@ -90,12 +82,13 @@ struct Watch {
 }
 
 /// The callers that wait for sequences, and the number of entries with a pending notification.
+#[derive(Default)]
 pub(super) struct DurabilityWaiters {
     /// Number of notifications that are still pending.
-    untold: AtomicU64,
+    pending: AtomicU64,
     /// Number of threads that wait until no notification is pending.
-    quiet_wanted: AtomicUsize,
-    quiet: Condvar,
+    draining_threads: AtomicUsize,
+    drained: Condvar,
     /// Rank 4, the last: no callback runs and no lock is taken while it is held.
     watches: Mutex<Watches>,
 }
@@ -104,23 +97,14 @@ pub(super) struct DurabilityWaiters {
 struct Watches {
     waiting: Vec<Watch>,
     /// Number of watches that were ever registered.
-    made: u64,
+    registered: u64,
     /// The error for all watches once the log has ended.
     ended: Option<Error>,
 }
 
 impl DurabilityWaiters {
-    pub(super) fn new() -> Arc<Self> {
-        Arc::new(Self {
-            untold: AtomicU64::new(0),
-            quiet_wanted: AtomicUsize::new(0),
-            quiet: Condvar::new(),
-            watches: Mutex::new(Watches::default()),
-        })
-    }
-
     /// Registers a waiter for a sequence; returns the number of the watch. Afterwards, the caller must check under the
-    /// write buffer's lock whether the sequence is durable already, and if so call [`tell_one`](Self::tell_one): the
+    /// write buffer's lock whether the sequence is durable already, and if so call [`notify_one`](Self::notify_one): the
     /// notification may have been sent before the registration.
     ///
     /// # Errors
@@ -134,28 +118,28 @@ impl DurabilityWaiters {
         if watched >= MAX_WATCHES {
             return Err(Error::TooLarge { what: "waiting calls", bytes: watched + 1, limit_bytes: MAX_WATCHES });
         }
-        watches.made += 1;
-        let number = watches.made;
+        watches.registered += 1;
+        let number = watches.registered;
         watches.waiting.push(Watch { number, sequence, listener });
         Ok(number)
     }
 
     /// Notifies one watch that its sequence is durable, unless that was done already.
-    pub(super) fn tell_one(&self, number: u64) {
-        self.tell_where(|watch| watch.number == number, &Ok(()));
+    pub(super) fn notify_one(&self, number: u64) {
+        self.notify_where(|watch| watch.number == number, &Ok(()));
     }
 
     /// Notifies the watches for all sequences up to this one.
     pub(super) fn notify(&self, sequence: u64, result: &Result<()>) {
-        self.tell_where(|watch| result.is_err() || watch.sequence <= sequence, result);
+        self.notify_where(|watch| result.is_err() || watch.sequence <= sequence, result);
     }
 
-    fn tell_where(&self, is_told: impl Fn(&Watch) -> bool, result: &Result<()>) {
+    fn notify_where(&self, is_due: impl Fn(&Watch) -> bool, result: &Result<()>) {
         let mut watches = locked(&self.watches);
-        let told: Vec<_> = watches.waiting.extract_if(.., |watch| is_told(watch)).collect();
+        let due: Vec<_> = watches.waiting.extract_if(.., |watch| is_due(watch)).collect();
         drop(watches);
-        for watch in told {
-            watch.listener.tell(result.clone().map(|()| watch.sequence));
+        for watch in due {
+            watch.listener.notify(result.clone().map(|()| watch.sequence));
         }
     }
 
@@ -166,13 +150,13 @@ impl DurabilityWaiters {
     }
 
     /// Waits until all notifications were delivered. Call it only while nothing is appended, and after a flush.
-    pub(super) fn wait_until_quiet(&self) {
-        self.quiet_wanted.fetch_add(1, Ordering::SeqCst);
+    pub(super) fn drain(&self) {
+        self.draining_threads.fetch_add(1, Ordering::SeqCst);
         let mut watches = locked(&self.watches);
-        while self.untold.load(Ordering::SeqCst) > 0 {
-            watches = self.quiet.wait(watches).unwrap_or_else(PoisonError::into_inner);
+        while self.pending.load(Ordering::SeqCst) > 0 {
+            watches = self.drained.wait(watches).unwrap_or_else(PoisonError::into_inner);
         }
         drop(watches);
-        self.quiet_wanted.fetch_sub(1, Ordering::SeqCst);
+        self.draining_threads.fetch_sub(1, Ordering::SeqCst);
     }
 }

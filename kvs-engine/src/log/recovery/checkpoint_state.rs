@@ -28,12 +28,12 @@ pub(crate) struct CoveredSegment {
 
 impl CheckpointState {
     /// Whether a sealed segment is covered completely, so that it need not be read.
-    pub(super) fn is_complete(&self, id: u64, sealed: Sealed) -> bool {
+    pub(super) fn covers_segment(&self, id: u64, sealed: Sealed) -> bool {
         self.segments.get(&id).is_some_and(|known| known.sealed_bytes == Some(sealed.bytes))
     }
 
     /// Whether a record is covered.
-    pub(super) fn knows(&self, id: u64, sequence: u64) -> bool {
+    pub(super) fn covers_record(&self, id: u64, sequence: u64) -> bool {
         sequence <= self.sequence && self.segments.contains_key(&id)
     }
 }

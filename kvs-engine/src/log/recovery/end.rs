@@ -2,56 +2,48 @@
 //!
 //! Invariants: no acknowledged record is cut off; no record is visible before it is durable.
 
-use super::reader::{Open, Opening, SHOWN_RECORDS, Visit, last_sequence, usize_of};
+use super::reader::{Open, Opening, VISIT_RECORDS, last_sequence, usize_of};
 use super::scan::{Found, Verdict};
 use crate::error::{Error, Result};
 use crate::log::format::frame;
 use crate::log::format::manifest::{MANIFEST_NAME, Manifest};
 use crate::parallel;
 use crate::storage::write_all_at;
-use crate::sync::Arc;
 
 /// How many records of an unsealed segment one reader takes at a time.
-const SHARED_RECORDS: usize = 32 * SHOWN_RECORDS;
+const SHARED_RECORDS: usize = 32 * VISIT_RECORDS;
 
 /// Where a log is cut: the index of the segment in the list of open ones, and the offset in it.
 #[derive(Debug, Clone, Copy)]
 struct Cut {
-    place: usize,
+    index: usize,
     offset: usize,
     /// The sequence of the next record at this place.
     expected: u64,
 }
 
 /// Decides how the log ends, cuts off a torn tail, makes the remaining records durable again and visits them.
-pub(super) fn settle_end(
-    opening: &Opening<'_>,
-    manifest: &Manifest,
-    open: &mut [Open],
-    readers: usize,
-    visit: &Visit<'_>,
-) -> Result<u64> {
+pub(super) fn recover_end(opening: &Opening<'_>, manifest: &Manifest, open: &mut [Open]) -> Result<u64> {
     let durable = manifest.durable.max(opening.known.sequence);
     let durable = open.iter().map(|open| open.scan.durable).fold(durable, u64::max);
-    let cut = judge(opening, open, durable)?;
-    if cut.is_none() && last_sequence(manifest, open) < durable {
-        let (segment, sequence) = match open.last() {
-            Some(last) => (Arc::clone(&last.segment), last.scan.expected),
-            None => return Err(missing_tail(opening, manifest.sealed_through + 1)),
+    let cut = find_cut(opening, open, durable)?;
+    let last = last_sequence(manifest, open);
+    if cut.is_none() && last < durable {
+        let (file, reason) = match open.last() {
+            Some(open) => (open.segment.path(opening.storage), "durable records are missing at the end"),
+            None => (opening.storage.path(MANIFEST_NAME), "durable records are missing: no segment has them"),
         };
-        return Err(opening.corruption(&segment, 0, sequence, "durable records are missing at the end"));
+        return Err(Error::Corruption { file, offset: 0, sequence: last + 1, reason: reason.to_owned() });
     }
     let mut torn_bytes = 0;
-    for (place, open) in open.iter_mut().enumerate() {
-        if let Some(cut) = cut
-            && place >= cut.place
-        {
-            let from = if place == cut.place { cut.offset } else { usize_of(open.segment.header_bytes) };
+    for (index, open) in open.iter_mut().enumerate() {
+        if let Some(cut) = cut.filter(|cut| index >= cut.index) {
+            let from = if index == cut.index { cut.offset } else { usize_of(open.segment.header_bytes) };
             torn_bytes += cut_off(open, from, cut.expected);
         }
         write_again(opening, open, durable)?;
         open.segment.mark_visible(open.scan.end_offset as u64);
-        visit_open(opening, open, readers, visit)?;
+        visit_open(opening, open)?;
     }
     if torn_bytes > 0 {
         tracing::warn!(
@@ -63,36 +55,27 @@ pub(super) fn settle_end(
 }
 
 /// Visits the records of an unsealed segment, once its end is known.
-fn visit_open(opening: &Opening<'_>, open: &Open, readers: usize, visit: &Visit<'_>) -> Result<()> {
+fn visit_open(opening: &Opening<'_>, open: &Open) -> Result<()> {
     let parts: Vec<&[Found]> = open.scan.records.chunks(SHARED_RECORDS).collect();
-    parallel::share(parts.len(), readers, |numbers| {
-        let mut shown = Vec::with_capacity(SHOWN_RECORDS);
+    parallel::share(parts.len(), opening.readers, |numbers| {
+        let mut batch = Vec::with_capacity(VISIT_RECORDS);
         for found in numbers.flat_map(|number| parts[number]) {
             let line = frame::read_line(&open.bytes[found.offset..]).expect("it was read before");
-            opening.show(&open.segment, found.offset, line, &mut shown, visit)?;
+            opening.push(&open.segment, (found.offset as u64, line), &mut batch)?;
         }
-        visit(&opening.table, &open.segment, &shown)
+        (opening.visit)(&opening.table, &open.segment, &batch)
     })
 }
 
-fn missing_tail(opening: &Opening<'_>, sequence: u64) -> Error {
-    Error::Corruption {
-        file: opening.storage.path(MANIFEST_NAME),
-        offset: 0,
-        sequence,
-        reason: "durable records are missing: no segment has them".to_owned(),
-    }
-}
-
 /// Where the log must be cut, by the rules in `scan.rs`; `None` if it ends cleanly.
-fn judge(opening: &Opening<'_>, open: &[Open], durable: u64) -> Result<Option<Cut>> {
-    for (place, Open { segment, bytes, scan, used_end: _ }) in open.iter().enumerate() {
-        let start = if place == 0 { 0 } else { usize_of(segment.header_bytes) };
+fn find_cut(opening: &Opening<'_>, open: &[Open], durable: u64) -> Result<Option<Cut>> {
+    for (index, Open { segment, bytes, scan }) in open.iter().enumerate() {
+        let start = if index == 0 { 0 } else { usize_of(segment.header_bytes) };
         match scan.verdict(bytes, start, durable) {
             Verdict::Clean => {}
-            Verdict::Torn { offset, expected } => return Ok(Some(Cut { place, offset, expected })),
+            Verdict::Torn { offset, expected } => return Ok(Some(Cut { index, offset, expected })),
             Verdict::Corrupt(reason) => {
-                return Err(opening.corruption(segment, scan.end_offset, scan.expected, reason));
+                return Err(segment.corruption(opening.storage, scan.end_offset as u64, scan.expected, reason));
             }
         }
     }
@@ -105,14 +88,14 @@ fn write_again(opening: &Opening<'_>, open: &Open, durable: u64) -> Result<()> {
     let first = open.scan.records.iter().find(|found| found.sequence > durable).map(|found| found.offset);
     let from = first.unwrap_or(open.scan.end_offset);
     let file = open.segment.file.as_ref();
-    write_all_at(file, &open.bytes[from..open.used_end.max(from)], from as u64)
+    write_all_at(file, &open.bytes[from..open.scan.used_end.max(from)], from as u64)
         .and_then(|()| file.sync_data())
         .map_err(|error| Error::io(format!("making {} durable", open.segment.path(opening.storage).display()), error))
 }
 
 /// Drops the records from an offset on; returns the number of bytes that were cut off.
 fn cut_off(open: &mut Open, from: usize, expected: u64) -> u64 {
-    let end = open.used_end.max(from);
+    let end = open.scan.used_end.max(from);
     open.bytes[from..end].fill(0);
     open.scan.records.retain(|found| found.offset < from);
     open.scan.end_offset = from;

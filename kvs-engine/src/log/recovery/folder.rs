@@ -24,12 +24,7 @@ impl Folder {
     /// # Errors
     /// [`Error::Corruption`], [`Error::WrongFolder`], and I/O errors.
     pub(crate) fn read(storage: &dyn Storage) -> Result<Self> {
-        Self::read_as(storage, Holds::Records)
-    }
-
-    /// As [`read`](Self::read), for a log with other payloads.
-    pub(crate) fn read_as(storage: &dyn Storage, holds: Holds) -> Result<Self> {
-        read_or_create(storage, holds).map(|manifest| Self { manifest })
+        read_or_create(storage, Holds::Records).map(Self::of)
     }
 
     /// Wraps a manifest that was read before.
@@ -78,7 +73,8 @@ impl Folder {
     }
 }
 
-fn read_or_create(storage: &dyn Storage, holds: Holds) -> Result<Manifest> {
+/// Reads the manifest of a log with this kind of payloads; creates a log without segments if the directory is new.
+pub(crate) fn read_or_create(storage: &dyn Storage, holds: Holds) -> Result<Manifest> {
     if let Some(manifest) = Manifest::read(storage)? {
         manifest.check_holds(holds, storage)?;
         return Ok(manifest);
@@ -90,23 +86,12 @@ fn read_or_create(storage: &dyn Storage, holds: Holds) -> Result<Manifest> {
         return Err(Error::corrupt(storage.path(MANIFEST_NAME), reason));
     }
     if ["conf", "db"].iter().all(|name| names.iter().any(|found| found == name)) {
-        return Err(Error::WrongFolder {
-            folder: storage.path(""),
-            reason: "holds data of the sled engine; open it with --engine sled, or choose another --data-dir"
-                .to_owned(),
-        });
+        let reason = "holds data of the sled engine; open it with --engine sled, or choose another --data-dir";
+        return Err(Error::WrongFolder { folder: storage.path(""), reason: reason.to_owned() });
     }
     // The hasher's keys come from the random source of the operating system.
-    let id = format!("{:016x}{:016x}", RandomState::new().hash_one(1), RandomState::new().hash_one(2));
-    let manifest = Manifest {
-        version: FORMAT_VERSION,
-        log: id,
-        holds,
-        generation: 1,
-        durable: 0,
-        sealed_through: 0,
-        segments: Vec::new(),
-    };
+    let log = format!("{:016x}{:016x}", RandomState::new().hash_one(1), RandomState::new().hash_one(2));
+    let manifest = Manifest { version: FORMAT_VERSION, log, holds, generation: 1, ..Manifest::default() };
     manifest.write(storage)?;
     Ok(manifest)
 }
@@ -114,26 +99,31 @@ fn read_or_create(storage: &dyn Storage, holds: Holds) -> Result<Manifest> {
 /// Deletes files that the manifest does not list, unless one of them shows that the manifest is not the right one.
 /// Returns a number above those of all existing segments of this log. `last` is the last sequence in the listed
 /// segments.
-pub(super) fn remove_garbage(storage: &dyn Storage, manifest: &Manifest, last: u64) -> Result<u64> {
+pub(super) fn remove_orphans(storage: &dyn Storage, manifest: &Manifest, last: u64) -> Result<u64> {
     let failed = |error| Error::io("deleting files that a crash left over", error);
     let mut highest = manifest.segments.iter().map(|entry| entry.id).max().unwrap_or(0);
     let mut garbage = Vec::new();
     for name in storage.list().map_err(failed)? {
-        let is_garbage = match id_of(&name) {
-            Some(id) => {
-                let is_left_over = !manifest.lists(id) && is_left_over(storage, manifest, id, last)?;
-                // Ignore very high numbers, which only a user can have chosen: counting on from them would soon reach
-                // the limit.
-                if is_left_over && id <= MAX_NUMBER / 2 {
-                    highest = highest.max(id);
+        match id_of(&name).filter(|id| !manifest.lists(*id)) {
+            Some(id) => match orphans::classify(storage, manifest, id, last)? {
+                Orphan::Deletable => {
+                    // Ignore very high numbers, which only a user can have chosen: counting on from them would soon
+                    // reach the limit.
+                    highest = if id <= MAX_NUMBER / 2 { highest.max(id) } else { highest };
+                    garbage.push(name);
                 }
-                is_left_over
-            }
-            // Once a backup is opened as a store, its `BACKUP` file is no longer needed.
-            None => [NEW_MANIFEST_NAME, BACKUP_NAME, ballast::OLD_NAME].contains(&name.as_str()),
-        };
-        if is_garbage {
-            garbage.push(name);
+                Orphan::Foreign => tracing::warn!(
+                    segment = id,
+                    "ignoring a file that has the name of a segment but does not belong to this log"
+                ),
+                Orphan::Data(reason) => {
+                    let file = storage.path(MANIFEST_NAME);
+                    return Err(Error::Corruption { file, offset: 0, sequence: last + 1, reason });
+                }
+            },
+            // Once a backup is opened as a store, its `BACKUP` file is obsolete.
+            None if [NEW_MANIFEST_NAME, BACKUP_NAME, ballast::OLD_NAME].contains(&name.as_str()) => garbage.push(name),
+            None => {}
         }
     }
     if !garbage.is_empty() {
@@ -142,21 +132,4 @@ pub(super) fn remove_garbage(storage: &dyn Storage, manifest: &Manifest, last: u
     }
     garbage.iter().try_for_each(|name| storage.remove(name)).map_err(failed)?;
     Ok(highest + 1)
-}
-
-/// Whether this is a segment that a crash left over, which the manifest does not list.
-fn is_left_over(storage: &dyn Storage, manifest: &Manifest, id: u64, last: u64) -> Result<bool> {
-    match orphans::judge(storage, manifest, id, last)? {
-        Orphan::LeftOver => Ok(true),
-        Orphan::Foreign => {
-            tracing::warn!(
-                segment = id,
-                "ignoring a file that has the name of a segment but does not belong to this log"
-            );
-            Ok(false)
-        }
-        Orphan::Data(reason) => {
-            Err(Error::Corruption { file: storage.path(MANIFEST_NAME), offset: 0, sequence: last + 1, reason })
-        }
-    }
 }

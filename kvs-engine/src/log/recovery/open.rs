@@ -5,8 +5,8 @@
 
 use super::begin::begin;
 use super::checkpoint_state::CheckpointState;
-use super::end::settle_end;
-use super::folder::{Folder, remove_garbage};
+use super::end::recover_end;
+use super::folder::{Folder, remove_orphans};
 use super::reader::{Opening, Visit, last_sequence};
 use crate::error::{Error, Result};
 use crate::log::commit::{GroupCommit, Waiter};
@@ -40,18 +40,18 @@ pub(crate) fn open<W: Waiter>(
         ballast::length(storage.as_ref()).map_err(failed)
     };
     ballast_bytes()?;
-    let mut opening = Opening { storage: storage.as_ref(), known, table: SegmentTable::default(), next_id: 0 };
-    let mut open = opening.read_segments(&manifest, readers, visit)?;
-    let torn_bytes = settle_end(&opening, &manifest, &mut open, readers, visit)?;
+    let mut opening = Opening { storage: storage.as_ref(), known, readers, visit, table: SegmentTable::default() };
+    let mut open = opening.read_segments(&manifest)?;
+    let torn_bytes = recover_end(&opening, &manifest, &mut open)?;
     // Delete files only now: if the directory is refused, a user may still need every file in it.
     let last = last_sequence(&manifest, &open);
-    opening.next_id = remove_garbage(storage.as_ref(), &manifest, last)?.max(known.highest_segment + 1);
-    let (active, last_sequence) = begin(&mut opening, &mut manifest, open, options)?;
+    let next_id = AtomicU64::new(remove_orphans(storage.as_ref(), &manifest, last)?.max(known.highest_segment + 1));
+    let active = begin(&mut opening, &mut manifest, open, &next_id, options.segment_bytes)?;
 
-    let Opening { table, next_id, .. } = opening;
+    let Opening { table, .. } = opening;
     // Read the length again: the opening may have released the ballast.
     let ballast_bytes = ballast_bytes()?;
-    let synced_sequence = Arc::new(AtomicU64::new(last_sequence));
+    let synced_sequence = Arc::new(AtomicU64::new(manifest.durable));
     let space = Arc::new(SpaceManager::new(Arc::clone(&storage), options.segment_bytes, ballast_bytes));
     let supply = Arc::new(SegmentSupply::default());
     let segments = SegmentManager::new(Arc::clone(&storage), manifest, Arc::clone(&synced_sequence), table, next_id);

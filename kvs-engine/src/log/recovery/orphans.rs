@@ -18,7 +18,7 @@ use crate::storage::Storage;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Orphan {
     /// A crash left it; it can be deleted.
-    LeftOver,
+    Deletable,
     /// It belongs to another log, is not a segment, or can't be read but was replaced. This log does not need it, and
     /// must not delete it.
     Foreign,
@@ -30,19 +30,18 @@ pub(crate) enum Orphan {
 ///
 /// # Errors
 /// I/O errors, if the file may contain data of this log.
-pub(crate) fn judge(storage: &dyn Storage, manifest: &Manifest, id: u64, last: u64) -> Result<Orphan> {
+pub(crate) fn classify(storage: &dyn Storage, manifest: &Manifest, id: u64, last: u64) -> Result<Orphan> {
     let name = name_of(id);
     let (log, first) = match header::beginning_of(storage, &manifest.log, id) {
         Ok(Beginning::Header { log, first }) => (log, first),
-        Ok(Beginning::Unfinished) => return Ok(Orphan::LeftOver),
+        Ok(Beginning::Unfinished) => return Ok(Orphan::Deletable),
         Ok(Beginning::Other) => return Ok(Orphan::Foreign),
-        Err(error) if is_spare(manifest, id, &error) => return Ok(Orphan::Foreign),
+        Err(error) if is_obsolete(manifest, id, &error) => return Ok(Orphan::Foreign),
         Err(error) => {
-            let file = storage.path(&name);
             let context = format!(
                 "cannot read {}, which may hold data that the manifest does not list; \
                  fix the read error, or move it away if no older manifest was restored here",
-                file.display()
+                storage.path(&name).display()
             );
             return Err(Error::io(context, error));
         }
@@ -65,13 +64,13 @@ pub(crate) fn judge(storage: &dyn Storage, manifest: &Manifest, id: u64, last: u
         let reason = format!("it is an older manifest: it does not list {name}, which has later records");
         return Ok(Orphan::Data(reason));
     }
-    Ok(Orphan::LeftOver)
+    Ok(Orphan::Deletable)
 }
 
 /// Whether an unreadable file has no record that is missing elsewhere. Records after the end of a log are in a segment
 /// with a higher number than all listed ones, so a file with a lower number was replaced. The other case is a dangling
 /// symbolic link, which gives `NotFound`; the engine never creates links.
-fn is_spare(manifest: &Manifest, id: u64, error: &io::Error) -> bool {
+fn is_obsolete(manifest: &Manifest, id: u64, error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::NotFound || manifest.segments.last().is_some_and(|last| id < last.id)
 }
 
@@ -110,41 +109,43 @@ mod tests {
     fn only_what_a_crash_leaves_is_left_over() {
         let header = header::header_line(LOG, 7);
         let own = manifest(LOG, Holds::Records, &[1]);
-        let judged = |manifest: &Manifest, bytes: &[u8], last| judge(&with_file(bytes), manifest, 7, last).unwrap();
+        let classified =
+            |manifest: &Manifest, bytes: &[u8], last| classify(&with_file(bytes), manifest, 7, last).unwrap();
         let mut half = header[..50].to_vec();
         for bytes in [&header[..0], &[0; 600][..], &header[..20], &half[..], &header[..]] {
-            assert_eq!(judged(&own, bytes, 5), Orphan::LeftOver, "{} bytes", bytes.len());
+            assert_eq!(classified(&own, bytes, 5), Orphan::Deletable, "{} bytes", bytes.len());
         }
         half.resize(600, 0);
-        assert_eq!(judged(&own, &half, 5), Orphan::LeftOver);
+        assert_eq!(classified(&own, &half, 5), Orphan::Deletable);
         half[10] ^= 1;
         for bytes in [&half[..], &b"2026-01-31 a person's own notes\n"[..], &b"!"[..]] {
-            assert_eq!(judged(&own, bytes, 5), Orphan::Foreign);
+            assert_eq!(classified(&own, bytes, 5), Orphan::Foreign);
         }
         let record = with_record();
-        assert_eq!(judged(&own, &record, 6), Orphan::LeftOver, "a compaction copied the record");
-        assert!(matches!(judged(&own, &record, 5), Orphan::Data(_)));
-        assert_eq!(judged(&manifest(LOG, Holds::Entries, &[1]), &record, 5), Orphan::LeftOver, "it was truncated");
+        assert_eq!(classified(&own, &record, 6), Orphan::Deletable, "a compaction copied the record");
+        assert!(matches!(classified(&own, &record, 5), Orphan::Data(_)));
+        assert_eq!(classified(&manifest(LOG, Holds::Entries, &[1]), &record, 5), Orphan::Deletable, "it was truncated");
     }
 
     #[test]
     fn a_file_of_another_log_is_the_data_only_beside_a_new_manifest() {
         let (storage, other) = (with_file(&with_record()), "f".repeat(32));
-        let judged = |manifest: &Manifest| judge(&storage, manifest, 7, 5).unwrap();
-        assert_eq!(judged(&manifest(&other, Holds::Records, &[1])), Orphan::Foreign);
+        let classified = |manifest: &Manifest| classify(&storage, manifest, 7, 5).unwrap();
+        assert_eq!(classified(&manifest(&other, Holds::Records, &[1])), Orphan::Foreign);
         let emptied = manifest(&other, Holds::Records, &[]);
-        assert_eq!(judged(&emptied), Orphan::Foreign);
-        assert!(matches!(judged(&Manifest { durable: 0, sealed_through: 0, ..emptied }), Orphan::Data(_)));
+        assert_eq!(classified(&emptied), Orphan::Foreign);
+        assert!(matches!(classified(&Manifest { durable: 0, sealed_through: 0, ..emptied }), Orphan::Data(_)));
     }
 
     #[test]
     fn a_file_that_cannot_be_read_stops_only_where_it_may_be_the_data() {
         let fault = Fault { call: 0, kind: FaultKind::Errno(5), for_ever: true };
         let faulty = FaultyStorage::with_reads(Arc::new(with_file(&with_record())), Some(fault));
-        let judged = |storage: &dyn Storage, ids: &[u64]| judge(storage, &manifest(LOG, Holds::Records, ids), 7, 6);
-        assert_eq!(judged(&faulty, &[1, 9]).unwrap(), Orphan::Foreign);
-        let error = judged(&faulty, &[1, 6]).unwrap_err().to_string();
+        let classified =
+            |storage: &dyn Storage, ids: &[u64]| classify(storage, &manifest(LOG, Holds::Records, ids), 7, 6);
+        assert_eq!(classified(&faulty, &[1, 9]).unwrap(), Orphan::Foreign);
+        let error = classified(&faulty, &[1, 6]).unwrap_err().to_string();
         assert!(error.contains("00000007.log") && error.contains("move it away"), "{error}");
-        assert_eq!(judged(&MemoryStorage::new(), &[1, 6]).unwrap(), Orphan::Foreign, "a dangling link");
+        assert_eq!(classified(&MemoryStorage::new(), &[1, 6]).unwrap(), Orphan::Foreign, "a dangling link");
     }
 }

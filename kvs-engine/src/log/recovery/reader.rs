@@ -4,7 +4,7 @@
 use std::io;
 
 use super::checkpoint_state::CheckpointState;
-use super::scan::{self, End, Scan};
+use super::scan::{self, Scan};
 use crate::error::{Error, Result};
 use crate::log::format::frame::{self, Line};
 use crate::log::format::group;
@@ -18,12 +18,14 @@ use crate::sync::Arc;
 
 /// Is called with every record except announcements of groups, several records of one segment at a time: the offset and
 /// the line of each. The table has all segments, including those that were read before or need not be read.
-pub(crate) type Visit<'a> = dyn Fn(&SegmentTable, &Arc<Segment>, &[(u64, Line<'_>)]) -> Result<()> + Sync + 'a;
+pub(crate) type Visit<'a> = dyn Fn(&SegmentTable, &Arc<Segment>, &[Record<'_>]) -> Result<()> + Sync + 'a;
+/// A line and its offset in the segment.
+pub(crate) type Record<'a> = (u64, Line<'a>);
 
 /// The most memory for segments that are read in parallel, in bytes. A single larger segment may exceed it.
 const READ_BYTES: u64 = 64 * 1024 * 1024;
 /// How many records are passed to a visitor at a time, so that it can prefetch memory for all of them.
-pub(super) const SHOWN_RECORDS: usize = 32;
+pub(super) const VISIT_RECORDS: usize = 32;
 
 /// An unsealed segment, with its bytes and their records.
 pub(crate) struct Open {
@@ -31,8 +33,6 @@ pub(crate) struct Open {
     /// Without most of the zeros at the end of the file.
     pub(super) bytes: Vec<u8>,
     pub(super) scan: Scan,
-    /// The end of the last byte that is not zero.
-    pub(super) used_end: usize,
 }
 
 /// The last sequence of the listed segments.
@@ -44,16 +44,17 @@ pub(super) fn last_sequence(manifest: &Manifest, open: &[Open]) -> u64 {
 pub(crate) struct Opening<'a> {
     pub(crate) storage: &'a dyn Storage,
     pub(crate) known: &'a CheckpointState,
+    /// Number of threads that read segments.
+    pub(crate) readers: usize,
+    pub(crate) visit: &'a Visit<'a>,
     pub(crate) table: SegmentTable,
-    pub(crate) next_id: u64,
 }
 
 impl Opening<'_> {
     /// Opens all segments and assigns each a slot.
     fn open_segments(&mut self, manifest: &Manifest) -> Result<Vec<Arc<Segment>>> {
         let open = |id| Segment::open(self.storage, &manifest.log, id).map(Arc::new);
-        let segments: Vec<Arc<Segment>> =
-            manifest.segments.iter().map(|entry| open(entry.id)).collect::<Result<_>>()?;
+        let segments: Vec<_> = manifest.segments.iter().map(|entry| open(entry.id)).collect::<Result<_>>()?;
         // Segments in the checkpoint first, because it refers to them by slot. Other segments may have lower numbers: a
         // segment can be listed long after its number was assigned.
         for segment in &segments {
@@ -68,159 +69,102 @@ impl Opening<'_> {
     }
 
     /// Reads all segments and visits the records of the sealed ones; returns the unsealed ones.
-    pub(crate) fn read_segments(
-        &mut self,
-        manifest: &Manifest,
-        readers: usize,
-        visit: &Visit<'_>,
-    ) -> Result<Vec<Open>> {
+    pub(crate) fn read_segments(&mut self, manifest: &Manifest) -> Result<Vec<Open>> {
         let (mut open, mut unknown) = (Vec::new(), Vec::new());
-        let mut expected = manifest.sealed_through + 1;
         for (entry, segment) in manifest.segments.iter().zip(self.open_segments(manifest)?) {
+            let length = segment.capacity;
             match entry.sealed {
-                Some(sealed) if self.known.is_complete(entry.id, sealed) => {
-                    self.check_length(&segment, sealed, segment.capacity)?;
-                    settle_sealed(&segment, sealed);
+                // Check the length before allocating memory for the whole file.
+                Some(sealed) if length != sealed.bytes => {
+                    let reason = format!("the file has {length} bytes, the manifest says {}", sealed.bytes);
+                    return Err(segment.corruption(self.storage, length.min(sealed.bytes), sealed.last, reason));
                 }
-                Some(sealed) => {
-                    // Check this before allocating memory for the whole file.
-                    self.check_length(&segment, sealed, segment.capacity)?;
-                    unknown.push((segment, sealed));
-                }
+                Some(sealed) if self.known.covers_segment(entry.id, sealed) => segment.mark_sealed(sealed),
+                Some(sealed) => unknown.push((segment, sealed)),
                 None => {
-                    let mut bytes = read_used(segment.file.as_ref(), segment.capacity)
-                        .map_err(|error| self.read_failed(&segment, error))?;
-                    let start = usize::try_from(segment.header_bytes).expect("a header is short");
-                    // The header was readable when the file was opened, but a failing disk may return zeros now.
+                    let read = read_used(segment.file.as_ref(), length);
+                    let mut bytes = read.map_err(|error| self.read_failed(&segment, error))?;
+                    let start = usize_of(segment.header_bytes);
+                    // The header was readable when the file was opened, but a failing disk may return zeros later.
                     bytes.resize(bytes.len().max(start), 0);
-                    let scan = scan::scan(&bytes, start, Some(expected));
-                    expected = scan.expected;
-                    let used_end = match scan.end {
-                        // The scan has verified that only zeros follow.
-                        End::Clean => scan.end_offset,
-                        _ => bytes.iter().rposition(|byte| *byte != 0).map_or(start, |last| last + 1),
-                    };
-                    open.push(Open { segment, bytes, scan, used_end });
+                    let scan = scan::scan(&bytes, start, Some(last_sequence(manifest, &open) + 1));
+                    open.push(Open { segment, bytes, scan });
                 }
             }
         }
-        self.visit_all_sealed(&unknown, readers, visit)?;
+        self.visit_all_sealed(&unknown)?;
         Ok(open)
     }
 
     /// Visits the records of sealed segments, several segments in parallel.
-    fn visit_all_sealed(&self, segments: &[(Arc<Segment>, Sealed)], readers: usize, visit: &Visit<'_>) -> Result<()> {
+    fn visit_all_sealed(&self, segments: &[(Arc<Segment>, Sealed)]) -> Result<()> {
         let largest_bytes = segments.iter().map(|(segment, _)| segment.capacity).max().unwrap_or(0).max(1);
-        let readers = readers.min(usize_of(READ_BYTES / largest_bytes)).max(1);
-        let read = |readers| self.visit_side_by_side(segments, readers, visit);
+        let readers = self.readers.min(usize_of(READ_BYTES / largest_bytes)).max(1);
+        let read = |readers| {
+            parallel::share(segments.len(), readers, |numbers| {
+                // Reuse the buffer for the next file: allocating a new one takes as long as reading.
+                let mut bytes = Vec::new();
+                let mut segments = numbers.map(|number| &segments[number]);
+                segments.try_for_each(|(segment, sealed)| self.visit_sealed(segment, *sealed, &mut bytes))
+            })
+        };
         // Parallel readers may report a consequence of damage in another segment. So after an error, read again with
         // one reader, which finds where the damage begins.
         read(readers).or_else(|error| if readers == 1 { Err(error) } else { read(1).and(Err(error)) })
-    }
-
-    fn visit_side_by_side(&self, segments: &[(Arc<Segment>, Sealed)], readers: usize, visit: &Visit<'_>) -> Result<()> {
-        parallel::share(segments.len(), readers, |numbers| {
-            // Reuse the buffer for the next file: allocating a new one takes as long as reading.
-            let mut bytes = Vec::new();
-            for number in numbers {
-                let (segment, sealed) = &segments[number];
-                self.read(segment, &mut bytes)?;
-                self.visit_sealed(segment, *sealed, &bytes, visit)?;
-            }
-            Ok(())
-        })
-    }
-
-    fn read(&self, segment: &Segment, bytes: &mut Vec<u8>) -> Result<()> {
-        bytes.resize(usize_of(segment.capacity), 0);
-        read_exact_at(segment.file.as_ref(), bytes, 0).map_err(|error| self.read_failed(segment, error))
     }
 
     fn read_failed(&self, segment: &Segment, error: io::Error) -> Error {
         Error::io(format!("reading {}", segment.path(self.storage).display()), error)
     }
 
-    pub(super) fn corruption(
-        &self,
-        segment: &Segment,
-        offset: usize,
-        sequence: u64,
-        reason: impl Into<String>,
-    ) -> Error {
-        segment.corruption(self.storage, offset as u64, sequence, reason)
-    }
-
-    /// Visits the records of a sealed segment, in which no record may be damaged or missing.
-    fn visit_sealed(&self, segment: &Arc<Segment>, sealed: Sealed, bytes: &[u8], visit: &Visit<'_>) -> Result<()> {
-        let contiguous = sealed.compacted_at.is_none();
-        let mut offset = usize_of(segment.header_bytes);
+    /// Reads a sealed segment into `bytes` and visits its records. Any damaged or missing record is corruption.
+    fn visit_sealed(&self, segment: &Arc<Segment>, sealed: Sealed, bytes: &mut Vec<u8>) -> Result<()> {
+        bytes.resize(usize_of(segment.capacity), 0);
+        read_exact_at(segment.file.as_ref(), bytes, 0).map_err(|error| self.read_failed(segment, error))?;
+        let corrupt = |offset, sequence, reason: &str| segment.corruption(self.storage, offset, sequence, reason);
         let mut expected = sealed.first;
-        let mut shown = Vec::with_capacity(SHOWN_RECORDS);
-        // For a segment with gaps: the sequence and offset of each record.
+        let mut batch = Vec::with_capacity(VISIT_RECORDS);
+        // Only for the output of a compaction, which has gaps: the sequence and offset of each record.
         let mut records = Vec::new();
-        let mut found =
-            Sealed { bytes: sealed.bytes, records: 0, first: 0, last: 0, compacted_at: sealed.compacted_at };
-        while offset < bytes.len() {
-            let line = frame::read_line(&bytes[offset..])
-                .map_err(|defect| self.corruption(segment, offset, expected, defect.reason()))?;
-            if contiguous && line.sequence != expected {
-                let reason = format!("found sequence {} instead of {expected}", line.sequence);
-                return Err(self.corruption(segment, offset, expected, reason));
+        let mut found = Sealed { bytes: segment.header_bytes, compacted_at: sealed.compacted_at, ..Sealed::default() };
+        while found.bytes < sealed.bytes {
+            let (offset, start) = (found.bytes, usize_of(found.bytes));
+            let line =
+                frame::read_line(&bytes[start..]).map_err(|defect| corrupt(offset, expected, defect.reason()))?;
+            if sealed.compacted_at.is_some() {
+                records.push((line.sequence, start));
+            } else if line.sequence != expected {
+                return Err(corrupt(offset, expected, &frame::out_of_order(line.sequence, expected)));
             }
-            if !contiguous {
-                records.push((line.sequence, offset));
-            }
-            self.show(segment, offset, line, &mut shown, visit)?;
-            found.records += 1;
-            found.first = if found.first == 0 { line.sequence } else { found.first.min(line.sequence) };
-            found.last = found.last.max(line.sequence);
+            self.push(segment, (offset, line), &mut batch)?;
+            found.add(line.sequence, line.bytes() as u64);
             expected = line.sequence.saturating_add(1);
-            offset += line.bytes();
         }
         if found != sealed {
-            return Err(self.corruption(segment, offset, sealed.last, "records are missing"));
+            return Err(corrupt(found.bytes, sealed.last, "records are missing"));
         }
         if let Some((sequence, offset)) = scan::repeated(records) {
-            return Err(self.corruption(segment, offset, sequence, "the record exists twice"));
+            return Err(corrupt(offset as u64, sequence, "the record exists twice"));
         }
-        visit(&self.table, segment, &shown)?;
-        settle_sealed(segment, sealed);
+        (self.visit)(&self.table, segment, &batch)?;
+        segment.mark_sealed(sealed);
         Ok(())
     }
 
-    /// Adds a record to the next batch for the visitor, unless it is known already or announces a group.
-    pub(super) fn show<'b>(
-        &self,
-        segment: &Arc<Segment>,
-        offset: usize,
-        line: Line<'b>,
-        shown: &mut Vec<(u64, Line<'b>)>,
-        visit: &Visit<'_>,
-    ) -> Result<()> {
-        if self.known.knows(segment.id, line.sequence) || group::announced(line.payload).is_some() {
+    /// Adds a record to the batch, and visits the batch when it is full. Skips group announcements and records that the
+    /// checkpoint covers.
+    pub(super) fn push<'b>(&self, segment: &Arc<Segment>, next: Record<'b>, batch: &mut Vec<Record<'b>>) -> Result<()> {
+        let (_, line) = next;
+        if self.known.covers_record(segment.id, line.sequence) || group::announced(line.payload).is_some() {
             return Ok(());
         }
-        shown.push((offset as u64, line));
-        if shown.len() == SHOWN_RECORDS {
-            visit(&self.table, segment, shown)?;
-            shown.clear();
+        batch.push(next);
+        if batch.len() == VISIT_RECORDS {
+            (self.visit)(&self.table, segment, batch)?;
+            batch.clear();
         }
         Ok(())
     }
-
-    fn check_length(&self, segment: &Segment, sealed: Sealed, bytes: u64) -> Result<()> {
-        if bytes == sealed.bytes {
-            return Ok(());
-        }
-        let reason = format!("the file has {bytes} bytes, the manifest says {}", sealed.bytes);
-        Err(self.corruption(segment, usize_of(bytes.min(sealed.bytes)), sealed.last, reason))
-    }
-}
-
-/// Marks a segment as sealed, with all its records visible.
-fn settle_sealed(segment: &Segment, sealed: Sealed) {
-    segment.mark_visible(sealed.bytes);
-    let _ = segment.sealed.set(sealed);
 }
 
 pub(super) fn usize_of(bytes: u64) -> usize {
@@ -229,6 +173,7 @@ pub(super) fn usize_of(bytes: u64) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use super::scan::End;
     use super::*;
     use crate::log::format::name_of;
     use crate::log::recovery::Folder;
@@ -243,8 +188,8 @@ mod tests {
         Segment::create(&storage, folder.log(), 1, 4096, Preallocation::Zeros).unwrap();
         storage.open(&name_of(1)).unwrap().set_length(4 * 1024 * 1024).unwrap();
         let (known, table) = (CheckpointState::default(), SegmentTable::default());
-        let mut opening = Opening { storage: &storage, known: &known, table, next_id: 0 };
-        let open = opening.read_segments(&folder.manifest, 1, &|_, _, _| Ok(())).unwrap();
+        let mut opening = Opening { storage: &storage, known: &known, readers: 1, visit: &|_, _, _| Ok(()), table };
+        let open = opening.read_segments(&folder.manifest).unwrap();
         assert_eq!(open[0].scan.end, End::Clean);
         assert!(open[0].bytes.len() < 4096, "{} bytes", open[0].bytes.len());
     }

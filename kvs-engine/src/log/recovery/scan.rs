@@ -17,6 +17,7 @@ use serde::de::IgnoredAny;
 
 use crate::log::format::frame::{self, Defect};
 use crate::log::format::group::Unfinished;
+use crate::log::format::manifest::Sealed;
 use crate::storage::{SECTOR_BYTES, is_zero};
 
 /// How many candidates for a line are checked before one newline. It would take that many damaged newlines in a row to
@@ -28,8 +29,6 @@ const MAX_TRIES: usize = 64;
 pub(crate) struct Found {
     /// Where its line begins.
     pub(crate) offset: usize,
-    /// Bytes of its line.
-    pub(crate) bytes: usize,
     /// Its sequence.
     pub(crate) sequence: u64,
 }
@@ -68,7 +67,9 @@ pub(crate) struct Scan {
     pub(crate) records: Vec<Found>,
     /// Where the records end.
     pub(crate) end_offset: usize,
-    /// How they end.
+    /// Where the last byte ends that is not zero; at least `end_offset`.
+    pub(crate) used_end: usize,
+    /// How the records end.
     pub(crate) end: End,
     /// The sequence that should come next.
     pub(crate) expected: u64,
@@ -79,6 +80,12 @@ pub(crate) struct Scan {
 }
 
 impl Scan {
+    /// The manifest entry for these records.
+    pub(crate) fn contents(&self) -> Sealed {
+        let [first, last] = [self.records.first(), self.records.last()].map(|end| end.map_or(0, |end| end.sequence));
+        Sealed { bytes: self.end_offset as u64, records: self.records.len() as u64, first, last, compacted_at: None }
+    }
+
     /// Decides how the lines of `bytes` end that began at `start`, by the rules at the top of this file. `durable` is
     /// D. For the first unsealed segment, `start` is 0: the segment before it is sealed, so its end can't be torn.
     pub(crate) fn verdict(&self, bytes: &[u8], start: usize, durable: u64) -> Verdict {
@@ -116,7 +123,7 @@ pub(crate) fn scan(bytes: &[u8], start: usize, mut expected: Option<u64>) -> Sca
             Ok(line) if expected.is_none_or(|sequence| sequence == line.sequence) => {
                 durable = durable.max(line.durable_sequence());
                 unfinished = Unfinished::after(unfinished, offset, line.sequence, line.payload);
-                records.push(Found { offset, bytes: line.bytes(), sequence: line.sequence });
+                records.push(Found { offset, sequence: line.sequence });
                 offset += line.bytes();
                 expected = Some(line.sequence.saturating_add(1));
             }
@@ -124,10 +131,12 @@ pub(crate) fn scan(bytes: &[u8], start: usize, mut expected: Option<u64>) -> Sca
             Err(defect) => break End::Damaged(defect),
         }
     };
+    let mut used_end = offset;
     if end != End::Clean {
-        durable = durable.max(durable_behind(&bytes[offset..]));
+        used_end = bytes.iter().rposition(|byte| *byte != 0).map_or(offset, |last| last + 1);
+        durable = durable.max(durable_after_damage(&bytes[offset..]));
     }
-    Scan { records, end_offset: offset, end, expected: expected.unwrap_or(0), durable, unfinished }
+    Scan { records, end_offset: offset, used_end, end, expected: expected.unwrap_or(0), durable, unfinished }
 }
 
 /// Whether `rest` begins with a damaged but complete line, or with a line that was complete until the file was
@@ -163,26 +172,20 @@ pub(crate) fn is_whole_line(rest: &[u8], offset: usize) -> bool {
 /// If sectors are missing, the bytes after them may be the rest of a record, and its value may quote a line. So after
 /// zeros, a line counts only if its payload is JSON. A quoted line never is: it begins within a string and continues to
 /// the end of the record, so it has an odd number of quotes. After a newline, a line counts whatever its payload.
-fn durable_behind(rest: &[u8]) -> u64 {
+fn durable_after_damage(rest: &[u8]) -> u64 {
     let mut durable = 0;
     let mut offset = 0;
     while let Some(bytes) = rest.get(offset..) {
-        let is_behind_zeros = offset > 0 && rest[offset - 1] == 0;
-        match frame::find_line(bytes).filter(|line| !is_behind_zeros || is_json(line.payload)) {
-            Some(line) => {
-                durable = durable.max(line.durable_sequence());
-                offset += line.bytes();
-            }
-            // A line begins after a newline or, if sectors are missing, after zeros.
-            None => {
-                let zeros = bytes.iter().take_while(|byte| **byte == 0).count();
-                if zeros > 0 {
-                    offset += zeros;
-                    continue;
-                }
-                let Some(found) = memchr::memchr2(b'\n', 0, bytes) else { break };
-                offset += found + usize::from(bytes[found] == b'\n');
-            }
+        let is_after_zeros = offset > 0 && rest[offset - 1] == 0;
+        if let Some(line) = frame::find_line(bytes).filter(|line| !is_after_zeros || is_json(line.payload)) {
+            durable = durable.max(line.durable_sequence());
+            offset += line.bytes();
+        } else if bytes.first() == Some(&0) {
+            // If sectors are missing, a line may begin after the zeros.
+            offset += bytes.iter().take_while(|byte| **byte == 0).count();
+        } else {
+            let Some(found) = memchr::memchr2(b'\n', 0, bytes) else { break };
+            offset += found + usize::from(bytes[found] == b'\n');
         }
     }
     durable
@@ -291,7 +294,7 @@ mod tests {
         let bytes = example();
         let whole = scan(&bytes, 0, Some(1));
         let last = whole.records[2];
-        let line = last.offset..last.offset + last.bytes;
+        let line = last.offset..whole.end_offset;
         for cut in line.clone().skip(1) {
             let mut torn = bytes.clone();
             torn[cut..].fill(0);
@@ -307,8 +310,8 @@ mod tests {
     #[test]
     fn a_file_that_ends_within_a_line_is_not_torn() {
         let bytes = example();
-        let last = scan(&bytes, 0, Some(1)).records[2];
-        for cut in last.offset + 1..last.offset + last.bytes {
+        let whole = scan(&bytes, 0, Some(1));
+        for cut in whole.records[2].offset + 1..whole.end_offset {
             let scan = scan(&bytes[..cut], 0, Some(1));
             assert!(matches!(scan.verdict(&bytes[..cut], 0, 2), Verdict::Corrupt(_)), "cut at {cut}");
         }
@@ -342,7 +345,7 @@ mod tests {
         };
         let started = std::time::Instant::now();
         for between in ["\n", "\0", "x"] {
-            assert_eq!(durable_behind(&example(16 * 1024 * 1024, between)), 0);
+            assert_eq!(durable_after_damage(&example(16 * 1024 * 1024, between)), 0);
             assert_eq!(next_line(&example(4 * 1024 * 1024, between), 0), None);
         }
         // In linear time, this takes a second or two; in quadratic time, many minutes.

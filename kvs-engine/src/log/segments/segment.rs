@@ -62,6 +62,24 @@ pub(crate) struct Segment {
     mapped: OnceLock<Option<Mapped>>,
 }
 
+/// A segment that is not sealed yet: the prepared one, the active one, or a full one that waits for sealing.
+#[derive(Debug, Clone)]
+pub(crate) struct Unsealed {
+    pub(crate) segment: Arc<Segment>,
+    /// The lines that were appended so far, including queued ones.
+    pub(crate) contents: Sealed,
+}
+
+impl Unsealed {
+    pub(crate) fn empty(segment: Arc<Segment>) -> Self {
+        Self { contents: Sealed { bytes: segment.header_bytes, ..Sealed::default() }, segment }
+    }
+
+    pub(crate) fn has_room(&self, bytes: u64) -> bool {
+        self.contents.bytes + bytes <= self.segment.capacity
+    }
+}
+
 impl std::fmt::Debug for Segment {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter
@@ -90,12 +108,8 @@ impl Segment {
         file.write_in_place();
         let header = header_line(log, id);
         let filled = preallocation.fill(file.as_ref(), &header, capacity).and_then(|()| file.sync_data());
-        if let Err(error) = filled {
-            let _ = storage.remove(&name);
-            return Err(error);
-        }
-        let header_bytes = header.len() as u64;
-        Ok(Self { own: AtomicBool::new(true), ..Self::new(id, file, header_bytes, capacity, header_bytes) })
+        filled.inspect_err(|_| drop(storage.remove(&name)))?;
+        Ok(Self { own: AtomicBool::new(true), ..Self::new(id, file, header.len() as u64, capacity) })
     }
 
     /// As [`create`](Self::create), with the first number from `numbers` whose file name is free: a user may have
@@ -128,8 +142,7 @@ impl Segment {
     pub(crate) fn over(file: Arc<dyn StorageFile>, log: &str, id: u64) -> io::Result<Self> {
         let header = header_line(log, id);
         write_all_at(file.as_ref(), &header, 0)?;
-        let header_bytes = header.len() as u64;
-        Ok(Self { own: AtomicBool::new(true), ..Self::new(id, file, header_bytes, 0, header_bytes) })
+        Ok(Self { own: AtomicBool::new(true), ..Self::new(id, file, header.len() as u64, 0) })
     }
 
     /// Opens the segment in an existing file, and checks its header.
@@ -141,10 +154,7 @@ impl Segment {
         let path = storage.path(&name);
         let corrupt = |reason: &str| Error::corrupt(&path, reason);
         let failed = |error| Error::io(format!("opening {}", path.display()), error);
-        let file = match storage.open(&name) {
-            Ok(file) => file,
-            Err(error) => return Err(absence(&error).map_or_else(|| failed(error), corrupt)),
-        };
+        let file = storage.open(&name).map_err(|error| absence(&error).map_or_else(|| failed(error), corrupt))?;
         let length = file.length().map_err(failed)?;
         if length == 0 {
             return Err(corrupt("the manifest lists this file, but it is empty"));
@@ -159,39 +169,35 @@ impl Segment {
             let what = String::from_utf8_lossy(line.payload).into_owned();
             return Err(corrupt(&format!("this is the file of another segment or log: {what}")));
         };
-        Ok(Self::new(id, file, header_bytes as u64, length, header_bytes as u64))
+        Ok(Self::new(id, file, header_bytes as u64, length))
     }
 
-    /// Opens a file that was sealed at `bytes`, and zero-fills it again up to `capacity` for more appends. If there is
-    /// no space for that, the segment is full.
+    /// Opens the file of this sealed segment again, and zero-fills it up to `capacity` for more appends. If there is no
+    /// space for that, the returned segment is full.
     ///
     /// # Errors
     /// I/O errors.
-    pub(crate) fn reopen(
-        storage: &dyn Storage,
-        id: u64,
-        header_bytes: u64,
-        bytes: u64,
-        capacity: u64,
-    ) -> io::Result<Self> {
-        let file = storage.open(&name_of(id))?;
+    pub(crate) fn reopen(&self, storage: &dyn Storage, capacity: u64) -> io::Result<Self> {
+        let (file, bytes) = (storage.open(&name_of(self.id))?, self.disk_bytes());
         let capacity = match zero(file.as_ref(), bytes, capacity) {
             // Release what was reserved so far: a partly filled segment would only take space from smaller requests.
             Err(error) if is_full(&error) => file.set_length(bytes).map(|()| bytes)?,
             filled => filled.map(|()| capacity)?,
         };
         file.sync_data()?;
-        Ok(Self::new(id, file, header_bytes, capacity, bytes))
+        let reopened = Self::new(self.id, file, self.header_bytes, capacity);
+        reopened.mark_visible(bytes);
+        Ok(reopened)
     }
 
-    fn new(id: u64, file: Arc<dyn StorageFile>, header_bytes: u64, capacity: u64, written: u64) -> Self {
+    fn new(id: u64, file: Arc<dyn StorageFile>, header_bytes: u64, capacity: u64) -> Self {
         Self {
             id,
             file,
             header_bytes,
             capacity,
-            appended: AtomicU64::new(written),
-            written: AtomicU64::new(written),
+            appended: AtomicU64::new(header_bytes),
+            written: AtomicU64::new(header_bytes),
             live_bytes: AtomicU64::new(0),
             kept_bytes: AtomicU64::new(0),
             first_expiry: AtomicU64::new(u64::MAX),
@@ -246,8 +252,8 @@ impl Segment {
     }
 
     /// Called by the table before any other thread can see the segment.
-    pub(super) fn set_slot(&self, slot: usize) {
-        self.slot.store(u32::try_from(slot).expect("far fewer segments than slots"), Ordering::Relaxed);
+    pub(super) fn set_slot(&self, slot: u32) {
+        self.slot.store(slot, Ordering::Relaxed);
     }
 
     /// Bytes of its records, header not included. Queued records count as well: the index already refers to them, so
@@ -302,6 +308,12 @@ impl Segment {
     pub(crate) fn mark_visible(&self, end: u64) {
         self.appended.fetch_max(end, Ordering::Relaxed);
         self.written.fetch_max(end, Ordering::Release);
+    }
+
+    /// Records that the segment is sealed and that all its records are visible.
+    pub(crate) fn mark_sealed(&self, sealed: Sealed) {
+        self.mark_visible(sealed.bytes);
+        let _ = self.sealed.set(sealed);
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use super::SegmentManager;
 use super::segment::Segment;
 use crate::error::{Error, Result};
-use crate::log::format::manifest::{Manifest, Sealed};
+use crate::log::format::manifest::{Manifest, Sealed, SegmentEntry};
 use crate::sync::atomic::Ordering;
 use crate::sync::{Arc, thread};
 
@@ -47,15 +47,12 @@ impl Snapshot {
         loop {
             let manifest = log.manifest().clone();
             let segments = log.all();
-            let listed = |id| segments.iter().find(|segment| segment.id == id).cloned();
-            let found: Option<Vec<_>> =
-                manifest.segments.iter().map(|entry| Some((listed(entry.id)?, entry.sealed))).collect();
-            if let Some(found) = found {
-                let part = |(segment, sealed): (Arc<Segment>, Option<Sealed>)| {
-                    let end = sealed.map_or_else(|| segment.written.load(Ordering::Acquire), |sealed| sealed.bytes);
-                    Part { segment, sealed, end }
-                };
-                let mut parts: Vec<Part> = found.into_iter().rev().map(part).collect();
+            let part = |&SegmentEntry { id, sealed }: &SegmentEntry| {
+                let segment = segments.iter().find(|segment| segment.id == id).cloned()?;
+                let end = sealed.map_or_else(|| segment.written.load(Ordering::Acquire), |sealed| sealed.bytes);
+                Some(Part { segment, sealed, end })
+            };
+            if let Some(mut parts) = manifest.segments.iter().rev().map(part).collect::<Option<Vec<_>>>() {
                 parts.reverse();
                 // A compaction may have dropped removals up to `manifest.durable` between the flush and reading the
                 // manifest. The backup's own log must continue after those sequences. Otherwise, it could drop one of

@@ -4,21 +4,13 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::segment::Segment;
+use super::segment::{Segment, Unsealed};
 use crate::error::{Error, Result};
-use crate::log::format::manifest::Sealed;
 use crate::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
 /// How often the thread checks again: for free space if the disk was full, otherwise whether the directory still
 /// exists.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
-
-/// A segment that takes no more appends and is not sealed yet.
-#[derive(Debug, Clone)]
-pub(crate) struct Retired {
-    pub(crate) segment: Arc<Segment>,
-    pub(crate) sealed: Sealed,
-}
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Requirements for the next segment.
 #[derive(Debug, Clone, Copy, Default)]
@@ -48,7 +40,7 @@ pub(crate) struct SegmentSupply {
 
 #[derive(Default)]
 struct State {
-    ready: Option<Arc<Segment>>,
+    ready: Option<Unsealed>,
     /// What waiting appends need.
     wanted: Option<Wanted>,
     /// Number of attempts to prepare a segment, including the current one. `failure` is the error of the last one.
@@ -56,18 +48,18 @@ struct State {
     is_attempting: bool,
     failure: Option<Error>,
     /// The thread should try again, because space may have been freed or time has passed.
-    looks_again: bool,
+    should_retry: bool,
     /// Segments to seal, oldest first.
-    retired: VecDeque<Retired>,
+    retired: VecDeque<Unsealed>,
     /// Sealing the oldest one failed; it is retried later.
-    is_seal_put_off: bool,
+    is_seal_deferred: bool,
     /// The error for all callers once the log has ended.
     ended: Option<Error>,
 }
 
 impl State {
     fn has_room(&self, bytes: u64) -> bool {
-        self.ready.as_ref().is_some_and(|ready| ready.header_bytes + bytes <= ready.capacity)
+        self.ready.as_ref().is_some_and(|ready| ready.has_room(bytes))
     }
 }
 
@@ -77,13 +69,8 @@ impl SegmentSupply {
     }
 
     /// Takes the next segment if it is ready and has room for this many bytes.
-    pub(crate) fn take(&self, bytes: u64) -> Option<Arc<Segment>> {
-        let mut state = self.lock();
-        let next = if state.has_room(bytes) { state.ready.take() } else { None };
-        if next.is_some() {
-            self.work.notify_one();
-        }
-        next
+    pub(crate) fn take(&self, bytes: u64) -> Option<Unsealed> {
+        self.lock().ready.take_if(|ready| ready.has_room(bytes)).inspect(|_| self.work.notify_one())
     }
 
     /// Whether the next segment has room for this many bytes.
@@ -131,49 +118,42 @@ impl SegmentSupply {
                 return None;
             }
             let is_missing = state.ready.is_none() && state.failure.is_none();
-            if is_missing || state.wanted.is_some() || state.looks_again {
-                state.looks_again = false;
+            if is_missing || state.wanted.is_some() || state.should_retry {
+                state.should_retry = false;
                 state.is_attempting = true;
                 state.attempts += 1;
                 return Some(Task::Prepare(state.wanted.take().unwrap_or_default()));
             }
-            if !state.retired.is_empty() && !state.is_seal_put_off {
+            if !state.retired.is_empty() && !state.is_seal_deferred {
                 return Some(Task::Seal);
             }
-            let (next, waited) = self.work.wait_timeout(state, LOOK_AGAIN).unwrap_or_else(PoisonError::into_inner);
+            let (next, waited) = self.work.wait_timeout(state, RETRY_INTERVAL).unwrap_or_else(PoisonError::into_inner);
             state = next;
             if waited.timed_out() {
-                (state.looks_again, state.is_seal_put_off) = (true, false);
+                (state.should_retry, state.is_seal_deferred) = (true, false);
             }
         }
     }
 
     /// Records the result of an attempt. If a new segment replaces one that was too short, the old one is empty and is
     /// retired.
-    pub(crate) fn prepared(&self, made: Result<Option<Arc<Segment>>>) {
+    pub(crate) fn prepared(&self, created: Result<Option<Arc<Segment>>>) {
         let mut state = self.lock();
         state.is_attempting = false;
-        state.failure = None;
-        match made {
-            Ok(Some(segment)) => {
-                if let Some(segment) = state.ready.replace(segment) {
-                    let sealed =
-                        Sealed { bytes: segment.header_bytes, records: 0, first: 0, last: 0, compacted_at: None };
-                    state.retired.push_back(Retired { segment, sealed });
-                }
-            }
-            Ok(None) => {}
-            Err(error) => state.failure = Some(error),
+        state.failure = created.as_ref().err().cloned();
+        if let Ok(Some(segment)) = created {
+            let too_short = state.ready.replace(Unsealed::empty(segment));
+            state.retired.extend(too_short);
         }
         self.attempted.notify_all();
     }
 
     /// Adds a full segment to those that wait for sealing. Retries a failed sealing, because under load there may be no
     /// pause for that.
-    pub(crate) fn retire(&self, retired: Retired) {
+    pub(crate) fn retire(&self, retired: Unsealed) {
         let mut state = self.lock();
         state.retired.push_back(retired);
-        state.is_seal_put_off = false;
+        state.is_seal_deferred = false;
         drop(state);
         self.work.notify_one();
     }
@@ -181,26 +161,26 @@ impl SegmentSupply {
     /// Records whether the oldest retired segment could be sealed.
     pub(crate) fn sealed(&self, is_sealed: bool) {
         let mut state = self.lock();
-        state.is_seal_put_off = !is_sealed;
+        state.is_seal_deferred = !is_sealed;
         if is_sealed {
             state.retired.pop_front();
         }
     }
 
     /// Whether the last attempt to seal a segment failed, and the next one is still to come.
-    pub(crate) fn is_seal_put_off(&self) -> bool {
-        self.lock().is_seal_put_off
+    pub(crate) fn is_seal_deferred(&self) -> bool {
+        self.lock().is_seal_deferred
     }
 
     /// The segments that wait for sealing, oldest first.
-    pub(crate) fn retired(&self) -> Vec<Retired> {
+    pub(crate) fn retired(&self) -> Vec<Unsealed> {
         self.lock().retired.iter().cloned().collect()
     }
 
     /// Space may have been freed: makes the thread retry at once.
-    pub(crate) fn look_again(&self) {
+    pub(crate) fn retry_now(&self) {
         let mut state = self.lock();
-        (state.looks_again, state.is_seal_put_off) = (true, false);
+        (state.should_retry, state.is_seal_deferred) = (true, false);
         self.work.notify_one();
     }
 
@@ -212,7 +192,7 @@ impl SegmentSupply {
     }
 
     /// Takes the prepared segment.
-    pub(crate) fn take_ready(&self) -> Option<Arc<Segment>> {
+    pub(crate) fn take_ready(&self) -> Option<Unsealed> {
         self.lock().ready.take()
     }
 

@@ -10,7 +10,7 @@ use crate::sync::{Arc, StdArc};
 const MIN_SLOTS: usize = 1024;
 
 /// Every segment by its slot. A slot is a small number that the index stores instead of the segment number.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct SegmentTable {
     slots: Vec<Option<Arc<Segment>>>,
     /// Where the search for a free slot continues.
@@ -20,31 +20,12 @@ pub(crate) struct SegmentTable {
 /// The segments at one moment, by slot. They stay readable while the view exists, even if their files were deleted.
 /// Keep a view only for one read, or for a few that are prefetched together: it prevents the file system from freeing
 /// the space.
-pub(crate) struct View(arc_swap::Guard<StdArc<Slots>>);
-
-/// The segments in a view.
-pub(super) type Slots = Vec<Option<Arc<Segment>>>;
-
-impl View {
-    pub(super) fn of(slots: &arc_swap::ArcSwap<Slots>) -> Self {
-        Self(slots.load())
-    }
-
-    /// The segment in a slot. A slot that the index refers to is never empty.
-    pub(crate) fn segment(&self, slot: u32) -> &Arc<Segment> {
-        self.0[slot as usize].as_ref().expect("the index refers only to existing segments")
-    }
-}
+pub(crate) type View = arc_swap::Guard<StdArc<SegmentTable>>;
 
 impl SegmentTable {
-    /// The segment in a slot that a location in this log refers to.
+    /// The segment in a slot. A slot that the index refers to is never empty.
     pub(crate) fn segment(&self, slot: u32) -> &Arc<Segment> {
-        self.slots[slot as usize].as_ref().expect("a location refers to a listed segment")
-    }
-
-    /// Creates a view of the current segments.
-    pub(super) fn view(&self) -> StdArc<Slots> {
-        StdArc::new(self.slots.clone())
+        self.slots[slot as usize].as_ref().expect("the index refers only to existing segments")
     }
 
     /// Assigns a segment the slot that has been free for the longest time, or a new one.
@@ -56,36 +37,17 @@ impl SegmentTable {
         } else {
             (0..count).map(|step| (self.next + step) % count).find(|slot| self.slots[*slot].is_none())
         };
-        let slot = free.unwrap_or_else(|| {
-            self.slots.push(None);
-            count
-        });
+        let slot = free.unwrap_or(count);
         self.next = slot + 1;
-        segment.set_slot(slot);
-        self.slots[slot] = Some(segment);
+        self.insert_at(u32::try_from(slot).expect("far fewer segments than slots"), segment);
     }
 
-    /// Assigns a segment its previous slot. Call it before any other segment gets a slot.
+    /// Assigns a segment the given slot, and replaces any segment in it. Call it before another thread can see the
+    /// segment.
     pub(crate) fn insert_at(&mut self, slot: u32, segment: Arc<Segment>) {
-        let slot = slot as usize;
-        if slot >= self.slots.len() {
-            self.slots.resize(slot + 1, None);
-        }
+        self.slots.resize(self.slots.len().max(slot as usize + 1), None);
         segment.set_slot(slot);
-        self.slots[slot] = Some(segment);
-    }
-
-    /// Replaces the segment with the same number.
-    pub(crate) fn replace(&mut self, segment: Segment) -> Arc<Segment> {
-        let slot = self
-            .slots
-            .iter()
-            .position(|slot| slot.as_ref().is_some_and(|old| old.id == segment.id))
-            .expect("a segment that is reopened was read before");
-        segment.set_slot(slot);
-        let segment = Arc::new(segment);
-        self.slots[slot] = Some(Arc::clone(&segment));
-        segment
+        self.slots[slot as usize] = Some(segment);
     }
 
     /// Frees a segment's slot.
@@ -93,7 +55,7 @@ impl SegmentTable {
         self.slots[segment.slot() as usize] = None;
     }
 
-    fn iter(&self) -> impl Iterator<Item = &Arc<Segment>> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<Segment>> {
         self.slots.iter().flatten()
     }
 }

@@ -5,8 +5,7 @@
 
 use std::io;
 
-use crate::storage::is_zero;
-use crate::storage::{StorageFile, read_all, read_exact_at};
+use crate::storage::{StorageFile, is_zero, read_all, read_exact_at};
 
 /// How many bytes are read at once while skipping zeros.
 const PIECE_BYTES: u64 = 1024 * 1024;

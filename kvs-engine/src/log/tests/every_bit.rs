@@ -101,8 +101,9 @@ fn no_opening_accepts_a_segment_with_a_flipped_bit() {
             let alone = Manifest { segments: vec![entry], ..manifest.clone() };
             let open = || {
                 let table = SegmentTable::default();
-                let mut opening = Opening { storage: &disk, known: &known, table, next_id: 0 };
-                opening.read_segments(&alone, 1, &|_, _, _| Ok(())).map(drop)
+                let mut opening =
+                    Opening { storage: &disk, known: &known, readers: 1, visit: &|_, _, _| Ok(()), table };
+                opening.read_segments(&alone).map(drop)
             };
             open()?;
             let name = name_of(entry.id);

@@ -1,0 +1,24 @@
+//! `Waiter`: the callback of an appended line. The log calls it once, when the line is durable or has failed.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use crate::error::Result;
+
+/// Is notified when a line is durable.
+pub(crate) trait Waiter: Send + 'static {
+    /// Called once: with `Ok` when the line is durable, or with the error that prevents it.
+    fn notify(self, result: Result<()>);
+}
+
+pub(super) fn notify_all<W: Waiter>(waiters: Vec<W>, result: &Result<()>) {
+    for waiter in waiters {
+        run_callback(|| waiter.notify(result.clone()));
+    }
+}
+
+/// Runs a callback and catches its panic, so that the remaining callbacks still run.
+pub(crate) fn run_callback(callback: impl FnOnce()) {
+    if catch_unwind(AssertUnwindSafe(callback)).is_err() {
+        tracing::error!("a callback panicked");
+    }
+}
