@@ -1,14 +1,13 @@
 //! The log: stores payloads, assigns each a sequence, and reports when a payload is durable. It does not interpret
 //! keys.
 //!
-//! `commit` queues lines, writes them in groups and syncs once a group. `segments` manages the files, and `space`
-//! decides which appends are accepted while the disk is full. This file has the steps that need all three: preparing
-//! the next segment and sealing the full ones. `recovery` opens a log, and `format` defines its bytes.
+//! `commit` queues lines, writes them in groups and fsyncs once a group. `segments` manages the files, and `space`
+//! decides which appends are accepted while the disk is full. This file has the steps that need all three modules:
+//! preparing the next segment and sealing the full ones. `recovery` opens a log, and `format` defines its bytes.
 //! [`FramedLog`] offers the log as a separate component.
 //!
-//! Lock order: `maintenance`, the lock for taking disk space, the manifest, the write buffer; then the locks that are
-//! held only briefly: the supply of segments, their table, the state of the space. Only the first three are held across
-//! I/O.
+//! Lock order: `maintenance`, space reservation, manifest, write buffer, segment supply, segment table, space state.
+//! Only the first three locks are held across I/O.
 
 pub(crate) mod ballast;
 pub(crate) mod commit;
@@ -33,7 +32,7 @@ use segments::segment::{Segment, Unsealed};
 use segments::supply::{SegmentSupply, Task, Wanted};
 use space::{SpaceManager, SpaceState};
 
-/// An open log, shared by its threads. To end it, call [`Log::close`], then [`Log::seal_all`].
+/// An open log, shared by its threads. To shut it down, call [`Log::close`], then [`Log::seal_all`].
 pub(crate) struct Log<W> {
     pub(crate) commit: GroupCommit<W>,
     pub(crate) segments: SegmentManager,
@@ -46,12 +45,12 @@ pub(crate) struct Log<W> {
 }
 
 impl<W: Waiter> Log<W> {
-    /// Prevents the preparing and sealing of segments while the guard is held.
+    /// Pauses the segment thread while the guard is held.
     fn maintain(&self) -> MutexGuard<'_, ()> {
         self.maintenance.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Ends all writing if the error leaves the state on disk unknown.
+    /// Poisons the log if the error leaves the state on disk unknown.
     fn checked<T>(&self, result: Result<T>) -> Result<T> {
         result.map_err(|error| match error {
             Error::Poisoned { reason } => self.commit.poison(reason),
@@ -59,7 +58,7 @@ impl<W: Waiter> Log<W> {
         })
     }
 
-    /// Must be called before a set that expires is appended.
+    /// Raises the format version if needed. Call it before appending a set with an expiry.
     ///
     /// # Errors
     /// As [`replace`](Self::replace).
@@ -69,8 +68,8 @@ impl<W: Waiter> Log<W> {
 
     /// The loop of the thread that prepares and seals segments. Ends when the log is closed or poisoned.
     ///
-    /// It never takes a lock of the index: an append may hold its key's lock while it waits for a segment from this
-    /// thread.
+    /// This thread never takes a lock of the index: an append may hold its key's lock while it waits for a segment from
+    /// this thread.
     pub(crate) fn run_segments(&self) {
         let seal_failures = Repeated::default();
         while let Some(task) = self.supply.next_task() {
@@ -93,7 +92,7 @@ impl<W: Waiter> Log<W> {
         }
     }
 
-    /// Prepares the next segment for appends, and updates which appends are accepted from now on.
+    /// Prepares the next segment for appends, and updates which appends are accepted.
     fn prepare(&self, wanted: Wanted) {
         let is_ready = self.supply.has_room(wanted.bytes);
         if is_ready && !self.space.is_read_only() {
@@ -101,7 +100,7 @@ impl<W: Waiter> Log<W> {
                 tracing::error!("the data directory was removed: reads and backups still work");
                 self.space.set_state(SpaceState::GrowthRefused(Error::NoSpace));
             }
-            self.space.restore_loan();
+            self.space.restore_after_loan();
             return self.supply.prepared(Ok(None));
         }
         let usual_capacity = self.segment_bytes.max(MAX_HEADER_BYTES as u64);
@@ -117,17 +116,17 @@ impl<W: Waiter> Log<W> {
         let failed =
             |error| self.checked::<()>(Err(self.segments.failure("reserving space for the ballast file", &error)));
 
-        let taking = self.space.take();
-        let ballast = taking.restore_ballast().or_else(failed);
+        let space = self.space.lock();
+        let ballast = space.restore_ballast().or_else(failed);
         let mut created = ballast.clone().and_then(|()| create(usual_capacity.max(capacity)));
         let refusal = created.as_ref().err().cloned();
         if wanted.for_removal && matches!(refusal, Some(Error::NoSpace)) {
-            created = match taking.release_for_removals() {
+            created = match space.release_for_removals() {
                 Ok(bytes) => create(capacity.max(bytes)),
                 Err(error) => failed(error).map(|()| None),
             };
         }
-        drop(taking);
+        drop(space);
         let state = match refusal {
             None => SpaceState::Available,
             Some(error) if created.is_err() && (wanted.for_removal || self.space.refuses_removals()) => {
@@ -142,22 +141,22 @@ impl<W: Waiter> Log<W> {
         self.supply.prepared(created);
     }
 
-    /// Syncs and seals a segment that takes no more appends.
+    /// Fsyncs and seals a segment that takes no more appends.
     fn seal(&self, retired: &Unsealed) -> Result<()> {
         self.commit.wait_until_synced()?;
         self.checked(self.segments.seal(retired))
     }
 
-    /// Schedules the active segment for sealing, so that a compaction can rewrite it, and returns it. If it is empty,
-    /// returns the segment before it. Returns `None` if all segments are sealed, or if there is no space for another
-    /// one.
+    /// Schedules the active segment for sealing, so that a compaction can rewrite it. Returns that segment, or the
+    /// previous one if the active segment is empty. Returns `None` if all segments are sealed, or if there is no space
+    /// for another one.
     pub(crate) fn retire_active(&self) -> Option<Arc<Segment>> {
         let has_records = |retired: &Unsealed| retired.contents.records > 0;
         let last_retired = || Some(self.supply.retired().into_iter().rfind(has_records)?.segment);
         self.commit.retire_active().or_else(last_retired)
     }
 
-    /// Whether the last attempt to seal a segment failed, and the next one is still to come.
+    /// Whether the last attempt to seal a segment failed and has not been retried yet.
     pub(crate) fn is_seal_put_off(&self) -> bool {
         self.supply.is_seal_deferred()
     }
@@ -171,7 +170,7 @@ impl<W: Waiter> Log<W> {
         self.checked(self.segments.replace(inputs, output))
     }
 
-    /// Retries at once what failed because of missing space. Called when space may have been freed.
+    /// Immediately retries the steps that failed on a full disk. Call it when space may have been freed.
     pub(crate) fn look_for_space(&self) {
         self.supply.retry_now();
     }
@@ -188,12 +187,12 @@ impl<W: Waiter> Log<W> {
         self.commit.close();
     }
 
-    /// Makes everything durable and seals the log, so that the next opening reports any damaged byte as corruption.
-    /// Call it only after [`close`](Self::close), and after the log's threads have ended.
+    /// Makes everything durable and seals the log, so that the next open reports any damaged byte as corruption. Call
+    /// it only after [`close`](Self::close), and after the log's threads have ended.
     ///
     /// # Errors
-    /// [`Error::Poisoned`], or the error of the sealing step that failed. In both cases, the next opening recovers the
-    /// log as after a crash.
+    /// [`Error::Poisoned`], or the error of the sealing step that failed. In both cases, the next open recovers the log
+    /// as after a crash.
     pub(crate) fn seal_all(&self) -> Result<()> {
         self.commit.flush()?;
         let _maintenance = self.maintain();

@@ -1,12 +1,11 @@
-//! Repair: saves what can be read of a damaged store, and reports what is lost.
+//! Repair: saves the intact records of a damaged store, and reports the lost ones.
 //!
-//! [`plan`] reads everything and writes nothing. [`Plan::save_into`] writes what was found into a **new** directory.
-//! The damaged directory is never changed, because it may be all that a user has.
+//! [`plan`] reads everything and writes nothing. [`Plan::save_into`] writes the saved entries into a **new** directory.
+//! The damaged directory is never changed, because it may be the user's only copy.
 //!
-//! As in every opening, the intact record with the highest sequence determines the state of a key. So if the newest
-//! record of a key is damaged, the previous one applies: an older value comes back, or a removed key if the damaged
-//! record was its removal. For each damaged place, [`Loss`] says what that means for the keys that can still be read
-//! there, and whether other keys may be affected.
+//! As in recovery, the intact record with the highest sequence determines the state of a key. So if the newest record
+//! of a key is damaged, the previous record applies: an older value or a removed key reappears. For each damaged range,
+//! [`Loss`] lists the effect on the keys that are still legible in it, and whether other keys may be affected.
 //!
 //! If one of several lines of a batch is damaged, the batch is saved in part, because its other lines are intact
 //! records.
@@ -56,25 +55,25 @@ use crate::verify::{self, Finding, FindingKind};
 
 /// The most bytes of keys and values in one batch of the new store.
 const BATCH_BYTES: usize = MAX_BATCH_BYTES / 16;
-/// The new store's log should fit into at least this many segments, unless they would be too small.
+/// The new store's log is split into at least this many segments, unless they would be too small.
 const FEWEST_SEGMENTS: u64 = 16;
 /// Smaller segments would save too little space.
 const SMALLEST_SEGMENT_BYTES: u64 = 1024 * 1024;
 
-/// What a repair would save and what it would lose.
+/// The data that a repair would save and lose.
 pub struct Plan {
     storage: Arc<dyn Storage>,
     salvage: salvage::Salvage,
-    /// The losses, one for each damaged place.
+    /// The losses, one for each damaged range.
     pub losses: Vec<Loss>,
-    /// Number of damaged places beyond [`MAX_FINDINGS`](verify::MAX_FINDINGS), which are not in the list.
+    /// Number of damaged ranges beyond [`MAX_FINDINGS`](verify::MAX_FINDINGS), which are not in the list.
     pub further_damage: u64,
     /// Number of keys that are saved, with their newest intact values.
     pub saved_keys: u64,
     /// Number of intact records.
     pub records: u64,
-    /// Whether the manifest is damaged or outdated. In that case, the repair also reads segments that may not be part
-    /// of the log any more, and data that a compaction had dropped may come back.
+    /// Whether the manifest is damaged or outdated. In that case, the repair also reads segments that may be obsolete,
+    /// and data that a compaction had dropped may reappear.
     pub without_manifest: bool,
     /// Size of the damaged log on disk, in bytes.
     log_bytes: u64,
@@ -89,8 +88,8 @@ pub struct Repaired {
     pub keys: u64,
 }
 
-/// Reads a damaged directory, which no process may have opened, and reports what a repair would save and lose. Changes
-/// no files.
+/// Reads a damaged directory, and reports what a repair would save and lose. Changes no files. No process may have the
+/// directory open.
 ///
 /// # Errors
 /// [`Error::Locked`], [`Error::WrongFolder`], I/O errors.
@@ -106,14 +105,14 @@ pub fn plan_storage(storage: Arc<dyn Storage>) -> Result<Plan> {
     let lock = lock_store(storage.as_ref())?;
     let names = sorted_names(storage.as_ref())?;
     let (report, manifest) = verify::check_folder(storage.as_ref(), &names)?;
-    // If a listed file is missing, an unlisted file may have its records: the manifest is outdated then.
+    // If a listed file is missing, the manifest may be outdated, and an unlisted file may have the records.
     let is_missing = |finding: &Finding| finding.kind == FindingKind::MissingFile;
     let reads_all = manifest.is_none() || report.findings.iter().any(is_missing);
     let is_listed = |id| manifest.as_ref().is_some_and(|manifest| manifest.lists(id));
     let is_unlisted = |name: &String| id_of(name).is_some_and(|id| !is_listed(id));
     let without_manifest = manifest.is_none() || reads_all && names.iter().any(is_unlisted);
     let salvage = salvage::Salvage::read(storage.as_ref(), &names, manifest.as_ref(), reads_all)?;
-    // A damaged checkpoint is no loss: the log has all its data.
+    // A damaged checkpoint loses no data, because the log has all records.
     let is_loss = |finding: &Finding| finding.kind.is_damage() && finding.kind != FindingKind::DamagedCheckpoint;
     let damage = report.findings.into_iter().filter(is_loss);
     let loss_of = |finding| salvage.loss_of(storage.as_ref(), manifest.as_ref(), finding);
@@ -139,13 +138,13 @@ pub fn plan_storage(storage: Arc<dyn Storage>) -> Result<Plan> {
     })
 }
 
-/// The segment size for a new store on the volume of a damaged one: the volume usually has space for preallocated
-/// segments and the ballast once, but not twice.
+/// The segment size for the new store. It is small because the new store may share a volume with the damaged one, and
+/// the volume rarely has space for a second set of preallocated segments and ballast.
 fn segment_bytes_beside(log_bytes: u64) -> u64 {
     (log_bytes / FEWEST_SEGMENTS).clamp(SMALLEST_SEGMENT_BYTES, Options::default().segment_bytes)
 }
 
-/// Operations that are written with one sync.
+/// Operations that are written with one fsync.
 fn one_batch(operations: Vec<Operation>) -> Operation {
     Operation::Transaction { conditions: Vec::new(), operations, stops_at_error: false }
 }
@@ -168,7 +167,7 @@ impl Plan {
         self.losses.is_empty() && self.further_damage == 0 && !self.without_manifest
     }
 
-    /// Passes every saved entry to `show`, in no order.
+    /// Passes every saved entry to `show`, in arbitrary order.
     ///
     /// # Errors
     /// I/O errors, and errors of `show`.
@@ -176,14 +175,14 @@ impl Plan {
         self.salvage.entries(self.storage.as_ref(), &mut show)
     }
 
-    /// Deletes the ballast file of the damaged directory. It holds no data, and a repaired copy on the same volume needs its
-    /// space.
+    /// Deletes the ballast file of the damaged directory. It holds no data, and a repaired copy on the same volume
+    /// needs its space.
     pub fn release_ballast(&self) {
         ballast::release(self.storage.as_ref());
     }
 
     /// Writes all saved entries to a new store, in a directory that must be empty or missing. The directory can't be
-    /// opened as a store before that is complete.
+    /// opened as a store before all entries are written.
     ///
     /// # Errors
     /// [`Error::WrongFolder`] if the directory is not empty, and the errors of [`KvStore::open_with`] and `set`.
@@ -230,7 +229,7 @@ mod tests {
     use crate::verify::MAX_FINDINGS;
 
     #[test]
-    fn what_is_lost_beyond_a_long_list_is_counted() {
+    fn losses_beyond_the_findings_limit_are_counted() {
         let durable = MAX_FINDINGS as u64 + 2;
         let sealed = |id| Sealed { bytes: 500, records: 1, first: id, last: id, compacted_at: None };
         let manifest = Manifest {

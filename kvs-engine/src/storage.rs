@@ -1,4 +1,5 @@
-//! `Storage`: all file I/O of the `kvs` engine, so that tests can lose, tear or refuse any of it.
+//! `Storage`: all file I/O of the `kvs` engine, behind a trait, so that tests can inject lost writes, torn writes and
+//! errors.
 //!
 //! The contract between an implementation and the engine:
 //! * bytes are on stable storage only after [`StorageFile::sync_data`] of that file returned;
@@ -76,12 +77,13 @@ pub trait Storage: Send + Sync + 'static {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// The file descriptor of the directory, if there is one: the path may refer to another directory by now.
+    /// The file descriptor of the directory, if there is one: its path may refer to another directory after a move.
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
         None
     }
 
-    /// The names of all files in the directory, in no order. Subdirectories and other special entries are left out.
+    /// The names of all files in the directory, in arbitrary order. Subdirectories and other special entries are left
+    /// out.
     ///
     /// # Errors
     /// I/O errors.
@@ -102,7 +104,7 @@ pub trait Storage: Send + Sync + 'static {
     /// Makes all changes of names in the directory durable.
     ///
     /// # Errors
-    /// I/O errors; it is unknown then which changes are durable.
+    /// I/O errors; after an error, it is unknown which changes are durable.
     fn sync_folder(&self) -> io::Result<()>;
 
     /// The free space for this directory, in bytes; 0 if it is unknown.
@@ -114,7 +116,8 @@ pub trait Storage: Send + Sync + 'static {
     fn path(&self, name: &str) -> PathBuf;
 }
 
-/// A file's bytes, mapped into memory. Copy them before you check them, because reading them can fail.
+/// A file's bytes, mapped into memory. Copy them first and verify the copy, because another program could change the
+/// mapped bytes.
 pub type Mapped = Box<dyn AsRef<[u8]> + Send + Sync>;
 
 /// An open file. All methods take `&self`: positions are explicit, and the engine orders its own writes.
@@ -137,8 +140,8 @@ pub trait StorageFile: Send + Sync + 'static {
     /// I/O errors. After an error, any byte written since the last success may be lost, even if a later call succeeds.
     fn sync_data(&self) -> io::Result<()>;
 
-    /// Starts writing bytes from the cache to the device, so that a later [`sync_data`](Self::sync_data) has little
-    /// left to do, and syncs of other files need not wait behind megabytes. Guarantees nothing.
+    /// Starts writing bytes from the cache to the device, as a hint without guarantees. This shortens a later
+    /// [`sync_data`](Self::sync_data), which would otherwise delay the fsyncs of other files.
     fn begin_writeback(&self, _offset: u64, _bytes: u64) {}
 
     /// Starts reading the whole file into the cache, without waiting. A hint that all of it will be used soon.
@@ -180,7 +183,7 @@ pub trait StorageFile: Send + Sync + 'static {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// The file descriptor, if there is one: the file's name may refer to another file by now.
+    /// The file descriptor, if there is one: the file's name may refer to another file after a rename.
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
         None
     }
@@ -202,7 +205,7 @@ pub trait StorageFile: Send + Sync + 'static {
 /// block a thread forever.
 const MAX_INTERRUPTIONS: u32 = 100;
 
-/// Calls a function of a file, and repeats the call if a signal interrupts it, which says nothing about the bytes.
+/// Runs a file operation, and retries it if a signal interrupts it.
 fn uninterrupted<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     for _ in 0..MAX_INTERRUPTIONS {
         match call() {

@@ -1,9 +1,9 @@
 //! Verification: reads and checks every byte of every file of a store, and changes nothing.
 //!
 //! Invariants: [`verify`] reports damage in every directory that can't be opened because of corruption. It also reports
-//! damage that an opening does not notice: in records that a checkpoint covers, and in an unused checkpoint. It
-//! continues after the first damage, so that a user sees all of it at once. It also reports what an opening would
-//! remove silently, such as a torn tail and orphaned files.
+//! damage that recovery does not detect: in records that a checkpoint covers, and in an unused checkpoint. It continues
+//! after the first damage, so that a user sees all of it at once. The report includes notes for torn tails and orphaned
+//! files, which recovery removes.
 
 mod finding;
 mod segments;
@@ -29,8 +29,8 @@ use crate::storage::Storage;
 
 /// The most bytes of a ballast file that are read: more than the ballast for the largest segment size.
 const MAX_BALLAST_BYTES: u64 = 2 * MAX_FILE_BYTES;
-/// Files that are expected in the directory, but do not belong to the engine: the lock, and the server's files with the
-/// identity of the directory, the backup it was restored from, and the reason for the last failure.
+/// Files that are expected in the directory, but do not belong to the engine: the lock file and three files of the
+/// server.
 const KNOWN_NAMES: [&str; 4] = ["LOCK", "identity.json", "restored.json", "last-failure.json"];
 
 /// Verifies the store in a directory that no process has opened. The directory is locked meanwhile, and no file is
@@ -38,7 +38,7 @@ const KNOWN_NAMES: [&str; 4] = ["LOCK", "identity.json", "restored.json", "last-
 ///
 /// # Errors
 /// [`Error::Locked`], [`Error::WrongFolder`] if the directory has no store of this engine and version, and I/O errors.
-/// Damage is not an error, but part of the report.
+/// Damage is returned in the report, not as an error.
 pub fn verify(folder: impl AsRef<Path>) -> Result<Report> {
     verify_storage(&existing(folder.as_ref())?)
 }
@@ -131,8 +131,8 @@ pub(crate) fn read_manifest(storage: &dyn Storage, names: &[String], report: &mu
     }
 }
 
-/// The reason why a manifest does not belong to the files in its directory, if that is so; the same as during an
-/// opening. `last` is the last sequence in the listed segments.
+/// Checks, as recovery does, whether an unlisted segment proves that the manifest is outdated or from another store. If
+/// so, returns the reason. `last` is the last sequence in the listed segments.
 fn unlisted_data(storage: &dyn Storage, names: &[String], manifest: &Manifest, last: u64) -> Result<Option<String>> {
     for id in names.iter().filter_map(|name| id_of(name)).filter(|id| !manifest.lists(*id)) {
         if let Orphan::Data(reason) = orphans::classify(storage, manifest, id, last)? {
@@ -142,7 +142,7 @@ fn unlisted_data(storage: &dyn Storage, names: &[String], manifest: &Manifest, l
     Ok(None)
 }
 
-/// Checks all files that are not listed segments, and reports files that an opening would delete.
+/// Checks all files that are not listed segments, and reports files that recovery would delete.
 fn check_other_files(
     storage: &dyn Storage,
     names: &[String],
@@ -192,7 +192,7 @@ fn check_other_files(
     Ok(())
 }
 
-/// The offset of the first byte in a file that is not zero.
+/// The offset of the first non-zero byte in a file.
 fn first_not_zero(storage: &dyn Storage, name: &str, report: &mut Report) -> io::Result<Option<u64>> {
     let file = storage.open_to_read(name)?;
     let length = file.length()?;
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_counts_behind_any_number_of_notes() {
+    fn damage_is_counted_when_the_findings_list_is_full() {
         let mut report = Report::default();
         (0..=MAX_FINDINGS).for_each(|_| report.add(found(FindingKind::LeftOver)));
         assert!(report.is_sound());
@@ -223,9 +223,9 @@ mod tests {
         assert!(!report.is_sound());
     }
 
-    /// The missing record in the totals of its segment must not be reported as further damage.
+    /// The damaged record is also missing from the segment's totals, which must not count as a second finding.
     #[test]
-    fn a_damaged_record_beyond_the_list_is_counted_once() {
+    fn damaged_record_beyond_the_findings_limit_is_counted_once() {
         let mut bytes = Vec::new();
         (1..=2).for_each(|sequence| frame::append_line(&mut bytes, sequence, 0, br#"["k","v"]"#));
         bytes[0] ^= 1;

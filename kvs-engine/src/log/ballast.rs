@@ -1,7 +1,7 @@
 //! The ballast file: disk space that is released when the volume is full, so that operations which free space can
 //! continue.
 //!
-//! Compactions, and writes that have begun, may use all of it. Removals may use [`Sizes::for_removals`] bytes.
+//! Compactions, and writes that have begun, may use the whole ballast. Removals may use [`Sizes::for_removals`] bytes.
 
 use std::io;
 
@@ -10,14 +10,14 @@ use crate::log::segments::preallocation;
 use crate::storage::{Storage, StorageFile, is_no_file};
 use crate::sync::Arc;
 
-/// Named after compactions because removals used to have a ballast file of their own. Older versions use this name too.
+/// The name of the ballast file. It is part of the stored format, although removals use the file as well.
 const NAME: &str = "RESERVE.compaction";
 /// The ballast file for removals of older versions. Opening a directory deletes it.
 pub(crate) const OLD_NAME: &str = "RESERVE.removals";
-/// The most that removals may take, in bytes: enough for about 10,000 removals.
+/// The part of the ballast for removals is at most this large, in bytes: enough for about 10,000 removals.
 const MAX_REMOVAL_BYTES: u64 = 1024 * 1024;
 
-/// How large the ballast is, in bytes.
+/// The sizes of the two parts of the ballast, in bytes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Sizes {
     /// The output of a compaction (as long as a segment), plus its header and the next manifest.
@@ -43,11 +43,11 @@ pub(crate) fn has_name(name: &str) -> bool {
     [NAME, OLD_NAME].contains(&name)
 }
 
-/// The length of the file, in bytes; 0 if it is missing or can't be opened at present.
+/// The length of the file, in bytes; 0 if it is missing or can't be opened.
 ///
 /// # Errors
-/// If the name belongs to something other than a file, which a user must move away: the log could never reserve space
-/// under it.
+/// If the name does not belong to a regular file. The log could never reserve space under that name, so a user must
+/// move the entry away.
 pub(super) fn length(storage: &dyn Storage) -> io::Result<u64> {
     match storage.open_to_read(NAME).and_then(|file| file.length()) {
         Err(error) if is_no_file(&error) => Err(error),
@@ -90,7 +90,7 @@ pub(super) fn shrink(storage: &dyn Storage, bytes: u64) -> io::Result<u64> {
 fn open(storage: &dyn Storage) -> io::Result<Arc<dyn StorageFile>> {
     match storage.open(NAME) {
         Ok(file) => return Ok(file),
-        // The file itself may be usable later.
+        // The error is temporary, so keep the file.
         Err(error) if Error::passing(&error).is_some() => return Err(error),
         Err(_) => {}
     }

@@ -1,17 +1,17 @@
-//! `GroupCommit`: queues appended lines in memory. One thread at a time writes all that is queued, syncs once and
+//! `GroupCommit`: queues appended lines in memory. One thread at a time writes all queued lines, fsyncs once and
 //! completes every waiting request.
 //!
 //! A caller that waits writes the group on its own thread, unless another thread is writing one
 //! ([`GroupCommit::commit`]). For callers that do not wait, the log's commit thread writes it
-//! ([`GroupCommit::request_commit`]). Lines that arrive meanwhile form the next group, so all its waiters share one
-//! sync; `policy.rs` decides how long a group grows. `buffer.rs` stores the lines, `queue.rs` has the lock and the
-//! wake-ups, and `writer.rs` does the I/O.
+//! ([`GroupCommit::request_commit`]). Lines that arrive meanwhile form the next group and share one fsync. `policy.rs`
+//! decides how long a group grows. `buffer.rs` stores the lines, `queue.rs` has the lock and the wake-ups, and
+//! `writer.rs` does the I/O.
 //!
 //! Invariants:
 //! * lines reach the file in the order of their sequences, without gaps; lines that take effect together are in one
 //!   segment;
 //! * a waiter gets `Ok` only after its line, and every line before it, is durable under the sync policy;
-//! * after a failed write or sync no waiter gets `Ok`, and no sync is retried;
+//! * after a failed write or fsync no waiter gets `Ok`, and no fsync is retried;
 //! * no I/O happens under the lock of the write buffer.
 
 mod buffer;
@@ -42,8 +42,8 @@ use waiter::notify_all;
 pub(crate) use waiter::{Waiter, run_callback};
 use writer::GroupWriter;
 
-/// The most bytes that are queued and not yet written. Beyond that, appends wait for the disk, which limits memory. The
-/// concurrency model tests write little, so their limit is one long record.
+/// The limit for queued, unwritten bytes. Above it, appends wait for the disk, which limits memory. The concurrency
+/// model tests write little, so their limit is one long record.
 const MAX_QUEUED_BYTES: usize = if cfg!(shuttle) { 1024 } else { 64 * 1024 * 1024 };
 
 pub(crate) struct GroupCommit<W> {
@@ -61,7 +61,7 @@ pub(crate) struct GroupCommit<W> {
 }
 
 impl<W: Waiter> GroupCommit<W> {
-    /// A log whose next record goes into the segment `active`. `synced_sequence` is the last record in the log.
+    /// The next record goes into the segment `active`. `synced_sequence` is the sequence of the log's last record.
     pub(super) fn new(
         storage: Arc<dyn Storage>,
         options: &Options,
@@ -86,16 +86,17 @@ impl<W: Waiter> GroupCommit<W> {
     /// Appends a record and registers its waiter. The caller must then call [`request_commit`](Self::request_commit) or
     /// [`commit`](Self::commit) after it has released its own locks; one call is enough for several records.
     ///
-    /// `waiter` is called under the buffer's lock, with the place of the record, once the record is certain to be
+    /// `waiter` is called under the buffer's lock, with the position of the record, once the record is certain to be
     /// appended.
     ///
     /// # Errors
-    /// [`Error::Closed`], [`Error::Poisoned`], [`Error::NoSpace`], [`Error::TooManyFiles`]; nothing was appended then.
+    /// [`Error::Closed`], [`Error::Poisoned`], [`Error::NoSpace`], [`Error::TooManyFiles`]; in these cases, nothing was
+    /// appended.
     pub(crate) fn append(&self, payload: &[u8], purpose: Purpose, waiter: impl FnOnce(&Placed) -> W) -> Result<Placed> {
         self.append_with(frame::line_bytes(payload), purpose, waiter, |buffer| buffer.push(payload))
     }
 
-    /// Appends records that take effect together; otherwise as [`append`](Self::append).
+    /// As [`append`](Self::append), for several records that take effect atomically.
     ///
     /// # Errors
     /// As [`append`](Self::append).
@@ -126,7 +127,8 @@ impl<W: Waiter> GroupCommit<W> {
         let mut has_new_segment = false;
         loop {
             buffer.check_open()?;
-            // Taking a segment makes the log prepare another. If there is no space for that one, this one still has room.
+            // Skip the check after switching segments: the new segment has room, even if the disk has no space for its
+            // successor.
             if !has_new_segment {
                 self.space.check(purpose)?;
             }
@@ -153,7 +155,7 @@ impl<W: Waiter> GroupCommit<W> {
         Ok(placed)
     }
 
-    /// Continues in the prepared segment, or waits for one with room for a line of `bytes` bytes.
+    /// Switches to the prepared segment, or waits for a segment with room for a line of `bytes` bytes.
     fn next_segment<'a>(&'a self, mut buffer: Locked<'a, W>, bytes: u64, purpose: Purpose) -> Result<Locked<'a, W>> {
         if let Some(next) = self.supply.take(bytes) {
             self.supply.retire(std::mem::replace(&mut buffer.active, next));
@@ -167,7 +169,7 @@ impl<W: Waiter> GroupCommit<W> {
         let found = self.supply.wait_for(Wanted { bytes, for_removal: purpose == Purpose::Shrink });
         self.count_stall(began);
         let buffer = self.queue.lock();
-        // Another append that waited may have activated the new segment. That segment has room, so this is no error.
+        // Another append that waited may have activated the new segment. That segment has room, so ignore the error.
         if buffer.active.segment.id == active {
             found?;
         }
@@ -180,8 +182,8 @@ impl<W: Waiter> GroupCommit<W> {
         self.stall_us.fetch_add(took_us, Ordering::Relaxed);
     }
 
-    /// Schedules the active segment for sealing, so that a compaction can rewrite it, and returns it. Returns `None` if
-    /// it is empty, or if there is no space for another one.
+    /// Schedules the active segment for sealing, so that a compaction can rewrite it. Returns that segment, or `None`
+    /// if it is empty or if there is no space for the next segment.
     pub(super) fn retire_active(&self) -> Option<Arc<Segment>> {
         let mut buffer = self.queue.lock();
         let active = Arc::clone(&buffer.active.segment);
@@ -204,7 +206,8 @@ impl<W: Waiter> GroupCommit<W> {
         self.queue.lock().active.segment.id == segment
     }
 
-    /// Registers a waiter until everything up to a sequence is visible. Returns the waiter if that is already the case.
+    /// Registers a waiter that is notified when all records up to `sequence` are visible. Returns the waiter if they
+    /// are visible already.
     pub(crate) fn wait_for_sequence(&self, sequence: u64, waiter: W) -> Option<W> {
         if sequence <= self.visible_sequence() {
             return Some(waiter);
@@ -296,12 +299,12 @@ impl<W: Waiter> GroupCommit<W> {
         }
     }
 
-    /// As [`flush`](Self::flush), but the commit thread does the work. For callers in the middle of a change of the
-    /// directory: a thread that commits also runs the callbacks, and a callback may drop the last handle, which waits
-    /// for such changes to end.
+    /// As [`flush`](Self::flush), but the commit thread does the work. Use it while changing the directory, where
+    /// `flush` could deadlock: the committing thread runs the callbacks, a callback may drop the last handle, and that
+    /// drop waits for the directory change.
     ///
     /// # Errors
-    /// [`Error::Poisoned`], or [`Error::Closed`] if the log is closed before the sync.
+    /// [`Error::Poisoned`], or [`Error::Closed`] if the log is closed before the fsync.
     pub(crate) fn wait_until_synced(&self) -> Result<()> {
         let mut buffer = self.queue.lock();
         let last_sequence = buffer.next_sequence - 1;
@@ -321,8 +324,8 @@ impl<W: Waiter> GroupCommit<W> {
         }
     }
 
-    /// At least `least` unwritten bytes from an offset on, as far as they are in memory; if a line begins there, at
-    /// least the whole line. `None` if the bytes are in the file by now.
+    /// Copies up to `least` unwritten bytes from `offset`, or the whole line there if it is longer. Returns `None` if
+    /// the bytes are not in the write buffer.
     pub(crate) fn unwritten_bytes(&self, segment: &Segment, offset: u64, least: usize) -> Option<Vec<u8>> {
         if offset < segment.written.load(Ordering::Acquire) {
             return None;
@@ -338,8 +341,8 @@ impl<W: Waiter> GroupCommit<W> {
         self.visible_sequence.load(Ordering::Acquire)
     }
 
-    /// As [`visible_sequence`](Self::visible_sequence), but read under the buffer's lock: groups that this value does
-    /// not include notify their waiters after this call.
+    /// As [`visible_sequence`](Self::visible_sequence), but read under the buffer's lock: a group with higher sequences
+    /// notifies its waiters after this call.
     pub(crate) fn visible_sequence_now(&self) -> u64 {
         let _buffer = self.queue.lock();
         self.visible_sequence()
@@ -350,7 +353,7 @@ impl<W: Waiter> GroupCommit<W> {
         self.queue.lock().next_sequence - 1
     }
 
-    /// Bytes appended and syncs made since the log was opened.
+    /// Number of appended bytes and of fsyncs since the log was opened.
     pub(crate) fn counters(&self) -> (u64, u64) {
         (self.appended_bytes.load(Ordering::Relaxed), self.writer.syncs.load(Ordering::Relaxed))
     }
@@ -370,12 +373,12 @@ impl<W: Waiter> GroupCommit<W> {
         AppendBlock::new(&self.queue)
     }
 
-    /// Continues in another segment, with `next_sequence`. Call it only while appends are held and everything is
-    /// durable. `moved` runs before the new end is visible to other threads.
+    /// Moves the end of the log to the segment `active` and to `next_sequence`. Call it only while appends are blocked
+    /// and everything is durable. `moved` runs before the new end is visible to other threads.
     pub(super) fn move_end(&self, active: Unsealed, next_sequence: u64, moved: impl FnOnce()) {
         let mut buffer = self.queue.lock();
-        // A commit that was requested after everything was durable has an empty group, which ends with the old
-        // sequence.
+        // An empty group may still be in progress. Wait for it, because it publishes the old last sequence when it
+        // ends.
         while buffer.is_committing() {
             buffer = self.queue.wait_for_group(buffer);
         }
@@ -401,9 +404,8 @@ impl<W: Waiter> GroupCommit<W> {
         self.queue.lock().poisoned()
     }
 
-    /// Ends all writing for good, notifies the waiters of the next group, which will never be written, and returns the
-    /// error of the first failure, which every later call returns as well. The waiters of a group that is being written
-    /// are notified by the thread that writes it.
+    /// Stops all writing permanently, and returns the error of the first failure. All later calls return the same
+    /// error. Notifies the waiters of the queued lines; the committing thread notifies the waiters of its own group.
     pub(crate) fn poison(&self, reason: String) -> Error {
         let mut buffer = self.queue.lock();
         let error = buffer.poisoned().unwrap_or(Error::Poisoned { reason });
@@ -413,8 +415,8 @@ impl<W: Waiter> GroupCommit<W> {
         self.supply.end(error.clone());
         self.queue.wake_all();
         if !waiters.is_empty() {
-            // On a separate thread: a callback may drop the last handle of the store, which waits for changes of the
-            // directory to end, and this function may be called during such a change. If no thread can be started, the
+            // Notify on a separate thread to avoid a deadlock: the caller may be changing the directory, a callback may
+            // drop the store's last handle, and that drop waits for the change. If no thread can be started, the
             // waiters are dropped, which reports `Closed` to them.
             let result = Err(error.clone());
             let thread = thread::Builder::new().name("log-answers".to_owned());
@@ -441,8 +443,8 @@ impl<W: Waiter> GroupCommit<W> {
 pub(crate) struct OrPoison<'a, W: Waiter> {
     commit: &'a GroupCommit<W>,
     doing: &'static str,
-    /// The thread was already unwinding when the steps began, as in a `Drop` that writes: that panic did not interrupt
-    /// them.
+    /// The thread was already unwinding when the guard was created, as in a `Drop` that writes. Such a panic does not
+    /// poison the log.
     was_panicking: bool,
 }
 

@@ -1,5 +1,5 @@
-//! The bytes of a log: lines in a frame, files of lines that begin with a header, and the manifest that lists those
-//! files. FORMAT.md has tables of all of them.
+//! The on-disk format of a log: framed lines, segment files that begin with a header, and the manifest that lists the
+//! segments. FORMAT.md specifies all three.
 
 pub(crate) mod frame;
 pub(crate) mod group;
@@ -13,11 +13,11 @@ use crate::storage::is_no_file;
 /// The format version of a new log: of its manifest, and of the headers of its segments. Version 2 added groups of
 /// lines and the checkpoint, version 3 the short form of a set.
 pub(crate) const FORMAT_VERSION: u32 = 3;
-/// The format version of a log with sets that expire. A manifest has it from the first such record on, so that older
-/// programs can still open all other logs.
+/// The format version of a log with sets that expire. The manifest gets this version only with the first such record,
+/// so that older programs can still open all other logs.
 pub(crate) const EXPIRY_VERSION: u32 = 4;
-/// The oldest format version that this program reads. The next manifest that it writes upgrades the directory to the
-/// newest.
+/// The oldest format version that this program reads. The next manifest that it writes upgrades the directory to
+/// [`FORMAT_VERSION`].
 pub(crate) const OLDEST_VERSION: u32 = 1;
 /// The largest sequence, generation or segment number that is accepted, so that incrementing one never overflows. At a
 /// million records a second, a log would take 146,000 years to reach it.
@@ -32,15 +32,14 @@ pub(crate) fn name_of(id: u64) -> String {
     format!("{id:08}{NAME_SUFFIX}")
 }
 
-/// The segment number that a file name stands for; `None` if it is not the name of a segment.
+/// The segment number in a file name; `None` if it is not the name of a segment.
 pub(crate) fn id_of(name: &str) -> Option<u64> {
     let digits = name.strip_suffix(NAME_SUFFIX)?;
     let id = digits.parse().ok()?;
     (name_of(id) == name && id <= MAX_NUMBER).then_some(id)
 }
 
-/// Describes why a file that the manifest lists can't be opened, if it is missing or not a file; `None` for other
-/// errors.
+/// The message for a listed file that is missing or not a regular file; `None` for other errors.
 pub(crate) fn absence(error: &io::Error) -> Option<&'static str> {
     if error.kind() == io::ErrorKind::NotFound {
         return Some("the manifest lists this file, but it is missing");
@@ -53,12 +52,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_and_numbers_agree() {
+    fn segment_names_and_numbers_round_trip() {
         assert_eq!(name_of(7), "00000007.log");
         assert_eq!(id_of("00000007.log"), Some(7));
         assert_eq!(id_of("7.log"), None);
         assert_eq!(id_of("MANIFEST"), None);
         assert_eq!(id_of(&name_of(123_456_789_012)), Some(123_456_789_012));
-        assert_eq!(id_of(&name_of(u64::MAX)), None, "no number could follow it");
+        assert_eq!(id_of(&name_of(u64::MAX)), None, "the next number would overflow");
     }
 }

@@ -1,7 +1,7 @@
 //! `FramedLog`: the log as a separate component, for programs that store something other than keys and values.
 //!
-//! Invariants: sequences increase by one with each entry, from 1 or from the sequence given when the log was purged; an
-//! entry is reported as durable only after its sync; truncated and purged entries never come back.
+//! Invariants: sequences increase by one with each entry, starting at 1 or at the sequence of a purge; an entry is
+//! reported as durable only after its fsync; truncated and purged entries never reappear.
 
 mod core;
 mod lines;
@@ -93,7 +93,7 @@ impl FramedLog {
         Ok(Self { handle: Arc::new(Handle { core, threads: Mutex::new(threads), closed: OnceLock::new() }) })
     }
 
-    /// Appends an entry and returns its sequence once it is durable. Concurrent calls share one sync.
+    /// Appends an entry and returns its sequence once it is durable. Concurrent calls share one fsync.
     ///
     /// # Errors
     /// [`Error::NotALine`], [`Error::TooLarge`], [`Error::NoSpace`], [`Error::TooManyFiles`] and [`Error::Closed`]: the
@@ -105,10 +105,10 @@ impl FramedLog {
         self.handle.core.wait(&slot)
     }
 
-    /// Appends an entry and returns its sequence at once. Later calls `durable` once: with the sequence when the entry
-    /// is durable, or with the error that prevents it.
+    /// Appends an entry and returns its sequence immediately. The log later calls `durable` once: with the sequence
+    /// when the entry is durable, or with the error that prevents it.
     ///
-    /// The callback runs on the thread that made the entry durable or on the one that closes the log, so it must not
+    /// The callback runs on the thread that made the entry durable or on the thread that closes the log. It must not
     /// block and must not call the log. When it runs, all earlier entries are durable as well. Callbacks of several
     /// entries may overlap and come in any order: to track how far the log is durable, keep the highest sequence.
     ///
@@ -121,8 +121,9 @@ impl FramedLog {
         Ok(sequence)
     }
 
-    /// Appends an entry and returns its sequence at once, without a notification: for all but the last of several
-    /// entries. The entry becomes durable with a later one, at the latest by the next call that waits.
+    /// Appends an entry and returns its sequence immediately, without a notification. Use it for all entries of a batch
+    /// except the last. The entry becomes durable together with a later entry, at the latest during the next blocking
+    /// call.
     ///
     /// # Errors
     /// As [`append`](Self::append).
@@ -130,8 +131,8 @@ impl FramedLog {
         self.handle.core.append(payload, Listener::Discard)
     }
 
-    /// Calls `durable` once an entry with this sequence is durable, even if it is not appended yet, or with the error
-    /// that prevents it. The rules for the callback of [`submit`](Self::submit) apply. A sequence that
+    /// Calls `durable` when the entry with this sequence is durable, or with the error that prevents it. The entry need
+    /// not be appended yet. The rules for the callback of [`submit`](Self::submit) apply. A sequence that
     /// [`purge_before`](Self::purge_before) skips counts as durable.
     ///
     /// # Errors
@@ -144,7 +145,7 @@ impl FramedLog {
         Ok(())
     }
 
-    /// Blocks until an entry with this sequence is durable, even if it is not appended yet.
+    /// Blocks until the entry with this sequence is durable. The entry need not be appended yet.
     ///
     /// # Errors
     /// As [`when_durable`](Self::when_durable).
@@ -174,8 +175,8 @@ impl FramedLog {
     }
 
     /// As [`read`](Self::read), but includes entries that are appended and not durable yet. A crash may still remove
-    /// these. If you pass them on, the receiver must know that, as in a consensus protocol whose leader counts itself
-    /// only once [`durable_sequence`](Self::durable_sequence) has reached the entry.
+    /// such entries, so do not report them as stored. For example, the leader of a consensus protocol may replicate an
+    /// entry, but counts its own copy only once [`durable_sequence`](Self::durable_sequence) has reached the entry.
     ///
     /// # Errors
     /// As [`read`](Self::read); [`Error::Poisoned`] for entries that were never written to a file.
@@ -184,17 +185,17 @@ impl FramedLog {
     }
 
     /// Removes every entry after the sequence `after`. The removal is durable when this returns, so no removed entry
-    /// comes back after a crash. The next entry has the sequence `after + 1`. If `after` is the last sequence or
-    /// higher, nothing happens.
+    /// reappears after a crash. The next entry has the sequence `after + 1`. If `after` is the last sequence or higher,
+    /// nothing happens.
     ///
-    /// Appends wait meanwhile. Entries that are not durable yet are synced first, and their callbacks run before this
+    /// Appends wait meanwhile. Entries that are not durable yet are fsynced first, and their callbacks run before this
     /// returns, so the caller must not hold a lock that a callback takes. A concurrent read returns the log as it was.
-    /// The cost is a copy of the lines that stay in the truncated segment.
+    /// The call copies the remaining lines of the truncated segment.
     ///
     /// # Errors
     /// [`Error::NotInLog`] if `after` is more than one below the first sequence, [`Error::NoSpace`],
     /// [`Error::TooManyFiles`], [`Error::Corruption`], [`Error::Closed`] and I/O errors: the log is unchanged.
-    /// [`Error::Poisoned`]: after the next opening, either all of these entries are there or none.
+    /// [`Error::Poisoned`]: after the next open, either all of these entries are there or none.
     pub fn truncate_after(&self, after: u64) -> Result<()> {
         truncate::truncate(&self.handle.core, after)
     }
@@ -211,8 +212,8 @@ impl FramedLog {
     ///
     /// # Errors
     /// [`Error::NotInLog`] if `before` is above 2^61, which no log reaches; [`Error::NoSpace`] (rare, because this may
-    /// use the ballast file), [`Error::Closed`] and I/O errors: the log is unchanged.
-    /// [`Error::Poisoned`]: after the next opening, either all of these entries are there or none.
+    /// use the ballast file), [`Error::Closed`] and I/O errors: the log is unchanged. [`Error::Poisoned`]: after the
+    /// next open, either all of these entries are there or none.
     pub fn purge_before(&self, before: u64) -> Result<()> {
         truncate::purge(&self.handle.core, before)
     }
@@ -267,8 +268,8 @@ impl FramedLog {
     /// Makes everything durable, seals the log, and refuses all later calls. Calling it again returns the same result.
     ///
     /// # Errors
-    /// [`Error::Poisoned`], or the error of the sealing step that failed. In both cases, the next opening recovers the
-    /// log as after a crash.
+    /// [`Error::Poisoned`], or the error of the sealing step that failed. In both cases, the next open recovers the log
+    /// as after a crash.
     pub fn close(&self) -> Result<()> {
         self.handle.close()
     }

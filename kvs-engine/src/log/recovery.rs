@@ -1,5 +1,5 @@
 //! Opens a log after a clean shutdown or a crash: reads and checks the segments that the manifest lists, decides where
-//! the log ends, and deletes what a crash left over.
+//! the log ends, and deletes orphaned files.
 
 mod begin;
 pub(crate) mod checkpoint_state;

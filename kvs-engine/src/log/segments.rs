@@ -1,19 +1,19 @@
 //! `SegmentManager`: the files of the log, and the manifest that lists them.
 //!
-//! What a crash leaves:
+//! The state after a crash:
 //!
 //! | crash after …                         | leaves …                                     | next open …          |
 //! |---------------------------------------|----------------------------------------------|----------------------|
 //! | a segment's file is created           | a file that the manifest does not list       | removes it           |
 //! | the manifest lists the new segment    | an empty segment                             | appends to it        |
-//! | a full segment is cut to its records  | a shorter file that is not sealed yet        | reads it to its end  |
-//! | the manifest says that it is sealed   | the wanted state                             |                      |
-//! | a compaction's output is synced       | a file that the manifest does not list       | removes it           |
+//! | a full segment is truncated           | a shorter file that is not sealed yet        | reads it to its end  |
+//! | the manifest says that it is sealed   | a sealed segment                             |                      |
+//! | a compaction's output is fsynced      | a file that the manifest does not list       | removes it           |
 //! | the manifest lists output, not inputs | inputs that the manifest does not list       | removes them         |
 //!
 //! One of those inputs may become the next output (`reuse.rs`).
 //!
-//! After a method returns [`Error::Poisoned`], the state on disk is unknown: its caller must end all writing.
+//! After a method returns [`Error::Poisoned`], the state on disk is unknown: the caller must poison the log.
 
 pub(crate) mod missing;
 pub(crate) mod preallocation;
@@ -47,9 +47,9 @@ pub(crate) struct SegmentManager {
     log: String,
     /// Rank 1: held while the manifest is written, and so across I/O.
     manifest: Mutex<Manifest>,
-    /// Whether the manifest has the format version for sets that expire.
+    /// Whether the manifest has the format version that allows expiry.
     has_expiry: AtomicBool,
-    /// The highest synced sequence, which each new manifest records.
+    /// The highest fsynced sequence, which each new manifest records.
     synced_sequence: Arc<AtomicU64>,
     /// Rank 3. Every segment by its slot.
     table: Mutex<SegmentTable>,
@@ -57,8 +57,8 @@ pub(crate) struct SegmentManager {
     view: ArcSwap<SegmentTable>,
     /// The number of the next segment.
     next_id: AtomicU64,
-    /// Taken with no other lock, and never held across I/O. The file of a deleted segment, kept for the output of the
-    /// next compaction.
+    /// The file of a compacted segment, kept for the output of the next compaction. The lock is never held with another
+    /// lock or across I/O.
     reusable: Mutex<Option<Arc<Segment>>>,
 }
 
@@ -93,7 +93,7 @@ impl SegmentManager {
         self.view.load()
     }
 
-    /// All segments, in no order.
+    /// All segments, in arbitrary order.
     pub(crate) fn all(&self) -> Vec<Arc<Segment>> {
         self.view().iter().cloned().collect()
     }
@@ -122,8 +122,8 @@ impl SegmentManager {
         next.segments.sort_by_key(|entry| entry.id);
         next.generation += 1;
         next.stage(self.storage.as_ref()).map_err(|error| self.failure("writing the manifest", &error))?;
-        // From here on, it is unknown which manifest a crash would leave. So any failure, even a full disk, poisons the
-        // log, unless another program removed the staged manifest: then the previous one is still in force.
+        // From here on, it is unknown which manifest a crash would leave. So any failure poisons the log, even a full
+        // disk. The exception: if another program removed the staged manifest, the previous manifest is still in force.
         Manifest::commit(self.storage.as_ref()).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound if !next.is_in_force(self.storage.as_ref()) => {
                 self.failure("replacing the manifest", &error)
@@ -151,11 +151,11 @@ impl SegmentManager {
         Ok(())
     }
 
-    /// Classifies the error of a step that can be repeated: a temporary one is retried later, any other poisons the
-    /// log.
+    /// Classifies the error of a step that can be repeated: a temporary error is retried later, and any other error
+    /// poisons the log.
     pub(super) fn failure(&self, context: &str, error: &io::Error) -> Error {
-        // Another program is removing the data directory. The open files may become the last copy of the data, so reads
-        // and backups must still work.
+        // `NotFound` means that another program is removing the data directory. The open files may become the last copy
+        // of the data, so reads and backups must still work.
         let is_last_copy = error.kind() == io::ErrorKind::NotFound;
         let passing = Error::passing(error).or_else(|| is_last_copy.then_some(Error::NoSpace));
         passing.unwrap_or_else(|| Error::Poisoned { reason: format!("{context} failed: {error}") })
@@ -195,7 +195,7 @@ impl SegmentManager {
         segment
     }
 
-    /// Truncates a full, synced segment to its records and marks it as sealed; deletes it if it has no records.
+    /// Truncates a full, fsynced segment to its records and marks it as sealed. Deletes a segment without records.
     pub(super) fn seal(&self, Unsealed { segment, contents: sealed }: &Unsealed) -> Result<()> {
         if sealed.records == 0 {
             let empty = std::slice::from_ref(segment);
@@ -203,7 +203,7 @@ impl SegmentManager {
         }
         let failed = "sealing a segment";
         segment.file.set_length(sealed.bytes).map_err(|error| self.failure(failed, &error))?;
-        // A failed sync must poison the log: if a second sync succeeded, the data could still be lost.
+        // A failed fsync must poison the log: if a second fsync succeeded, the data could still be lost.
         segment.file.sync_data().map_err(|error| Error::Poisoned { reason: format!("{failed} failed: {error}") })?;
         self.change_manifest(|manifest| {
             manifest.seal(segment.id, *sealed);
@@ -213,7 +213,7 @@ impl SegmentManager {
         Ok(())
     }
 
-    /// Deletes segments that neither the manifest nor the index refers to any more.
+    /// Deletes segments and frees their slots. The manifest and the index must not refer to them.
     pub(super) fn forget(&self, segments: &[Arc<Segment>]) {
         segments.iter().for_each(|segment| self.delete(segment));
         self.change_table(|table| segments.iter().for_each(|segment| table.remove(segment)));
@@ -226,8 +226,8 @@ impl SegmentManager {
         }
     }
 
-    /// Creates the file for the output of a compaction. The manifest does not list it yet. It is either the file of a
-    /// deleted segment, which may be longer than the output, or a new file with only a header.
+    /// Creates the file for the output of a compaction. The manifest does not list it yet. The file is either new and
+    /// has only a header, or it is reused and may be longer than the output.
     ///
     /// # Errors
     /// I/O errors.
@@ -272,7 +272,7 @@ impl SegmentManager {
         self.reusable.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether bytes are the header line of a segment of this log.
+    /// Whether `bytes` begin with the header line of this segment.
     pub(crate) fn is_header_of(&self, segment: &Segment, bytes: &[u8]) -> bool {
         header_bytes_of(bytes, &self.log, segment.id).is_some()
     }

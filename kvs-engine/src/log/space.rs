@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * while the ballast is incomplete, no write that makes the data larger is accepted;
-//! * space that was released for a compaction is reserved for it until it has ended.
+//! * space that was released for a compaction stays reserved until that compaction has ended.
 
 use super::ballast::{self, Sizes};
 use crate::error::{Error, Result};
@@ -11,12 +11,12 @@ use crate::storage::Storage;
 use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The effect of a record on the size of the data, which decides whether it may use the space reserved for a full disk.
+/// The effect of a record on the size of the data. It decides whether the record is accepted on a full disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// It makes the data larger, and is refused when the disk is full.
+    /// The record makes the data larger, and is refused when the disk is full.
     Grow,
-    /// It makes the data smaller, and may use the remaining space.
+    /// The record makes the data smaller, and may use the remaining space.
     Shrink,
 }
 
@@ -35,8 +35,8 @@ pub(super) enum SpaceState {
 pub(crate) struct SpaceManager {
     storage: Arc<dyn Storage>,
     sizes: Sizes,
-    /// Rank 1, before the manifest: held while space is reserved for the ballast or for a segment, and therefore across
-    /// I/O. Whether a compaction is using the ballast.
+    /// Whether a compaction is using the ballast. Rank 1, before the manifest. Held across I/O, while space is reserved
+    /// for the ballast or for a segment.
     is_lent: Mutex<bool>,
     /// The length of the ballast file.
     ballast_bytes: AtomicU64,
@@ -44,18 +44,18 @@ pub(crate) struct SpaceManager {
     state: Mutex<SpaceState>,
     /// Whether `state` accepts all writes, so that a write needs no lock. Set under the lock.
     is_available: AtomicBool,
-    /// Limits how often a warning says that a compaction uses the ballast: on a full disk, every compaction does.
-    lent: Repeated,
+    /// Rate-limits the warning that a compaction uses the ballast: on a full disk, every compaction uses it.
+    loan_warnings: Repeated,
 }
 
-/// Prevents other threads from reserving disk space while it exists.
-pub(super) struct TakingSpace<'a> {
+/// The exclusive right to reserve disk space.
+pub(super) struct SpaceGuard<'a> {
     space: &'a SpaceManager,
     is_lent: MutexGuard<'a, bool>,
 }
 
 impl SpaceManager {
-    /// For a directory whose ballast file has this length.
+    /// `ballast_bytes` is the current length of the ballast file.
     pub(super) fn new(storage: Arc<dyn Storage>, segment_bytes: u64, ballast_bytes: u64) -> Self {
         Self {
             storage,
@@ -64,7 +64,7 @@ impl SpaceManager {
             ballast_bytes: AtomicU64::new(ballast_bytes),
             state: Mutex::new(SpaceState::Available),
             is_available: AtomicBool::new(true),
-            lent: Repeated::default(),
+            loan_warnings: Repeated::default(),
         }
     }
 
@@ -106,9 +106,9 @@ impl SpaceManager {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until no other thread reserves space, and excludes them while the result exists.
-    pub(super) fn take(&self) -> TakingSpace<'_> {
-        TakingSpace { space: self, is_lent: self.is_lent.lock().unwrap_or_else(PoisonError::into_inner) }
+    /// Waits for the exclusive right to reserve disk space.
+    pub(super) fn lock(&self) -> SpaceGuard<'_> {
+        SpaceGuard { space: self, is_lent: self.is_lent.lock().unwrap_or_else(PoisonError::into_inner) }
     }
 
     /// The size of the ballast file, in bytes.
@@ -119,7 +119,7 @@ impl SpaceManager {
     /// How many bytes must be freed on the volume before all writes are accepted again.
     pub(crate) fn missing_bytes(&self) -> u64 {
         // Wait for a thread that is reserving space: its attempt may fill the volume temporarily.
-        let _taking = self.take();
+        let _guard = self.lock();
         // A new segment needs as much space as the output of a compaction: both come with a new manifest.
         let wanted_bytes = self.sizes.sum().saturating_sub(self.ballast_bytes()) + self.sizes.for_compactions;
         wanted_bytes.saturating_sub(self.storage.free_bytes())
@@ -127,25 +127,25 @@ impl SpaceManager {
 
     /// Releases the ballast for a compaction, until [`end_loan`](Self::end_loan).
     pub(crate) fn lend_ballast(&self) {
-        let mut taking = self.take();
-        *taking.is_lent = true;
-        if taking.release()
-            && let Some(times) = self.lent.count()
+        let mut guard = self.lock();
+        *guard.is_lent = true;
+        if guard.release()
+            && let Some(times) = self.loan_warnings.count()
         {
             tracing::warn!(times, "the disk is full: compaction uses the ballast file");
         }
     }
 
-    /// Ends the use of the ballast by a compaction, so that it can be restored.
+    /// Ends a compaction's use of the ballast, so that the ballast can be restored.
     pub(crate) fn end_loan(&self) {
-        *self.take().is_lent = false;
+        *self.lock().is_lent = false;
     }
 
     /// Restores the ballast after a compaction has used it, if there is space. Otherwise, no segment is created before
     /// the ballast is complete.
-    pub(super) fn restore_loan(&self) {
+    pub(super) fn restore_after_loan(&self) {
         if self.ballast_bytes() < self.sizes.sum() {
-            let _ = self.take().restore_ballast();
+            let _ = self.lock().restore_ballast();
         }
     }
 
@@ -153,12 +153,12 @@ impl SpaceManager {
     /// for example after a snapshot. Returns whether there was a ballast.
     pub(super) fn release_for_write(&self) -> bool {
         self.set_state(SpaceState::GrowthRefused(Error::NoSpace));
-        self.take().release()
+        self.lock().release()
     }
 }
 
-impl TakingSpace<'_> {
-    /// Makes the ballast whole.
+impl SpaceGuard<'_> {
+    /// Grows the ballast to its full size.
     pub(super) fn restore_ballast(&self) -> std::io::Result<()> {
         if *self.is_lent {
             return Err(std::io::ErrorKind::StorageFull.into());
@@ -172,8 +172,8 @@ impl TakingSpace<'_> {
         })
     }
 
-    /// Releases the part of the ballast that is for removals; returns how many bytes of it a segment may use. Other
-    /// files may have taken the rest, such as a checkpoint that grew.
+    /// Releases the part of the ballast that is for removals. Returns the size for the next segment: half of that part,
+    /// because other files, such as a growing checkpoint, may take the rest.
     pub(super) fn release_for_removals(&self) -> std::io::Result<u64> {
         let Sizes { for_compactions, for_removals } = self.space.sizes;
         if *self.is_lent || self.space.ballast_bytes() < for_compactions {

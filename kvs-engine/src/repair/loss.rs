@@ -1,10 +1,10 @@
-//! `Loss`: the data that is lost in a damaged place.
+//! `Loss`: the data that is lost in one damaged range of a file.
 
 use serde::Serialize;
 
 use crate::verify::Finding;
 
-/// The effect of a damaged place on one key that can still be read in it.
+/// The effect of a damaged range on one key that is still legible in it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct KeyLoss {
     /// The key as text; if it is not UTF-8, `key64:` and its base64. It comes from damaged bytes, so it may be wrong
@@ -22,27 +22,27 @@ pub struct KeyLoss {
 pub enum Then {
     /// A newer record is intact, so nothing is lost.
     NothingIsLost,
-    /// An older value comes back.
+    /// An older value reappears.
     OlderValue,
-    /// A removed key comes back.
+    /// A removed key reappears.
     RemovedKeyComesBack,
     /// The key is missing.
     Missing,
 }
 
-/// One damaged place.
+/// One damaged range of a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Loss {
     /// The finding of the verification.
     #[serde(flatten)]
     pub finding: Finding,
-    /// The lowest sequence that may have been there; 0 if unknown.
+    /// The lowest sequence that the range may have contained; 0 if unknown.
     pub first_sequence: u64,
-    /// The highest sequence that may have been there; 0 if unknown.
+    /// The highest sequence that the range may have contained; 0 if unknown.
     pub last_sequence: u64,
-    /// The keys that can still be read there, with the effect on each of them.
+    /// The keys that are still legible in the range, with the effect on each of them.
     pub keys: Vec<KeyLoss>,
-    /// Whether there may be other records whose keys can't be read. Each of these keys may lose its newest value, or
-    /// come back although it was removed.
+    /// Whether the range may have had other records whose keys are illegible. Each of these keys may lose its newest
+    /// value, or reappear although it was removed.
     pub others: bool,
 }

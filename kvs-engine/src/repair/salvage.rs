@@ -1,4 +1,4 @@
-//! `Salvage`: finds the newest intact record of each key, and what can still be read in damaged bytes.
+//! `Salvage`: finds the newest intact record of each key, and the keys that are still legible in damaged bytes.
 
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
@@ -18,7 +18,7 @@ use crate::scan::Entry;
 use crate::storage::{Storage, read_exact_at};
 use crate::verify::{Finding, FindingKind};
 
-/// The most keys that are listed for one damaged place. If there are more, the loss only says so.
+/// The maximum number of keys in one [`Loss`]. If there are more, `others` is set.
 const MAX_KEYS_OF_A_LOSS: usize = 1_000;
 
 /// The location of a key's newest intact record.
@@ -84,7 +84,7 @@ impl Salvage {
         Ok(salvage)
     }
 
-    /// Adds every intact record of a file, whatever is between them.
+    /// Adds every intact record of a file, and skips the damage between records.
     fn take(&mut self, name: &str, bytes: &[u8]) {
         let file = self.files.len();
         self.files.push(name.to_owned());
@@ -118,7 +118,7 @@ impl Salvage {
 
     /// Passes every saved entry to `show`.
     pub(super) fn entries(&self, storage: &dyn Storage, show: &mut dyn FnMut(Entry) -> Result<()>) -> Result<()> {
-        // Go through the files one after another, so that only one is open, and read each from front to back.
+        // Sort by location, so that only one file is open at a time and its reads are sequential.
         let mut places: Vec<_> = self.keys.iter().filter(|(_, place)| !place.removed).collect();
         places.sort_unstable_by_key(|(_, place)| (place.file, place.offset));
         for of_file in places.chunk_by(|(_, one), (_, other)| one.file == other.file) {
@@ -145,7 +145,7 @@ impl Salvage {
         Ok(())
     }
 
-    /// Determines the loss that a finding means.
+    /// Determines which records and keys a finding affects.
     pub(super) fn loss_of(&self, storage: &dyn Storage, manifest: Option<&Manifest>, finding: Finding) -> Result<Loss> {
         let name = finding.file.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
         let id = id_of(&name);
@@ -168,12 +168,11 @@ impl Salvage {
             _ => true,
         };
         let found = keys_in(&bytes);
-        // The output of a compaction has gaps, so the sequences in the damaged place are unknown. Only the segment's
+        // The output of a compaction has gaps, so the sequences in the damaged range are unknown. Only the segment's
         // highest sequence is known.
         let highest = if last_sequence > 0 { last_sequence } else { sealed.map_or(0, |sealed| sealed.last) };
         let keys = found.iter().map(|(key, removed)| self.key_loss(key, *removed, highest)).collect::<Vec<_>>();
-        // The missing records are those from the expected one to the last missing one, but not beyond the segment's
-        // last sequence.
+        // Count the missing sequences from the finding's sequence on, up to the segment's last sequence at most.
         let last_here = sealed.map_or(last_sequence, |sealed| last_sequence.min(sealed.last));
         let records = last_here.saturating_sub(finding.sequence) + 1;
         // If no sequence gives the number of records, the lengths of the lines must be consistent.
@@ -193,7 +192,8 @@ impl Salvage {
         (before, after)
     }
 
-    /// The effect on a key of a damaged record whose sequence is at most `highest`; 0 if that is unknown.
+    /// The effect of a damaged record on its key. `highest` is an upper bound for the record's sequence, or 0 if there
+    /// is none.
     fn key_loss(&self, key: &[u8], was_removal: bool, highest: u64) -> KeyLoss {
         let then = match self.keys.get(key) {
             Some(place) if highest > 0 && place.sequence > highest => Then::NothingIsLost,
@@ -251,9 +251,10 @@ const AROUND_KEYS: [(&[u8], &[u8], bool); 9] = [
     (br#"{"rm":{"key64":""#, b"", true),
 ];
 
-/// How many keys were in damaged bytes, as far as their lines show it; `None` if that is unknown.
+/// The number of keys that damaged bytes contained; `None` if the lines are too damaged to count them.
 fn count_keys(bytes: &[u8]) -> Option<u64> {
-    // No line has these bytes. A sector that reads as all zeros or all ones has lost newlines and keys as well.
+    // A valid line contains neither 0x00 nor 0xff. A sector that reads as all zeros or all ones has lost newlines and
+    // keys as well.
     if memchr::memchr2(0, 0xff, bytes).is_some() {
         return None;
     }
@@ -274,7 +275,7 @@ fn count_keys_of_line(line: &[u8]) -> Option<u64> {
     record::parts(&line[start..]).ok().map(|(parts, _)| parts.len() as u64)
 }
 
-/// The keys that can still be read in damaged bytes, and whether the record of each was a removal.
+/// The keys that are still legible in damaged bytes, and whether the record of each was a removal.
 fn keys_in(bytes: &[u8]) -> Vec<(Vec<u8>, bool)> {
     let mut found = Vec::new();
     for (before, after, removed) in AROUND_KEYS {
@@ -300,7 +301,7 @@ mod tests {
     use crate::storage::{Fault, FaultKind, FaultyStorage, RealStorage};
 
     #[test]
-    fn a_file_that_became_huge_costs_no_memory_for_all_of_it() {
+    fn oversized_file_is_not_loaded_whole() {
         const NAME: &str = "00000001.log";
         let folder = tempfile::tempdir().unwrap();
         let storage = RealStorage::create(folder.path()).unwrap();

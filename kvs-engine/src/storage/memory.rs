@@ -1,13 +1,13 @@
-//! `MemoryStorage`: a directory in memory that loses what was not synced, as a disk does when the power fails.
+//! `MemoryStorage`: a directory in memory that loses unsynced changes, as a disk does when the power fails.
 //!
 //! Invariants after a crash:
-//! * each 512-byte sector of a file has one of the contents that it had since the last sync of the file, whatever other
-//!   sectors have. So writes are lost, reordered and torn;
-//! * the length of a file is one that it had since its last sync;
-//! * a name that was created, renamed or removed since the last sync of the directory is there or not, whatever other
-//!   names are. Changes of one name keep their order;
-//! * what was synced is there. A sync that failed makes nothing durable, and neither does a later one that succeeds,
-//!   because the operating system has marked those bytes as clean.
+//! * each 512-byte sector of a file has one of the contents that it had since the last fsync of the file, independently
+//!   of other sectors. So writes are lost, reordered and torn;
+//! * the length of a file is one that it had since its last fsync;
+//! * each creation, rename or removal since the last fsync of the directory is kept or lost, independently of other
+//!   names. Changes of one name keep their order;
+//! * fsynced data is kept. The bytes of a failed fsync are not durable even after a later successful fsync, because the
+//!   operating system has marked them as clean.
 
 mod content;
 
@@ -19,10 +19,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use super::{Storage, StorageFile, usize_of};
 use content::Content;
 
-/// The error number of a failing sync: `EIO`, an input or output error.
+/// The error number of a failing fsync: `EIO`, an input or output error.
 const EIO: i32 = 5;
 
-/// A directory in memory. Clones are the same directory.
+/// A directory in memory. Clones share the same directory.
 #[derive(Clone, Default)]
 pub struct MemoryStorage {
     /// Taken before the lock of a file. Every change of a file holds it, so that a crash state is consistent across
@@ -45,7 +45,7 @@ struct Directory {
     locked: bool,
     /// The limit for the total length of all files; `None` for no limit.
     capacity_bytes: Option<u64>,
-    /// The number of successful syncs of files before one fails; `None` if none fails.
+    /// The number of successful fsyncs of files before one fails; `None` if none fails.
     syncs_until_failure: Option<u64>,
 }
 
@@ -96,22 +96,22 @@ impl MemoryStorage {
         locked(&self.directory).capacity_bytes = bytes;
     }
 
-    /// Makes one sync of a file fail, after this many successful ones. Later syncs succeed, but do not write the data
+    /// Makes one fsync of a file fail, after this many successful ones. Later fsyncs succeed, but do not write the data
     /// of the failed one.
     pub fn fail_sync_after(&self, syncs: u64) {
         locked(&self.directory).syncs_until_failure = Some(syncs);
     }
 
-    /// Whether the failing sync is still to come.
+    /// Whether the failure of [`fail_sync_after`](Self::fail_sync_after) has not happened yet.
     #[must_use]
     pub fn awaits_failing_sync(&self) -> bool {
         locked(&self.directory).syncs_until_failure.is_some()
     }
 
-    /// A possible state of the directory after a power loss at this moment. `keep` decides what is on the disk. It is
-    /// called for each unsynced change of a name, oldest first, unless the change depends on a lost one. For each file,
-    /// it is called for the unsynced lengths, and for the unsynced contents of each sector, newest first, until it
-    /// returns `true`. So `|| true` keeps everything, and `|| false` nothing.
+    /// A possible state of the directory after a power loss at this moment. `keep` decides which unsynced changes
+    /// reached the disk. It is called for each unsynced change of a name, oldest first, unless the change depends on a
+    /// lost one. For each file, it is called for the unsynced lengths, and for the unsynced contents of each sector,
+    /// newest first, until it returns `true`. So `|| true` keeps everything, and `|| false` nothing.
     #[must_use]
     pub fn after_power_loss(&self, mut keep: impl FnMut() -> bool) -> Self {
         let directory = locked(&self.directory);
@@ -131,8 +131,8 @@ impl MemoryStorage {
         Self { directory: Arc::new(Mutex::new(Directory { durable: names.clone(), names, ..Directory::default() })) }
     }
 
-    /// The directory as another process finds it after a crash of this one: everything that was written is there, but
-    /// is no more durable than before.
+    /// The state of the directory after the process is killed: all writes are visible, but unsynced writes are still
+    /// not durable.
     #[must_use]
     pub fn after_kill(&self) -> Self {
         let directory = locked(&self.directory);
@@ -148,7 +148,7 @@ impl MemoryStorage {
         Self { directory: Arc::new(Mutex::new(Directory { names, durable, changes, ..Directory::default() })) }
     }
 
-    /// Flips one bit of a file, on the disk as well, without any notification.
+    /// Silently flips one bit of a file, in its durable content as well.
     ///
     /// # Panics
     /// If there is no such file or no such bit.

@@ -9,7 +9,7 @@ use rustix::fs::{AtFlags, CWD, FileType, fstat, statat};
 use super::{Storage, StorageFile};
 
 /// The length of an open file in bytes, if `name` refers to it; `None` if the name is missing or refers to another
-/// file. If the storage has no file descriptors, other programs can't change its names.
+/// file. A storage without file descriptors is not checked, because other programs can't change it.
 ///
 /// # Errors
 /// I/O errors.
@@ -70,7 +70,7 @@ mod tests {
     use crate::storage::{RealStorage, write_all_at};
 
     #[test]
-    fn a_name_leads_to_the_open_file_or_to_another_one() {
+    fn length_by_name_detects_a_moved_or_replaced_file() {
         let folder = tempfile::tempdir().unwrap();
         let storage = RealStorage::create(folder.path()).unwrap();
         let file = storage.create("file").unwrap();

@@ -1,7 +1,7 @@
-//! A directory that is only read, with every change kept in memory (copy-on-write).
+//! `Overlay`: a copy-on-write view of a directory, which keeps every change in memory.
 //!
 //! Opening a store recovers it: the torn end is cut off, and the manifest and the first segment are written. With this
-//! storage, the same code can open the directory of a closed store, or one that a crash left, without changing it.
+//! storage, the same code opens a closed or crashed store without changing its directory.
 //!
 //! The first change of a file copies it into memory. Opening a store changes the unsealed segments, but not the sealed
 //! ones.

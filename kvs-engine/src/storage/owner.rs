@@ -1,10 +1,10 @@
-//! The owner of new files and directories.
+//! Sets the owner of new files and directories.
 //!
 //! Root may run a command, or a server, on the data directory of a service user. The files that root creates there get
 //! the owner and group of the directory, because the service could not open them otherwise.
 //!
-//! Invariant: only files that this process has just created change their owner. The directory's owner may have put a
-//! link to any other file there.
+//! Invariant: only files that this process has just created change their owner. The directory's owner may have created
+//! a link to any other file in the directory.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
@@ -23,9 +23,9 @@ use super::names::{check_file, parent_of};
 /// Only the owner can access data files.
 const FILE_MODE: u32 = 0o600;
 
-/// Gives a file or directory that this process has just created the owner and group of another directory.
+/// Sets the owner and group of a newly created file or directory to those of `directory`.
 ///
-/// Best effort: if root may not change owners, as in some containers, the file stays with root.
+/// Best effort: if root may not change owners, as in some containers, root remains the owner.
 pub(super) fn inherit_owner(created: &File, directory: &File) {
     let owner = |file: &File| file.metadata().map(|found| (found.uid(), found.gid()));
     if let (Ok(from @ (0, _)), Ok(to @ (user, group))) = (owner(created), owner(directory))
@@ -35,8 +35,8 @@ pub(super) fn inherit_owner(created: &File, directory: &File) {
     }
 }
 
-/// Gives all files that root owns in a directory, recursively, the owner and group of the directory. For a library that
-/// creates its files itself.
+/// Recursively sets the owner and group of root's files in a directory to those of the directory. Needed for sled,
+/// which creates its own files.
 ///
 /// # Errors
 /// I/O errors.
@@ -66,8 +66,8 @@ pub(crate) fn give_to_owner(directory: &File) -> io::Result<()> {
     Ok(())
 }
 
-/// The directory whose owner a new directory in `parent` gets. This is `parent`, or `source`, whose data is copied, if
-/// `parent` belongs to root, as `/var/lib` does.
+/// The directory from which a new directory in `parent` inherits its owner. This is usually `parent`. If root owns
+/// `parent`, as with `/var/lib`, it is `source`: the directory whose data is copied.
 pub(super) fn owner_for_new<'a>(parent: &'a Path, source: Option<&'a Path>) -> &'a Path {
     let is_of_root = parent.metadata().is_ok_and(|found| found.uid() == 0);
     source.filter(|source| is_of_root && source.is_dir()).unwrap_or(parent)
@@ -79,7 +79,7 @@ pub(super) fn owner_for_new<'a>(parent: &'a Path, source: Option<&'a Path>) -> &
 /// `AlreadyExists`, and other I/O errors.
 pub fn create_directory(path: &Path, like: &Path) -> io::Result<File> {
     std::fs::create_dir(path)?;
-    // The owner of the parent directory may have replaced it by a link.
+    // The owner of the parent directory may have replaced the new directory by a link.
     let flags = (OFlags::DIRECTORY | OFlags::NOFOLLOW).bits().cast_signed();
     let created = OpenOptions::new().read(true).custom_flags(flags).open(path)?;
     inherit_owner(&created, &File::open(like)?);
@@ -87,7 +87,7 @@ pub fn create_directory(path: &Path, like: &Path) -> io::Result<File> {
 }
 
 /// Writes a small file in a data directory, and replaces an existing one. A new file gets the owner and group of the
-/// directory. Does not sync.
+/// directory. Does not fsync.
 ///
 /// # Errors
 /// If the name belongs to something other than a file, and other I/O errors.

@@ -29,10 +29,10 @@ const FILE_MODE: Mode = Mode::from_raw_mode(0o600);
 /// A directory of the operating system.
 #[derive(Debug, Clone)]
 pub struct RealStorage {
-    /// Its path when it was opened, for messages. Absolute, because the process may change its working directory.
+    /// The path at the time of opening, for messages. Absolute, because the process may change its working directory.
     folder: PathBuf,
-    /// The directory itself, from which its files are opened: it may be moved while it is open, and another store may
-    /// take its path. Keeping it open also ensures that locks and syncs of the directory need no new file descriptor.
+    /// The open directory. Files are opened relative to it, because the directory may be moved and another store may
+    /// take its path. Locks and fsyncs of the directory use this handle, so they need no new file descriptor.
     handle: Arc<File>,
 }
 
@@ -86,14 +86,14 @@ impl RealStorage {
     }
 }
 
-/// Creates a directory and its missing parents. Each becomes durable by a sync of its parent. `source` is the directory
+/// Creates a directory and its missing parents. Fsyncs the parent of each new directory. `source` is the directory
 /// whose data will be copied there, if there is one.
 fn create_durably(folder: &Path, source: Option<&Path>) -> io::Result<()> {
     let parent = parent_of(folder);
     if folder.is_dir() {
         if std::fs::read_dir(folder).is_ok_and(|mut files| files.next().is_none()) {
             // A crash may have interrupted its creation before its name was durable. If this process can't open the
-            // parent, another user created the directory and is responsible for that.
+            // parent, another user created the directory and is responsible for its durability.
             let _ = File::open(parent).and_then(|parent| parent.sync_all());
         }
         return Ok(());
@@ -106,10 +106,10 @@ fn create_durably(folder: &Path, source: Option<&Path>) -> io::Result<()> {
     File::open(parent)?.sync_all()
 }
 
-/// Disables updates of a file's access time. Otherwise, the file system updates it at the first read after each write,
-/// and if it commits its journal then, that read waits.
+/// Disables updates of a file's access time. Otherwise, the first read after each write updates the access time, and
+/// may block on a journal commit.
 fn data_file(file: File) -> Arc<dyn StorageFile> {
-    // This fails for the file of another user, whose access time is then updated.
+    // This fails for a file of another user, which only costs speed.
     let _ = fcntl_setfl(&file, OFlags::NOATIME);
     Arc::new(file)
 }
@@ -280,12 +280,12 @@ mod tests {
     use crate::storage::is_no_file;
 
     #[test]
-    fn a_read_is_not_noted() {
+    fn read_does_not_update_the_access_time() {
         let folder = tempfile::tempdir().unwrap();
         let storage = RealStorage::create(folder.path()).unwrap();
         for file in [storage.create("file").unwrap(), storage.open("file").unwrap()] {
             assert_eq!(file.write_at(b"x", 0).unwrap(), 1);
-            // So long ago that any update of access times would change it.
+            // Old enough that even `relatime` would update it.
             let long_ago = FileTimes::new().set_accessed(SystemTime::UNIX_EPOCH);
             let path = storage.path("file");
             File::options().write(true).open(&path).unwrap().set_times(long_ago).unwrap();
@@ -295,12 +295,12 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_stays_the_same_when_the_process_goes_elsewhere() {
+    fn relative_directory_path_is_made_absolute() {
         assert!(RealStorage::existing(".").unwrap().path("MANIFEST").is_absolute());
     }
 
     #[test]
-    fn a_file_is_created_once_and_for_its_owner_alone() {
+    fn files_are_created_exclusively_with_mode_0600() {
         let folder = tempfile::tempdir().unwrap();
         let storage = RealStorage::create(folder.path()).unwrap();
         let _lock = storage.lock().unwrap();
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_has_the_name_of_a_file_is_refused() {
+    fn directory_or_pipe_in_place_of_a_file_is_refused() {
         let folder = tempfile::tempdir().unwrap();
         let storage = RealStorage::create(folder.path()).unwrap();
         std::fs::create_dir(folder.path().join("folder")).unwrap();
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_has_the_name_of_a_folder_is_refused() {
+    fn file_or_pipe_in_place_of_a_directory_is_refused() {
         let here = tempfile::tempdir().unwrap();
         let path = |name| here.path().join(name);
         std::fs::write(path("file"), "").unwrap();

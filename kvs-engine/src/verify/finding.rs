@@ -1,5 +1,4 @@
-//! `Finding`: a result of a verification, with its place and what to do about it; and `Report`, the list of all
-//! findings.
+//! The results of a verification: a `Finding` has a location and a remedy, and a `Report` lists all findings.
 
 use std::path::{Path, PathBuf};
 
@@ -7,8 +6,7 @@ use serde::{Serialize, Serializer};
 
 use crate::error::{Error, Result};
 
-/// The most findings that are kept. Others are only counted, so that a directory with many of them does not exhaust the
-/// memory.
+/// The maximum number of findings in a report. Further damage is only counted, which limits memory.
 pub const MAX_FINDINGS: usize = 10_000;
 
 /// The result of a verification.
@@ -16,7 +14,7 @@ pub const MAX_FINDINGS: usize = 10_000;
 pub struct Report {
     /// All findings, in the order of the files.
     pub findings: Vec<Finding>,
-    /// Number of damaged places beyond [`MAX_FINDINGS`], which are not in the list.
+    /// Number of damage findings beyond [`MAX_FINDINGS`], which are not in the list.
     pub further_damage: u64,
     /// Number of files that were read completely.
     pub files: u64,
@@ -24,7 +22,7 @@ pub struct Report {
     pub bytes: u64,
     /// Number of intact records.
     pub records: u64,
-    /// Their highest sequence.
+    /// The highest sequence of an intact record.
     pub last_sequence: u64,
 }
 
@@ -48,7 +46,7 @@ impl Report {
         self.add(Finding::of(FindingKind::DamagedHeader, file, "the first line is not the header of this segment"));
     }
 
-    /// Returns an error for the first finding, if there is one. `before` is put in front of its reason.
+    /// Returns an error for the first finding, if there is one. `before` is a prefix for the reason.
     pub(crate) fn check(&self, before: &str) -> Result<()> {
         let Some(Finding { file, offset, sequence, reason, .. }) = self.findings.first() else { return Ok(()) };
         let (file, reason) = (file.clone(), format!("{before}{reason}"));
@@ -73,7 +71,7 @@ impl Report {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub enum FindingKind {
-    /// There are segments, but no manifest that says which of them are in use.
+    /// There are segments, but no manifest.
     MissingManifest,
     /// The manifest is damaged, or does not belong to the files in the directory.
     DamagedManifest,
@@ -87,15 +85,15 @@ pub enum FindingKind {
     DamagedRecord,
     /// Durable records are missing.
     MissingRecords,
-    /// The checkpoint is damaged. No data is lost, because an opening reads the log instead.
+    /// The checkpoint is damaged. No data is lost, because recovery reads the log instead.
     DamagedCheckpoint,
     /// A file of a backup, or the list of its files, is damaged.
     DamagedBackup,
-    /// The end of a write that a crash interrupted. It was never acknowledged, and the next opening cuts it off.
+    /// The end of a write that a crash interrupted. It was never acknowledged, and the next open cuts it off.
     TornTail,
-    /// A file that a crash left over. The next opening deletes it.
+    /// An orphaned file from a crash. The next open deletes it.
     LeftOver,
-    /// A byte that is not zero, or can't be read, in the ballast file, which contains no data.
+    /// The ballast file has a non-zero byte or is unreadable. That file contains no data.
     NotZero,
     /// An unknown file, which was not read.
     UnknownFile,
@@ -108,7 +106,7 @@ impl FindingKind {
         !matches!(self, Self::TornTail | Self::LeftOver | Self::NotZero | Self::UnknownFile)
     }
 
-    /// What to do about it.
+    /// The recommended action for the user.
     #[must_use]
     pub const fn remedy(self) -> &'static str {
         match self {
@@ -119,7 +117,7 @@ impl FindingKind {
             Self::DamagedCheckpoint => {
                 "no data is lost: the next start reads the log instead and writes a new checkpoint; check the disk"
             }
-            Self::DamagedBackup => "take another backup of this store, and do not restore this one",
+            Self::DamagedBackup => "do not restore this backup; take a new backup of the store",
             _ => {
                 "restore a backup; without one, see what `repair --dry-run` can save, and keep this directory as it is"
             }
@@ -130,9 +128,9 @@ impl FindingKind {
 /// One finding of a verification.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Finding {
-    /// Its kind.
+    /// The kind of finding.
     pub kind: FindingKind,
-    /// The file.
+    /// The affected file.
     #[serde(serialize_with = "as_text")]
     pub file: PathBuf,
     /// The offset in the file, in bytes.
@@ -141,7 +139,7 @@ pub struct Finding {
     pub bytes: u64,
     /// The sequence of the record, or the one expected there; 0 if there is none.
     pub sequence: u64,
-    /// What is wrong.
+    /// A description of the problem.
     pub reason: String,
 }
 

@@ -1,4 +1,5 @@
-//! Checks segments: sealed ones byte by byte against the manifest, the others by the rules in `log/recovery/scan.rs`.
+//! Checks segments: sealed ones byte by byte against the manifest, unsealed ones by the rules in
+//! `log/recovery/scan.rs`.
 
 use std::path::{Path, PathBuf};
 
@@ -44,7 +45,7 @@ pub(crate) fn check_segments(storage: &dyn Storage, manifest: &Manifest, report:
                 let reason = match found {
                     Ok(bytes) if bytes.is_empty() => "the manifest lists this file, but it is empty",
                     Ok(_) => {
-                        "it belongs to another log than the manifest: move away the one that does not belong to this store"
+                        "this file and the manifest belong to different logs: move away the one that is not from this store"
                     }
                     Err(absence) => absence,
                 };
@@ -93,7 +94,7 @@ fn read(storage: &dyn Storage, name: &str, is_sealed: bool, report: &mut Report)
     Ok(Ok(bytes))
 }
 
-/// Checks a segment in which no record may be damaged or missing.
+/// Checks a sealed segment: every damaged or missing record is a finding.
 pub(crate) fn check_sealed(path: &Path, bytes: &[u8], start: usize, sealed: Sealed, report: &mut Report) {
     let count = |report: &Report| (report.findings.len(), report.further_damage);
     let before = count(report);
@@ -172,7 +173,7 @@ fn check_lines(path: &Path, bytes: &[u8], start: usize, mut expected: Option<u64
     found
 }
 
-/// Checks the ends of the unsealed segments, as an opening does.
+/// Checks the ends of the unsealed segments, as recovery does.
 fn check_open(storage: &dyn Storage, manifest: &Manifest, open: &[Open], report: &mut Report) {
     let durable = open.iter().map(|open| open.scan.durable).fold(manifest.durable, u64::max);
     for (index, Open { path, bytes, start, scan }) in open.iter().enumerate() {

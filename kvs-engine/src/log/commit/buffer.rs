@@ -1,7 +1,7 @@
 //! `WriteBuffer`: the lines that are queued, the lines that are being written, and the waiters of both.
 //!
-//! Invariants: chunks are contiguous and in order; every waiter is in exactly one of the two lists; the waiters of a
-//! group registered before the group began, or during its write for one of its records.
+//! Invariants: chunks are contiguous and in order; every waiter is in either `waiters` or `batch_waiters`; a waiter in
+//! `batch_waiters` needs no record of a later group.
 
 use std::time::{Duration, Instant};
 
@@ -15,19 +15,19 @@ use crate::sync::atomic::{AtomicU64, Ordering};
 
 /// The largest buffer that is kept for the next group, in bytes: nearly every group is smaller.
 const MAX_SPARE_BYTES: usize = 512 * 1024;
-/// The most waiters for which the next group gets memory in advance.
+/// The largest capacity that is preallocated for the waiters of the next group.
 const MAX_SPARE_WAITERS: usize = 1024;
 
 /// Where a record was appended.
 #[derive(Debug, Clone)]
 pub(crate) struct Placed {
-    /// Its segment.
+    /// The segment that contains the record.
     pub(crate) segment: Arc<Segment>,
-    /// Where its line begins in the segment's file.
+    /// The offset of the record's line in the segment.
     pub(crate) offset: u64,
-    /// Bytes of its line.
+    /// The length of the line.
     pub(crate) bytes: u64,
-    /// Its number.
+    /// The sequence of the record.
     pub(crate) sequence: u64,
 }
 
@@ -76,14 +76,14 @@ impl Unsynced {
 /// Requests to the commit thread, and the state of the threads that wait.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
-    /// Write the queue as soon as no group is being written. The thread checks this before it waits, so one wake-up is
-    /// enough.
+    /// Write the queue as soon as no group is being written. The commit thread checks this flag before it waits, so one
+    /// wake-up is enough.
     pub(super) commit: bool,
     /// Make everything up to this sequence durable, whatever the sync policy.
     pub(super) sync_up_to: u64,
-    /// The thread waits briefly until this many records are queued.
+    /// The commit thread waits briefly until this many records are queued.
     pub(super) awaited_records: Option<u64>,
-    /// The thread is waiting for work.
+    /// The commit thread is waiting for work.
     pub(super) is_thread_waiting: bool,
     /// Number of threads that wait for a group to end.
     pub(super) group_waiters: usize,
@@ -93,8 +93,8 @@ pub(super) struct WriteBuffer<W> {
     /// `None` while the log takes appends. After [`Error::Closed`], the closing thread writes the remaining lines.
     /// After [`Error::Poisoned`], no write is acknowledged.
     pub(super) ended: Option<Error>,
-    /// Every sequence up to this one is on stable storage; each new manifest records it. Changed under this buffer's
-    /// lock.
+    /// Every sequence up to this one is on stable storage; each new manifest records the value. Changed under this
+    /// buffer's lock.
     pub(super) synced_sequence: Arc<AtomicU64>,
     pub(super) next_sequence: u64,
     pub(super) active: Unsealed,
@@ -113,7 +113,7 @@ pub(super) struct WriteBuffer<W> {
     unsynced: Unsynced,
     pub(super) policy: CommitPolicy,
     pub(super) requests: Requests,
-    /// The end of the log is being moved: appends wait until that is done.
+    /// Set while a truncation or purge moves the end of the log.
     pub(super) blocks_appends: bool,
 }
 
@@ -160,7 +160,7 @@ impl<W> WriteBuffer<W> {
             let bytes = std::mem::take(&mut self.spare_bytes);
             self.queue.push(Chunk { segment: Arc::clone(&active.segment), offset, bytes });
         }
-        let chunk = self.queue.last_mut().expect("one was pushed if there was none");
+        let chunk = self.queue.last_mut().expect("the queue has a chunk for the active segment");
         frame::append_line(&mut chunk.bytes, sequence, synced_sequence, payload);
         debug_assert_eq!(chunk.end(), offset + bytes);
         active.contents.add(sequence, bytes);
@@ -225,12 +225,13 @@ impl<W> WriteBuffer<W> {
         self.queue.is_empty()
     }
 
-    /// Records that are not part of a group yet.
+    /// Number of records that are not part of a group yet.
     pub(super) fn queued_records(&self) -> u64 {
         if self.queue.is_empty() { 0 } else { self.next_sequence - 1 - self.taken_sequence }
     }
 
-    /// Time until the policy's interval requires an fsync; `None` if the policy has no interval or all lines are synced.
+    /// Time until the policy's interval requires an fsync; `None` if the policy has no interval or all lines are
+    /// fsynced.
     pub(super) fn sync_due_in(&self, sync: SyncPolicy) -> Option<Duration> {
         let SyncPolicy::Interval(interval) = sync else { return None };
         let is_dirty = !self.unsynced.segments.is_empty() || !self.queue.is_empty();
@@ -245,11 +246,11 @@ impl<W> WriteBuffer<W> {
         Some(&chunk.bytes[usize::try_from(offset - chunk.offset).expect("an offset into memory")..])
     }
 
-    /// Continues in another segment, with another sequence, after everything was written and synced.
+    /// Moves the end of the log. All lines must be written and fsynced.
     pub(super) fn move_end(&mut self, active: Unsealed, next_sequence: u64) {
         self.active = active;
         self.next_sequence = next_sequence;
-        // The next sequence may be lower than before: with the old value, `queued_records` would underflow.
+        // The next sequence may decrease. With the old `taken_sequence`, `queued_records` would underflow.
         self.taken_sequence = next_sequence - 1;
         self.synced_sequence.store(next_sequence - 1, Ordering::Relaxed);
         self.requests.sync_up_to = 0;

@@ -1,50 +1,50 @@
-//! `CommitPolicy`: decides how long a group of records grows before it is written and synced.
+//! `CommitPolicy`: decides how long a group of records grows before it is written and fsynced.
 //!
-//! While a group is at the disk, new records queue. If they were written as soon as it ends, the clients that were just
-//! answered would send their next requests to a busy disk. From then on two groups would alternate, and every client
-//! would wait for two syncs. So the next group waits a moment for these clients.
+//! New records queue while a group is committed. If the next commit began immediately, the clients that just received a
+//! response would send their next requests to a busy disk. Two groups would then alternate, and every client would wait
+//! for two fsyncs. So the next group waits briefly for these clients: the commit delay.
 //!
-//! Invariants: a group waits once, and at most half as long as the last one was at the disk; if no clients return,
-//! hardly any group waits.
+//! Invariants: a group waits once, and for at most half the duration of the last commit; if the clients send no further
+//! writes, few groups wait.
 
 use std::time::Duration;
 
-/// A group of this many records is written without a request: a larger one would save next to nothing.
+/// A group of this many records is written without a request: a larger group would save very little.
 const LARGE_RECORDS: u64 = 64;
-/// A group of this many bytes is written without a request, too. It keeps the disk busy for long, so it does not wait
-/// for more records.
+/// A group of this many bytes is written without a request, too. Such a group keeps the disk busy, so it has no commit
+/// delay.
 pub(super) const LARGE_BYTES: usize = 64 * 1024;
-/// A group of this many records does not wait for more: its records share the sync well already, and this many clients
-/// need about as long as a sync to send their next requests.
+/// A group of this many records does not wait for more: its records share the fsync well already, and this many clients
+/// need about as long as an fsync to send their next requests.
 const ENOUGH_RECORDS: u64 = 16;
-/// If the last group took less time than this, the next one does not wait: sleeping and waking up takes half of that
-/// time. The concurrency model tests have no clock, so any group may wait there.
+/// If the last group took less time than this, the next one does not wait: suspending and waking a thread takes half of
+/// that time. The concurrency model tests have no clock, so any group may wait there.
 const SHORTEST_COMMIT: Duration = Duration::from_micros(if cfg!(shuttle) { 0 } else { 100 });
 /// The longest that a group waits, however slow the disk is.
 const LONGEST_WAIT: Duration = Duration::from_millis(2);
-/// If no clients return, still one group in 2^`MOST_MISSES` waits, to detect when they do.
+/// Even if waits keep failing, one group in 2^`MOST_MISSES` waits, to detect when waiting helps again.
 const MOST_MISSES: u32 = 6;
 
-/// What a group waits for before it is written.
+/// The delay before a group is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Delay {
-    /// Yield the CPU once: appends arrive faster than syncs complete, and the records that other threads append now
-    /// make the group larger and syncs rarer. If every thread has a CPU of its own, this costs one system call.
+    /// Yield the CPU once: appends arrive faster than fsyncs complete, and the records that other threads append now
+    /// make the group larger and fsyncs rarer. If every thread has a CPU of its own, this costs one system call.
     Yield,
-    /// Until this many records are queued, but no longer than `time`.
+    /// Wait until this many records are queued, but no longer than `time`.
     Wait { records: u64, time: Duration },
 }
 
 /// Estimates how many clients send their next write as soon as they receive a response.
 #[derive(Debug, Default)]
 pub(super) struct CommitPolicy {
-    /// The size of the next group, in records, if all clients that just received a response return; 0 once it was used.
+    /// The size of the next group, in records, if all clients of the last group write again. `delay` resets it to 0.
     expected: u64,
-    /// How long the last group took to write and sync.
+    /// How long the last group took to write and fsync.
     took: Duration,
     /// Number of unsuccessful waits minus successful ones, at least 0.
     misses: u32,
-    /// The next groups that are written without waiting.
+    /// Number of upcoming groups that are written without waiting.
     skipped_waits: u32,
     has_yielded: bool,
 }
@@ -66,7 +66,7 @@ impl CommitPolicy {
         self.took = took;
     }
 
-    /// What the next group waits for, given its size so far; `None` to write it now.
+    /// The delay for the next group, given its size so far; `None` to write the group immediately.
     pub(super) fn delay(&mut self, records: u64, bytes: usize) -> Option<Delay> {
         self.has_yielded = records >= LARGE_RECORDS && !self.has_yielded;
         if self.has_yielded {
@@ -83,9 +83,9 @@ impl CommitPolicy {
         Some(Delay::Wait { records: expected, time: (self.took / 2).min(LONGEST_WAIT) })
     }
 
-    /// Records the result of a wait for `missing` records, of which `arrived` arrived. Writes that do not depend on a
-    /// response arrive as well, but half a sync's time brings only half as many as a whole sync: waiting for those does
-    /// not pay.
+    /// Records the result of a wait for `missing` records, of which `arrived` arrived. A wait counts as successful if
+    /// three quarters arrived. Writes that do not depend on a response fill only about half, because the wait lasts
+    /// half as long as an fsync, and waiting for them does not help.
     pub(super) fn record_wait(&mut self, missing: u64, arrived: u64) {
         if arrived * 4 >= missing * 3 {
             self.misses = self.misses.saturating_sub(1);
@@ -103,29 +103,29 @@ mod tests {
     const TOOK: Duration = Duration::from_millis(1);
 
     #[test]
-    fn a_group_waits_once_for_the_clients_that_were_just_answered() {
+    fn group_waits_once_for_clients_of_the_previous_group() {
         let mut policy = CommitPolicy::default();
         let wait = |records, time| Some(Delay::Wait { records, time });
         assert_eq!(policy.delay(1, 0), None, "no client has received a response yet");
         policy.record_commit(6, 2, TOOK);
         assert_eq!(policy.delay(2, 0), wait(8, TOOK / 2));
-        assert_eq!(policy.delay(2, 0), None, "it has waited");
+        assert_eq!(policy.delay(2, 0), None, "a group waits only once");
         policy.record_commit(1, 0, TOOK);
         assert_eq!(policy.delay(1, 0), None, "there is no other client to wait for");
         policy.record_commit(40, 1, TOOK);
         assert_eq!(policy.delay(1, 0), wait(ENOUGH_RECORDS, TOOK / 2));
         policy.record_commit(40, ENOUGH_RECORDS, TOOK);
-        assert_eq!(policy.delay(ENOUGH_RECORDS, 0), None, "there are enough");
+        assert_eq!(policy.delay(ENOUGH_RECORDS, 0), None, "enough records are queued");
         policy.record_commit(6, 2, Duration::from_secs(60));
         assert_eq!(policy.delay(2, 0), wait(8, LONGEST_WAIT));
         policy.record_commit(6, 2, SHORTEST_COMMIT / 2);
-        assert_eq!(policy.delay(2, 0), None, "another sync takes no longer than a wait");
+        assert_eq!(policy.delay(2, 0), None, "a wait is slower than another fsync");
         policy.record_commit(6, 2, TOOK);
-        assert_eq!(policy.delay(2, LARGE_BYTES), None, "much to write keeps the disk busy");
+        assert_eq!(policy.delay(2, LARGE_BYTES), None, "a large group is written immediately");
     }
 
     #[test]
-    fn a_large_group_lets_others_have_the_processor_once() {
+    fn large_group_yields_the_cpu_once() {
         let mut policy = CommitPolicy::default();
         for _ in 0..3 {
             policy.record_commit(100, 100, TOOK);
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn where_nobody_comes_back_hardly_any_group_waits() {
+    fn few_groups_wait_if_clients_do_not_write_again() {
         let mut policy = CommitPolicy::default();
         // Returns how many of `groups` groups wait. Each waits for one record, of which `arrived` arrive.
         let mut waits = |groups: u32, arrived: u64| {
@@ -147,8 +147,8 @@ mod tests {
             (0..groups).filter(has_waited).count()
         };
         assert_eq!(waits(100, 1), 100);
-        let in_vain = waits(1_000, 0);
-        assert!((10..30).contains(&in_vain), "{in_vain} of 1000 groups waited in vain");
+        let useless = waits(1_000, 0);
+        assert!((10..30).contains(&useless), "{useless} of 1000 groups waited without success");
         let again = waits(200, 1);
         assert!(again > 100, "only {again} of 200 groups waited after the clients returned");
     }

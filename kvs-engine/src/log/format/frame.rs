@@ -9,13 +9,14 @@
 //!     18     16  sequence   number of the record, from 1
 //!     34      1  space
 //!     35      4  lag        sequence minus the highest sequence known durable when this was written;
-//!                           ffff: at least that far, so the line claims nothing
+//!                           ffff: the distance is too large, so the durable sequence is unknown
 //!     39      1  space
 //!     40      n  payload    JSON, without a raw newline
 //!   40+n      1  newline
 //! ```
 //!
-//! Numbers are hexadecimal in lower case. Upper case is refused: bit 5 of a letter flipped must not pass.
+//! Numbers are hexadecimal in lower case. Upper case is refused, because flipping bit 5 of a letter changes only its
+//! case.
 //!
 //! Invariants: no line with a flipped bit is accepted; the position of a line's newline agrees with the length in its
 //! prefix.
@@ -24,7 +25,7 @@
 pub(crate) const PREFIX_BYTES: usize = 40;
 /// Bytes of a line that are not payload.
 pub(crate) const OVERHEAD_BYTES: usize = PREFIX_BYTES + 1;
-/// The largest value of the lag field: the line does not say what was durable.
+/// The largest value of the lag field: the line has no information about the durable sequence.
 pub(crate) const LAG_UNKNOWN: u16 = u16::MAX;
 
 /// A complete line with a correct checksum.
@@ -32,7 +33,7 @@ pub(crate) const LAG_UNKNOWN: u16 = u16::MAX;
 pub(crate) struct Line<'a> {
     /// Number of the record, from 1.
     pub(crate) sequence: u64,
-    /// See the table above.
+    /// `sequence` minus the highest durable sequence when the line was written, or [`LAG_UNKNOWN`].
     pub(crate) lag: u16,
     /// JSON text.
     pub(crate) payload: &'a [u8],
@@ -44,7 +45,7 @@ impl Line<'_> {
         self.payload.len() + OVERHEAD_BYTES
     }
 
-    /// The highest sequence that was certainly durable when this line was written; 0 if the line does not say.
+    /// The highest sequence that was certainly durable when this line was written; 0 if the lag is unknown.
     pub(crate) fn durable_sequence(&self) -> u64 {
         if self.lag == LAG_UNKNOWN { 0 } else { self.sequence.saturating_sub(u64::from(self.lag)) }
     }
@@ -55,7 +56,7 @@ impl Line<'_> {
 pub(crate) enum Defect {
     /// The bytes end before the line does, or are zero where it should continue.
     Incomplete,
-    /// The prefix does not have this format.
+    /// The prefix is malformed.
     Prefix,
     /// There is no newline where the length says that the line ends.
     End,
@@ -125,8 +126,8 @@ pub(crate) fn read_line(bytes: &[u8]) -> Result<Line<'_>, Defect> {
 }
 
 /// The line at the beginning of `bytes`, for searches that try many offsets after damage. No payload has a newline or a
-/// zero byte. So if the first one is not where the length says, the checksum is not computed. This keeps the search
-/// linear in the number of bytes, whatever lengths they claim.
+/// zero byte. So if the first such byte is not at the announced end, the checksum is not computed. This keeps the
+/// search linear in the number of bytes, whatever lengths the prefixes announce.
 pub(crate) fn find_line(bytes: &[u8]) -> Option<Line<'_>> {
     let end = announced_bytes(bytes)?;
     let stop = PREFIX_BYTES + memchr::memchr2(b'\n', 0, &bytes[PREFIX_BYTES..])?;
@@ -139,7 +140,7 @@ pub(crate) fn announced_bytes(prefix: &[u8]) -> Option<usize> {
     read_prefix(prefix.get(..PREFIX_BYTES)?).map(|(length, ..)| length + OVERHEAD_BYTES)
 }
 
-/// Whether bytes may be the beginning of a line. A cheap check that fails nearly everywhere else.
+/// Whether bytes may be the beginning of a line. A cheap filter with few false positives.
 pub(crate) fn looks_like_line(bytes: &[u8]) -> bool {
     let space = |place: usize| bytes.get(place) == Some(&b' ');
     space(8) && space(17) && space(34) && space(39)
@@ -197,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_what_the_format_document_shows() {
+    fn line_matches_the_documented_format() {
         let bytes = line(167, 160, r#"{"set":{"key":"k","value":"v"}}"#);
         let text = String::from_utf8(bytes).unwrap();
         assert_eq!(&text[8..], " 0000001f 00000000000000a7 0007 {\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n");
@@ -207,13 +208,13 @@ mod tests {
     }
 
     #[test]
-    fn a_lag_that_does_not_fit_claims_nothing() {
+    fn overflowing_lag_gives_no_durable_sequence() {
         let bytes = line(1_000_000, 5, "{}");
         assert_eq!(read_line(&bytes).unwrap().durable_sequence(), 0);
     }
 
     #[test]
-    fn no_flipped_bit_passes() {
+    fn every_flipped_bit_is_rejected() {
         let bytes = line(1, 0, r#"{"set":{"key":"abcdef","value":"some value"}}"#);
         for bit in 0..bytes.len() * 8 {
             let mut damaged = bytes.clone();
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn every_cut_is_incomplete() {
+    fn truncated_line_is_incomplete_at_every_length() {
         let bytes = line(1, 0, r#"{"rm":{"key":"abc"}}"#);
         for end in 0..bytes.len() {
             assert_eq!(read_line(&bytes[..end]), Err(Defect::Incomplete), "cut at {end}");

@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_announcement_says_how_many_lines_follow() {
+    fn announcement_contains_the_line_count() {
         assert_eq!(announcement(3), br#"{"group":{"lines":3}}"#);
         assert_eq!(announced(&announcement(10_000)), Some(10_000));
         assert_eq!(announced(br#"{"set":{"key":"group","value":"lines"}}"#), None);

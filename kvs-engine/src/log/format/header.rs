@@ -1,7 +1,7 @@
 //! The first line of a segment. It names the format, the log and the segment, so that a file of another store, or a
 //! renamed one, is recognized.
 //!
-//! Invariant: a header is accepted only if each of its bytes is what a supported version would write.
+//! Invariant: a header is accepted only if it equals, byte for byte, the header that a supported version writes.
 
 use std::io;
 
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{FORMAT_VERSION, MAX_FILE_BYTES, OLDEST_VERSION, frame, name_of};
 use crate::storage::{Storage, StorageFile, read_exact_at};
 
-/// The longest header line, in bytes; this much is read to check it.
+/// The longest header line, in bytes; this many bytes are read to check a header.
 pub(crate) const MAX_HEADER_BYTES: usize = 256;
 
 #[derive(Serialize, Deserialize)]
@@ -59,7 +59,7 @@ pub(crate) enum Beginning {
     Other,
 }
 
-/// Reads the beginning of the file with this number, in a directory of this log.
+/// Reads and classifies the beginning of segment file `id`. `log` is the log ID in the manifest.
 ///
 /// # Errors
 /// I/O errors.
@@ -78,7 +78,7 @@ pub(crate) fn beginning_of(storage: &dyn Storage, log: &str, id: u64) -> io::Res
     Ok(Beginning::Header { log, first: frame::read_line(&first).map_or(0, |line| line.sequence) })
 }
 
-/// The bytes of the line at an offset: the length that its prefix gives, or less if the file ends before.
+/// Reads the line at an offset, with the length in its prefix or up to the end of the file.
 fn line_at(file: &dyn StorageFile, offset: u64, length: u64) -> io::Result<Vec<u8>> {
     let available = usize::try_from(length.min(MAX_FILE_BYTES).saturating_sub(offset)).unwrap_or(usize::MAX);
     let read = |bytes: usize| {

@@ -1,10 +1,9 @@
-//! `MANIFEST`: which segments make up the log, and what is known about each.
+//! `MANIFEST`: the list of the log's segments, with the contents of each sealed segment.
 //!
-//! One line in the log's frame, whose sequence is the manifest's own generation. Each change replaces the whole file:
-//! write `MANIFEST.new`, sync it, rename it, sync the directory. A crash at any point leaves the old or the new
-//! manifest.
+//! The file is one framed line, whose sequence is the manifest's generation. Each change replaces the whole file: write
+//! `MANIFEST.new`, fsync it, rename it, fsync the directory. A crash at any point leaves the old or the new manifest.
 //!
-//! Invariants: a segment that is not listed is garbage; a segment that is listed must exist; a segment's file is
+//! Invariants: an unlisted segment is not part of the log; a segment that is listed must exist; a segment's file is
 //! deleted only after the manifest without it is durable.
 
 use std::io;
@@ -34,7 +33,7 @@ pub(crate) struct Manifest {
     pub(crate) version: u32,
     /// The log ID: 32 hexadecimal digits that every segment repeats.
     pub(crate) log: String,
-    /// What the payloads are; absent for records of a store.
+    /// The kind of payloads; absent for records of a store.
     #[serde(default, skip_serializing_if = "Holds::is_records")]
     pub(crate) holds: Holds,
     /// Increases by one with each manifest.
@@ -48,7 +47,7 @@ pub(crate) struct Manifest {
     pub(crate) segments: Vec<SegmentEntry>,
 }
 
-/// What the payloads of a log are, so that a store is not opened as a standalone log or the other way round.
+/// The kind of payloads in a log. Prevents opening a store as a standalone log, and vice versa.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Holds {
@@ -72,7 +71,7 @@ impl Holds {
 pub(crate) struct SegmentEntry {
     /// The number in the file's name.
     pub(crate) id: u64,
-    /// What it contains, once it is sealed.
+    /// The segment's contents, once it is sealed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) sealed: Option<Sealed>,
 }
@@ -89,8 +88,8 @@ pub(crate) struct Sealed {
     pub(crate) first: u64,
     /// Its highest sequence; 0 if it has no records.
     pub(crate) last: u64,
-    /// For the output of a compaction that took every mutation up to this sequence into account: the segment has no
-    /// value that one of them made obsolete. Absent in a segment as it was appended.
+    /// Set only for the output of a compaction. The segment has no value that a mutation up to this sequence made
+    /// obsolete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) compacted_at: Option<u64>,
 }
@@ -104,7 +103,8 @@ impl Sealed {
         self.last = self.last.max(sequence);
     }
 
-    /// Whether it may contain a value that a removal with this sequence made obsolete. If so, the removal must be kept.
+    /// Whether the segment may contain a value that a removal with this sequence made obsolete. If so, the removal must
+    /// be kept.
     pub(crate) fn may_hold_older(&self, sequence: u64) -> bool {
         self.first <= sequence && self.compacted_at.is_none_or(|at| at < sequence)
     }
@@ -198,18 +198,18 @@ impl Manifest {
         Err(Error::WrongFolder { folder: storage.path(""), reason: reason.to_owned() })
     }
 
-    /// Finds a value that no version writes, whatever the segments contain. Code that increments these numbers relies
-    /// on this check.
+    /// Describes the first invalid field, without reading the segments. Code that increments these numbers relies on
+    /// this check.
     fn defect(&self) -> Option<&'static str> {
         let Self { version: _, log, holds: _, generation, durable, sealed_through, segments } = self;
-        let is_sound = |sealed: Sealed| {
+        let is_valid = |sealed: Sealed| {
             let Sealed { bytes, records, first, last, compacted_at } = sealed;
             let is_counted = (1..=last).contains(&first) && records > 0 && records <= last - first + 1;
             is_counted && last.max(compacted_at.unwrap_or(0)) <= MAX_NUMBER && bytes <= MAX_FILE_BYTES
         };
         let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
         if log.len() != LOG_DIGITS || !log.bytes().all(is_digit) {
-            return Some("the log's name is not 32 hexadecimal digits");
+            return Some("the log ID is not 32 hexadecimal digits");
         }
         if [*generation, *durable, *sealed_through].into_iter().any(|number| number > MAX_NUMBER) {
             return Some("a number is too large");
@@ -221,7 +221,7 @@ impl Manifest {
             return Some("a segment number is too large");
         }
         let mut sealed = segments.iter().filter_map(|entry| entry.sealed);
-        (!sealed.all(is_sound)).then_some("the entry of a sealed segment is inconsistent")
+        (!sealed.all(is_valid)).then_some("the entry of a sealed segment is inconsistent")
     }
 
     /// Whether a segment is listed.
@@ -229,7 +229,7 @@ impl Manifest {
         self.segments.binary_search_by_key(&id, |entry| entry.id).is_ok()
     }
 
-    /// What a segment contains, if it is listed and sealed.
+    /// The contents of a segment, if it is listed and sealed.
     pub(crate) fn sealed(&self, id: u64) -> Option<Sealed> {
         let place = self.segments.binary_search_by_key(&id, |entry| entry.id).ok()?;
         self.segments[place].sealed
@@ -264,11 +264,11 @@ impl Manifest {
         found.unwrap_or_else(|error| error.kind() != io::ErrorKind::NotFound)
     }
 
-    /// Puts the staged manifest in force, durably. The directory is synced before the rename as well: otherwise, a
-    /// crash could keep the new manifest's name and lose that of a segment which it lists.
+    /// Puts the staged manifest in force, durably. The directory is fsynced before the rename as well: otherwise, a
+    /// crash could keep the new manifest's name and lose the name of a listed segment.
     ///
     /// # Errors
-    /// What the file system says; either manifest may be in force, so nothing may be built on one of them.
+    /// I/O errors. Either manifest may be in force afterwards, so the caller must not rely on one.
     pub(crate) fn commit(storage: &dyn Storage) -> io::Result<()> {
         storage.sync_folder()?;
         storage.rename(NEW_MANIFEST_NAME, MANIFEST_NAME)?;
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read() {
+    fn written_manifest_survives_power_loss() {
         let storage = MemoryStorage::new();
         assert_eq!(Manifest::read(&storage).unwrap(), None);
         example().write(&storage).unwrap();
@@ -321,9 +321,9 @@ mod tests {
         assert_eq!(Manifest::read(&storage.after_power_loss(|| false)).unwrap(), Some(next));
     }
 
-    /// After a crash, a file system may have the newer of two names without the older one.
+    /// After a crash, a file system may keep the newer of two directory entries and lose the older one.
     #[test]
-    fn a_file_has_its_name_for_good_before_a_manifest_that_lists_it_is_in_force() {
+    fn segment_name_is_durable_before_the_manifest_that_lists_it() {
         for call in 0..8 {
             let disk = MemoryStorage::new();
             disk.create("00000001.log").unwrap();
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_numbers_that_nobody_writes_are_corruption() {
+    fn invalid_log_ids_and_numbers_are_corruption() {
         let sealed = |sealed| vec![SegmentEntry { id: 1, sealed: Some(sealed) }];
         let sound = Sealed { bytes: 500, records: 5, first: 1, last: 9, compacted_at: None };
         let entry = |id| SegmentEntry { id, sealed: None };
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_is_noticed() {
+    fn every_flipped_bit_is_detected() {
         let storage = MemoryStorage::new();
         example().write(&storage).unwrap();
         let bits = storage.open(MANIFEST_NAME).unwrap().length().unwrap() * 8;

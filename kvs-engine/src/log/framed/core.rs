@@ -136,8 +136,8 @@ impl Core {
         let mut entries = Vec::new();
         let mut bytes = 0;
         let mut next = from;
-        // The last sequence to return, and the number of changes to the log's end, which must stay the same for all
-        // entries.
+        // The last sequence to return, and the index's `end_changes` when the read began. The read stops if the end
+        // changes.
         let mut seen = None;
         loop {
             let (start, through) = {

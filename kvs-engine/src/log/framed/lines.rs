@@ -2,7 +2,7 @@
 //! memory.
 //!
 //! Invariants: a line is returned only if its checksum is right and its sequence is the next one; the size of a read is
-//! bounded, whatever a damaged length says.
+//! bounded, even if a length field is damaged.
 
 use super::sparse_index::IndexEntry;
 use super::waiters::EntryWaiter;
@@ -66,7 +66,7 @@ impl<'a> Lines<'a> {
         IndexEntry { sequence: self.next, offset: self.base + self.position as u64 }
     }
 
-    /// Returns the next line. The caller must know that it exists.
+    /// Returns the next line. The caller must ensure that the line exists.
     ///
     /// # Errors
     /// [`Error::Corruption`], [`Error::Poisoned`] if the line was never written to the file, and I/O errors.

@@ -1,4 +1,4 @@
-//! Options and read limits of a [`FramedLog`](crate::log::FramedLog), and what its methods return.
+//! Options, read limits and result types of a [`FramedLog`](crate::log::FramedLog).
 
 use crate::error::{Error, Result};
 use crate::limits::{DEFAULT_MAX_PAYLOAD_BYTES, HIGHEST_MAX_PAYLOAD_BYTES};
@@ -6,8 +6,8 @@ use crate::options::{Options, SyncPolicy};
 use crate::stats::{NoObserver, Observer};
 use crate::sync::Arc;
 
-/// The smallest and the largest segment, in bytes: room for a header and a few entries, and the most that opening a log
-/// keeps in memory.
+/// The smallest and the largest segment, in bytes. The smallest has room for a header and a few entries. Recovery must
+/// be able to keep the largest in memory.
 const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = 4 * 1024..=1024 * 1024 * 1024;
 
 /// Options for opening a [`FramedLog`](crate::log::FramedLog).
@@ -20,10 +20,10 @@ pub struct LogOptions {
     pub segment_bytes: u64,
     /// The longest payload, in bytes; default 32 MiB, at most 512 MiB.
     pub payload_bytes: usize,
-    /// Whether entries may use the space that is reserved for a full disk; default no. With it, the caller must append only
-    /// what frees space while [`is_read_only`](crate::log::FramedLog::is_read_only) is true.
+    /// Whether entries may use the space that is reserved for a full disk; default `false`. If set, append only entries
+    /// that free space while [`is_read_only`](crate::log::FramedLog::is_read_only) is true.
     pub uses_reserve: bool,
-    /// Is notified of writes and syncs.
+    /// Is notified of writes and fsyncs.
     pub observer: Arc<dyn Observer>,
 }
 
@@ -73,13 +73,12 @@ impl LogOptions {
     }
 }
 
-/// The most that one read returns. The first entry is returned whatever its size, so that a reader always makes
-/// progress.
+/// The limits for one read. The first entry is returned whatever its size, so that a reader always makes progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReadLimits {
-    /// Entries; default 1,000.
+    /// The maximum number of entries; default 1,000.
     pub records: usize,
-    /// Bytes of their payloads; default 1 MiB.
+    /// The maximum total size of the payloads, in bytes; default 1 MiB.
     pub bytes: usize,
 }
 
@@ -92,7 +91,7 @@ impl Default for ReadLimits {
 /// One entry, as it was appended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Its sequence.
+    /// The sequence of the entry.
     pub sequence: u64,
     /// JSON text.
     pub payload: Vec<u8>,
@@ -107,7 +106,7 @@ pub struct LogStats {
     pub segments: u64,
     /// Bytes appended since the log was opened.
     pub appended_bytes: u64,
-    /// Syncs since the log was opened.
+    /// Number of fsyncs since the log was opened.
     pub syncs: u64,
     /// Bytes of an incomplete write that were cut off when the log was opened.
     pub torn_bytes: u64,
@@ -121,7 +120,7 @@ mod tests {
     use crate::log::format::MAX_FILE_BYTES;
 
     #[test]
-    fn no_option_makes_a_file_that_no_opening_accepts() {
+    fn options_cannot_exceed_the_maximum_file_size() {
         let segment_bytes_of =
             |segment_bytes| LogOptions { segment_bytes, ..LogOptions::default() }.checked().unwrap().segment_bytes;
         assert_eq!([0, 65_536, u64::MAX].map(segment_bytes_of), [4 * 1024, 65_536, MAX_FILE_BYTES]);

@@ -1,8 +1,8 @@
 //! `SparseIndex`: finds entries by their sequence. For each segment of a [`FramedLog`](crate::log::FramedLog) it has
 //! the first sequence and a position every few kilobytes, so that a read begins near the entry that it needs.
 //!
-//! Invariants: segments and positions ascend by sequence; an entry is indexed before any thread but its writer knows
-//! its sequence, because [`SparseIndex::add`] runs under the lock that assigns sequences.
+//! Invariants: segments and positions ascend by sequence; an entry is indexed before its sequence is visible to other
+//! threads, because [`SparseIndex::add`] runs under the lock that assigns sequences.
 
 use std::collections::VecDeque;
 
@@ -19,7 +19,7 @@ pub(super) struct IndexEntry {
     pub(super) offset: u64,
 }
 
-/// One segment with entries.
+/// The index of one non-empty segment.
 #[derive(Debug)]
 pub(super) struct SegmentIndex {
     pub(super) segment: Arc<Segment>,
@@ -64,7 +64,7 @@ pub(super) struct SparseIndex {
     segments: VecDeque<SegmentIndex>,
     /// The sequence of the next entry.
     pub(super) next_sequence: u64,
-    /// How often the end was moved back or the whole log purged. A read that spans several segments compares it.
+    /// Number of truncations and full purges. A read that spans several segments uses it to detect them.
     pub(super) end_changes: u64,
 }
 
@@ -89,7 +89,7 @@ impl SparseIndex {
         self.next_sequence = sequence + 1;
     }
 
-    /// Replaces the segments by those of the opened log: some files were opened again after they were read.
+    /// Updates the references to segments after recovery, which may have reopened the last segment.
     pub(super) fn rebind(&mut self, segments: &[Arc<Segment>]) {
         for part in &mut self.segments {
             let found = segments.iter().find(|segment| segment.id == part.segment.id);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_is_found_by_the_mark_before_it() {
+    fn locate_returns_the_nearest_preceding_index_entry() {
         let index = example();
         assert_eq!((index.first_sequence(), index.next_sequence), (10, 25));
         let start = index.locate(13).unwrap();
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_segment_is_below_a_sequence_only_as_a_whole() {
+    fn below_returns_only_segments_entirely_below_the_sequence() {
         let mut index = example();
         let ids = |index: &SparseIndex, sequence| index.below(sequence).iter().map(|one| one.id).collect::<Vec<_>>();
         assert_eq!(ids(&index, 19), [0; 0]);
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_that_moves_back_takes_the_segments_behind_it() {
+    fn truncation_removes_later_segments() {
         let mut index = example();
         index.move_end(20, None, 20);
         assert_eq!((index.first_sequence(), index.next_sequence, index.end_changes), (10, 20, 1));

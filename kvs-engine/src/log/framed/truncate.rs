@@ -1,24 +1,24 @@
 //! Removes entries from a [`FramedLog`](super::FramedLog): the newest ones by truncation, the oldest ones by deleting
 //! whole segments.
 //!
-//! A truncation takes effect in one step. The lines to keep of the truncated segment are copied to a new segment, and
-//! one manifest lists the copy instead of that segment and all later ones. No file is changed in part, so a crash
-//! leaves the old log or the new one, and no listed file has a line after the new end. Such a line could come back as
-//! an entry. It would also claim that sequences after the new end were durable, and the next opening would search for
+//! A truncation takes effect in one step. The remaining lines of the truncated segment are copied to a new segment, and
+//! a single manifest change lists the copy instead of that segment and all later ones. No file is changed in part, so a
+//! crash leaves the old log or the new one, and no listed file has a line after the new end. Such a line could reappear
+//! as an entry. It would also claim that sequences after the new end were durable, and the next open would search for
 //! them.
 //!
 //! | crash after …                             | leaves …                        | next open …                     |
 //! |-------------------------------------------|---------------------------------|---------------------------------|
-//! | all appended entries are synced           | the old log                     | opens the old log               |
+//! | all appended entries are fsynced          | the old log                     | opens the old log               |
 //! | the copy's file is created or part filled | a file that is not listed       | opens the old log, deletes it   |
-//! | the copy is synced                        | the same                        | the same                        |
-//! | `MANIFEST.new` is written                 | the old manifest                | the same                        |
-//! | it is renamed                             | the old or the new manifest     | opens the old or the new log    |
-//! | the directory is synced                   | the new manifest, the old files | opens the new log, deletes them |
-//! | some of the old files are deleted         | the same                        | the same                        |
+//! | the copy is fsynced                       | a file that is not listed       | opens the old log, deletes it   |
+//! | `MANIFEST.new` is written                 | the old manifest                | opens the old log               |
+//! | `MANIFEST.new` is renamed                 | the old or the new manifest     | opens the old or the new log    |
+//! | the directory is fsynced                  | the new manifest, the old files | opens the new log, deletes them |
+//! | some of the old files are deleted         | the new manifest, old files     | opens the new log, deletes them |
 //!
-//! Removing old segments takes the last three steps of the table. Both operations exclude the thread that prepares and
-//! seals segments, so that the list of segments does not change meanwhile.
+//! A purge has only the last three steps of the table. Both operations pause the segment thread, so that the list of
+//! segments does not change meanwhile.
 
 use super::core::Core;
 use super::sparse_index::{IndexEntry, SegmentIndex};
@@ -35,15 +35,15 @@ use crate::sync::Arc;
 
 /// The size of the writes that fill the copy, in bytes.
 const WRITE_BYTES: usize = 256 * 1024;
-/// The highest sequence that a log can be purged up to. It leaves room for as many entries again before a sequence
-/// exceeds `MAX_NUMBER`, which no opening accepts.
+/// The highest sequence that a log can be purged up to. It leaves half of the range for further entries: recovery
+/// refuses sequences above `MAX_NUMBER`.
 const MAX_FIRST: u64 = MAX_NUMBER / 2;
 
 /// The new end of the log.
 struct NewEnd {
     /// The segments that begin at or after this sequence are removed.
     removed_from: u64,
-    /// The lines to keep of the first removed segment: from the first index entry up to, not including, the second.
+    /// The first removed segment, and the start and exclusive end of the lines to keep from it.
     kept: Option<(Arc<Segment>, IndexEntry, IndexEntry)>,
     /// The sequence of the next entry.
     next_sequence: u64,
@@ -66,9 +66,9 @@ fn block_appends(core: &Core) -> Result<AppendBlock<'_, EntryWaiter>> {
 /// Removes every entry after `after`, durably.
 ///
 /// # Errors
-/// [`Error::NotInLog`] if this would remove entries before the first one, [`Error::NoSpace`],
-/// [`Error::TooManyFiles`], [`Error::Corruption`] and I/O errors: the log is unchanged. [`Error::Poisoned`]: the
-/// next opening finds the old log or the new one.
+/// [`Error::NotInLog`] if this would remove entries before the first one, [`Error::NoSpace`], [`Error::TooManyFiles`],
+/// [`Error::Corruption`] and I/O errors: the log is unchanged. [`Error::Poisoned`]: the next open finds the old log or
+/// the new one.
 pub(super) fn truncate(core: &Core, after: u64) -> Result<()> {
     let (_maintenance, _poison_on_panic) = (core.log.maintain(), core.log.commit.or_poison("truncating the log"));
     core.log.commit.check_open()?;
@@ -101,7 +101,7 @@ pub(super) fn purge(core: &Core, before: u64) -> Result<()> {
     if before >= bounds(core).1 {
         let block = block_appends(core)?;
         let (first, next) = bounds(core);
-        // Check again: now that appends are held, no more entries can arrive.
+        // Check again, because entries may have arrived before appends were blocked.
         if before >= next {
             if (first, next) != (before, before) {
                 move_end(core, &NewEnd { removed_from: 0, kept: None, next_sequence: before })?;
@@ -136,8 +136,8 @@ fn seal_retired(core: &Core) -> Result<()> {
     Ok(())
 }
 
-/// Runs `attempt`. If there is no space for it, releases the ballast and runs it once more. `attempt` is passed
-/// whether this is the second run.
+/// Runs `attempt`. If there is no space for it, releases the ballast and runs it once more. The argument of `attempt`
+/// is `true` for the second run.
 fn with_ballast(core: &Core, attempt: impl Fn(bool) -> Result<()>) -> Result<()> {
     match attempt(false) {
         Err(Error::NoSpace) => {
@@ -151,7 +151,8 @@ fn with_ballast(core: &Core, attempt: impl Fn(bool) -> Result<()>) -> Result<()>
     }
 }
 
-/// Replaces the removed segments by a new last one. Call it only while appends are held and everything is durable.
+/// Replaces the removed segments by a new last segment. Call it only while appends are blocked and everything is
+/// durable.
 fn move_end(core: &Core, end: &NewEnd) -> Result<()> {
     with_ballast(core, |is_last_attempt| {
         let room_bytes = if is_last_attempt { 0 } else { core.log.segment_bytes };
@@ -172,14 +173,14 @@ fn copy_failed(error: std::io::Error) -> Error {
 /// Creates a segment with room for the lines to keep. The manifest does not list it yet.
 fn create_end(core: &Core, end: &NewEnd, room_bytes: u64) -> Result<Arc<Segment>> {
     let kept_bytes = end.kept.as_ref().map_or(0, |(_, first, cut)| cut.offset - first.offset);
-    // Allow for the longest possible header, because the segment's number is not known yet. This never exceeds the
-    // largest file: even if the old segment has that size, at least one line is removed, which is longer than the
-    // difference.
+    // Allow for the longest possible header, because the segment's number is not known yet. The capacity never exceeds
+    // the maximum file size: at least one line is removed, and a line is longer than the difference between two
+    // headers.
     let capacity = room_bytes.max(header_line(core.log.segments.log(), MAX_NUMBER).len() as u64 + kept_bytes);
     core.log.segments.create(capacity, Preallocation::Zeros).map(Arc::new).map_err(copy_failed)
 }
 
-/// Copies the lines to keep to the new segment, verifies each one, and syncs them.
+/// Copies the lines to keep to the new segment, verifies each one, and fsyncs them.
 fn copy(core: &Core, end: &NewEnd, Unsealed { segment, contents }: &mut Unsealed) -> Result<Option<SegmentIndex>> {
     let Some((source, first, cut)) = &end.kept else { return Ok(None) };
     let mut lines = core.lines(Arc::clone(source), *first);
@@ -200,8 +201,7 @@ fn copy(core: &Core, end: &NewEnd, Unsealed { segment, contents }: &mut Unsealed
     Ok(Some(part))
 }
 
-/// Puts the new last segment in force instead of the removed ones, makes it the active segment, and deletes the old
-/// files.
+/// Replaces the removed segments by the new one in the manifest, activates the new segment, and deletes the old files.
 fn commit_end(core: &Core, end: &NewEnd, active: Unsealed, copied: Option<SegmentIndex>) -> Result<()> {
     // Remove empty segments as well: they would come before the new segment, and must not take appends.
     let kept: Vec<u64> = core.index().below(end.removed_from).iter().map(|segment| segment.id).collect();
@@ -211,8 +211,8 @@ fn commit_end(core: &Core, end: &NewEnd, active: Unsealed, copied: Option<Segmen
     core.log.checked(core.log.segments.change_manifest(|manifest| {
         manifest.segments.retain(|entry| kept.contains(&entry.id));
         manifest.segments.push(SegmentEntry { id: active.segment.id, sealed: None });
-        // The first unsealed segment begins after `sealed_through`: that is the new one, unless an earlier one is
-        // not sealed yet.
+        // The first unsealed segment begins after `sealed_through`: that is the new segment, unless an earlier segment
+        // is still unsealed.
         manifest.sealed_through = match end.removed_from {
             0 => durable,
             removed_from => manifest.sealed_through.min(removed_from - 1),

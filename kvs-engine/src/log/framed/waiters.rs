@@ -10,7 +10,7 @@ use crate::log::commit::{Waiter, run_callback};
 use crate::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use crate::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
-/// The most callbacks that can wait for sequences at the same time: each takes memory until its sequence is durable.
+/// The limit for callbacks that wait for sequences: each callback takes memory until its sequence is durable.
 const MAX_WATCHES: usize = 100_000;
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -34,10 +34,10 @@ impl Listener {
     }
 }
 
-/// The notification for one appended entry.
+/// The waiter for one appended entry.
 pub(super) struct EntryWaiter {
     sequence: u64,
-    /// `None` once it was notified.
+    /// `None` after the notification.
     listener: Option<Listener>,
     waiters: Arc<DurabilityWaiters>,
 }
@@ -104,8 +104,8 @@ struct Watches {
 
 impl DurabilityWaiters {
     /// Registers a waiter for a sequence; returns the number of the watch. Afterwards, the caller must check under the
-    /// write buffer's lock whether the sequence is durable already, and if so call [`notify_one`](Self::notify_one): the
-    /// notification may have been sent before the registration.
+    /// write buffer's lock whether the sequence is durable already, and if so call [`notify_one`](Self::notify_one):
+    /// the notification may have been sent before the registration.
     ///
     /// # Errors
     /// [`Error::TooLarge`] if too many callers wait; the error with which the log ended.

@@ -1,4 +1,4 @@
-//! Chooses the segment in which an opened log continues, and seals the other open ones.
+//! Chooses the segment in which an opened log continues, and seals the other unsealed segments.
 //!
 //! Invariant: the new manifest is durable before anything is appended, and before a file is deleted that the old
 //! manifest lists.

@@ -12,8 +12,8 @@ pub(crate) struct CheckpointState {
     /// The segments that existed at the checkpoint, by number. Records in any other segment are not covered, whatever
     /// their sequence: a compaction may have moved them there.
     pub(crate) segments: BTreeMap<u64, CoveredSegment>,
-    /// The highest segment number in the checkpoint, deleted segments included. A new segment must not reuse it: the
-    /// checkpoint stays, and would take the new segment for the old one.
+    /// The highest segment number in the checkpoint, deleted segments included. A new segment must get a higher number,
+    /// or the checkpoint's entries for the old segment would apply to the new one.
     pub(crate) highest_segment: u64,
 }
 

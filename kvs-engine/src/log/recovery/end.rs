@@ -1,4 +1,4 @@
-//! Finishes the end of a log that is opened: cuts off a torn write, and makes the remaining records durable again.
+//! Recovers the end of the log: cuts off a torn write, and makes the remaining records durable again.
 //!
 //! Invariants: no acknowledged record is cut off; no record is visible before it is durable.
 
@@ -13,16 +13,17 @@ use crate::storage::write_all_at;
 /// How many records of an unsealed segment one reader takes at a time.
 const SHARED_RECORDS: usize = 32 * VISIT_RECORDS;
 
-/// Where a log is cut: the index of the segment in the list of open ones, and the offset in it.
+/// Where a log is cut: an index into the list of unsealed segments, and an offset in that segment.
 #[derive(Debug, Clone, Copy)]
 struct Cut {
     index: usize,
     offset: usize,
-    /// The sequence of the next record at this place.
+    /// The sequence of the next record after the cut.
     expected: u64,
 }
 
-/// Decides how the log ends, cuts off a torn tail, makes the remaining records durable again and visits them.
+/// Decides how the log ends, cuts off a torn tail, makes the remaining records durable again and visits them. Returns
+/// the number of bytes that were cut off.
 pub(super) fn recover_end(opening: &Opening<'_>, manifest: &Manifest, open: &mut [Open]) -> Result<u64> {
     let durable = manifest.durable.max(opening.known.sequence);
     let durable = open.iter().map(|open| open.scan.durable).fold(durable, u64::max);
@@ -60,7 +61,7 @@ fn visit_open(opening: &Opening<'_>, open: &Open) -> Result<()> {
     parallel::share(parts.len(), opening.readers, |numbers| {
         let mut batch = Vec::with_capacity(VISIT_RECORDS);
         for found in numbers.flat_map(|number| parts[number]) {
-            let line = frame::read_line(&open.bytes[found.offset..]).expect("it was read before");
+            let line = frame::read_line(&open.bytes[found.offset..]).expect("the scan has verified this line");
             opening.push(&open.segment, (found.offset as u64, line), &mut batch)?;
         }
         (opening.visit)(&opening.table, &open.segment, &batch)
@@ -82,8 +83,8 @@ fn find_cut(opening: &Opening<'_>, open: &[Open], durable: u64) -> Result<Option
     Ok(None)
 }
 
-/// Writes and syncs all records that may not be durable: after a failed sync, the operating system may return bytes
-/// from its cache that never reached the disk, and not write them again.
+/// Writes and fsyncs all records that may not be durable: after a failed fsync, the operating system may return cached
+/// bytes that never reached the disk. It has marked them as clean, so an fsync alone would not write them.
 fn write_again(opening: &Opening<'_>, open: &Open, durable: u64) -> Result<()> {
     let first = open.scan.records.iter().find(|found| found.sequence > durable).map(|found| found.offset);
     let from = first.unwrap_or(open.scan.end_offset);

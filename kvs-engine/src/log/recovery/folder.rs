@@ -1,7 +1,7 @@
-//! Reads the manifest of a log that is opened, or creates one for a new log. Deletes the files that a crash left over.
+//! Reads the manifest of a log that is opened, or creates one for a new log. Deletes orphaned files.
 //!
-//! Invariants: no new log is created where an old one may have lost its manifest; no file is deleted that the manifest
-//! in force after a crash may list.
+//! Invariants: a new log is never created in a directory that may have lost its manifest; a file is never deleted while
+//! a crash could restore a manifest that lists it.
 
 use std::hash::{BuildHasher, RandomState};
 
@@ -37,7 +37,7 @@ impl Folder {
         &self.manifest.log
     }
 
-    /// The least number of records that the log has after a sequence.
+    /// A lower bound for the number of records after a sequence.
     pub(crate) fn records_behind(&self, sequence: u64) -> u64 {
         self.manifest.durable.max(self.manifest.sealed_through).saturating_sub(sequence)
     }
@@ -60,12 +60,12 @@ impl Folder {
         before >= sequence
     }
 
-    /// Whether a listed segment can be the one that a checkpoint knows by the same number, given its length when it was
-    /// sealed.
+    /// Whether a listed segment can be the checkpoint's segment with the same number. `sealed_bytes` is its length
+    /// according to the checkpoint.
     ///
-    /// If newer checkpoints have forgotten a number, it may be assigned again. Records that are appended to the new
-    /// segment come after the checkpoint, so they are read anyway. The output of a compaction is recognized by its
-    /// length, which never changes.
+    /// A number may be assigned again once newer checkpoints omit it. Records that are appended to the new segment come
+    /// after the checkpoint, so they are read anyway. The output of a compaction is recognized by its length, which
+    /// never changes.
     pub(crate) fn is_still(&self, id: u64, sealed_bytes: Option<u64>) -> bool {
         self.manifest
             .sealed(id)
@@ -96,9 +96,9 @@ pub(crate) fn read_or_create(storage: &dyn Storage, holds: Holds) -> Result<Mani
     Ok(manifest)
 }
 
-/// Deletes files that the manifest does not list, unless one of them shows that the manifest is not the right one.
-/// Returns a number above those of all existing segments of this log. `last` is the last sequence in the listed
-/// segments.
+/// Deletes files that the manifest does not list. Fails without deleting if such a file proves that the manifest is
+/// outdated or from another store. Returns a number above those of all existing segments of this log. `last` is the
+/// last sequence in the listed segments.
 pub(super) fn remove_orphans(storage: &dyn Storage, manifest: &Manifest, last: u64) -> Result<u64> {
     let failed = |error| Error::io("deleting files that a crash left over", error);
     let mut highest = manifest.segments.iter().map(|entry| entry.id).max().unwrap_or(0);

@@ -1,7 +1,7 @@
 //! `open`: the steps of opening a log, from the manifest to a log that takes appends.
 //!
 //! Invariants when it returns: every acknowledged record was visited, or an error names the damaged one; every visited
-//! record is durable; nothing that was cut off can come back.
+//! record is durable; records that were cut off cannot reappear.
 
 use super::begin::begin;
 use super::checkpoint_state::CheckpointState;
@@ -43,13 +43,14 @@ pub(crate) fn open<W: Waiter>(
     let mut opening = Opening { storage: storage.as_ref(), known, readers, visit, table: SegmentTable::default() };
     let mut open = opening.read_segments(&manifest)?;
     let torn_bytes = recover_end(&opening, &manifest, &mut open)?;
-    // Delete files only now: if the directory is refused, a user may still need every file in it.
+    // Delete files only after all checks have passed: if the directory is refused, a user may still need every file in
+    // it.
     let last = last_sequence(&manifest, &open);
     let next_id = AtomicU64::new(remove_orphans(storage.as_ref(), &manifest, last)?.max(known.highest_segment + 1));
     let active = begin(&mut opening, &mut manifest, open, &next_id, options.segment_bytes)?;
 
     let Opening { table, .. } = opening;
-    // Read the length again: the opening may have released the ballast.
+    // Read the length again: `begin` may have released the ballast.
     let ballast_bytes = ballast_bytes()?;
     let synced_sequence = Arc::new(AtomicU64::new(manifest.durable));
     let space = Arc::new(SpaceManager::new(Arc::clone(&storage), options.segment_bytes, ballast_bytes));

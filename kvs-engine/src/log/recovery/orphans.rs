@@ -1,10 +1,10 @@
-//! Orphans: segment files that the manifest does not list. Most were left by a crash, and the next opening deletes
-//! them. But if a user restored an older manifest, or the one of another store, the orphans contain the data. And a
-//! user's own file, `20260131.log` for example, can have the name of a segment.
+//! Orphans: segment files that the manifest does not list. A crash leaves most of them, and recovery deletes those. But
+//! if a user restored an older manifest, or the manifest of another store, the orphans contain the data. And a user's
+//! own file, `20260131.log` for example, can have the name of a segment.
 //!
-//! Invariants: no file is deleted that may have the only copy of a record, or that this log did not create. A file that
-//! a crash left has no records, or only those of a compaction, which are in listed segments too. So none of its records
-//! comes after the end of the log.
+//! Invariants: never delete a file that may hold the only copy of a record, or that this log did not create. A file
+//! that a crash left has no records, or only records that a compaction copied and that listed segments have too. So
+//! none of its records comes after the end of the log.
 
 use std::io;
 
@@ -17,16 +17,15 @@ use crate::storage::Storage;
 /// The origin of a segment file that the manifest does not list.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Orphan {
-    /// A crash left it; it can be deleted.
+    /// A crash left the file.
     Deletable,
-    /// It belongs to another log, is not a segment, or can't be read but was replaced. This log does not need it, and
-    /// must not delete it.
+    /// The file belongs to another log, is not a segment, or is unreadable and obsolete. This log must ignore it.
     Foreign,
-    /// It proves that the manifest does not belong to the files in the directory, for this reason.
+    /// The file proves that the manifest does not match the directory. The text gives the reason.
     Data(String),
 }
 
-/// Finds out where an unlisted segment file comes from. `last` is the last known sequence in the listed segments.
+/// Determines the origin of an unlisted segment file. `last` is the last known sequence in the listed segments.
 ///
 /// # Errors
 /// I/O errors, if the file may contain data of this log.
@@ -47,9 +46,9 @@ pub(crate) fn classify(storage: &dyn Storage, manifest: &Manifest, id: u64, last
         }
     };
     if log != manifest.log {
-        // Another log's file is harmless, unless this manifest is that of a new store. A manifest without segments and
-        // durable records is new: a user may have put it there to replace a lost one. The manifest of a store that was
-        // emptied has durable records.
+        // Another log's file is harmless, unless the manifest is new. A manifest without segments and durable records
+        // is new: a user may have put it there to replace a lost one. The manifest of a store that was emptied has
+        // durable records.
         if !manifest.segments.is_empty() || manifest.durable > 0 {
             return Ok(Orphan::Foreign);
         }
@@ -67,8 +66,8 @@ pub(crate) fn classify(storage: &dyn Storage, manifest: &Manifest, id: u64, last
     Ok(Orphan::Deletable)
 }
 
-/// Whether an unreadable file has no record that is missing elsewhere. Records after the end of a log are in a segment
-/// with a higher number than all listed ones, so a file with a lower number was replaced. The other case is a dangling
+/// Whether the log is complete without this unreadable file. Records after the end of a log are in a segment with a
+/// higher number than all listed ones, so a file with a lower number was replaced. The other case is a dangling
 /// symbolic link, which gives `NotFound`; the engine never creates links.
 fn is_obsolete(manifest: &Manifest, id: u64, error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::NotFound || manifest.segments.last().is_some_and(|last| id < last.id)
@@ -106,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_a_crash_leaves_is_left_over() {
+    fn only_files_from_a_crash_are_deletable() {
         let header = header::header_line(LOG, 7);
         let own = manifest(LOG, Holds::Records, &[1]);
         let classified =
@@ -128,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_another_log_is_the_data_only_beside_a_new_manifest() {
+    fn file_of_another_log_is_an_error_only_if_the_manifest_is_new() {
         let (storage, other) = (with_file(&with_record()), "f".repeat(32));
         let classified = |manifest: &Manifest| classify(&storage, manifest, 7, 5).unwrap();
         assert_eq!(classified(&manifest(&other, Holds::Records, &[1])), Orphan::Foreign);
@@ -138,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_cannot_be_read_stops_only_where_it_may_be_the_data() {
+    fn unreadable_file_is_an_error_only_if_it_may_hold_data() {
         let fault = Fault { call: 0, kind: FaultKind::Errno(5), for_ever: true };
         let faulty = FaultyStorage::with_reads(Arc::new(with_file(&with_record())), Some(fault));
         let classified =

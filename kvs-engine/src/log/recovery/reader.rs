@@ -1,5 +1,5 @@
 //! Reads the segments of a log that is opened. A sealed segment must be complete to its last byte; `end.rs` decides
-//! where the others end.
+//! where the unsealed segments end.
 
 use std::io;
 
@@ -16,21 +16,21 @@ use crate::parallel;
 use crate::storage::{Storage, read_exact_at};
 use crate::sync::Arc;
 
-/// Is called with every record except announcements of groups, several records of one segment at a time: the offset and
-/// the line of each. The table has all segments, including those that were read before or need not be read.
+/// Receives all records except group announcements, in batches from one segment each. The table has all listed
+/// segments.
 pub(crate) type Visit<'a> = dyn Fn(&SegmentTable, &Arc<Segment>, &[Record<'_>]) -> Result<()> + Sync + 'a;
 /// A line and its offset in the segment.
 pub(crate) type Record<'a> = (u64, Line<'a>);
 
-/// The most memory for segments that are read in parallel, in bytes. A single larger segment may exceed it.
+/// The memory limit for segments that are read in parallel, in bytes. A single larger segment may exceed it.
 const READ_BYTES: u64 = 64 * 1024 * 1024;
 /// How many records are passed to a visitor at a time, so that it can prefetch memory for all of them.
 pub(super) const VISIT_RECORDS: usize = 32;
 
-/// An unsealed segment, with its bytes and their records.
+/// An unsealed segment, with its bytes and the result of scanning them.
 pub(crate) struct Open {
     pub(super) segment: Arc<Segment>,
-    /// Without most of the zeros at the end of the file.
+    /// The file's content, without most of its trailing zeros.
     pub(super) bytes: Vec<u8>,
     pub(super) scan: Scan,
 }
@@ -55,8 +55,8 @@ impl Opening<'_> {
     fn open_segments(&mut self, manifest: &Manifest) -> Result<Vec<Arc<Segment>>> {
         let open = |id| Segment::open(self.storage, &manifest.log, id).map(Arc::new);
         let segments: Vec<_> = manifest.segments.iter().map(|entry| open(entry.id)).collect::<Result<_>>()?;
-        // Segments in the checkpoint first, because it refers to them by slot. Other segments may have lower numbers: a
-        // segment can be listed long after its number was assigned.
+        // Insert the checkpoint's segments first, because they need their previous slots. Other segments may have lower
+        // numbers: a segment can be listed long after its number was assigned.
         for segment in &segments {
             if let Some(known) = self.known.segments.get(&segment.id) {
                 self.table.insert_at(known.slot, Arc::clone(segment));
@@ -181,7 +181,7 @@ mod tests {
     use crate::storage::MemoryStorage;
 
     #[test]
-    fn the_zeros_of_a_file_that_takes_appends_cost_no_memory() {
+    fn trailing_zeros_of_an_unsealed_segment_are_not_loaded() {
         let storage = MemoryStorage::new();
         let mut folder = Folder::read(&storage).unwrap();
         folder.manifest_for_tests(&[1]);

@@ -1,14 +1,13 @@
-//! Decides what the end of a log means after a crash: a torn write, or corruption of acknowledged data.
+//! Classifies the end of a log after a crash: clean, a torn write, or corruption of acknowledged data.
 //!
 //! The rules, in the order in which they apply. `expected` is the sequence that should come next after the last valid
 //! line. D is the highest sequence that was durable according to the manifest or any valid line, including lines after
 //! the damage.
 //! 1. Only zeros follow, in this segment and in all later ones: the log ends here.
 //! 2. `expected` is at most D: **corruption**, acknowledged data is damaged.
-//! 3. A whole line is there that does not fit (its newline, or what was its newline, is in place and no sector of it is
-//!    missing), or the file ends within a line or a group: **corruption**, because a torn write leaves zeros, never a
-//!    wrong byte and never a shorter file.
-//! 4. Otherwise it is a **torn tail**, which was never acknowledged: it is cut off, with all that follows it.
+//! 3. The next line is invalid although all its sectors were written, or the file ends within a line or a group:
+//!    **corruption**. A torn write leaves zeros, never a wrong byte or a shorter file.
+//! 4. Otherwise it is a **torn tail**, which was never acknowledged: it is cut off, with all later bytes.
 //!
 //! If the last lines of a group are missing, the whole group is torn. It is cut off where it begins, unless its first
 //! line was durable (rule 2).
@@ -20,16 +19,15 @@ use crate::log::format::group::Unfinished;
 use crate::log::format::manifest::Sealed;
 use crate::storage::{SECTOR_BYTES, is_zero};
 
-/// How many candidates for a line are checked before one newline. It would take that many damaged newlines in a row to
-/// miss a line.
+/// The most candidate lines that are verified for each newline. A valid line is missed only after this many consecutive
+/// damaged newlines.
 const MAX_TRIES: usize = 64;
 
 /// One record in the bytes of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Found {
-    /// Where its line begins.
+    /// The offset of the record's line.
     pub(crate) offset: usize,
-    /// Its sequence.
     pub(crate) sequence: u64,
 }
 
@@ -53,21 +51,21 @@ pub(crate) enum Verdict {
     Torn {
         /// Where to cut: at the end of the lines, or at the beginning of a group with a missing line.
         offset: usize,
-        /// The sequence of the next record at this place.
+        /// The sequence of the next record after the cut.
         expected: u64,
     },
-    /// Acknowledged data is damaged, for this reason.
+    /// Acknowledged data is damaged. The text gives the reason.
     Corrupt(&'static str),
 }
 
-/// What the bytes of an unsealed segment contain.
+/// The result of scanning an unsealed segment.
 #[derive(Debug)]
 pub(crate) struct Scan {
     /// The records in order.
     pub(crate) records: Vec<Found>,
     /// Where the records end.
     pub(crate) end_offset: usize,
-    /// Where the last byte ends that is not zero; at least `end_offset`.
+    /// The offset after the last non-zero byte; at least `end_offset`.
     pub(crate) used_end: usize,
     /// How the records end.
     pub(crate) end: End,
@@ -86,8 +84,9 @@ impl Scan {
         Sealed { bytes: self.end_offset as u64, records: self.records.len() as u64, first, last, compacted_at: None }
     }
 
-    /// Decides how the lines of `bytes` end that began at `start`, by the rules at the top of this file. `durable` is
-    /// D. For the first unsealed segment, `start` is 0: the segment before it is sealed, so its end can't be torn.
+    /// Classifies the end of the lines by the rules at the top of this file. `durable` is D, and `start` is the offset
+    /// of the first line. For the first unsealed segment, `start` is 0: the segment before it is sealed, so its end
+    /// can't be torn.
     pub(crate) fn verdict(&self, bytes: &[u8], start: usize, durable: u64) -> Verdict {
         let (offset, expected) =
             self.unfinished.map_or((self.end_offset, self.expected), |group| (group.offset, group.sequence));
@@ -100,7 +99,7 @@ impl Scan {
         let whole = match self.end {
             // In an intact file, at least a zero follows an unfinished group. Without one, the file was truncated.
             End::Clean => self.end_offset == bytes.len(),
-            // Between two segments, the end of the earlier one may be what is torn.
+            // A gap before the segment's first line can mean that the end of the previous segment is torn.
             End::OutOfOrder => self.end_offset != start,
             End::Damaged(_) => is_whole_line(&bytes[self.end_offset..], self.end_offset),
         };
@@ -139,9 +138,9 @@ pub(crate) fn scan(bytes: &[u8], start: usize, mut expected: Option<u64>) -> Sca
     Scan { records, end_offset: offset, used_end, end, expected: expected.unwrap_or(0), durable, unfinished }
 }
 
-/// Whether `rest` begins with a damaged but complete line, or with a line that was complete until the file was
-/// truncated, rather than with a torn one. `rest` ends with the file, or after the first of the zeros there. `offset`
-/// is its position in the file, which gives the sector boundaries.
+/// Whether the invalid line at the beginning of `rest` was written completely, and was damaged or truncated later.
+/// Otherwise, the line is torn. `rest` extends to the end of the file, or to the first trailing zero. `offset` is the
+/// position of `rest` in the file, which gives the sector boundaries.
 pub(crate) fn is_whole_line(rest: &[u8], offset: usize) -> bool {
     if rest.first() == Some(&0) {
         return false;
@@ -170,8 +169,9 @@ pub(crate) fn is_whole_line(rest: &[u8], offset: usize) -> bool {
 /// The highest sequence that was durable according to any valid line in `rest`.
 ///
 /// If sectors are missing, the bytes after them may be the rest of a record, and its value may quote a line. So after
-/// zeros, a line counts only if its payload is JSON. A quoted line never is: it begins within a string and continues to
-/// the end of the record, so it has an odd number of quotes. After a newline, a line counts whatever its payload.
+/// zeros, a line counts only if its payload is JSON. The payload of a quoted line is never JSON: it begins within a
+/// string and continues to the end of the record, so it has an odd number of quotes. After a newline, a line counts
+/// whatever its payload.
 fn durable_after_damage(rest: &[u8]) -> u64 {
     let mut durable = 0;
     let mut offset = 0;
@@ -199,7 +199,7 @@ fn is_json(payload: &[u8]) -> bool {
 /// because a damaged newline or length does not damage the lines after it. A line that is quoted in a value is not
 /// accepted: its quotes are escaped, so its payload is not a record.
 ///
-/// For each newline, at most [`MAX_TRIES`] candidates with a matching length are verified. Otherwise, a file made of
+/// For each newline, at most [`MAX_TRIES`] candidates with a matching length are verified. Otherwise, a file full of
 /// such candidates would take quadratic time.
 pub(crate) fn next_line(bytes: &[u8], from: usize) -> Option<usize> {
     let (mut newline, mut tries) = (0, 0);
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_behind_which_a_line_claims_durability_is_known_as_such() {
+    fn durable_sequence_is_read_from_lines_after_damage() {
         let mut bytes = example();
         bytes[50] ^= 1;
         let scan = scan(&bytes, 0, Some(1));
@@ -281,7 +281,7 @@ mod tests {
 
     /// A standalone log does not check whether its payloads are JSON.
     #[test]
-    fn a_line_behind_another_one_is_believed_whatever_its_payload() {
+    fn line_after_a_newline_counts_even_if_its_payload_is_not_json() {
         let mut bytes = Vec::new();
         frame::append_line(&mut bytes, 1, 0, b"{}");
         frame::append_line(&mut bytes, 2, 1, b"no JSON");
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_line_is_torn_and_a_flipped_bit_is_not() {
+    fn zeroed_line_end_is_torn_and_a_flipped_bit_is_not() {
         let bytes = example();
         let whole = scan(&bytes, 0, Some(1));
         let last = whole.records[2];
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_line_is_found_behind_any_damage() {
+    fn next_line_is_found_after_any_damaged_byte() {
         let bytes = example();
         let starts: Vec<usize> = scan(&bytes, 0, Some(1)).records.iter().map(|found| found.offset).collect();
         for damaged in starts[0]..starts[1] {
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_behind_damage_is_searched_in_time_in_proportion_to_its_length() {
+    fn search_after_damage_takes_linear_time() {
         // Many line prefixes whose lengths all point to the last newline, with wrong checksums.
         let example = |bytes: usize, between: &str| {
             let mut example = Vec::with_capacity(bytes);
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sequence_that_is_left_out_is_noticed() {
+    fn sequence_gap_is_detected() {
         let mut bytes = Vec::new();
         frame::append_line(&mut bytes, 1, 0, b"{}");
         frame::append_line(&mut bytes, 3, 0, b"{}");

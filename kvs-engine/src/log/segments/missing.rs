@@ -2,7 +2,7 @@
 //!
 //! Invariant: a file that the log itself deletes is never reported. The log deletes a file only after the manifest
 //! without it is durable, and never lists a segment number again. So the files are checked first and the manifest
-//! afterwards: if it still lists a missing file, another program deleted that file.
+//! afterwards: if the manifest still lists a missing file, another program deleted that file.
 
 use std::path::PathBuf;
 
@@ -13,8 +13,8 @@ use crate::log::format::name_of;
 use crate::storage::{Storage, length_by_name};
 use crate::sync::atomic::Ordering;
 
-/// The files that the next opening needs and that are missing, replaced or truncated. Files that give an I/O error are
-/// not included.
+/// The files that the next open needs and that are missing, replaced or truncated. Files that give an I/O error are not
+/// included.
 pub(crate) fn missing_files(segments: &SegmentManager, is_active: impl Fn(u64) -> bool) -> Vec<PathBuf> {
     let storage = segments.storage.as_ref();
     let mut missing = segments.all();
@@ -29,18 +29,17 @@ pub(crate) fn missing_files(segments: &SegmentManager, is_active: impl Fn(u64) -
 }
 
 fn is_in_place(storage: &dyn Storage, segment: &Segment, is_active: impl Fn(u64) -> bool) -> bool {
-    // Read this before the length, which is never smaller than this value.
+    // Read `written` before the length, so that the length of an intact file is never smaller.
     let visible = segment.written.load(Ordering::Acquire);
     match length_by_name(storage, &name_of(segment.id), segment.file.as_ref()) {
         Ok(Some(length)) => {
             // The log itself truncates a segment only after its last append. If an active segment is too short, another
             // program has truncated its zeros.
-            let is_short_of_zeros =
-                || length < segment.capacity && segment.sealed.get().is_none() && is_active(segment.id);
-            if length < visible || is_short_of_zeros() {
+            let lacks_zeros = || length < segment.capacity && segment.sealed.get().is_none() && is_active(segment.id);
+            if length < visible || lacks_zeros() {
                 segment.truncated.store(true, Ordering::Relaxed);
             }
-            // Remember it: the next write makes the file longer again, with zeros in place of the lost records.
+            // The flag stays set: the next write makes the file longer again, with zeros in place of the lost records.
             !segment.truncated.load(Ordering::Relaxed)
         }
         Ok(None) => false,

@@ -6,19 +6,19 @@ use std::io;
 
 use crate::storage::{StorageFile, reserve_all, write_all_at};
 
-/// How much is zero-filled with one write, in bytes.
+/// The size of one write of zeros, in bytes.
 const FILL_BYTES: usize = 1024 * 1024;
-/// Groups of at least this many bytes are large: their transfer takes as long as marking their blocks.
+/// For groups of at least this many bytes, the transfer takes as long as marking their blocks as written.
 const LARGE_GROUP_BYTES: u64 = 64 * 1024;
 
 /// How the space of a new segment is reserved before its first record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Preallocation {
-    /// Write zeros. The sync of a few records is then a single device write, and 1.4 to 2 times as many syncs are
-    /// possible per second as in a file whose blocks the file system must still mark as written.
+    /// Write zeros. The fsync of a few records is then a single device write, without a metadata update. This allows
+    /// 1.4 to 2 times as many fsyncs per second as `Reserved`.
     Zeros,
-    /// Reserve space without writing. For groups so large that marking the blocks hardly matters; halves the bytes
-    /// written.
+    /// Reserve space without writing. This halves the bytes written, but each fsync must mark its blocks as written,
+    /// which is cheap only for large groups.
     Reserved,
 }
 
@@ -68,7 +68,7 @@ mod tests {
     use crate::sync::Arc;
 
     #[test]
-    fn an_interrupted_reservation_is_made_again() {
+    fn interrupted_reservation_is_retried() {
         const EINTR: i32 = 4;
         let disk = MemoryStorage::new();
         let fault = Fault { call: 1, kind: FaultKind::Errno(EINTR), for_ever: false };

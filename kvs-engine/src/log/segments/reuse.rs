@@ -1,8 +1,8 @@
 //! Reuses the file of a compacted segment for the output of the next compaction, because creating, filling and deleting
 //! a file costs the disk more than overwriting one.
 //!
-//! Invariant: a file is overwritten only if no reader can see it. The durable manifest does not list it, and no reader,
-//! backup or memory map of any process uses it: this process created the file, and no backup has linked it. A link
+//! Invariant: a file is overwritten only if no reader can see it. That requires four things: the durable manifest does
+//! not list the file, no reader or memory map uses it, this process created it, and no backup has linked it. A link
 //! count of one is not enough: a process that opened a backup as a store may still read a file whose other name was
 //! removed. After a crash, the file has its old or its new name, and the manifest lists neither.
 
@@ -29,7 +29,7 @@ pub(super) fn reuse(storage: &dyn Storage, log: &str, mut old: Arc<Segment>, id:
     Segment::over(file, log, id).inspect_err(|_| drop(storage.remove(&name_of(id)))).ok()
 }
 
-/// Whether nobody can look into a useless file.
+/// Whether no reader in any process can access the file.
 fn is_free(segment: &mut Arc<Segment>) -> bool {
     let is_read = Arc::get_mut(segment).is_none();
     let is_alone = segment.is_own() && segment.file.links().is_ok_and(|links| links == 1);

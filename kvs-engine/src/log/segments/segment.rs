@@ -4,10 +4,10 @@
 //! Invariants:
 //! * bytes below `written` never change;
 //! * the file of a sealed segment is not written again, because a backup may share it as a hard link. There are two
-//!   exceptions: an opening may append to the last segment, and a file that was never shared may become another segment
+//!   exceptions: recovery may unseal the last segment, and a file that was never shared may become another segment
 //!   (`reuse.rs`);
-//! * a file is zero-filled and synced before its first record. So an append changes no metadata of the file system, and
-//!   what a crash left unwritten reads as zero.
+//! * a file is zero-filled and fsynced before its first record. So an append changes no metadata of the file system,
+//!   and unwritten bytes read as zero after a crash.
 
 use std::io;
 use std::path::PathBuf;
@@ -22,15 +22,14 @@ use crate::storage::{Mapped, Storage, StorageFile, read_exact_at, write_all_at};
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use crate::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-/// How many names that are already taken are skipped for a new segment. The limit prevents an endless loop if a faulty
-/// disk reports every name as taken.
+/// The most existing file names that are skipped when a segment is created. The limit prevents an endless loop if a
+/// faulty disk reports every name as taken.
 const MAX_TAKEN_NAMES: u32 = 10_000;
 
 /// One file of the log.
 pub(crate) struct Segment {
-    /// The number in its name; never used twice in one directory.
+    /// The number in the file name; never used twice in one directory.
     pub(crate) id: u64,
-    /// The file.
     pub(crate) file: Arc<dyn StorageFile>,
     /// Where the first record begins.
     pub(crate) header_bytes: u64,
@@ -38,27 +37,27 @@ pub(crate) struct Segment {
     pub(crate) capacity: u64,
     /// Offset of the next line, including queued lines. Only grows.
     pub(crate) appended: AtomicU64,
-    /// End of the bytes that are in the file, and that readers may see because they are durable under the store's sync
-    /// policy. Only grows.
+    /// End of the bytes that are visible to readers: written to the file, and durable under the sync policy. Only
+    /// grows.
     pub(crate) written: AtomicU64,
-    /// Bytes of records that the index refers to; the owner of the index updates it.
+    /// Bytes of records that the index refers to; the store updates this count.
     pub(crate) live_bytes: AtomicU64,
     /// See [`kept_bytes`](Self::kept_bytes).
     pub(crate) kept_bytes: AtomicU64,
-    /// When its first key expires, in milliseconds since 1970, or earlier; `u64::MAX` if none does.
+    /// A lower bound for the expiry times of its keys, in milliseconds since 1970; `u64::MAX` if no key expires.
     pub(crate) first_expiry: AtomicU64,
-    /// When a compaction last found damage in it or could not read it. Such a segment is left unchanged, so that it can
-    /// be verified and repaired. Never held across I/O or with another lock.
+    /// When a compaction last found the segment damaged or unreadable. Such a segment is left unchanged, so that it can
+    /// be verified and repaired. The lock is never held across I/O or with another lock.
     pub(crate) damaged_at: Mutex<Option<Instant>>,
-    /// Whether no other process has ever opened its file: this process created it, and no backup has linked it.
+    /// Whether the file is private: this process created it, and no backup has linked it.
     own: AtomicBool,
     /// Whether another program has truncated the file.
     pub(crate) truncated: AtomicBool,
-    /// Its place in the table of segments.
+    /// The index in the segment table.
     slot: AtomicU32,
-    /// Set once nothing is appended any more.
+    /// Set when the segment is sealed.
     pub(crate) sealed: OnceLock<Sealed>,
-    /// The memory map of a sealed segment that was read; `None` inside if it can't be mapped.
+    /// The memory map of a sealed segment, created on the first read; `None` if mapping failed.
     mapped: OnceLock<Option<Mapped>>,
 }
 
@@ -91,11 +90,11 @@ impl std::fmt::Debug for Segment {
 }
 
 impl Segment {
-    /// Creates, fills and syncs the file of a new segment with room for `capacity` bytes, header included. The file's
-    /// name becomes durable with the next sync of the directory, which is the first step of replacing the manifest.
+    /// Creates, fills and fsyncs the file of a new segment with room for `capacity` bytes, header included. The file's
+    /// name becomes durable with the next fsync of the directory, which is the first step of replacing the manifest.
     ///
     /// # Errors
-    /// I/O errors; the new file is deleted again if possible.
+    /// I/O errors; the new file is deleted if possible.
     pub(crate) fn create(
         storage: &dyn Storage,
         log: &str,
@@ -134,7 +133,7 @@ impl Segment {
         Err(io::ErrorKind::AlreadyExists.into())
     }
 
-    /// Creates a segment in the file of an obsolete one, by writing the new header over the old. Does not sync the
+    /// Creates a segment in the file of an obsolete one, by writing the new header over the old. Does not fsync the
     /// file.
     ///
     /// # Errors
@@ -180,7 +179,8 @@ impl Segment {
     pub(crate) fn reopen(&self, storage: &dyn Storage, capacity: u64) -> io::Result<Self> {
         let (file, bytes) = (storage.open(&name_of(self.id))?, self.disk_bytes());
         let capacity = match zero(file.as_ref(), bytes, capacity) {
-            // Release what was reserved so far: a partly filled segment would only take space from smaller requests.
+            // Release the space that was reserved so far: a partly filled segment would only take space from smaller
+            // requests.
             Err(error) if is_full(&error) => file.set_length(bytes).map(|()| bytes)?,
             filled => filled.map(|()| capacity)?,
         };
@@ -241,7 +241,7 @@ impl Segment {
         self.own.store(false, Ordering::Release);
     }
 
-    /// Whether no other process can have opened its file.
+    /// Whether the file is private: this process created it, and no backup has linked it.
     pub(crate) fn is_own(&self) -> bool {
         self.own.load(Ordering::Acquire)
     }
@@ -256,14 +256,14 @@ impl Segment {
         self.slot.store(slot, Ordering::Relaxed);
     }
 
-    /// Bytes of its records, header not included. Queued records count as well: the index already refers to them, so
-    /// without them `dead_bytes` would be too low.
+    /// Total size of the records, without the header. Includes queued records, because the index already refers to them
+    /// and `dead_bytes` would otherwise be too low.
     pub(crate) fn record_bytes(&self) -> u64 {
         let end = self.sealed.get().map_or_else(|| self.appended.load(Ordering::Relaxed), |sealed| sealed.bytes);
         end.saturating_sub(self.header_bytes)
     }
 
-    /// Whether a compaction might make it smaller.
+    /// Whether a compaction might make the segment smaller.
     pub(crate) fn may_have_dead(&self) -> bool {
         // A removal that an earlier compaction kept may be obsolete by now.
         self.live_bytes.load(Ordering::Relaxed) < self.record_bytes() || self.kept_bytes() > 0
@@ -284,17 +284,17 @@ impl Segment {
         self.record_bytes().saturating_sub(self.staying_bytes())
     }
 
-    /// Notes that a compaction found damage in it or could not read it.
+    /// Records that a compaction found the segment damaged or unreadable.
     pub(crate) fn note_damage(&self) {
         *self.damaged_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
     }
 
-    /// Whether a compaction found damage in it or could not read it.
+    /// Whether a compaction found the segment damaged or unreadable.
     pub(crate) fn is_damaged(&self) -> bool {
         self.damaged_since().is_some()
     }
 
-    /// Time since a compaction last found damage in it or could not read it; `None` if that never happened.
+    /// Time since a compaction last found the segment damaged or unreadable; `None` if that never happened.
     pub(crate) fn damaged_since(&self) -> Option<Duration> {
         self.damaged_at.lock().unwrap_or_else(PoisonError::into_inner).map(|at| at.elapsed())
     }
@@ -323,7 +323,7 @@ mod tests {
     use crate::storage::MemoryStorage;
 
     #[test]
-    fn a_file_of_any_length_costs_no_memory() {
+    fn oversized_file_is_refused_without_reading_it() {
         let folder = tempfile::tempdir().unwrap();
         let storage = crate::storage::RealStorage::create(folder.path()).unwrap();
         Segment::create(&storage, "aaaa", 1, 4096, Preallocation::Zeros).unwrap();
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_of_another_log_is_refused() {
+    fn file_of_another_log_is_refused() {
         let storage = MemoryStorage::new();
         Segment::create(&storage, "aaaa", 1, 4096, Preallocation::Zeros).unwrap();
         assert!(Segment::open(&storage, "aaaa", 1).is_ok());
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_segment_that_cannot_be_filled_leaves_no_file() {
+    fn failed_preallocation_leaves_no_file() {
         let storage = MemoryStorage::new();
         storage.set_capacity(Some(1000));
         let error = Segment::create(&storage, "aaaa", 1, 4096, Preallocation::Zeros).unwrap_err();

@@ -1,8 +1,9 @@
 //! `Snapshot`: the segments of the log at one moment, for a backup.
 //!
-//! Invariants: it has everything that was appended before, and each record comes with all records before it. To ensure
-//! this, the log is flushed, then the manifest is read, then the ends of the unsealed segments, the last segment first.
-//! A segment in the snapshot stays readable, even after a compaction has deleted its name.
+//! Invariants: a snapshot has every record that was appended before it was taken, and each record comes with all
+//! records before it. The order of steps ensures this: flush the log, read the manifest, then read the ends of the
+//! unsealed segments from last to first. A segment in the snapshot stays readable, even after a compaction has deleted
+//! its name.
 
 use std::time::{Duration, Instant};
 
@@ -13,8 +14,8 @@ use crate::log::format::manifest::{Manifest, Sealed, SegmentEntry};
 use crate::sync::atomic::Ordering;
 use crate::sync::{Arc, thread};
 
-/// A compaction changes the manifest first and the table shortly after: how long to wait for the table, and how often
-/// to check.
+/// How long to wait for the segment table to match the manifest. A compaction changes the manifest first and the table
+/// shortly after.
 const TABLE_WAIT: Duration = Duration::from_secs(10);
 const TABLE_POLL: Duration = Duration::from_millis(1);
 
@@ -31,7 +32,7 @@ pub(crate) struct Snapshot {
 /// One segment of a snapshot.
 pub(crate) struct Part {
     pub(crate) segment: Arc<Segment>,
-    /// Its contents, if it was sealed.
+    /// The segment's contents, if it was sealed.
     pub(crate) sealed: Option<Sealed>,
     /// The end of the part that belongs to the snapshot.
     pub(crate) end: u64,
@@ -55,8 +56,8 @@ impl Snapshot {
             if let Some(mut parts) = manifest.segments.iter().rev().map(part).collect::<Option<Vec<_>>>() {
                 parts.reverse();
                 // A compaction may have dropped removals up to `manifest.durable` between the flush and reading the
-                // manifest. The backup's own log must continue after those sequences. Otherwise, it could drop one of
-                // its own removals while an older value is still there.
+                // manifest. The backup's own log must continue after those sequences. Otherwise, the backup could drop
+                // one of its own removals while an older value is still there.
                 let last_sequence = last_sequence.max(manifest.durable);
                 return Ok(Self { manifest, parts, last_sequence });
             }

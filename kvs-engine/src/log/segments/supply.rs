@@ -8,8 +8,7 @@ use super::segment::{Segment, Unsealed};
 use crate::error::{Error, Result};
 use crate::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
-/// How often the thread checks again: for free space if the disk was full, otherwise whether the directory still
-/// exists.
+/// How often the idle segment thread checks for free space and for a removed directory.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Requirements for the next segment.
@@ -32,7 +31,7 @@ pub(crate) enum Task {
 pub(crate) struct SegmentSupply {
     /// Rank 3, below the write buffer. Never held across I/O.
     state: Mutex<State>,
-    /// Wakes the thread.
+    /// Wakes the segment thread.
     work: Condvar,
     /// Notified when an attempt to prepare a segment has ended.
     attempted: Condvar,
@@ -41,7 +40,7 @@ pub(crate) struct SegmentSupply {
 #[derive(Default)]
 struct State {
     ready: Option<Unsealed>,
-    /// What waiting appends need.
+    /// The requirements of the waiting appends.
     wanted: Option<Wanted>,
     /// Number of attempts to prepare a segment, including the current one. `failure` is the error of the last one.
     attempts: u64,
@@ -51,7 +50,7 @@ struct State {
     should_retry: bool,
     /// Segments to seal, oldest first.
     retired: VecDeque<Unsealed>,
-    /// Sealing the oldest one failed; it is retried later.
+    /// Sealing the oldest retired segment failed, and is retried later.
     is_seal_deferred: bool,
     /// The error for all callers once the log has ended.
     ended: Option<Error>,
@@ -135,8 +134,8 @@ impl SegmentSupply {
         }
     }
 
-    /// Records the result of an attempt. If a new segment replaces one that was too short, the old one is empty and is
-    /// retired.
+    /// Records the result of an attempt. If the new segment replaces a prepared one that was too short, that empty
+    /// segment is retired.
     pub(crate) fn prepared(&self, created: Result<Option<Arc<Segment>>>) {
         let mut state = self.lock();
         state.is_attempting = false;
@@ -148,8 +147,8 @@ impl SegmentSupply {
         self.attempted.notify_all();
     }
 
-    /// Adds a full segment to those that wait for sealing. Retries a failed sealing, because under load there may be no
-    /// pause for that.
+    /// Queues a full segment for sealing. Also retries a failed sealing, because under load the retry timer may never
+    /// expire.
     pub(crate) fn retire(&self, retired: Unsealed) {
         let mut state = self.lock();
         state.retired.push_back(retired);
@@ -167,7 +166,7 @@ impl SegmentSupply {
         }
     }
 
-    /// Whether the last attempt to seal a segment failed, and the next one is still to come.
+    /// Whether the last attempt to seal a segment failed and has not been retried yet.
     pub(crate) fn is_seal_deferred(&self) -> bool {
         self.lock().is_seal_deferred
     }
@@ -177,7 +176,7 @@ impl SegmentSupply {
         self.lock().retired.iter().cloned().collect()
     }
 
-    /// Space may have been freed: makes the thread retry at once.
+    /// Makes the segment thread retry immediately, because space may have been freed.
     pub(crate) fn retry_now(&self) {
         let mut state = self.lock();
         (state.should_retry, state.is_seal_deferred) = (true, false);
@@ -196,7 +195,7 @@ impl SegmentSupply {
         self.lock().ready.take()
     }
 
-    /// Drops the retired segments that are no longer part of the log.
+    /// Drops the retired segments that a truncation removed from the log.
     pub(crate) fn retain(&self, is_kept: impl Fn(&Segment) -> bool) {
         self.lock().retired.retain(|retired| is_kept(&retired.segment));
     }

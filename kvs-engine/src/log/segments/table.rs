@@ -1,12 +1,12 @@
-//! `SegmentTable`: which segment is in which slot, and a `View` of it for readers.
+//! `SegmentTable`: maps slots to segments. Readers use an immutable copy, a `View`.
 //!
-//! Invariants: as long as the index names a slot, the slot holds the same segment; a view needs no lock.
+//! Invariants: as long as the index refers to a slot, the slot holds the same segment; a view needs no lock.
 
 use super::segment::Segment;
 use crate::sync::{Arc, StdArc};
 
-/// Slots are reused only when there are at least this many. So an old index entry that a reader still has never refers
-/// to another segment.
+/// Slots are reused only when there are at least this many. So a stale index entry in a reader never refers to another
+/// segment.
 const MIN_SLOTS: usize = 1024;
 
 /// Every segment by its slot. A slot is a small number that the index stores instead of the segment number.
@@ -18,8 +18,7 @@ pub(crate) struct SegmentTable {
 }
 
 /// The segments at one moment, by slot. They stay readable while the view exists, even if their files were deleted.
-/// Keep a view only for one read, or for a few that are prefetched together: it prevents the file system from freeing
-/// the space.
+/// Keep a view only for one read, or for one prefetched batch: a view prevents the file system from freeing the space.
 pub(crate) type View = arc_swap::Guard<StdArc<SegmentTable>>;
 
 impl SegmentTable {
@@ -68,13 +67,13 @@ mod tests {
     use crate::log::segments::preallocation::Preallocation;
     use crate::storage::MemoryStorage;
 
-    /// A few segments stay forever while the others come and go, as in a store that is overwritten for days.
+    /// A few segments stay while the others are created and deleted, as in a store that is overwritten for days.
     #[test]
-    fn a_slot_is_used_again_only_after_it_was_free_for_long() {
+    fn slot_is_reused_only_after_many_other_segments() {
         const LONG: u64 = MIN_SLOTS as u64 / 2;
         let storage = MemoryStorage::new();
         let mut table = SegmentTable::default();
-        let (mut staying, mut going) = (Vec::new(), VecDeque::new());
+        let (mut permanent, mut temporary) = (Vec::new(), VecDeque::new());
         let mut free_since = BTreeMap::<u32, u64>::new();
         for id in 1..=8 * LONG {
             let segment = Arc::new(Segment::create(&storage, "log", id, 0, Preallocation::Zeros).unwrap());
@@ -83,18 +82,18 @@ mod tests {
             let free_for = free_since.remove(&slot).map(|since| id - since);
             assert!(free_for.is_none_or(|segments| segments > LONG), "slot {slot} was free for {free_for:?} segments");
             if id.is_multiple_of(20) {
-                staying.push(segment);
+                permanent.push(segment);
             } else {
-                going.push_back(segment);
+                temporary.push_back(segment);
             }
-            if going.len() > 100 {
-                let gone = going.pop_front().expect("there are some");
-                table.remove(&gone);
-                free_since.insert(gone.slot(), id);
+            if temporary.len() > 100 {
+                let removed = temporary.pop_front().expect("the queue is not empty");
+                table.remove(&removed);
+                free_since.insert(removed.slot(), id);
             }
         }
-        assert_eq!(table.slots.len(), MIN_SLOTS, "slots are used again");
-        for segment in staying.iter().chain(&going) {
+        assert_eq!(table.slots.len(), MIN_SLOTS, "slots are reused");
+        for segment in permanent.iter().chain(&temporary) {
             assert_eq!(table.segment(segment.slot()).id, segment.id);
         }
     }

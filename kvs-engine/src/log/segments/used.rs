@@ -1,7 +1,8 @@
 //! Reads the written part of a segment's file, without the zeros after it. The file of an active segment is mostly
 //! zeros, and other programs may have extended it beyond the maximum size.
 //!
-//! Invariant: the result shows whether anything follows the last line in the file, which decides how the log ends.
+//! Invariant: the result ends with a zero if the file does. Recovery needs this to distinguish a torn write from a
+//! truncated file.
 
 use std::io;
 
@@ -36,7 +37,7 @@ mod tests {
     use crate::storage::{MemoryStorage, Storage as _, write_all_at};
 
     #[test]
-    fn of_the_zeros_behind_what_was_written_one_is_read() {
+    fn only_one_trailing_zero_is_read() {
         let file = MemoryStorage::new().create("file").unwrap();
         write_all_at(file.as_ref(), b"a\0b", 0).unwrap();
         assert_eq!(read_used(file.as_ref(), 3).unwrap(), b"a\0b");

@@ -1,9 +1,9 @@
 //! Flips every single bit of a log of 1 MiB, and checks what the reader of segments reports.
 //!
-//! The effect of a flipped bit depends on its line and, for the decision after a crash, on the bytes after the line. So
-//! each flip costs one read of a line, and all flips, more than eight million, take seconds. Another test opens the
-//! segment again after each flip. That takes a minute or two for all bits, so its short form flips only some.
-//! `tests/bit_flips.rs` opens whole directories, which are small.
+//! The effect of a flipped bit depends on its line and, after a crash, on the bytes that follow the line. So each flip
+//! costs one read of a line, and all eight million flips take seconds. Another test opens the segment again after each
+//! flip. That takes a minute or two for all bits, so its short form flips only some. `tests/bit_flips.rs` opens whole
+//! directories, which are small.
 
 use crate::error::Error;
 use crate::log::format::frame;
@@ -38,14 +38,15 @@ fn example() -> (Vec<u8>, Vec<usize>) {
     let mut bytes = header_line("0123456789abcdef0123456789abcdef", 1);
     let mut starts = Vec::new();
     let mut sequence = 1;
-    let mut dice = 1_usize;
+    let mut random = 1_usize;
     while bytes.len() < LOG_BYTES {
         starts.push(bytes.len());
         let mut value = String::new();
         for _ in 0..40 + sequence % 173 {
-            // A linear congruence; its high bits are random enough for text (Knuth, TAOCP volume 2, section 3.2.1).
-            dice = dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            value.push(CHARACTERS[(dice >> 33) % CHARACTERS.len()]);
+            // A linear congruential generator; its high bits are random enough for text (Knuth, TAOCP volume 2, section
+            // 3.2.1).
+            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            value.push(CHARACTERS[(random >> 33) % CHARACTERS.len()]);
         }
         let payload = serde_json::json!({"set": {"key": format!("key-{sequence}"), "value": value}}).to_string();
         frame::append_line(&mut bytes, sequence, sequence - 1, payload.as_bytes());
@@ -57,7 +58,7 @@ fn example() -> (Vec<u8>, Vec<usize>) {
 }
 
 #[test]
-fn no_flipped_bit_of_a_log_is_accepted_and_none_in_a_whole_line_is_called_torn() {
+fn every_flipped_bit_is_corruption_and_not_a_torn_write() {
     let (mut bytes, starts) = example();
     let mut flips = 0_u64;
     for line in starts.windows(2) {
@@ -68,7 +69,11 @@ fn no_flipped_bit_of_a_log_is_accepted_and_none_in_a_whole_line_is_called_torn()
             // After a clean shutdown, the segment is sealed: a line that can't be read is corruption.
             assert!(frame::read_line(rest).is_err(), "bit {bit} was accepted");
             // After a crash, the decision depends on the line and the bytes after it.
-            assert!(scan::is_whole_line(rest, start), "bit {bit}, {} in its line, was called torn", bit / 8 - start);
+            assert!(
+                scan::is_whole_line(rest, start),
+                "bit {bit}, {} in its line, was classified as torn",
+                bit / 8 - start
+            );
             bytes[bit / 8] ^= 1 << (bit % 8);
             flips += 1;
         }
@@ -76,10 +81,10 @@ fn no_flipped_bit_of_a_log_is_accepted_and_none_in_a_whole_line_is_called_torn()
     assert!(flips > 8_000_000, "only {flips} bits");
 }
 
-/// The same lines in a closed log of small segments. For each flipped bit, the segment is opened again, which checks
-/// its header, length and lines.
+/// Writes the example lines to a log with small segments, and closes it. For each flipped bit, the segment is opened
+/// again, which checks its header, length and lines.
 #[test]
-fn no_opening_accepts_a_segment_with_a_flipped_bit() {
+fn recovery_rejects_a_segment_with_any_flipped_bit() {
     let is_full = std::env::var("KVS_TORTURE").is_ok_and(|value| value == "full");
     let (lines, step, least) = if is_full { (usize::MAX, 1, 8_000_000) } else { (SHORT_LINES, SHORT_STEP, 300_000) };
     let disk = MemoryStorage::new();
@@ -91,8 +96,8 @@ fn no_opening_accepts_a_segment_with_a_flipped_bit() {
     }
     log.close().unwrap();
 
-    let manifest = Manifest::read(&disk).unwrap().expect("every log has one");
-    let bits_of = |entry: &SegmentEntry| entry.sealed.expect("a clean end seals every segment").bytes * 8;
+    let manifest = Manifest::read(&disk).unwrap().expect("every log has a manifest");
+    let bits_of = |entry: &SegmentEntry| entry.sealed.expect("a clean shutdown seals every segment").bytes * 8;
     let bits: u64 = manifest.segments.iter().map(bits_of).sum();
     assert!(bits > least, "only {bits} bits");
     let known = CheckpointState::default();
@@ -124,7 +129,7 @@ fn no_opening_accepts_a_segment_with_a_flipped_bit() {
 /// The first byte of the line is at each position of a sector: the decision about a flip must not depend on that
 /// position.
 #[test]
-fn what_a_flip_means_does_not_depend_on_the_borders_of_sectors() {
+fn flipped_bit_is_corruption_at_every_sector_alignment() {
     let mut line = Vec::new();
     frame::append_line(&mut line, 1, 0, br#"{"set":{"key":"a  @@","value":"  b @ c"}}"#);
     let mut bytes = line.clone();
@@ -132,7 +137,7 @@ fn what_a_flip_means_does_not_depend_on_the_borders_of_sectors() {
     for start in 0..SECTOR_BYTES {
         for bit in 0..line.len() * 8 {
             bytes[bit / 8] ^= 1 << (bit % 8);
-            assert!(scan::is_whole_line(&bytes, start), "bit {bit} of a line at {start} was called torn");
+            assert!(scan::is_whole_line(&bytes, start), "bit {bit} of a line at {start} was classified as torn");
             bytes[bit / 8] ^= 1 << (bit % 8);
         }
     }
@@ -140,7 +145,7 @@ fn what_a_flip_means_does_not_depend_on_the_borders_of_sectors() {
 
 /// A line with a missing sector or a missing end is torn, at any position.
 #[test]
-fn a_line_without_a_sector_or_without_its_end_is_torn() {
+fn line_with_a_missing_sector_or_end_is_torn() {
     let mut line = Vec::new();
     let payload = serde_json::json!({"set": {"key": "key", "value": " @".repeat(700)}}).to_string();
     frame::append_line(&mut line, 1, 0, payload.as_bytes());
@@ -163,7 +168,7 @@ fn a_line_without_a_sector_or_without_its_end_is_torn() {
 }
 
 #[test]
-fn every_flipped_bit_behind_a_log_is_seen() {
+fn every_flipped_bit_after_the_log_is_detected() {
     let (mut bytes, starts) = example();
     // The last lines are enough: earlier ones are read in the same way.
     let last = starts[starts.len() - 3];

@@ -1,7 +1,7 @@
-//! The bytes of one file in memory: what programs read, and everything that a crash may leave.
+//! The content of one in-memory file: its current bytes, and all versions that a crash may leave.
 //!
-//! Invariants: an edit is dropped only when a sync made it durable or failed for it; the contents of a sector are kept
-//! as a whole, because the disk may have any version of it.
+//! Invariants: an edit is dropped only by an fsync, whether successful or not; the contents of a sector are kept as a
+//! whole, because the disk may have any version of it.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +13,9 @@ pub(super) struct Content {
     pub(super) bytes: Vec<u8>,
     /// The content that is certainly on the disk.
     durable: Vec<u8>,
-    /// The changes since the last sync, in order.
+    /// The changes since the last fsync, in order.
     edits: Vec<Edit>,
-    /// Sectors whose sync failed. They may be on the disk or not, and later syncs do not write them unless they are
+    /// Sectors whose fsync failed. They may be on the disk or not, and later fsyncs do not write them unless they are
     /// changed again.
     doubtful: BTreeMap<usize, Vec<u8>>,
 }
@@ -29,7 +29,7 @@ enum Edit {
     Sector(usize, Vec<u8>),
 }
 
-/// Writes a sector to its place, up to the end of the file.
+/// Copies a sector into the file, without extending the file.
 fn put_sector(file: &mut [u8], sector: usize, bytes: &[u8]) {
     let start = (sector * SECTOR_BYTES).min(file.len());
     let end = (start + bytes.len()).min(file.len());
@@ -71,7 +71,7 @@ impl Content {
         self.edits.push(Edit::Length(length));
     }
 
-    /// Makes all changes durable, except those for which a sync failed.
+    /// Makes all changes durable, except those for which an fsync failed.
     pub(super) fn sync(&mut self) {
         for edit in self.edits.drain(..) {
             match edit {
@@ -84,7 +84,7 @@ impl Content {
         }
     }
 
-    /// A failing sync: the operating system marks the file's bytes as clean, whether they are on the disk or not.
+    /// A failing fsync: the operating system marks the file's bytes as clean, whether they are on the disk or not.
     pub(super) fn fail_sync(&mut self) {
         for edit in std::mem::take(&mut self.edits) {
             match edit {
@@ -122,7 +122,7 @@ impl Content {
                 let (old, new) = bytes.split_at(durable.len().min(bytes.len()));
                 old != durable || new.iter().any(|byte| *byte != 0)
             };
-            // Skip a sector that was overwritten with the same content: nothing shows whether that was written.
+            // Skip a sector that was overwritten with the same content: losing that write changes nothing.
             if versions.len() > 1 || differs(versions[0].1) {
                 let kept = versions.into_iter().rev().find(|_| keep());
                 chosen.extend(kept.map(|(number, bytes)| (number, sector, bytes)));

@@ -4,25 +4,24 @@ use std::fs::{File, TryLockError};
 use std::io;
 use std::sync::Arc;
 
-/// The locked file and directory. They are unlocked explicitly, because closing them is not enough: a child process
-/// that another thread is just starting has copies of the file descriptors until it runs its own program.
-struct FolderLock {
+/// The locked file and directory. They are unlocked explicitly, because closing them is not enough: if another thread
+/// forks, the child has copies of the file descriptors until it calls `exec`.
+struct DirectoryLock {
     file: Option<File>,
     /// The directory is locked as well: a user may delete the lock file while a process uses the directory, and the
     /// next process would create a new one.
     folder: Arc<File>,
 }
 
-impl Drop for FolderLock {
+impl Drop for DirectoryLock {
     fn drop(&mut self) {
-        // In reverse order. If this fails, closing them unlocks them a moment later.
+        // Unlock in reverse order. If that fails, closing the files releases the locks.
         let _ = self.folder.unlock();
         let _ = self.file.as_ref().map(File::unlock);
     }
 }
 
-/// Locks a directory, by its lock file if there is one, and the directory itself; `None` if another process has locked
-/// it.
+/// Locks the lock file, if there is one, and the directory; `None` if another process holds either lock.
 ///
 /// # Errors
 /// I/O errors.
@@ -32,8 +31,8 @@ pub(super) fn lock(folder: &Arc<File>, file: Option<File>) -> io::Result<Option<
         Some(Err(TryLockError::WouldBlock)) => return Ok(None),
         Some(Err(TryLockError::Error(error))) => return Err(error),
     }
-    // Create this first, so that the file is unlocked explicitly even if the directory is already locked.
-    let lock = FolderLock { file, folder: Arc::clone(folder) };
+    // Create the guard first, so that the file is unlocked explicitly even if the directory is already locked.
+    let lock = DirectoryLock { file, folder: Arc::clone(folder) };
     match folder.try_lock() {
         Err(TryLockError::WouldBlock) => Ok(None),
         // Some file systems can't lock directories.
@@ -50,27 +49,27 @@ mod tests {
     use crate::storage::{RealStorage, Storage as _};
 
     #[test]
-    fn a_folder_is_free_at_once_though_a_copy_of_its_lock_is_open() {
+    fn lock_is_released_even_if_a_duplicate_descriptor_is_open() {
         let folder = tempfile::tempdir().unwrap();
         let storage = RealStorage::create(folder.path()).unwrap();
         let file =
             OpenOptions::new().create(true).truncate(false).write(true).open(folder.path().join(LOCK_NAME)).unwrap();
-        // A child process has such a copy until it runs its own program.
+        // A child process has such a copy until it calls `exec`.
         let _copy = file.try_clone().unwrap();
         let lock = lock(&Arc::new(File::open(folder.path()).unwrap()), Some(file)).unwrap().unwrap();
-        assert!(storage.lock().unwrap().is_none(), "it is taken");
+        assert!(storage.lock().unwrap().is_none(), "the directory is locked");
         drop(lock);
-        assert!(storage.lock().unwrap().is_some(), "it is free");
+        assert!(storage.lock().unwrap().is_some(), "the directory is unlocked");
     }
 
     #[test]
-    fn a_folder_stays_taken_when_its_lock_is_removed() {
+    fn directory_stays_locked_when_the_lock_file_is_deleted() {
         let folder = tempfile::tempdir().unwrap();
         let lock = || RealStorage::create(folder.path()).unwrap().lock().unwrap();
         let taken = lock().expect("the directory is not locked");
         std::fs::remove_file(folder.path().join(LOCK_NAME)).unwrap();
         assert!(lock().is_none(), "two processes would write the same files");
         drop(taken);
-        assert!(lock().is_some(), "it is free");
+        assert!(lock().is_some(), "the directory is unlocked");
     }
 }

@@ -4,15 +4,15 @@
 //! cache, a read of 250 bytes takes about 1 us as `pread`, most of it in the kernel. With a copy from the map, a whole
 //! get takes 0.9 us instead of 1.5 us.
 //!
-//! Invariants, and what ensures them:
+//! Invariants:
 //! * a file is neither truncated nor written while it is mapped. The log maps sealed segments only, and never truncates
 //!   them. It overwrites only a file that it created, that no backup shares, and whose map was closed with its last
-//!   reader (`log/segments/reuse.rs`). The lock of the directory, and the same rule for files that a backup shares,
-//!   keep other processes from writing;
+//!   reader (`log/segments/reuse.rs`). Other processes do not write the file either: the directory is locked, and every
+//!   store treats files that a backup shares as read-only;
 //! * no reference to mapped bytes is kept while they are checked: callers copy them, and check the copy.
 //!
 //! The disadvantage: if the disk can't read a page, SIGBUS ends the process, where `pread` returns an error. This loses
-//! no acknowledged data, and the next start reports what can't be read.
+//! no acknowledged data, and the next start reports the unreadable file.
 
 use std::fs::File;
 use std::io;

@@ -11,22 +11,22 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::storage::{Mapped, Storage, StorageFile};
 
-/// The most failed calls that are recorded: a permanent fault can affect any number of calls.
-const MAX_NOTED: usize = 1_000;
+/// The limit for recorded failures: a permanent fault can affect any number of calls.
+const MAX_RECORDED: usize = 1_000;
 
 /// The effect of a fault on a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FaultKind {
     /// The call fails with this error number.
     Errno(i32),
-    /// A write transfers half of its bytes, and so does a read if reads are counted. Every other call works.
+    /// A write, or a counted read, transfers only half of its bytes. Other calls succeed.
     ShortWrite,
 }
 
 /// Which call fails, and how.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fault {
-    /// The number of the call, from zero. Only calls that change or sync something are counted, unless the storage
+    /// The number of the call, from zero. Only calls that change or fsync something are counted, unless the storage
     /// counts [reads](FaultyStorage::with_reads) as well.
     pub call: u64,
     /// The effect on the call.
@@ -60,9 +60,9 @@ impl Plan {
         (number == fault.call || (fault.for_ever && number > fault.call)).then_some(fault.kind)
     }
 
-    fn note(&self, call: &str, name: &str) {
+    fn record(&self, call: &str, name: &str) {
         let mut failed = self.failed.lock().unwrap_or_else(PoisonError::into_inner);
-        if failed.len() < MAX_NOTED {
+        if failed.len() < MAX_RECORDED {
             failed.push(format!("{call} {name}"));
         }
     }
@@ -71,7 +71,7 @@ impl Plan {
     fn check(&self, call: &str, name: &str) -> io::Result<()> {
         match self.next() {
             Some(FaultKind::Errno(number)) => {
-                self.note(call, name);
+                self.record(call, name);
                 Err(io::Error::from_raw_os_error(number))
             }
             Some(FaultKind::ShortWrite) | None => Ok(()),
@@ -86,7 +86,7 @@ impl Plan {
     /// How many of `bytes` bytes the current call transfers.
     fn limit(&self, call: &str, name: &str, bytes: usize) -> io::Result<usize> {
         let Some(kind) = self.next() else { return Ok(bytes) };
-        self.note(call, name);
+        self.record(call, name);
         match kind {
             FaultKind::Errno(number) => Err(io::Error::from_raw_os_error(number)),
             FaultKind::ShortWrite => Ok(bytes.div_ceil(2)),
