@@ -1,14 +1,13 @@
 //! The log: stores payloads, assigns each a sequence, and reports when a payload is durable. It does not interpret
 //! keys.
 //!
-//! `commit` queues lines, writes them in groups and syncs once a group. `segments` manages the files, and `space`
-//! decides which appends are accepted while the disk is full. This file has the steps that need all three: preparing
-//! the next segment and sealing the full ones. `recovery` opens a log, and `format` defines its bytes.
+//! `commit` queues lines, writes them in groups and fsyncs once a group. `segments` manages the files, and `space`
+//! decides which appends are accepted while the disk is full. This file has the steps that need all three modules:
+//! preparing the next segment and sealing the full ones. `recovery` opens a log, and `format` defines its bytes.
 //! [`FramedLog`] offers the log as a separate component.
 //!
-//! Lock order: `maintenance`, the lock for taking disk space, the manifest, the write buffer; then the locks that are
-//! held only briefly: the supply of segments, their table, the state of the space. Only the first three are held across
-//! I/O.
+//! Lock order: `maintenance`, space reservation, manifest, write buffer, segment supply, segment table, space state.
+//! Only the first three locks are held across I/O.
 
 pub(crate) mod ballast;
 pub(crate) mod commit;
@@ -26,14 +25,14 @@ use crate::repeated::Repeated;
 use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use commit::{GroupCommit, Waiter};
 use format::header::MAX_HEADER_BYTES;
-use format::manifest::{Manifest, Sealed};
+use format::manifest::Sealed;
 use segments::SegmentManager;
 use segments::preallocation::Preallocation;
-use segments::segment::Segment;
-use segments::supply::{Retired, SegmentSupply, Task, Wanted};
+use segments::segment::{Segment, Unsealed};
+use segments::supply::{SegmentSupply, Task, Wanted};
 use space::{SpaceManager, SpaceState};
 
-/// An open log, shared by its threads. To end it, call [`Log::close`], then [`Log::seal_all`].
+/// An open log, shared by its threads. To shut it down, call [`Log::close`], then [`Log::seal_all`].
 pub(crate) struct Log<W> {
     pub(crate) commit: GroupCommit<W>,
     pub(crate) segments: SegmentManager,
@@ -46,42 +45,33 @@ pub(crate) struct Log<W> {
 }
 
 impl<W: Waiter> Log<W> {
-    /// Prevents the preparing and sealing of segments while the guard is held.
+    /// Pauses the segment thread while the guard is held.
     fn maintain(&self) -> MutexGuard<'_, ()> {
         self.maintenance.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Ends all writing if the error leaves the state on disk unknown.
+    /// Poisons the log if the error leaves the state on disk unknown.
     fn checked<T>(&self, result: Result<T>) -> Result<T> {
         result.map_err(|error| match error {
             Error::Poisoned { reason } => self.commit.poison(reason),
-            passing => passing,
+            other => other,
         })
     }
 
-    /// Changes the manifest and makes the change durable.
+    /// Raises the format version if needed. Call it before appending a set with an expiry.
     ///
     /// # Errors
-    /// [`Error::NoSpace`] and [`Error::TooManyFiles`]: nothing changed. [`Error::Poisoned`]: it is unknown which
-    /// manifest is in force.
-    fn change_manifest(&self, change: impl FnOnce(&mut Manifest)) -> Result<()> {
-        self.checked(self.segments.change_manifest(change))
-    }
-
-    /// Must be called before a set that expires is appended.
-    ///
-    /// # Errors
-    /// As [`change_manifest`](Self::change_manifest).
+    /// As [`replace`](Self::replace).
     pub(crate) fn allow_expiry(&self) -> Result<()> {
         self.checked(self.segments.allow_expiry())
     }
 
     /// The loop of the thread that prepares and seals segments. Ends when the log is closed or poisoned.
     ///
-    /// It never takes a lock of the index: an append may hold its key's lock while it waits for a segment from this
-    /// thread.
+    /// This thread never takes a lock of the index: an append may hold its key's lock while it waits for a segment from
+    /// this thread.
     pub(crate) fn run_segments(&self) {
-        let unsealed = Repeated::default();
+        let seal_failures = Repeated::default();
         while let Some(task) = self.supply.next_task() {
             let _maintenance = self.maintain();
             match task {
@@ -91,9 +81,9 @@ impl<W: Waiter> Log<W> {
                     let sealed = self.seal(&retired);
                     self.supply.sealed(sealed.is_ok());
                     // `seal_all` seals the remaining segments when the log is closed.
-                    if let Err(error) =
-                        sealed.or_else(|error| if matches!(error, Error::Closed) { Ok(()) } else { Err(error) })
-                        && let Some(failed) = unsealed.count()
+                    if let Err(error) = sealed
+                        && !matches!(error, Error::Closed)
+                        && let Some(failed) = seal_failures.count()
                     {
                         tracing::warn!(%error, failed, segment = retired.segment.id, "sealing a segment failed");
                     }
@@ -102,7 +92,7 @@ impl<W: Waiter> Log<W> {
         }
     }
 
-    /// Prepares the next segment for appends, and updates which appends are accepted from now on.
+    /// Prepares the next segment for appends, and updates which appends are accepted.
     fn prepare(&self, wanted: Wanted) {
         let is_ready = self.supply.has_room(wanted.bytes);
         if is_ready && !self.space.is_read_only() {
@@ -110,7 +100,7 @@ impl<W: Waiter> Log<W> {
                 tracing::error!("the data directory was removed: reads and backups still work");
                 self.space.set_state(SpaceState::GrowthRefused(Error::NoSpace));
             }
-            self.space.restore_loan();
+            self.space.restore_after_loan();
             return self.supply.prepared(Ok(None));
         }
         let usual_capacity = self.segment_bytes.max(MAX_HEADER_BYTES as u64);
@@ -126,49 +116,49 @@ impl<W: Waiter> Log<W> {
         let failed =
             |error| self.checked::<()>(Err(self.segments.failure("reserving space for the ballast file", &error)));
 
-        let taking = self.space.take();
-        let ballast = taking.restore_ballast().or_else(failed);
-        let mut made = ballast.clone().and_then(|()| create(usual_capacity.max(capacity)));
-        let refusal = made.as_ref().err().cloned();
+        let space = self.space.lock();
+        let ballast = space.restore_ballast().or_else(failed);
+        let mut created = ballast.clone().and_then(|()| create(usual_capacity.max(capacity)));
+        let refusal = created.as_ref().err().cloned();
         if wanted.for_removal && matches!(refusal, Some(Error::NoSpace)) {
-            made = match taking.release_for_removals() {
+            created = match space.release_for_removals() {
                 Ok(bytes) => create(capacity.max(bytes)),
                 Err(error) => failed(error).map(|()| None),
             };
         }
-        drop(taking);
+        drop(space);
         let state = match refusal {
             None => SpaceState::Available,
-            Some(error) if made.is_err() && (wanted.for_removal || self.space.refuses_removals()) => {
+            Some(error) if created.is_err() && (wanted.for_removal || self.space.refuses_removals()) => {
                 SpaceState::AllRefused(error)
             }
             Some(error) => SpaceState::GrowthRefused(error),
         };
         // If there is no room for a line longer than a segment, there may still be room for shorter lines.
-        if ballast.is_err() || made.is_ok() || wanted.for_removal || capacity <= usual_capacity {
+        if ballast.is_err() || created.is_ok() || wanted.for_removal || capacity <= usual_capacity {
             self.space.set_state(state);
         }
-        self.supply.prepared(made);
+        self.supply.prepared(created);
     }
 
-    /// Syncs and seals a segment that takes no more appends.
-    fn seal(&self, retired: &Retired) -> Result<()> {
+    /// Fsyncs and seals a segment that takes no more appends.
+    fn seal(&self, retired: &Unsealed) -> Result<()> {
         self.commit.wait_until_synced()?;
         self.checked(self.segments.seal(retired))
     }
 
-    /// Schedules the active segment for sealing, so that a compaction can rewrite it, and returns it. If it is empty,
-    /// returns the segment before it. Returns `None` if all segments are sealed, or if there is no space for another
-    /// one.
+    /// Schedules the active segment for sealing, so that a compaction can rewrite it. Returns that segment, or the
+    /// previous one if the active segment is empty. Returns `None` if all segments are sealed, or if there is no space
+    /// for another one.
     pub(crate) fn retire_active(&self) -> Option<Arc<Segment>> {
-        let has_records = |retired: &Retired| retired.sealed.records > 0;
+        let has_records = |retired: &Unsealed| retired.contents.records > 0;
         let last_retired = || Some(self.supply.retired().into_iter().rfind(has_records)?.segment);
         self.commit.retire_active().or_else(last_retired)
     }
 
-    /// Whether the last attempt to seal a segment failed, and the next one is still to come.
+    /// Whether the last attempt to seal a segment failed and has not been retried yet.
     pub(crate) fn is_seal_put_off(&self) -> bool {
-        self.supply.is_seal_put_off()
+        self.supply.is_seal_deferred()
     }
 
     /// Replaces a compaction's inputs by its output in the manifest, durably. After that, the inputs can be deleted.
@@ -180,9 +170,9 @@ impl<W: Waiter> Log<W> {
         self.checked(self.segments.replace(inputs, output))
     }
 
-    /// Retries at once what failed because of missing space. Called when space may have been freed.
+    /// Immediately retries the steps that failed on a full disk. Call it when space may have been freed.
     pub(crate) fn look_for_space(&self) {
-        self.supply.look_again();
+        self.supply.retry_now();
     }
 
     /// If writes are refused, waits until the log has checked again whether there is space.
@@ -197,20 +187,20 @@ impl<W: Waiter> Log<W> {
         self.commit.close();
     }
 
-    /// Makes everything durable and seals the log, so that the next opening reports any damaged byte as corruption.
-    /// Call it only after [`close`](Self::close), and after the log's threads have ended.
+    /// Makes everything durable and seals the log, so that the next open reports any damaged byte as corruption. Call
+    /// it only after [`close`](Self::close), and after the log's threads have ended.
     ///
     /// # Errors
-    /// [`Error::Poisoned`], or the error of the sealing step that failed. In both cases, the next opening recovers the
-    /// log as after a crash.
+    /// [`Error::Poisoned`], or the error of the sealing step that failed. In both cases, the next open recovers the log
+    /// as after a crash.
     pub(crate) fn seal_all(&self) -> Result<()> {
         self.commit.flush()?;
         let _maintenance = self.maintain();
         let mut retired = self.supply.retired();
-        retired.push(self.commit.take_active());
-        retired.iter().try_for_each(|retired| self.seal(retired))?;
-        let unused: Vec<_> = self.supply.take_ready().into_iter().collect();
-        if unused.is_empty() { Ok(()) } else { self.checked(self.segments.discard(&unused)) }
+        retired.push(self.commit.active());
+        // The prepared segment is empty, so sealing deletes it.
+        retired.extend(self.supply.take_ready());
+        retired.iter().try_for_each(|retired| self.seal(retired))
     }
 }
 

@@ -1,5 +1,5 @@
 //! Opens a log after a clean shutdown or a crash: reads and checks the segments that the manifest lists, decides where
-//! the log ends, and deletes what a crash left over.
+//! the log ends, and deletes orphaned files.
 
 mod begin;
 pub(crate) mod checkpoint_state;
@@ -10,4 +10,4 @@ pub(crate) mod orphans;
 pub(crate) mod reader;
 pub(crate) mod scan;
 
-pub(crate) use folder::Folder;
+pub(crate) use folder::{Folder, read_or_create};

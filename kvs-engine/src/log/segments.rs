@@ -1,19 +1,19 @@
 //! `SegmentManager`: the files of the log, and the manifest that lists them.
 //!
-//! What a crash leaves:
+//! The state after a crash:
 //!
 //! | crash after …                         | leaves …                                     | next open …          |
 //! |---------------------------------------|----------------------------------------------|----------------------|
 //! | a segment's file is created           | a file that the manifest does not list       | removes it           |
 //! | the manifest lists the new segment    | an empty segment                             | appends to it        |
-//! | a full segment is cut to its records  | a shorter file that is not sealed yet        | reads it to its end  |
-//! | the manifest says that it is sealed   | the wanted state                             |                      |
-//! | a compaction's output is synced       | a file that the manifest does not list       | removes it           |
+//! | a full segment is truncated           | a shorter file that is not sealed yet        | reads it to its end  |
+//! | the manifest says that it is sealed   | a sealed segment                             |                      |
+//! | a compaction's output is fsynced      | a file that the manifest does not list       | removes it           |
 //! | the manifest lists output, not inputs | inputs that the manifest does not list       | removes them         |
 //!
 //! One of those inputs may become the next output (`reuse.rs`).
 //!
-//! After a method returns [`Error::Poisoned`], the state on disk is unknown: its caller must end all writing.
+//! After a method returns [`Error::Poisoned`], the state on disk is unknown: the caller must poison the log.
 
 pub(crate) mod missing;
 pub(crate) mod preallocation;
@@ -38,9 +38,8 @@ use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use preallocation::Preallocation;
 use reuse::reuse;
-use segment::Segment;
-use supply::Retired;
-use table::{SegmentTable, Slots, View};
+use segment::{Segment, Unsealed};
+use table::{SegmentTable, View};
 
 pub(crate) struct SegmentManager {
     storage: Arc<dyn Storage>,
@@ -48,18 +47,18 @@ pub(crate) struct SegmentManager {
     log: String,
     /// Rank 1: held while the manifest is written, and so across I/O.
     manifest: Mutex<Manifest>,
-    /// Whether the manifest has the format version for sets that expire.
+    /// Whether the manifest has the format version that allows expiry.
     has_expiry: AtomicBool,
-    /// The highest synced sequence, which each new manifest records.
+    /// The highest fsynced sequence, which each new manifest records.
     synced_sequence: Arc<AtomicU64>,
     /// Rank 3. Every segment by its slot.
     table: Mutex<SegmentTable>,
     /// The contents of the table, which readers access without a lock.
-    view: ArcSwap<Slots>,
+    view: ArcSwap<SegmentTable>,
     /// The number of the next segment.
     next_id: AtomicU64,
-    /// Taken with no other lock, and never held across I/O. The file of a deleted segment, kept for the output of the
-    /// next compaction.
+    /// The file of a compacted segment, kept for the output of the next compaction. The lock is never held with another
+    /// lock or across I/O.
     reusable: Mutex<Option<Arc<Segment>>>,
 }
 
@@ -69,7 +68,7 @@ impl SegmentManager {
         manifest: Manifest,
         synced_sequence: Arc<AtomicU64>,
         table: SegmentTable,
-        next_id: u64,
+        next_id: AtomicU64,
     ) -> Self {
         Self {
             storage,
@@ -77,9 +76,9 @@ impl SegmentManager {
             has_expiry: AtomicBool::new(manifest.version >= EXPIRY_VERSION),
             manifest: Mutex::new(manifest),
             synced_sequence,
-            view: ArcSwap::new(table.view()),
+            view: ArcSwap::from_pointee(table.clone()),
             table: Mutex::new(table),
-            next_id: AtomicU64::new(next_id),
+            next_id,
             reusable: Mutex::new(None),
         }
     }
@@ -91,12 +90,12 @@ impl SegmentManager {
 
     /// The current segments, by slot.
     pub(crate) fn view(&self) -> View {
-        View::of(&self.view)
+        self.view.load()
     }
 
-    /// All segments, in no order.
+    /// All segments, in arbitrary order.
     pub(crate) fn all(&self) -> Vec<Arc<Segment>> {
-        self.view.load().iter().flatten().cloned().collect()
+        self.view().iter().cloned().collect()
     }
 
     fn manifest(&self) -> MutexGuard<'_, Manifest> {
@@ -107,7 +106,7 @@ impl SegmentManager {
     pub(super) fn change_table(&self, change: impl FnOnce(&mut SegmentTable)) {
         let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
         change(&mut table);
-        self.view.store(table.view());
+        self.view.store(table.clone().into());
     }
 
     /// Changes the manifest and makes the change durable.
@@ -123,8 +122,8 @@ impl SegmentManager {
         next.segments.sort_by_key(|entry| entry.id);
         next.generation += 1;
         next.stage(self.storage.as_ref()).map_err(|error| self.failure("writing the manifest", &error))?;
-        // From here on, it is unknown which manifest a crash would leave. So any failure, even a full disk, poisons the
-        // log, unless another program removed the staged manifest: then the previous one is still in force.
+        // From here on, it is unknown which manifest a crash would leave. So any failure poisons the log, even a full
+        // disk. The exception: if another program removed the staged manifest, the previous manifest is still in force.
         Manifest::commit(self.storage.as_ref()).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound if !next.is_in_force(self.storage.as_ref()) => {
                 self.failure("replacing the manifest", &error)
@@ -152,11 +151,11 @@ impl SegmentManager {
         Ok(())
     }
 
-    /// Classifies the error of a step that can be repeated: a temporary one is retried later, any other poisons the
-    /// log.
+    /// Classifies the error of a step that can be repeated: a temporary error is retried later, and any other error
+    /// poisons the log.
     pub(super) fn failure(&self, context: &str, error: &io::Error) -> Error {
-        // Another program is removing the data directory. The open files may become the last copy of the data, so reads
-        // and backups must still work.
+        // `NotFound` means that another program is removing the data directory. The open files may become the last copy
+        // of the data, so reads and backups must still work.
         let is_last_copy = error.kind() == io::ErrorKind::NotFound;
         let passing = Error::passing(error).or_else(|| is_last_copy.then_some(Error::NoSpace));
         passing.unwrap_or_else(|| Error::Poisoned { reason: format!("{context} failed: {error}") })
@@ -186,38 +185,35 @@ impl SegmentManager {
                 self.delete(&segment);
             }
         })?;
-        let segment = Arc::new(segment);
-        self.change_table(|table| table.insert(Arc::clone(&segment)));
-        Ok(segment)
+        Ok(self.insert(segment))
     }
 
-    /// Truncates a full, synced segment to its records and marks it as sealed; deletes it if it has no records.
-    pub(super) fn seal(&self, Retired { segment, sealed }: &Retired) -> Result<()> {
+    /// Assigns a slot to a segment.
+    fn insert(&self, segment: Segment) -> Arc<Segment> {
+        let segment = Arc::new(segment);
+        self.change_table(|table| table.insert(Arc::clone(&segment)));
+        segment
+    }
+
+    /// Truncates a full, fsynced segment to its records and marks it as sealed. Deletes a segment without records.
+    pub(super) fn seal(&self, Unsealed { segment, contents: sealed }: &Unsealed) -> Result<()> {
         if sealed.records == 0 {
-            return self.discard(std::slice::from_ref(segment));
+            let empty = std::slice::from_ref(segment);
+            return self.replace(empty, None).map(|()| self.forget(empty));
         }
         let failed = "sealing a segment";
         segment.file.set_length(sealed.bytes).map_err(|error| self.failure(failed, &error))?;
-        // A failed sync must poison the log: if a second sync succeeded, the data could still be lost.
+        // A failed fsync must poison the log: if a second fsync succeeded, the data could still be lost.
         segment.file.sync_data().map_err(|error| Error::Poisoned { reason: format!("{failed} failed: {error}") })?;
         self.change_manifest(|manifest| {
             manifest.seal(segment.id, *sealed);
             manifest.sealed_through = manifest.sealed_through.max(sealed.last);
         })?;
-        let _ = segment.sealed.set(*sealed);
+        segment.mark_sealed(*sealed);
         Ok(())
     }
 
-    /// Removes segments from the log.
-    pub(super) fn discard(&self, segments: &[Arc<Segment>]) -> Result<()> {
-        self.change_manifest(|manifest| {
-            manifest.segments.retain(|entry| segments.iter().all(|segment| segment.id != entry.id));
-        })?;
-        self.forget(segments);
-        Ok(())
-    }
-
-    /// Deletes segments that neither the manifest nor the index refers to any more.
+    /// Deletes segments and frees their slots. The manifest and the index must not refer to them.
     pub(super) fn forget(&self, segments: &[Arc<Segment>]) {
         segments.iter().for_each(|segment| self.delete(segment));
         self.change_table(|table| segments.iter().for_each(|segment| table.remove(segment)));
@@ -230,8 +226,8 @@ impl SegmentManager {
         }
     }
 
-    /// Creates the file for the output of a compaction. The manifest does not list it yet. It is either the file of a
-    /// deleted segment, which may be longer than the output, or a new file with only a header.
+    /// Creates the file for the output of a compaction. The manifest does not list it yet. The file is either new and
+    /// has only a header, or it is reused and may be longer than the output.
     ///
     /// # Errors
     /// I/O errors.
@@ -253,11 +249,8 @@ impl SegmentManager {
 
     /// Assigns a slot to a compaction's output, so that the index can refer to it.
     pub(crate) fn adopt(&self, segment: Segment, sealed: Sealed) -> Arc<Segment> {
-        segment.mark_visible(sealed.bytes);
-        let _ = segment.sealed.set(sealed);
-        let segment = Arc::new(segment);
-        self.change_table(|table| table.insert(Arc::clone(&segment)));
-        segment
+        segment.mark_sealed(sealed);
+        self.insert(segment)
     }
 
     /// Deletes the inputs of a compaction, except one file that the next compaction may overwrite.
@@ -279,7 +272,7 @@ impl SegmentManager {
         self.reusable.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether bytes are the header line of a segment of this log.
+    /// Whether `bytes` begin with the header line of this segment.
     pub(crate) fn is_header_of(&self, segment: &Segment, bytes: &[u8]) -> bool {
         header_bytes_of(bytes, &self.log, segment.id).is_some()
     }

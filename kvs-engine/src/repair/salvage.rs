@@ -1,4 +1,4 @@
-//! `Salvage`: finds the newest intact record of each key, and what can still be read in damaged bytes.
+//! `Salvage`: finds the newest intact record of each key, and the keys that are still legible in damaged bytes.
 
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
@@ -18,12 +18,12 @@ use crate::scan::Entry;
 use crate::storage::{Storage, read_exact_at};
 use crate::verify::{Finding, FindingKind};
 
-/// The most keys that are listed for one damaged place. If there are more, the loss only says so.
+/// The maximum number of keys in one [`Loss`]. If there are more, `others` is set.
 const MAX_KEYS_OF_A_LOSS: usize = 1_000;
 
 /// The location of a key's newest intact record.
 #[derive(Debug, Clone, Copy)]
-struct Place {
+struct Location {
     sequence: u64,
     /// The index of the file in `files`.
     file: usize,
@@ -33,9 +33,10 @@ struct Place {
 }
 
 /// All intact records of a store.
+#[derive(Default)]
 pub(super) struct Salvage {
     files: Vec<String>,
-    keys: HashMap<Vec<u8>, Place>,
+    keys: HashMap<Vec<u8>, Location>,
     pub(super) records: u64,
     /// The sequences of all intact records.
     sequences: BTreeSet<u64>,
@@ -53,11 +54,11 @@ impl Salvage {
         manifest: Option<&Manifest>,
         all: bool,
     ) -> Result<Self> {
-        let mut salvage = Self { files: Vec::new(), keys: HashMap::new(), records: 0, sequences: BTreeSet::new() };
+        let mut salvage = Self::default();
         let is_read =
             |name: &&String| id_of(name).is_some_and(|id| all || manifest.is_some_and(|manifest| manifest.lists(id)));
         let mut durable = manifest.map_or(0, |manifest| manifest.durable);
-        for name in names.iter().filter(|name| is_open(name, manifest)) {
+        for name in names.iter().filter(|name| is_unsealed(name, manifest)) {
             let bytes = read_file(storage, name)?;
             durable = durable.max(scan_of(&bytes).map_or(0, |(_, scan)| scan.durable));
         }
@@ -77,13 +78,13 @@ impl Salvage {
                     return Err(Error::WrongFolder { folder: storage.path(""), reason });
                 }
             }
-            let end = if is_open(name, manifest) { torn_from(&bytes, durable) } else { bytes.len() };
+            let end = if is_unsealed(name, manifest) { torn_from(&bytes, durable) } else { bytes.len() };
             salvage.take(name, &bytes[..end]);
         }
         Ok(salvage)
     }
 
-    /// Adds every intact record of a file, whatever is between them.
+    /// Adds every intact record of a file, and skips the damage between records.
     fn take(&mut self, name: &str, bytes: &[u8]) {
         let file = self.files.len();
         self.files.push(name.to_owned());
@@ -100,7 +101,8 @@ impl Salvage {
             self.sequences.insert(line.sequence);
             for Part { key, element } in parts {
                 let removed = element.value.is_none();
-                let place = Place { sequence: line.sequence, file, offset: start as u64, bytes: line.bytes(), removed };
+                let place =
+                    Location { sequence: line.sequence, file, offset: start as u64, bytes: line.bytes(), removed };
                 match self.keys.get_mut(&*key) {
                     Some(known) if known.sequence > line.sequence => {}
                     Some(known) => *known = place,
@@ -116,7 +118,7 @@ impl Salvage {
 
     /// Passes every saved entry to `show`.
     pub(super) fn entries(&self, storage: &dyn Storage, show: &mut dyn FnMut(Entry) -> Result<()>) -> Result<()> {
-        // Go through the files one after another, so that only one is open, and read each from front to back.
+        // Sort by location, so that only one file is open at a time and its reads are sequential.
         let mut places: Vec<_> = self.keys.iter().filter(|(_, place)| !place.removed).collect();
         places.sort_unstable_by_key(|(_, place)| (place.file, place.offset));
         for of_file in places.chunk_by(|(_, one), (_, other)| one.file == other.file) {
@@ -143,7 +145,7 @@ impl Salvage {
         Ok(())
     }
 
-    /// Determines the loss that a finding means.
+    /// Determines which records and keys a finding affects.
     pub(super) fn loss_of(&self, storage: &dyn Storage, manifest: Option<&Manifest>, finding: Finding) -> Result<Loss> {
         let name = finding.file.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
         let id = id_of(&name);
@@ -166,12 +168,11 @@ impl Salvage {
             _ => true,
         };
         let found = keys_in(&bytes);
-        // The output of a compaction has gaps, so the sequences in the damaged place are unknown. Only the segment's
+        // The output of a compaction has gaps, so the sequences in the damaged range are unknown. Only the segment's
         // highest sequence is known.
         let highest = if last_sequence > 0 { last_sequence } else { sealed.map_or(0, |sealed| sealed.last) };
         let keys = found.iter().map(|(key, removed)| self.key_loss(key, *removed, highest)).collect::<Vec<_>>();
-        // The missing records are those from the expected one to the last missing one, but not beyond the segment's
-        // last sequence.
+        // Count the missing sequences from the finding's sequence on, up to the segment's last sequence at most.
         let last_here = sealed.map_or(last_sequence, |sealed| last_sequence.min(sealed.last));
         let records = last_here.saturating_sub(finding.sequence) + 1;
         // If no sequence gives the number of records, the lengths of the lines must be consistent.
@@ -187,11 +188,12 @@ impl Salvage {
             return (0, 0);
         }
         let before = self.sequences.range(..sequence).next_back().map_or(1, |below| below + 1);
-        let behind = self.sequences.range(sequence..).next().map_or(sequence, |above| above - 1);
-        (before, behind)
+        let after = self.sequences.range(sequence..).next().map_or(sequence, |above| above - 1);
+        (before, after)
     }
 
-    /// The effect on a key of a damaged record whose sequence is at most `highest`; 0 if that is unknown.
+    /// The effect of a damaged record on its key. `highest` is an upper bound for the record's sequence, or 0 if there
+    /// is none.
     fn key_loss(&self, key: &[u8], was_removal: bool, highest: u64) -> KeyLoss {
         let then = match self.keys.get(key) {
             Some(place) if highest > 0 && place.sequence > highest => Then::NothingIsLost,
@@ -200,10 +202,7 @@ impl Salvage {
             Some(_) => Then::OlderValue,
             None => Then::Missing,
         };
-        let key = match std::str::from_utf8(key) {
-            Ok(text) => text.to_owned(),
-            Err(_) => format!("key64:{}", BASE64.encode(key)),
-        };
+        let key = std::str::from_utf8(key).map_or_else(|_| format!("key64:{}", BASE64.encode(key)), str::to_owned);
         KeyLoss { key, was_removal, then }
     }
 }
@@ -218,10 +217,8 @@ fn read_file(storage: &dyn Storage, name: &str) -> Result<Vec<u8>> {
 }
 
 /// Whether a file is an unsealed segment.
-fn is_open(name: &str, manifest: Option<&Manifest>) -> bool {
-    let id = id_of(name);
-    manifest
-        .is_some_and(|manifest| manifest.segments.iter().any(|entry| Some(entry.id) == id && entry.sealed.is_none()))
+fn is_unsealed(name: &str, manifest: Option<&Manifest>) -> bool {
+    manifest.zip(id_of(name)).is_some_and(|(manifest, id)| manifest.lists(id) && manifest.sealed(id).is_none())
 }
 
 /// Where the first line of a segment begins, and the result of scanning it; `None` if the header is damaged.
@@ -254,9 +251,10 @@ const AROUND_KEYS: [(&[u8], &[u8], bool); 9] = [
     (br#"{"rm":{"key64":""#, b"", true),
 ];
 
-/// How many keys were in damaged bytes, as far as their lines show it; `None` if that is unknown.
+/// The number of keys that damaged bytes contained; `None` if the lines are too damaged to count them.
 fn count_keys(bytes: &[u8]) -> Option<u64> {
-    // No line has these bytes. A sector that reads as all zeros or all ones has lost newlines and keys as well.
+    // A valid line contains neither 0x00 nor 0xff. A sector that reads as all zeros or all ones has lost newlines and
+    // keys as well.
     if memchr::memchr2(0, 0xff, bytes).is_some() {
         return None;
     }
@@ -277,13 +275,13 @@ fn count_keys_of_line(line: &[u8]) -> Option<u64> {
     record::parts(&line[start..]).ok().map(|(parts, _)| parts.len() as u64)
 }
 
-/// The keys that can still be read in damaged bytes, and whether the record of each was a removal.
+/// The keys that are still legible in damaged bytes, and whether the record of each was a removal.
 fn keys_in(bytes: &[u8]) -> Vec<(Vec<u8>, bool)> {
     let mut found = Vec::new();
-    for (before, behind, removed) in AROUND_KEYS {
+    for (before, after, removed) in AROUND_KEYS {
         for place in memchr::memmem::find_iter(bytes, before) {
             let text = Text::first(&bytes[place + before.len()..], before.ends_with(br#"64":""#));
-            let Some((text, _)) = text.filter(|(_, rest)| rest.starts_with(behind)) else { continue };
+            let Some((text, _)) = text.filter(|(_, rest)| rest.starts_with(after)) else { continue };
             // Decode it as JSON even without escapes, to reject damaged bytes that are not a valid string.
             let text = if let Text::Plain(raw) = text { Text::Escaped(raw) } else { text };
             found.extend(text.to_bytes().ok().map(|key| (key.into_owned(), removed)));
@@ -303,7 +301,7 @@ mod tests {
     use crate::storage::{Fault, FaultKind, FaultyStorage, RealStorage};
 
     #[test]
-    fn a_file_that_became_huge_costs_no_memory_for_all_of_it() {
+    fn oversized_file_is_not_loaded_whole() {
         const NAME: &str = "00000001.log";
         let folder = tempfile::tempdir().unwrap();
         let storage = RealStorage::create(folder.path()).unwrap();

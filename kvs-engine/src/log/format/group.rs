@@ -10,10 +10,7 @@ const AFTER_LINES: &[u8] = b"}}";
 
 /// The announcement of a group of this many lines.
 pub(crate) fn announcement(lines: usize) -> Vec<u8> {
-    let mut payload = BEFORE_LINES.to_vec();
-    payload.extend_from_slice(lines.to_string().as_bytes());
-    payload.extend_from_slice(AFTER_LINES);
-    payload
+    [BEFORE_LINES, lines.to_string().as_bytes(), AFTER_LINES].concat()
 }
 
 /// The number of lines that a payload announces; `None` for an ordinary payload.
@@ -49,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_announcement_says_how_many_lines_follow() {
+    fn announcement_contains_the_line_count() {
         assert_eq!(announcement(3), br#"{"group":{"lines":3}}"#);
         assert_eq!(announced(&announcement(10_000)), Some(10_000));
         assert_eq!(announced(br#"{"set":{"key":"group","value":"lines"}}"#), None);

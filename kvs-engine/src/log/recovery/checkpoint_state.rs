@@ -12,8 +12,8 @@ pub(crate) struct CheckpointState {
     /// The segments that existed at the checkpoint, by number. Records in any other segment are not covered, whatever
     /// their sequence: a compaction may have moved them there.
     pub(crate) segments: BTreeMap<u64, CoveredSegment>,
-    /// The highest segment number in the checkpoint, deleted segments included. A new segment must not reuse it: the
-    /// checkpoint stays, and would take the new segment for the old one.
+    /// The highest segment number in the checkpoint, deleted segments included. A new segment must get a higher number,
+    /// or the checkpoint's entries for the old segment would apply to the new one.
     pub(crate) highest_segment: u64,
 }
 
@@ -28,12 +28,12 @@ pub(crate) struct CoveredSegment {
 
 impl CheckpointState {
     /// Whether a sealed segment is covered completely, so that it need not be read.
-    pub(super) fn is_complete(&self, id: u64, sealed: Sealed) -> bool {
+    pub(super) fn covers_segment(&self, id: u64, sealed: Sealed) -> bool {
         self.segments.get(&id).is_some_and(|known| known.sealed_bytes == Some(sealed.bytes))
     }
 
     /// Whether a record is covered.
-    pub(super) fn knows(&self, id: u64, sequence: u64) -> bool {
+    pub(super) fn covers_record(&self, id: u64, sequence: u64) -> bool {
         sequence <= self.sequence && self.segments.contains_key(&id)
     }
 }

@@ -1,10 +1,10 @@
-//! Orphans: segment files that the manifest does not list. Most were left by a crash, and the next opening deletes
-//! them. But if a user restored an older manifest, or the one of another store, the orphans contain the data. And a
-//! user's own file, `20260131.log` for example, can have the name of a segment.
+//! Orphans: segment files that the manifest does not list. A crash leaves most of them, and recovery deletes those. But
+//! if a user restored an older manifest, or the manifest of another store, the orphans contain the data. And a user's
+//! own file, `20260131.log` for example, can have the name of a segment.
 //!
-//! Invariants: no file is deleted that may have the only copy of a record, or that this log did not create. A file that
-//! a crash left has no records, or only those of a compaction, which are in listed segments too. So none of its records
-//! comes after the end of the log.
+//! Invariants: never delete a file that may hold the only copy of a record, or that this log did not create. A file
+//! that a crash left has no records, or only records that a compaction copied and that listed segments have too. So
+//! none of its records comes after the end of the log.
 
 use std::io;
 
@@ -17,40 +17,38 @@ use crate::storage::Storage;
 /// The origin of a segment file that the manifest does not list.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Orphan {
-    /// A crash left it; it can be deleted.
-    LeftOver,
-    /// It belongs to another log, is not a segment, or can't be read but was replaced. This log does not need it, and
-    /// must not delete it.
+    /// A crash left the file.
+    Deletable,
+    /// The file belongs to another log, is not a segment, or is unreadable and obsolete. This log must ignore it.
     Foreign,
-    /// It proves that the manifest does not belong to the files in the directory, for this reason.
+    /// The file proves that the manifest does not match the directory. The text gives the reason.
     Data(String),
 }
 
-/// Finds out where an unlisted segment file comes from. `last` is the last known sequence in the listed segments.
+/// Determines the origin of an unlisted segment file. `last` is the last known sequence in the listed segments.
 ///
 /// # Errors
 /// I/O errors, if the file may contain data of this log.
-pub(crate) fn judge(storage: &dyn Storage, manifest: &Manifest, id: u64, last: u64) -> Result<Orphan> {
+pub(crate) fn classify(storage: &dyn Storage, manifest: &Manifest, id: u64, last: u64) -> Result<Orphan> {
     let name = name_of(id);
     let (log, first) = match header::beginning_of(storage, &manifest.log, id) {
         Ok(Beginning::Header { log, first }) => (log, first),
-        Ok(Beginning::Unfinished) => return Ok(Orphan::LeftOver),
+        Ok(Beginning::Unfinished) => return Ok(Orphan::Deletable),
         Ok(Beginning::Other) => return Ok(Orphan::Foreign),
-        Err(error) if is_spare(manifest, id, &error) => return Ok(Orphan::Foreign),
+        Err(error) if is_obsolete(manifest, id, &error) => return Ok(Orphan::Foreign),
         Err(error) => {
-            let file = storage.path(&name);
             let context = format!(
                 "cannot read {}, which may hold data that the manifest does not list; \
                  fix the read error, or move it away if no older manifest was restored here",
-                file.display()
+                storage.path(&name).display()
             );
             return Err(Error::io(context, error));
         }
     };
     if log != manifest.log {
-        // Another log's file is harmless, unless this manifest is that of a new store. A manifest without segments and
-        // durable records is new: a user may have put it there to replace a lost one. The manifest of a store that was
-        // emptied has durable records.
+        // Another log's file is harmless, unless the manifest is new. A manifest without segments and durable records
+        // is new: a user may have put it there to replace a lost one. The manifest of a store that was emptied has
+        // durable records.
         if !manifest.segments.is_empty() || manifest.durable > 0 {
             return Ok(Orphan::Foreign);
         }
@@ -65,13 +63,13 @@ pub(crate) fn judge(storage: &dyn Storage, manifest: &Manifest, id: u64, last: u
         let reason = format!("it is an older manifest: it does not list {name}, which has later records");
         return Ok(Orphan::Data(reason));
     }
-    Ok(Orphan::LeftOver)
+    Ok(Orphan::Deletable)
 }
 
-/// Whether an unreadable file has no record that is missing elsewhere. Records after the end of a log are in a segment
-/// with a higher number than all listed ones, so a file with a lower number was replaced. The other case is a dangling
+/// Whether the log is complete without this unreadable file. Records after the end of a log are in a segment with a
+/// higher number than all listed ones, so a file with a lower number was replaced. The other case is a dangling
 /// symbolic link, which gives `NotFound`; the engine never creates links.
-fn is_spare(manifest: &Manifest, id: u64, error: &io::Error) -> bool {
+fn is_obsolete(manifest: &Manifest, id: u64, error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::NotFound || manifest.segments.last().is_some_and(|last| id < last.id)
 }
 
@@ -107,44 +105,46 @@ mod tests {
     }
 
     #[test]
-    fn only_what_a_crash_leaves_is_left_over() {
+    fn only_files_from_a_crash_are_deletable() {
         let header = header::header_line(LOG, 7);
         let own = manifest(LOG, Holds::Records, &[1]);
-        let judged = |manifest: &Manifest, bytes: &[u8], last| judge(&with_file(bytes), manifest, 7, last).unwrap();
+        let classified =
+            |manifest: &Manifest, bytes: &[u8], last| classify(&with_file(bytes), manifest, 7, last).unwrap();
         let mut half = header[..50].to_vec();
         for bytes in [&header[..0], &[0; 600][..], &header[..20], &half[..], &header[..]] {
-            assert_eq!(judged(&own, bytes, 5), Orphan::LeftOver, "{} bytes", bytes.len());
+            assert_eq!(classified(&own, bytes, 5), Orphan::Deletable, "{} bytes", bytes.len());
         }
         half.resize(600, 0);
-        assert_eq!(judged(&own, &half, 5), Orphan::LeftOver);
+        assert_eq!(classified(&own, &half, 5), Orphan::Deletable);
         half[10] ^= 1;
         for bytes in [&half[..], &b"2026-01-31 a person's own notes\n"[..], &b"!"[..]] {
-            assert_eq!(judged(&own, bytes, 5), Orphan::Foreign);
+            assert_eq!(classified(&own, bytes, 5), Orphan::Foreign);
         }
         let record = with_record();
-        assert_eq!(judged(&own, &record, 6), Orphan::LeftOver, "a compaction copied the record");
-        assert!(matches!(judged(&own, &record, 5), Orphan::Data(_)));
-        assert_eq!(judged(&manifest(LOG, Holds::Entries, &[1]), &record, 5), Orphan::LeftOver, "it was truncated");
+        assert_eq!(classified(&own, &record, 6), Orphan::Deletable, "a compaction copied the record");
+        assert!(matches!(classified(&own, &record, 5), Orphan::Data(_)));
+        assert_eq!(classified(&manifest(LOG, Holds::Entries, &[1]), &record, 5), Orphan::Deletable, "it was truncated");
     }
 
     #[test]
-    fn a_file_of_another_log_is_the_data_only_beside_a_new_manifest() {
+    fn file_of_another_log_is_an_error_only_if_the_manifest_is_new() {
         let (storage, other) = (with_file(&with_record()), "f".repeat(32));
-        let judged = |manifest: &Manifest| judge(&storage, manifest, 7, 5).unwrap();
-        assert_eq!(judged(&manifest(&other, Holds::Records, &[1])), Orphan::Foreign);
+        let classified = |manifest: &Manifest| classify(&storage, manifest, 7, 5).unwrap();
+        assert_eq!(classified(&manifest(&other, Holds::Records, &[1])), Orphan::Foreign);
         let emptied = manifest(&other, Holds::Records, &[]);
-        assert_eq!(judged(&emptied), Orphan::Foreign);
-        assert!(matches!(judged(&Manifest { durable: 0, sealed_through: 0, ..emptied }), Orphan::Data(_)));
+        assert_eq!(classified(&emptied), Orphan::Foreign);
+        assert!(matches!(classified(&Manifest { durable: 0, sealed_through: 0, ..emptied }), Orphan::Data(_)));
     }
 
     #[test]
-    fn a_file_that_cannot_be_read_stops_only_where_it_may_be_the_data() {
+    fn unreadable_file_is_an_error_only_if_it_may_hold_data() {
         let fault = Fault { call: 0, kind: FaultKind::Errno(5), for_ever: true };
         let faulty = FaultyStorage::with_reads(Arc::new(with_file(&with_record())), Some(fault));
-        let judged = |storage: &dyn Storage, ids: &[u64]| judge(storage, &manifest(LOG, Holds::Records, ids), 7, 6);
-        assert_eq!(judged(&faulty, &[1, 9]).unwrap(), Orphan::Foreign);
-        let error = judged(&faulty, &[1, 6]).unwrap_err().to_string();
+        let classified =
+            |storage: &dyn Storage, ids: &[u64]| classify(storage, &manifest(LOG, Holds::Records, ids), 7, 6);
+        assert_eq!(classified(&faulty, &[1, 9]).unwrap(), Orphan::Foreign);
+        let error = classified(&faulty, &[1, 6]).unwrap_err().to_string();
         assert!(error.contains("00000007.log") && error.contains("move it away"), "{error}");
-        assert_eq!(judged(&MemoryStorage::new(), &[1, 6]).unwrap(), Orphan::Foreign, "a dangling link");
+        assert_eq!(classified(&MemoryStorage::new(), &[1, 6]).unwrap(), Orphan::Foreign, "a dangling link");
     }
 }

@@ -4,43 +4,31 @@
 //! cache, a read of 250 bytes takes about 1 us as `pread`, most of it in the kernel. With a copy from the map, a whole
 //! get takes 0.9 us instead of 1.5 us.
 //!
-//! Invariants, and what ensures them:
+//! Invariants:
 //! * a file is neither truncated nor written while it is mapped. The log maps sealed segments only, and never truncates
 //!   them. It overwrites only a file that it created, that no backup shares, and whose map was closed with its last
-//!   reader (`log/segments/reuse.rs`). The lock of the directory, and the same rule for files that a backup shares,
-//!   keep other processes from writing;
+//!   reader (`log/segments/reuse.rs`). Other processes do not write the file either: the directory is locked, and every
+//!   store treats files that a backup shares as read-only;
 //! * no reference to mapped bytes is kept while they are checked: callers copy them, and check the copy.
 //!
 //! The disadvantage: if the disk can't read a page, SIGBUS ends the process, where `pread` returns an error. This loses
-//! no acknowledged data, and the next start reports what can't be read.
+//! no acknowledged data, and the next start reports the unreadable file.
 
 use std::fs::File;
 use std::io;
 
 use memmap2::{Advice, Mmap};
 
-/// The bytes of a file that never changes again.
-pub(super) struct Mapping(Mmap);
-
-impl Mapping {
-    /// Maps the whole file.
-    ///
-    /// # Errors
-    /// I/O errors, for example if there are too many maps.
-    pub(super) fn new(file: &File) -> io::Result<Self> {
-        #[expect(unsafe_code, reason = "see the head of this file")]
-        // SAFETY: a mapped file must not change while it is referenced. The comment at the top of this file explains
-        // why it does not, and why a change by another program would only affect bytes that are copied before they are
-        // checked.
-        let map = unsafe { Mmap::map(file)? };
-        // Reads are random, so do not read the pages around them from the disk.
-        map.advise(Advice::Random)?;
-        Ok(Self(map))
-    }
-}
-
-impl AsRef<[u8]> for Mapping {
-    fn as_ref(&self) -> &[u8] {
-        &self.0
-    }
+/// Maps a whole file that never changes again.
+///
+/// # Errors
+/// I/O errors, for example if there are too many maps.
+pub(super) fn map(file: &File) -> io::Result<Mmap> {
+    #[expect(unsafe_code, reason = "see the head of this file")]
+    // SAFETY: a mapped file must not change while it is referenced. The invariants at the top of this file ensure that.
+    // A change by another program would only affect bytes that are copied before they are checked.
+    let map = unsafe { Mmap::map(file)? };
+    // Reads are random, so disable read-ahead.
+    map.advise(Advice::Random)?;
+    Ok(map)
 }
