@@ -30,7 +30,7 @@ use crate::problem::Problem;
 use crate::runtime::backoff::jittered;
 use crate::runtime::cluster::{Cluster, Mode};
 use crate::runtime::reconciler::Reconcile;
-use crate::runtime::reporter::{Reporter, without_others};
+use crate::runtime::reporter::{Reporter, has_status};
 use crate::store::validate::Settings;
 
 /// The time until the next reconcile if no watch triggers it earlier.
@@ -58,7 +58,7 @@ impl Reconcile<KvsBackup> for BackupReconciler {
         if let Some(patch) = names::lasting_patch(backup.labels()) {
             self.cluster.objects::<KvsBackup>(&namespace).merge(&name, &patch).await?;
         }
-        if backup.status.as_ref().is_some_and(|status| status.is_final()) {
+        if backup.is_final() {
             return Ok(Action::await_change());
         }
         let mut observed = observe(&self.cluster, &self.settings, &self.stores, backup).await?;
@@ -67,17 +67,15 @@ impl Reconcile<KvsBackup> for BackupReconciler {
         if let Step::Start(job) = &step {
             match self.cluster.objects::<Job>(&namespace).apply(&job::name(backup), job, Mode::Write).await {
                 Ok(job) => observed.job = Some(job),
-                Err(error) if error.is_news(failures) => {
-                    step = Step::Wait(Problem::waits("JobNotMade", error.in_steady_words()));
+                Err(error) if error.is_reportable(failures) => {
+                    step = Step::Wait(Problem::waits("JobNotMade", error.stable_message()));
                     failure = Some(error);
                 }
                 Err(error) => return Err(error),
             }
         }
         let (status, event) = status::report(backup, &observed, &step, Timestamp::now());
-        let mut found = backup.status.clone().unwrap_or_default();
-        found.conditions = without_others(found.conditions, &status.conditions);
-        if found != status {
+        if !has_status(backup, &status) {
             self.reporter.write_status(backup, &status).await?;
             self.reporter.record(backup, event.into_iter().collect()).await;
         }
@@ -116,9 +114,7 @@ impl Reconcile<KvsBackupSchedule> for ScheduleReconciler {
         for (name, uid) in delete {
             backups.delete(&name, Some(uid)).await?;
         }
-        let mut found = schedule.status.clone().unwrap_or_default();
-        found.conditions = without_others(found.conditions, &status.conditions);
-        if found != status {
+        if !has_status(schedule, &status) {
             self.reporter.write_status(schedule, &status).await?;
         }
         self.reporter.record(schedule, events).await;

@@ -2,14 +2,12 @@
 //!
 //! Invariant: no reconcile starts before every watch is synchronized and this process is the leader.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use futures::FutureExt;
 use futures::future::{self, Either};
-use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service, ServiceAccount};
-use k8s_openapi::api::networking::v1::NetworkPolicy;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::{ApiResource, ListParams};
 use kube::runtime::Controller;
 use kube::runtime::reflector::{ObjectRef, Store};
@@ -17,8 +15,9 @@ use kube::{Api, Client, ResourceExt};
 use tokio::sync::watch;
 
 use crate::backup::{BackupReconciler, ScheduleReconciler};
+use crate::cli::RunArguments;
 use crate::crd::{KvsBackup, KvsBackupSchedule, KvsStore};
-use crate::error::{Error, in_time};
+use crate::error::{Error, with_timeout};
 use crate::names;
 use crate::runtime::backoff::Backoff;
 use crate::runtime::cluster::Cluster;
@@ -26,39 +25,24 @@ use crate::runtime::reconciler::Runner;
 use crate::runtime::reporter::Reporter;
 use crate::runtime::watches::Watches;
 use crate::store::StoreReconciler;
-use crate::store::apply::Applier;
 use crate::store::build::ManagedKind;
 use crate::store::member_poller::MemberPoller;
 use crate::store::observe::Observer;
 use crate::store::validate::Settings;
-use crate::telemetry::health::Health;
 use crate::telemetry::metrics::Metrics;
-
-/// The settings of the controllers.
-#[derive(Debug, Clone)]
-pub struct Options {
-    /// The namespace to manage; `None` means all.
-    pub watch_namespace: Option<String>,
-    /// The maximum number of concurrent reconciles for each kind.
-    pub concurrency: u16,
-    /// The settings that apply to every store.
-    pub settings: Settings,
-    /// The name of the operator's pod, as the source of events.
-    pub pod_name: Option<String>,
-}
 
 /// Reconciles until `shutdown`, then lets the reconciles in progress finish. No reconcile starts before `leads` is
 /// true.
 pub async fn run(
     client: Client,
-    options: Options,
+    arguments: RunArguments,
     metrics: Arc<Metrics>,
-    health: Arc<Health>,
+    is_ready: Arc<AtomicBool>,
     mut leads: watch::Receiver<bool>,
-    shutdown: impl Future<Output = ()> + Send + Sync + 'static,
+    shutdown: impl Future<Output = ()> + Clone + Send + Sync + 'static,
 ) {
-    let Options { watch_namespace, concurrency, settings, pod_name } = options;
-    let shutdown = shutdown.shared();
+    let RunArguments { watch_namespace, concurrency, server_image, pod_name, .. } = arguments;
+    let settings = Settings { server_image };
     let cluster = Cluster { client: client.clone(), metrics: Arc::clone(&metrics) };
     let watches = Watches { client, namespace: watch_namespace.clone(), metrics: Arc::clone(&metrics) };
     let (stores, stores_listed, store_stream) = watches.objects::<KvsStore>();
@@ -70,28 +54,28 @@ pub async fn run(
     let kinds = [
         ManagedKind::Certificate.resource(),
         ManagedKind::PodMonitor.resource(),
-        ApiResource::erase::<ServiceAccount>(&()),
-        ApiResource::erase::<ConfigMap>(&()),
-        ApiResource::erase::<Service>(&()),
-        ApiResource::erase::<NetworkPolicy>(&()),
-        ApiResource::erase::<StatefulSet>(&()),
+        ManagedKind::ServiceAccount.resource(),
+        ManagedKind::ConfigMap.resource(),
+        ManagedKind::Service.resource(),
+        ManagedKind::NetworkPolicy.resource(),
+        ManagedKind::StatefulSet.resource(),
         ApiResource::erase::<Pod>(&()),
         ApiResource::erase::<PersistentVolumeClaim>(&()),
     ];
     let (poller, full_volumes) = MemberPoller::new();
     let poller = Arc::new(poller);
     let mut of_stores = Controller::for_stream(store_stream, stores.clone()).reconcile_on(full_volumes);
-    let mut known = Vec::new();
+    let mut listed = Vec::new();
     for kind in &kinds {
-        let (is_known, woken) = watches.owners_of(kind, &[names::INSTANCE, names::STORE], stores.clone());
-        of_stores = of_stores.reconcile_on(woken);
-        known.push(is_known);
+        let (is_listed, triggers) = watches.owners_of(kind, &[names::INSTANCE, names::STORE], stores.clone());
+        of_stores = of_stores.reconcile_on(triggers);
+        listed.push(is_listed);
     }
-    let (knows_jobs, woken) = watches.owners_of(&ApiResource::erase::<Job>(&()), &[names::BACKUP], backups.clone());
-    let of_backups = Controller::for_stream(backup_stream, backups.clone()).reconcile_on(woken);
+    let (jobs_listed, triggers) = watches.owners_of(&ApiResource::erase::<Job>(&()), &[names::BACKUP], backups.clone());
+    let of_backups = Controller::for_stream(backup_stream, backups.clone()).reconcile_on(triggers);
     let backup_kind = ApiResource::erase::<KvsBackup>(&());
-    let (knows_backups, woken) = watches.owners_of(&backup_kind, &[names::BACKUP_SCHEDULE], schedules.clone());
-    let of_schedules = Controller::for_stream(schedule_stream, schedules.clone()).reconcile_on(woken);
+    let (scheduled_listed, triggers) = watches.owners_of(&backup_kind, &[names::BACKUP_SCHEDULE], schedules.clone());
+    let of_schedules = Controller::for_stream(schedule_stream, schedules.clone()).reconcile_on(triggers);
 
     let reporter = Reporter { cluster: cluster.clone(), pod_name };
     let store_reconciler = StoreReconciler {
@@ -99,10 +83,10 @@ pub async fn run(
         observer: Observer {
             cluster: cluster.clone(),
             poller: Arc::clone(&poller),
-            certificates: known[0].clone(),
-            pod_monitors: known[1].clone(),
+            certificates: listed[0].clone(),
+            pod_monitors: listed[1].clone(),
         },
-        applier: Applier { cluster: cluster.clone() },
+        cluster: cluster.clone(),
         reporter: reporter.clone(),
         with_partial_status: Mutex::default(),
     };
@@ -118,15 +102,15 @@ pub async fn run(
         runner.clone().run(of_backups, backup_reconciler, shutdown.clone()),
         runner.run(of_schedules, schedule_reconciler, shutdown),
     );
-    let beside = async {
-        known.extend([knows_jobs, knows_backups, stores_listed, backups_listed, schedules_listed]);
-        for mut is_known in known {
-            if is_known.wait_for(Option::is_some).await.is_err() {
+    let startup = async {
+        listed.extend([jobs_listed, scheduled_listed, stores_listed, backups_listed, schedules_listed]);
+        for mut is_listed in listed {
+            if is_listed.wait_for(Option::is_some).await.is_err() {
                 return;
             }
         }
         tracing::info!(stores = stores.len(), "all watches are synchronized");
-        health.set_ready();
+        is_ready.store(true, Ordering::Relaxed);
         if leads.wait_for(|leads| *leads).await.is_ok() {
             begin.send_replace(true);
             if let Err(error) = relabel_claims(&cluster, watch_namespace.as_deref(), &stores).await {
@@ -136,8 +120,8 @@ pub async fn run(
         }
     };
     // The watches make progress only while the controllers are polled.
-    futures::pin_mut!(beside, reconciles);
-    if let Either::Left(((), reconciles)) = future::select(beside, reconciles).await {
+    futures::pin_mut!(startup, reconciles);
+    if let Either::Left(((), reconciles)) = future::select(startup, reconciles).await {
         reconciles.await;
     }
 }
@@ -148,8 +132,8 @@ async fn relabel_claims(cluster: &Cluster, namespace: Option<&str>, stores: &Sto
         Some(namespace) => Api::namespaced(cluster.client.clone(), namespace),
         None => Api::all(cluster.client.clone()),
     };
-    let labels = ListParams::default().labels(&format!("{},{}", names::ALL_CHILDREN, names::INSTANCE));
-    for claim in in_time("listing PersistentVolumeClaims".to_owned(), api.list(&labels)).await? {
+    let labels = ListParams::default().labels(&format!("{},{}", names::MANAGED_SELECTOR, names::INSTANCE));
+    for claim in with_timeout("listing PersistentVolumeClaims".to_owned(), api.list(&labels)).await? {
         let (name, namespace) = (claim.name_any(), claim.namespace().unwrap_or_default());
         let store = claim.labels().get(names::INSTANCE).map(String::as_str).unwrap_or_default();
         let is_store_there = stores.get(&ObjectRef::new(store).within(&namespace)).is_some();

@@ -11,11 +11,11 @@ pub const CALL_LIMIT: Duration = Duration::from_secs(15);
 const NOT_MERGED: &str = "failed to create typed patch object";
 
 /// The maximum length of a response in a message, in characters. A rejected value can have any length.
-const TOLD_CHARACTERS: usize = 2_000;
+const MESSAGE_LIMIT: usize = 2_000;
 
 /// The number of consecutive failures after which the status reports a failure that may be temporary. A restart of the
 /// API server causes fewer.
-const TOLD_FAILURES: u32 = 3;
+const FAILURES_BEFORE_REPORT: u32 = 3;
 
 /// Why a reconcile could not finish.
 #[derive(Debug, thiserror::Error)]
@@ -28,7 +28,7 @@ pub enum Error {
     },
 
     /// The API server returned an error, or could not be reached.
-    #[error("{action}: {}", in_words(source))]
+    #[error("{action}: {}", describe(source))]
     Api {
         /// The operation in progress.
         action: String,
@@ -60,21 +60,21 @@ impl Error {
 
     /// Whether the same call may succeed a moment later.
     #[must_use]
-    pub fn is_brief(&self) -> bool {
-        matches!(self.reason(), "server" | "unreachable" | "throttled" | "conflict")
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::Api { .. }) && matches!(self.status_code(), None | Some(409 | 429 | 500..))
     }
 
     /// Whether the status must report this failure, after `failures_before` consecutive failures: a rejection at once,
     /// an API server failure only after some retries, a conflict never.
     #[must_use]
-    pub fn is_news(&self, failures_before: u32) -> bool {
-        let lasts = matches!(self.reason(), "server" | "timeout") && failures_before + 1 >= TOLD_FAILURES;
-        self.is_refusal() || lasts
+    pub fn is_reportable(&self, failures_before: u32) -> bool {
+        let is_server_failure = matches!(self, Self::TimedOut { .. }) || self.status_code() >= Some(500);
+        self.is_refusal() || (is_server_failure && failures_before + 1 >= FAILURES_BEFORE_REPORT)
     }
 
     /// The message for the status. It does not change while the failure lasts, even if the responses differ.
     #[must_use]
-    pub fn in_steady_words(&self) -> String {
+    pub fn stable_message(&self) -> String {
         match self {
             _ if self.is_refusal() => self.to_string(),
             Self::TimedOut { action } | Self::Api { action, .. } => format!(
@@ -101,22 +101,17 @@ impl Error {
     }
 
     /// The HTTP status of the response.
-    fn status_code(&self) -> Option<u16> {
-        match self {
-            Self::Api { source, .. } => match source.as_ref() {
-                // The API server reports this as an internal error, but the request's body is invalid.
-                kube::Error::Api(status) if status.code == 500 && status.message.contains(NOT_MERGED) => Some(422),
-                kube::Error::Api(status) => Some(status.code),
-                _ => None,
-            },
-            Self::TimedOut { .. } => None,
-        }
+    pub(crate) fn status_code(&self) -> Option<u16> {
+        let Self::Api { source, .. } = self else { return None };
+        let kube::Error::Api(status) = source.as_ref() else { return None };
+        // The API server reports an invalid body as an internal error. Only the message identifies this case.
+        Some(if status.code == 500 && status.message.contains(NOT_MERGED) { 422 } else { status.code })
     }
 }
 
 /// The message of the API server with its causes in sorted order. The API server lists them in a random order, and each
 /// change of the status would trigger another reconcile.
-fn in_words(error: &kube::Error) -> String {
+fn describe(error: &kube::Error) -> String {
     let kube::Error::Api(status) = error else { return error.to_string() };
     let causes = status.details.iter().filter(|_| status.code == 422).flat_map(|details| &details.causes);
     let causes: BTreeSet<String> = causes
@@ -126,7 +121,7 @@ fn in_words(error: &kube::Error) -> String {
         })
         .collect();
     let mut text = if causes.is_empty() { status.message.clone() } else { Vec::from_iter(causes).join("; ") };
-    if let Some((end, _)) = text.char_indices().nth(TOLD_CHARACTERS) {
+    if let Some((end, _)) = text.char_indices().nth(MESSAGE_LIMIT) {
         text.truncate(end);
     }
     text
@@ -136,7 +131,7 @@ fn in_words(error: &kube::Error) -> String {
 ///
 /// # Errors
 /// If the API server returns an error or does not respond. The error names the operation.
-pub async fn in_time<T>(action: String, call: impl Future<Output = kube::Result<T>>) -> Result<T, Error> {
+pub async fn with_timeout<T>(action: String, call: impl Future<Output = kube::Result<T>>) -> Result<T, Error> {
     match tokio::time::timeout(CALL_LIMIT, call).await {
         Ok(Ok(answer)) => Ok(answer),
         Ok(Err(source)) => Err(Error::Api { action, source: Box::new(source) }),
@@ -159,7 +154,7 @@ mod tests {
 
     #[test]
     fn a_refusal_is_news_at_once_a_trouble_when_it_lasts_and_a_conflict_never() {
-        let news = |error: Error| [0, 1, 2, 9].map(|before| error.is_news(before));
+        let news = |error: Error| [0, 1, 2, 9].map(|before| error.is_reportable(before));
         assert_eq!(news(answered(403)), [true; 4]);
         for passing in [answered(500), answered(503), Error::TimedOut { action: "applying".into() }] {
             assert_eq!(news(passing), [false, false, true, true]);
@@ -174,8 +169,8 @@ mod tests {
             "failed to create typed patch object (shop/orders; apps/v1, Kind=StatefulSet): \
              .spec.template.spec.containers[name=\"kvs-server\"].env: duplicate entries for key [name=\"A\"]",
         );
-        assert!(twice.is_invalid() && twice.is_news(0));
-        assert!(twice.in_steady_words().contains("duplicate entries for key [name=\"A\"]"));
+        assert!(twice.is_invalid() && twice.is_reportable(0));
+        assert!(twice.stable_message().contains("duplicate entries for key [name=\"A\"]"));
         assert_eq!(twice.reason(), "invalid");
     }
 
@@ -186,7 +181,7 @@ mod tests {
                 causes.iter().map(|(field, message)| serde_json::json!({"field": field, "message": message})).collect();
             let answer = serde_json::json!({"message": "in any order", "code": 422, "details": {"causes": causes}});
             let source = kube::Error::Api(serde_json::from_value(answer).unwrap());
-            Error::Api { action: "applying".into(), source: Box::new(source) }.in_steady_words()
+            Error::Api { action: "applying".into(), source: Box::new(source) }.stable_message()
         };
         let (one, other) = (("spec.a", "Invalid value"), ("spec.b", "Required value"));
         assert_eq!(refused(&[other, one, other]), "applying: spec.a: Invalid value; spec.b: Required value");
@@ -194,12 +189,12 @@ mod tests {
         assert_eq!(refused(&[("", "denied by a policy")]), "applying: denied by a policy");
         assert_eq!(refused(&[]), "applying: in any order");
         let long = refused(&[("spec.a", "\u{fc}".repeat(9_000).as_str())]);
-        assert_eq!(long.chars().count(), "applying: ".len() + TOLD_CHARACTERS);
+        assert_eq!(long.chars().count(), "applying: ".len() + MESSAGE_LIMIT);
     }
 
     #[test]
     fn a_trouble_that_lasts_has_one_text() {
-        assert_eq!(answered(500).in_steady_words(), answered(503).in_steady_words());
-        assert!(answered(403).in_steady_words().ends_with("try 403"), "a rejection keeps its reason");
+        assert_eq!(answered(500).stable_message(), answered(503).stable_message());
+        assert!(answered(403).stable_message().ends_with("try 403"), "a rejection keeps its reason");
     }
 }

@@ -13,6 +13,7 @@
 
 pub mod backup;
 pub mod cli;
+mod condition;
 pub mod controllers;
 pub mod crd;
 pub mod diagnosis;

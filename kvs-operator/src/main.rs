@@ -11,9 +11,7 @@ use kvs_protocol::version::set_commit;
 async fn main() -> ExitCode {
     set_commit(option_env!("KVS_COMMIT"));
     // Do this before any connection: with two providers available, rustls panics unless one of them is chosen.
-    if rustls::crypto::ring::default_provider().install_default().is_err() {
-        unreachable!("nothing installed a provider before main");
-    }
+    rustls::crypto::ring::default_provider().install_default().expect("no provider is installed before main");
     match run::run(Cli::parse()).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

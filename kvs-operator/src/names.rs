@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, OwnerReference};
+use kube::Resource;
 use serde_json::{Value, json};
 
 use crate::pod_layout::DATA_VOLUME;
@@ -44,7 +46,7 @@ pub const MOST_MEMBERS: u8 = 9;
 const NAME_LIMIT_BYTES: usize = 253;
 
 /// The selector for all objects that the operator created, in any store.
-pub const ALL_CHILDREN: &str = "app.kubernetes.io/managed-by=kvs-operator";
+pub const MANAGED_SELECTOR: &str = "app.kubernetes.io/managed-by=kvs-operator";
 
 /// The headless Service that gives each member a DNS name.
 #[must_use]
@@ -126,6 +128,19 @@ pub fn selector_labels(store: &str) -> BTreeMap<String, String> {
         (INSTANCE.to_owned(), store.to_owned()),
         ("app.kubernetes.io/component".to_owned(), "server".to_owned()),
     ])
+}
+
+/// The selector for the pods of a store.
+#[must_use]
+pub fn pod_selector(store: &str) -> LabelSelector {
+    LabelSelector { match_labels: Some(selector_labels(store)), match_expressions: None }
+}
+
+/// The owner reference that makes Kubernetes delete an object with `owner`. It does not block the deletion of the
+/// owner, so that the operator needs no permission for finalizers.
+#[must_use]
+pub fn owner_reference(owner: &impl Resource<DynamicType = ()>) -> OwnerReference {
+    OwnerReference { block_owner_deletion: Some(false), ..owner.controller_owner_ref(&()).unwrap_or_default() }
 }
 
 /// The labels that select the pods that back up a store.

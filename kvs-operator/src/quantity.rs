@@ -4,8 +4,6 @@
 //! server, this type stores a value in billionths, rounded up, with a maximum of 2^63 - 1. It accepts everything that
 //! the CRD's validation rules accept (`isQuantity`).
 
-use std::fmt;
-
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
@@ -19,10 +17,7 @@ const LARGEST_EXPONENT: i32 = 28;
 /// The text is not a valid quantity.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("'{0}' is not a quantity; write a number with an optional suffix, such as 500m, 2, 64Mi or 1Gi")]
-pub struct NotAQuantity(
-    /// The text.
-    pub String,
-);
+pub struct NotAQuantity(String);
 
 /// An amount of bytes, CPU cores or another resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,45 +74,23 @@ impl Amount {
 
 /// The value of a suffix in billionths, as a fraction.
 fn unit_nanos(suffix: &str) -> Option<(i128, i128)> {
-    let decimal = |exponent: u32| Some((10_i128.checked_pow(exponent)?, 1));
-    let binary = |exponent: u32| Some((NANOS.checked_mul(1 << (10 * exponent))?, 1));
-    match suffix {
-        "n" => decimal(0),
-        "u" => decimal(3),
-        "m" => decimal(6),
-        "" => decimal(9),
-        "k" => decimal(12),
-        "M" => decimal(15),
-        "G" => decimal(18),
-        "T" => decimal(21),
-        "P" => decimal(24),
-        "E" => decimal(27),
-        "Ki" => binary(1),
-        "Mi" => binary(2),
-        "Gi" => binary(3),
-        "Ti" => binary(4),
-        "Pi" => binary(5),
-        "Ei" => binary(6),
-        _ => {
-            let exponent = suffix.strip_prefix(['e', 'E'])?;
-            let digits = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
-            if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
-                return None;
-            }
-            // With a larger exponent, every value is either zero or the maximum.
-            let size = digits.parse::<i32>().unwrap_or(LARGEST_EXPONENT).min(LARGEST_EXPONENT);
-            let exponent = 9 + if exponent.starts_with('-') { -size } else { size };
-            let power = 10_i128.checked_pow(exponent.unsigned_abs())?;
-            Some(if exponent < 0 { (1, power) } else { (power, 1) })
-        }
+    let index_in = |suffixes: &[&str]| (0_u32..).zip(suffixes).find(|(_, one)| **one == suffix).map(|(index, _)| index);
+    if let Some(index) = index_in(&["n", "u", "m", "", "k", "M", "G", "T", "P", "E"]) {
+        return Some((1000_i128.pow(index), 1));
     }
-}
-
-impl fmt::Display for Amount {
-    /// The value in whole units, rounded up.
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}", self.ceiling())
+    if let Some(index) = index_in(&["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"]) {
+        return Some((NANOS * 1024_i128.pow(index + 1), 1));
     }
+    let exponent = suffix.strip_prefix(['e', 'E'])?;
+    let digits = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
+    if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    // With a larger exponent, every value is either zero or the maximum.
+    let size = digits.parse::<i32>().unwrap_or(LARGEST_EXPONENT).min(LARGEST_EXPONENT);
+    let exponent = 9 + if exponent.starts_with('-') { -size } else { size };
+    let power = 10_i128.checked_pow(exponent.unsigned_abs())?;
+    Some(if exponent < 0 { (1, power) } else { (power, 1) })
 }
 
 /// The size of a PVC's volume; `None` if it has no volume yet.

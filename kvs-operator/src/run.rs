@@ -6,25 +6,26 @@
 use std::io::{IsTerminal, Write};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use futures::FutureExt;
 use hyper::header::{HeaderValue, USER_AGENT};
 use kube::client::ClientBuilder;
 use kube::{Client, Config};
 use kvs_protocol::version::commit;
+use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 use tracing_subscriber::EnvFilter;
 
-use crate::cli::{Cli, Command, RunArguments, SelftestArguments};
+use crate::cli::{Cli, Command, RunArguments};
 use crate::controllers;
 use crate::crd::{definitions_yaml, store_values_schema};
 use crate::runtime::leader::gate::{GateLayer, Permit};
 use crate::runtime::leader::{self, Candidate};
 use crate::selftest;
-use crate::store::validate::Settings;
-use crate::telemetry::health::{self, Health};
+use crate::telemetry::health;
 use crate::telemetry::metrics::Metrics;
 
 /// The time limit from SIGTERM to the exit. The next operator repeats a reconcile that was interrupted.
@@ -78,143 +79,94 @@ pub async fn run(cli: Cli) -> Result<(), Error> {
         Command::Crd => print(&definitions_yaml()),
         Command::StoreValuesSchema => print(&store_values_schema()),
         Command::Run(arguments) => run_operator(arguments).await,
-        Command::Selftest(arguments) => run_selftest(arguments).await,
+        Command::Selftest(arguments) => {
+            // A failure to print a line must not keep the test from deleting its store.
+            let print_line = |line: &str| drop(print(&format!("{line}\n")));
+            Ok(selftest::run(client().await?, arguments, print_line).await?)
+        }
     }
 }
 
-async fn run_operator(arguments: RunArguments) -> Result<(), Error> {
-    let RunArguments {
-        server_image,
-        watch_namespace,
-        admin_addr,
-        concurrency,
-        lease_name,
-        lease_namespace,
-        pod_name,
-        pod_uid,
-    } = arguments;
+async fn run_operator(mut arguments: RunArguments) -> Result<(), Error> {
     start_log();
     // A Helm chart can only set an empty value to mean "none".
-    let watch_namespace = watch_namespace.filter(|namespace| !namespace.is_empty());
+    arguments.watch_namespace.take_if(|namespace| namespace.is_empty());
     let permit = Arc::new(Permit::default());
     // The client for the Lease is not fenced, because writing the Lease is what permits other writes.
     let (free_client, client) = (client().await?, gated_client(&permit).await?);
     let metrics = Arc::new(Metrics::new().map_err(|error| Error::Start(error.into()))?);
-    let health = Arc::new(Health::default());
-    let admin_port = |source| Error::AdminPort { address: admin_addr, source };
-    let listener = health::bind(admin_addr).await.map_err(admin_port)?;
+    let is_ready = Arc::new(AtomicBool::new(false));
+    let admin_port = |source| Error::AdminPort { address: arguments.admin_addr, source };
+    let listener = TcpListener::bind(arguments.admin_addr).await.map_err(admin_port)?;
     let admin_addr = listener.local_addr().map_err(admin_port)?;
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
         commit = commit(),
         %admin_addr,
-        server_image,
-        namespace = watch_namespace.as_deref().unwrap_or("(all)"),
+        server_image = arguments.server_image,
+        namespace = arguments.watch_namespace.as_deref().unwrap_or("(all)"),
         "kvs-operator starts"
     );
-    let admin = tokio::spawn(health::serve(listener, Arc::clone(&health), Arc::clone(&metrics)));
-    let (signals, stopped) = listen_for_signals()?;
+    let admin = tokio::spawn(health::serve(listener, Arc::clone(&is_ready), Arc::clone(&metrics)));
+    let stop = stop_signal()?.boxed().shared();
+    let namespace = arguments.lease_namespace.take().filter(|namespace| !namespace.is_empty());
     let lease = leader::Options {
-        namespace: lease_namespace
-            .filter(|namespace| !namespace.is_empty())
-            .unwrap_or_else(|| free_client.default_namespace().to_owned()),
-        name: lease_name,
-        identity: leader::identity(pod_name.as_deref(), pod_uid.as_deref()),
+        namespace: namespace.unwrap_or_else(|| free_client.default_namespace().to_owned()),
+        name: arguments.lease_name.clone(),
+        identity: leader::identity(arguments.pod_name.as_deref(), arguments.pod_uid.as_deref()),
     };
-    let full_name = format!("{}/{}", lease.namespace, lease.name);
     let candidate = Candidate::new(free_client, lease, permit, Arc::clone(&metrics));
     let (leads, is_leading) = watch::channel(false);
-    let options = controllers::Options { watch_namespace, concurrency, settings: Settings { server_image }, pod_name };
-    let controller = pin!(controllers::run(client, options, metrics, health, is_leading, stop(stopped.clone())));
-    let result = match work(candidate, leads, controller, stopped).await {
-        End::Asked => Ok(()),
-        End::LeaseLost => Err(Error::LeaseLost { lease: full_name }),
-    };
-    signals.abort();
+    let controllers = pin!(controllers::run(client, arguments, metrics, is_ready, is_leading, stop.clone()));
+    let result = work(candidate, leads, controllers, stop).await;
     admin.abort();
     tracing::info!("stopped");
     result
 }
 
-/// The reason why the operator stopped.
-enum End {
-    /// It received a signal, and released the Lease.
-    Asked,
-    /// Another process may be the leader.
-    LeaseLost,
-}
-
-/// Runs the controllers. They fill their caches while another process leads, so that they can take over immediately,
-/// and reconcile only after `leads` is true.
+/// Runs the controllers until `stop` completes or the Lease is lost. The controllers fill their caches while another
+/// process leads, so that they can take over immediately. They reconcile only after `leads` is true.
 async fn work(
     mut candidate: Candidate,
     leads: watch::Sender<bool>,
-    mut controller: Pin<&mut impl Future<Output = ()>>,
-    stopped: watch::Receiver<bool>,
-) -> End {
-    tokio::select! {
-        // Check this first, because the same signal ends the controllers.
+    mut controllers: Pin<&mut impl Future<Output = ()>>,
+    stop: impl Future<Output = ()> + Clone,
+) -> Result<(), Error> {
+    let is_elected = tokio::select! {
+        // Check the signal first, because the same signal ends the controllers.
         biased;
-        () = stop(stopped.clone()) => {
-            candidate.release().await;
-            return End::Asked;
-        }
-        () = &mut controller => {
-            candidate.release().await;
-            return End::Asked;
-        }
-        () = candidate.lead() => {}
+        () = stop.clone() => false,
+        () = &mut controllers => false,
+        () = candidate.lead() => true,
+    };
+    if !is_elected {
+        candidate.release().await;
+        return Ok(());
     }
     leads.send_replace(true);
+    let lease = candidate.full_name();
     let mut term = candidate.begin();
     tokio::select! {
-        () = &mut controller => {}
-        () = async { stop(stopped).await; tokio::time::sleep(SHUTDOWN_LIMIT).await } => {
+        () = &mut controllers => {}
+        () = async { stop.await; tokio::time::sleep(SHUTDOWN_LIMIT).await } => {
             tracing::warn!("a reconcile did not finish in time; the next operator repeats it");
         }
-        () = term.lost() => return End::LeaseLost,
+        () = term.lost() => return Err(Error::LeaseLost { lease }),
     }
     term.release().await;
-    End::Asked
+    Ok(())
 }
 
-/// Spawns a task that waits for SIGTERM or Ctrl-C. The receiver reports the signal.
-fn listen_for_signals() -> Result<(JoinHandle<()>, watch::Receiver<bool>), Error> {
-    let (stopping, stopped) = watch::channel(false);
+/// Returns a future that completes at SIGTERM or Ctrl-C.
+fn stop_signal() -> Result<impl Future<Output = ()>, Error> {
     let mut terminate = signal(SignalKind::terminate()).map_err(|error| Error::Start(error.into()))?;
-    let signals = tokio::spawn(async move {
+    Ok(async move {
         tokio::select! {
             _ = terminate.recv() => {}
             _ = tokio::signal::ctrl_c() => {}
         }
         tracing::info!("stopping; reconciles in progress finish first");
-        // The controllers may have stopped already.
-        let _ = stopping.send(true);
-    });
-    Ok((signals, stopped))
-}
-
-/// Waits for the signal.
-async fn stop(mut stopped: watch::Receiver<bool>) {
-    // An error means that the sender was dropped, which also means to stop.
-    let _ = stopped.wait_for(|stop| *stop).await;
-}
-
-async fn run_selftest(arguments: SelftestArguments) -> Result<(), Error> {
-    let SelftestArguments { namespace, timeout_seconds, storage_size, storage_class } = arguments;
-    let client = client().await?;
-    let options = selftest::Options {
-        namespace: namespace.unwrap_or_else(|| client.default_namespace().to_owned()),
-        limit: Duration::from_secs(timeout_seconds),
-        storage_size,
-        storage_class: storage_class.filter(|class| !class.is_empty()),
-    };
-    selftest::run(client, &options, |line| {
-        // Ignore the error: the log of a test pod is read after the test, and a lost line does no harm.
-        let _ = print(&format!("{line}\n"));
     })
-    .await?;
-    Ok(())
 }
 
 /// Creates a client from KUBECONFIG or the pod's service account.

@@ -11,25 +11,13 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::{DeleteParams, PostParams};
 use kube::{Api, Client};
 
+use crate::cli::SelftestArguments;
 use crate::crd::{ClaimRetention, KvsStore, KvsStoreSpec, RetentionPolicy, Storage};
-use crate::error::{Error as CallError, in_time};
+use crate::error::{Error as CallError, with_timeout};
 use crate::names;
 
 /// The polling interval.
 const POLL: Duration = Duration::from_millis(250);
-
-/// The settings of the test.
-#[derive(Debug, Clone)]
-pub struct Options {
-    /// The namespace of the test store.
-    pub namespace: String,
-    /// The time limit for Ready, and again for the deletion of the data.
-    pub limit: Duration,
-    /// The size of the volume.
-    pub storage_size: String,
-    /// The storage class of the volume; `None` means the cluster's default.
-    pub storage_class: Option<String>,
-}
 
 /// Why the test failed.
 #[derive(Debug, thiserror::Error)]
@@ -38,51 +26,31 @@ pub enum Error {
     #[error(transparent)]
     Call(#[from] CallError),
 
-    /// The store did not become Ready. The conditions have the cause.
-    #[error("KvsStore {store} is not Ready after {} s: {cause}", limit.as_secs())]
-    NotReady {
-        /// `namespace/name`.
-        store: String,
-        /// The time limit.
-        limit: Duration,
-        /// The message of the Ready condition.
-        cause: String,
-    },
-
-    /// The store was deleted, but its data still exists.
-    #[error("PVC {claim} still exists {} s after its store was deleted", limit.as_secs())]
-    ClaimLeft {
-        /// The name of the PVC.
-        claim: String,
-        /// The time limit.
-        limit: Duration,
-    },
+    /// The store did not become Ready in time, or its PVC was not deleted in time.
+    #[error("{0}")]
+    TimedOut(String),
 }
 
-/// Runs the test and reports each step to `say`.
+/// Runs the test and reports each step to `print`.
 ///
 /// # Errors
 /// The reason why the store did not become Ready or was not deleted. The test store is deleted in either case.
-pub async fn run(client: Client, options: &Options, say: impl Fn(&str)) -> Result<(), Error> {
-    let stores = Api::<KvsStore>::namespaced(client.clone(), &options.namespace);
-    let claims = Api::<PersistentVolumeClaim>::namespaced(client, &options.namespace);
+pub async fn run(client: Client, arguments: SelftestArguments, print: impl Fn(&str)) -> Result<(), Error> {
+    let namespace = arguments.namespace.unwrap_or_else(|| client.default_namespace().to_owned());
+    let limit = Duration::from_secs(arguments.timeout_seconds);
+    let stores = Api::<KvsStore>::namespaced(client.clone(), &namespace);
+    let claims = Api::<PersistentVolumeClaim>::namespaced(client, &namespace);
     let name = format!("selftest-{:08x}", RandomState::new().hash_one(Instant::now()) >> 32);
-    let store = KvsStore::new(
-        &name,
-        KvsStoreSpec {
-            replicas: 1,
-            storage: Storage {
-                size: options.storage_size.clone(),
-                storage_class_name: options.storage_class.clone(),
-                retention_policy: RetentionPolicy { when_deleted: ClaimRetention::Delete },
-            },
-            ..KvsStoreSpec::default()
-        },
-    );
+    let storage = Storage {
+        size: arguments.storage_size,
+        storage_class_name: arguments.storage_class.filter(|class| !class.is_empty()),
+        retention_policy: RetentionPolicy { when_deleted: ClaimRetention::Delete },
+    };
+    let store = KvsStore::new(&name, KvsStoreSpec { replicas: 1, storage, ..KvsStoreSpec::default() });
     let parameters = DeleteParams::default();
-    let delete = || in_time(format!("deleting KvsStore {name}"), stores.delete(&name, &parameters));
-    let action = format!("creating KvsStore {}/{name}", options.namespace);
-    if let Err(error) = in_time(action, stores.create(&PostParams::default(), &store)).await {
+    let delete = || with_timeout(format!("deleting KvsStore {name}"), stores.delete(&name, &parameters));
+    let action = format!("creating KvsStore {namespace}/{name}");
+    if let Err(error) = with_timeout(action, stores.create(&PostParams::default(), &store)).await {
         // After a lost response, the store may exist. After a conflict, the name belongs to another store, which must
         // not be deleted.
         if !error.is_refusal() && !error.is_conflict() {
@@ -91,24 +59,24 @@ pub async fn run(client: Client, options: &Options, say: impl Fn(&str)) -> Resul
         }
         return Err(error.into());
     }
-    say(&format!("created KvsStore {}/{name}", options.namespace));
+    print(&format!("created KvsStore {namespace}/{name}"));
     let started = Instant::now();
-    let ready = wait_until_ready(&stores, &name, options).await;
+    let ready = wait_until_ready(&stores, &namespace, &name, limit).await;
     if ready.is_ok() {
-        say(&format!("the KvsStore is Ready after {:.1} s", started.elapsed().as_secs_f32()));
+        print(&format!("the KvsStore is Ready after {:.1} s", started.elapsed().as_secs_f32()));
     }
     let deleted = delete().await;
     ready?;
     deleted?;
-    wait_until_gone(&claims, &names::claim(&name, 0), options).await?;
-    say("deleted the KvsStore and its PVC");
+    wait_until_gone(&claims, &names::claim(&name, 0), limit).await?;
+    print("deleted the KvsStore and its PVC");
     Ok(())
 }
 
-async fn wait_until_ready(stores: &Api<KvsStore>, name: &str, options: &Options) -> Result<(), Error> {
-    let deadline = Instant::now() + options.limit;
+async fn wait_until_ready(stores: &Api<KvsStore>, namespace: &str, name: &str, limit: Duration) -> Result<(), Error> {
+    let deadline = Instant::now() + limit;
     loop {
-        let store = in_time(format!("reading KvsStore {name}"), stores.get(name)).await?;
+        let store = with_timeout(format!("reading KvsStore {name}"), stores.get(name)).await?;
         let conditions = store.status.unwrap_or_default().conditions;
         let ready = conditions.into_iter().find(|condition| condition.type_ == "Ready");
         if ready.as_ref().is_some_and(|ready| ready.status == "True") {
@@ -119,21 +87,19 @@ async fn wait_until_ready(stores: &Api<KvsStore>, name: &str, options: &Options)
                 || "the operator has not written a status; is it running?".to_owned(),
                 |ready| format!("{}: {}", ready.reason, ready.message),
             );
-            return Err(Error::NotReady {
-                store: format!("{}/{name}", options.namespace),
-                limit: options.limit,
-                cause,
-            });
+            let message = format!("KvsStore {namespace}/{name} is not Ready after {} s: {cause}", limit.as_secs());
+            return Err(Error::TimedOut(message));
         }
         tokio::time::sleep(POLL).await;
     }
 }
 
-async fn wait_until_gone(claims: &Api<PersistentVolumeClaim>, name: &str, options: &Options) -> Result<(), Error> {
-    let deadline = Instant::now() + options.limit;
-    while in_time(format!("reading PersistentVolumeClaim {name}"), claims.get_opt(name)).await?.is_some() {
+async fn wait_until_gone(claims: &Api<PersistentVolumeClaim>, name: &str, limit: Duration) -> Result<(), Error> {
+    let deadline = Instant::now() + limit;
+    while with_timeout(format!("reading PersistentVolumeClaim {name}"), claims.get_opt(name)).await?.is_some() {
         if Instant::now() >= deadline {
-            return Err(Error::ClaimLeft { claim: name.to_owned(), limit: options.limit });
+            let message = format!("PVC {name} still exists {} s after its store was deleted", limit.as_secs());
+            return Err(Error::TimedOut(message));
         }
         tokio::time::sleep(POLL).await;
     }
@@ -159,13 +125,13 @@ mod tests {
             }
             calls
         });
-        let options = Options {
-            namespace: "shop".into(),
-            limit: Duration::ZERO,
+        let arguments = SelftestArguments {
+            namespace: Some("shop".into()),
+            timeout_seconds: 0,
             storage_size: "64Mi".into(),
             storage_class: None,
         };
-        assert!(run(Client::new(service, "default"), &options, |_| ()).await.is_err());
+        assert!(run(Client::new(service, "default"), arguments, |_| ()).await.is_err());
         calls.await.unwrap()
     }
 

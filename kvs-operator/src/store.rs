@@ -23,26 +23,27 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::runtime::controller::Action;
 
-use apply::{Applier, NameConflict, Outcome, Owner};
+use apply::{NameConflict, Outcome, apply};
 use members::next_members;
 use observe::{Observed, Observer};
-use status::{Situation, change_events, report};
+use status::{StatusInput, change_events, report};
 use validate::{Settings, ValidStore, validate};
 
 use crate::crd::{KvsStore, KvsStoreStatus};
 use crate::error::Error;
 use crate::runtime::backoff::jittered;
+use crate::runtime::cluster::Cluster;
 use crate::runtime::reconciler::Reconcile;
-use crate::runtime::reporter::{Reporter, without_others};
+use crate::runtime::reporter::{Reporter, has_status};
 
 /// Reconciles stores.
 pub struct StoreReconciler {
+    /// Access to the API server.
+    pub cluster: Cluster,
     /// The settings that apply to every store.
     pub settings: Settings,
     /// Reads the existing objects.
     pub observer: Observer,
-    /// Applies the manifests.
-    pub applier: Applier,
     /// Writes statuses and events.
     pub reporter: Reporter,
     /// The uids of stores whose status the API server stores only in part, because the cluster's CRD is older than the
@@ -56,29 +57,29 @@ impl Reconcile<KvsStore> for StoreReconciler {
         let mut observed = self.observer.observe(store, validation.as_ref().ok()).await?;
         let validation = validation.map(|valid| next_members(valid, &observed));
         let mut outcome = match &validation {
-            Ok(valid) => self.applier.apply(valid, &mut observed).await,
+            Ok(valid) => apply(&self.cluster, valid, &mut observed).await,
             Err(_) => Outcome::default(),
         };
         if validation.as_ref().is_ok_and(|valid| !valid.is_paused()) {
             self.reporter.record(store, change_events(&observed, &outcome)).await;
         }
         // A failure that may be temporary does not appear in the status at once.
-        if let Some(error) = outcome.failure.take_if(|error| !error.is_news(failures)) {
+        if let Some(error) = outcome.failure.take_if(|error| !error.is_reportable(failures)) {
             return Err(error);
         }
-        let report = report(&Situation {
+        let report = report(&StatusInput {
             store,
             validation: validation.as_ref().map_err(Vec::as_slice),
             observed: &observed,
             outcome: &outcome,
-            is_definition_old: self.has_partial_status(store),
+            is_crd_outdated: self.has_partial_status(store),
             now: Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default(),
         });
         self.write_status(store, &report.status).await?;
         self.reporter.record(store, report.events).await;
         let has_several = |valid: &ValidStore| valid.group.is_some() || valid.spec.replicas > 1;
         let is_changing = validation.as_ref().is_ok_and(has_several) && !report.status.is_stable();
-        let next = next_reconcile(&observed, &outcome.conflicts, is_changing);
+        let next = next_reconcile(&observed, &outcome, is_changing);
         if let Some(error) = outcome.failure.or(outcome.growth_failure) {
             return Err(error);
         }
@@ -90,18 +91,13 @@ impl Reconcile<KvsStore> for StoreReconciler {
 
 impl StoreReconciler {
     async fn write_status(&self, store: &KvsStore, status: &KvsStoreStatus) -> Result<(), Error> {
-        let is_kept_by = |store: &KvsStore| {
-            let mut kept = store.status.clone().unwrap_or_default();
-            kept.conditions = without_others(kept.conditions, &status.conditions);
-            kept == *status
-        };
-        if is_kept_by(store) {
+        if has_status(store, status) {
             return Ok(());
         }
         if let Some(written) = self.reporter.write_status(store, status).await? {
             let uid = store.uid().unwrap_or_default();
             let mut partial = self.with_partial_status.lock().unwrap_or_else(PoisonError::into_inner);
-            if is_kept_by(&written) {
+            if has_status(&written, status) {
                 partial.remove(&uid)
             } else {
                 partial.insert(uid)
@@ -117,17 +113,16 @@ impl StoreReconciler {
 }
 
 /// The time until the next reconcile if no watch triggers it earlier.
-fn next_reconcile(observed: &Observed, conflicts: &[NameConflict], is_changing: bool) -> Duration {
-    let is_former_leaving = conflicts.iter().any(|conflict| conflict.owner == Owner::FormerStore);
+fn next_reconcile(observed: &Observed, outcome: &Outcome, is_changing: bool) -> Duration {
     let waits = observed.source.problem().is_some() || observed.secrets.problems().next().is_some();
     let has_secrets = observed.secrets.token.is_some() || observed.secrets.certificate.is_some();
     // No watch reports how far the members are.
-    Duration::from_secs(if is_former_leaving || is_changing {
+    Duration::from_secs(if outcome.waits_for_former_store() || is_changing {
         2
     } else if waits {
         // No watch reports changes of Secrets and backups.
         10
-    } else if conflicts.iter().any(NameConflict::blocks) {
+    } else if outcome.conflicts.iter().any(NameConflict::blocks) {
         // No watch reports changes of objects without the operator's label.
         30
     } else if has_secrets {

@@ -14,7 +14,7 @@ use kvs_operator::problem::Problem;
 use kvs_operator::store::apply::Outcome;
 use kvs_operator::store::observe::Observed;
 use kvs_operator::store::secrets::{Certificate, Secrets, Validity, check_certificate, check_token};
-use kvs_operator::store::status::{Report, Situation, report};
+use kvs_operator::store::status::{Report, StatusInput, report};
 use kvs_operator::store::validate::validate;
 use rcgen::{CertificateParams, KeyPair};
 use support::{settings, store_with, valid};
@@ -125,12 +125,12 @@ fn reported(store: &KvsStore, secrets: Secrets, second: i64) -> Report {
     let validation = validate(store, &settings());
     let set = support::stateful_set(validation.as_ref().unwrap(), &Observed::default());
     let observed = Observed { stateful_set: Some(set), secrets, ..Observed::default() };
-    report(&Situation {
+    report(&StatusInput {
         store,
         observed: &observed,
         validation: validation.as_ref().map_err(Vec::as_slice),
         outcome: &Outcome::default(),
-        is_definition_old: false,
+        is_crd_outdated: false,
         now: Timestamp::from_second(second).unwrap(),
     })
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use kvs_operator::problem::Problem;
 use kvs_operator::runtime::cluster::Cluster;
-use kvs_operator::store::apply::{Applier, Change, How, Outcome, Owner};
+use kvs_operator::store::apply::{Change, How, Outcome, Owner, apply};
 use kvs_operator::store::observe::{KnownKinds, Observed};
 use kvs_operator::store::secrets::Secrets;
 use kvs_operator::telemetry::metrics::Metrics;
@@ -20,31 +20,31 @@ const SERVICE: &str = "/api/v1/namespaces/shop/services/orders";
 const POLICY: &str = "/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies/orders";
 const SET: &str = "/apis/apps/v1/namespaces/shop/statefulsets/orders";
 
-struct Ground {
+struct Fixture {
     server: Arc<ApiServer>,
-    applier: Applier,
+    cluster: Cluster,
     observed: Observed,
 }
 
-impl Ground {
+impl Fixture {
     fn new() -> Self {
         let (server, client) = ApiServer::start();
-        let applier = Applier { cluster: Cluster { client, metrics: Arc::new(Metrics::new().unwrap()) } };
-        Self { server, applier, observed: Observed::default() }
+        let cluster = Cluster { client, metrics: Arc::new(Metrics::new().unwrap()) };
+        Self { server, cluster, observed: Observed::default() }
     }
 
     /// A store that was applied.
     async fn applied(spec: &str) -> Self {
-        let mut ground = Self::new();
-        let outcome = ground.apply(spec).await;
+        let mut fixture = Self::new();
+        let outcome = fixture.apply(spec).await;
         assert!(outcome.failure.is_none(), "{outcome:?}");
-        ground.server.calls();
-        ground
+        fixture.server.calls();
+        fixture
     }
 
     async fn apply(&mut self, spec: &str) -> Outcome {
         self.observed.stateful_set = self.server.get(SET).map(|set| serde_json::from_value(set).unwrap());
-        self.applier.apply(&valid(&store_with(spec)), &mut self.observed).await
+        apply(&self.cluster, &valid(&store_with(spec)), &mut self.observed).await
     }
 
     /// Applies a spec and returns the writes.
@@ -62,10 +62,10 @@ fn changes(outcome: &Outcome, wanted: How) -> Vec<String> {
 
 #[tokio::test]
 async fn a_new_store_takes_six_writes_and_the_next_look_none() {
-    let mut ground = Ground::new();
-    let outcome = ground.apply("{}").await;
+    let mut fixture = Fixture::new();
+    let outcome = fixture.apply("{}").await;
     assert_eq!(changes(&outcome, How::Created).len(), 6);
-    let calls = ground.server.writes();
+    let calls = fixture.server.writes();
     assert_eq!(
         calls,
         [
@@ -77,40 +77,40 @@ async fn a_new_store_takes_six_writes_and_the_next_look_none() {
             "apply statefulsets/orders",
         ]
     );
-    assert!(ground.observed.stateful_set.is_some(), "the status is made from it");
-    let again = ground.apply("{}").await;
+    assert!(fixture.observed.stateful_set.is_some(), "the status is made from it");
+    let again = fixture.apply("{}").await;
     assert!(again.changes.is_empty() && again.failure.is_none(), "{again:?}");
-    assert_eq!(ground.server.writes(), [""; 0]);
+    assert_eq!(fixture.server.writes(), [""; 0]);
 }
 
 #[tokio::test]
 async fn what_someone_changed_is_restored() {
-    let mut ground = Ground::applied("{}").await;
-    ground.server.edit(SERVICE, |service| service["spec"]["ports"][0]["port"] = json!(4100));
-    let outcome = ground.apply("{}").await;
+    let mut fixture = Fixture::applied("{}").await;
+    fixture.server.edit(SERVICE, |service| service["spec"]["ports"][0]["port"] = json!(4100));
+    let outcome = fixture.apply("{}").await;
     assert_eq!(changes(&outcome, How::Restored), ["Service orders"]);
-    assert_eq!(ground.server.writes(), ["apply services/orders"]);
-    assert_eq!(ground.server.get(SERVICE).unwrap()["spec"]["ports"][0]["port"], 4000);
-    ground.server.edit(SERVICE, |service| service["metadata"]["labels"]["theirs"] = json!("1"));
-    assert_eq!(ground.writes("{}").await, [""; 0], "additions by users are kept");
+    assert_eq!(fixture.server.writes(), ["apply services/orders"]);
+    assert_eq!(fixture.server.get(SERVICE).unwrap()["spec"]["ports"][0]["port"], 4000);
+    fixture.server.edit(SERVICE, |service| service["metadata"]["labels"]["theirs"] = json!("1"));
+    assert_eq!(fixture.writes("{}").await, [""; 0], "additions by users are kept");
 }
 
 #[tokio::test]
 async fn fields_that_an_update_set_are_taken_over_before_they_are_undone() {
-    let mut ground = Ground::applied("{}").await;
+    let mut fixture = Fixture::applied("{}").await;
     let entry = |manager: &str, operation: &str, fields: Value| json!({"manager": manager, "operation": operation, "apiVersion": "v1", "fieldsType": "FieldsV1", "fieldsV1": fields});
     let port = |number: u16| format!("k:{{\"port\":{number},\"protocol\":\"TCP\"}}");
     let status = json!({"subresource": "status", "manager": "cloud", "operation": "Update"});
     let ports = |number: u16| json!({"f:spec": {"f:ports": {port(number): {"f:port": {}}}}});
-    ground.server.edit(SERVICE, |service| {
+    fixture.server.edit(SERVICE, |service| {
         let mut edited = ports(4100);
         edited["f:metadata"] = json!({"f:annotations": {"f:theirs": {}}});
         service["spec"]["ports"][0]["port"] = json!(4100);
         service["metadata"]["managedFields"] =
             json!([entry("kvs-operator", "Apply", ports(4000)), entry("kubectl-edit", "Update", edited), status]);
     });
-    ground.apply("{}").await;
-    let calls = ground.server.calls();
+    fixture.apply("{}").await;
+    let calls = fixture.server.calls();
     let merge = calls.iter().find(|call| call.verb == "merge").unwrap();
     let mut expected = ports(4000);
     expected["f:spec"]["f:ports"][port(4100)] = json!({"f:port": {}});
@@ -121,122 +121,123 @@ async fn fields_that_an_update_set_are_taken_over_before_they_are_undone() {
 
 #[tokio::test]
 async fn a_repair_fails_if_the_object_changes_after_it_was_read() {
-    let mut ground = Ground::applied("{}").await;
-    ground.server.edit(SERVICE, |service| {
+    let mut fixture = Fixture::applied("{}").await;
+    fixture.server.edit(SERVICE, |service| {
         service["metadata"]["resourceVersion"] = json!("7");
         service["spec"]["ports"][0]["port"] = json!(4100);
     });
-    ground.server.refuse(|call| {
+    fixture.server.refuse(|call| {
         let is_outdated = call.verb == "apply" && call.body["metadata"]["resourceVersion"] == "7";
         is_outdated.then_some(409)
     });
-    let outcome = ground.apply("{}").await;
+    let outcome = fixture.apply("{}").await;
     assert!(outcome.failure.is_some_and(|failure| failure.is_conflict()), "the next reconcile reads the change");
 }
 
 #[tokio::test]
 async fn a_paused_store_is_not_written_to_and_says_what_waits() {
-    let mut ground = Ground::applied("{}").await;
-    let outcome =
-        ground.apply("{reconcilePolicy: Paused, threadPool: {strategy: rayon}, networkPolicy: {mode: Disabled}}").await;
+    let mut fixture = Fixture::applied("{}").await;
+    let outcome = fixture
+        .apply("{reconcilePolicy: Paused, threadPool: {strategy: rayon}, networkPolicy: {mode: Disabled}}")
+        .await;
     let waiting: Vec<String> = outcome.changes.iter().map(ToString::to_string).collect();
     assert_eq!(waiting, ["ConfigMap orders-config", "StatefulSet orders", "NetworkPolicy orders"]);
-    assert_eq!(ground.server.writes(), [""; 0]);
+    assert_eq!(fixture.server.writes(), [""; 0]);
 }
 
 #[tokio::test]
 async fn a_refused_configuration_stops_the_pods_and_a_refused_service_does_not() {
-    let mut ground = Ground::new();
-    ground.server.refuse(|call| call.object.starts_with("configmaps").then_some(403));
-    let outcome = ground.apply("{}").await;
+    let mut fixture = Fixture::new();
+    fixture.server.refuse(|call| call.object.starts_with("configmaps").then_some(403));
+    let outcome = fixture.apply("{}").await;
     assert_eq!(changes(&outcome, How::Created).len(), 4);
     let failure = outcome.failure.unwrap();
     assert!(failure.is_refusal() && !failure.is_invalid());
     assert!(failure.to_string().starts_with("applying ConfigMap shop/orders-config: "), "{failure}");
-    ground.server.refuse(|call| call.object.starts_with("services").then_some(403));
-    let outcome = ground.apply("{}").await;
-    assert!(outcome.failure.unwrap().is_refusal() && ground.server.get(SET).is_some());
+    fixture.server.refuse(|call| call.object.starts_with("services").then_some(403));
+    let outcome = fixture.apply("{}").await;
+    assert!(outcome.failure.unwrap().is_refusal() && fixture.server.get(SET).is_some());
 }
 
 #[tokio::test]
 async fn the_configuration_stays_if_the_api_server_refuses_its_pods() {
-    let mut ground = Ground::applied("{}").await;
-    let before = ground.server.get(CONFIG);
-    ground.server.refuse(|call| call.object.starts_with("statefulsets").then_some(422));
-    let outcome = ground.apply("{threadPool: {strategy: rayon}}").await;
+    let mut fixture = Fixture::applied("{}").await;
+    let before = fixture.server.get(CONFIG);
+    fixture.server.refuse(|call| call.object.starts_with("statefulsets").then_some(422));
+    let outcome = fixture.apply("{threadPool: {strategy: rayon}}").await;
     assert!(outcome.failure.unwrap().is_invalid());
-    assert_eq!(ground.server.get(CONFIG), before);
+    assert_eq!(fixture.server.get(CONFIG), before);
 }
 
 #[tokio::test]
 async fn an_object_that_the_store_no_longer_needs_is_deleted_by_its_uid() {
-    let mut ground = Ground::applied("{}").await;
-    let outcome = ground.apply("{networkPolicy: {mode: Disabled}}").await;
+    let mut fixture = Fixture::applied("{}").await;
+    let outcome = fixture.apply("{networkPolicy: {mode: Disabled}}").await;
     assert_eq!(changes(&outcome, How::Removed), ["NetworkPolicy orders"]);
-    let delete = ground.server.calls().into_iter().find(|call| call.verb == "delete").unwrap();
+    let delete = fixture.server.calls().into_iter().find(|call| call.verb == "delete").unwrap();
     assert_eq!(delete.body["preconditions"]["uid"], POLICY);
-    assert_eq!(ground.writes("{networkPolicy: {mode: Disabled}}").await, [""; 0]);
+    assert_eq!(fixture.writes("{networkPolicy: {mode: Disabled}}").await, [""; 0]);
 }
 
 #[tokio::test]
 async fn an_object_of_someone_else_is_left_alone() {
-    let mut ground = Ground::new();
-    ground.server.put(POLICY, json!({"metadata": {"name": "orders"}}));
-    let outcome = ground.apply("{}").await;
+    let mut fixture = Fixture::new();
+    fixture.server.put(POLICY, json!({"metadata": {"name": "orders"}}));
+    let outcome = fixture.apply("{}").await;
     assert!(
-        !outcome.conflicts[0].blocks() && ground.server.get(SET).is_some(),
+        !outcome.conflicts[0].blocks() && fixture.server.get(SET).is_some(),
         "a store works without a NetworkPolicy"
     );
-    assert_eq!(ground.server.get(POLICY).unwrap(), json!({"metadata": {"name": "orders"}}));
+    assert_eq!(fixture.server.get(POLICY).unwrap(), json!({"metadata": {"name": "orders"}}));
 
     for (kind, uid, owner) in [("KvsStore", "former", Owner::FormerStore), ("Deployment", "d", Owner::Other)] {
-        let mut ground = Ground::new();
+        let mut fixture = Fixture::new();
         let reference = json!({"apiVersion": "v1", "kind": kind, "name": "orders", "uid": uid, "controller": true});
-        ground.server.put(SERVICE, json!({"metadata": {"name": "orders", "ownerReferences": [reference]}}));
-        let outcome = ground.apply("{}").await;
+        fixture.server.put(SERVICE, json!({"metadata": {"name": "orders", "ownerReferences": [reference]}}));
+        let outcome = fixture.apply("{}").await;
         assert_eq!((outcome.conflicts[0].owner, outcome.conflicts[0].blocks()), (owner, true));
-        assert_eq!(ground.server.writes(), [""; 0], "not a part of the store");
+        assert_eq!(fixture.server.writes(), [""; 0], "not a part of the store");
     }
 }
 
 #[tokio::test]
 async fn pods_wait_for_a_secret_that_can_be_used_and_those_that_run_go_on() {
-    let mut ground = Ground::new();
+    let mut fixture = Fixture::new();
     let missing = || Secrets { token: Some(Err(Problem::blocks("SecretMissing", "no"))), certificate: None };
-    ground.observed.secrets = missing();
-    ground.apply("{}").await;
-    assert!(ground.server.get(SET).is_none() && ground.server.get(SERVICE).is_some());
+    fixture.observed.secrets = missing();
+    fixture.apply("{}").await;
+    assert!(fixture.server.get(SET).is_none() && fixture.server.get(SERVICE).is_some());
 
-    let mut ground = Ground::applied("{}").await;
-    ground.observed.secrets = missing();
-    assert_eq!(ground.writes("{threadPool: {strategy: rayon}}").await, [""; 0]);
+    let mut fixture = Fixture::applied("{}").await;
+    fixture.observed.secrets = missing();
+    assert_eq!(fixture.writes("{threadPool: {strategy: rayon}}").await, [""; 0]);
     let hibernated = "{desiredState: Hibernated}";
-    assert_eq!(ground.writes(hibernated).await, ["apply statefulsets/orders"], "it needs no Secret");
-    ground.observed.secrets = Secrets::default();
+    assert_eq!(fixture.writes(hibernated).await, ["apply statefulsets/orders"], "it needs no Secret");
+    fixture.observed.secrets = Secrets::default();
     let both = ["apply configmaps/orders-config", "apply statefulsets/orders"];
-    assert_eq!(ground.writes("{threadPool: {strategy: rayon}}").await, both);
+    assert_eq!(fixture.writes("{threadPool: {strategy: rayon}}").await, both);
 }
 
 #[tokio::test]
 async fn a_paused_rollout_keeps_pods_and_their_configuration() {
-    let mut ground = Ground::applied("{}").await;
+    let mut fixture = Fixture::applied("{}").await;
     let paused = "{threadPool: {strategy: rayon}, update: {rollout: Paused}}";
-    assert_eq!(ground.writes(paused).await, ["apply statefulsets/orders"]);
-    let set = ground.observed.stateful_set.clone().unwrap().spec.unwrap();
+    assert_eq!(fixture.writes(paused).await, ["apply statefulsets/orders"]);
+    let set = fixture.observed.stateful_set.clone().unwrap().spec.unwrap();
     let partition = set.update_strategy.unwrap().rolling_update.unwrap().partition;
     assert_eq!(partition, Some(1), "no ordinal is at or above it");
-    assert_eq!(ground.writes(paused).await, [""; 0]);
+    assert_eq!(fixture.writes(paused).await, [""; 0]);
     let both = ["apply configmaps/orders-config", "apply statefulsets/orders"];
-    assert_eq!(ground.writes("{threadPool: {strategy: rayon}}").await, both);
+    assert_eq!(fixture.writes("{threadPool: {strategy: rayon}}").await, both);
 }
 
 #[tokio::test]
 async fn cert_manager_gets_an_order_only_where_it_is() {
     let issued = "{tls: {mode: Server, issuerRef: {name: shop-ca}}}";
     for certificates in [false, true] {
-        let mut ground = Ground::new();
-        ground.observed.kinds = KnownKinds { certificates, pod_monitors: false };
-        let writes = ground.writes(issued).await;
+        let mut fixture = Fixture::new();
+        fixture.observed.kinds = KnownKinds { certificates, pod_monitors: false };
+        let writes = fixture.writes(issued).await;
         assert_eq!(writes.contains(&"apply certificates/orders".to_owned()), certificates);
     }
 }

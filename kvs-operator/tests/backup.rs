@@ -11,7 +11,7 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::runtime::events::EventType;
-use kvs_operator::backup::plan::{Ground, Observed, Step, Words, plan};
+use kvs_operator::backup::plan::{Observed, PodResult, Prerequisites, Step, plan};
 use kvs_operator::backup::report::Report;
 use kvs_operator::backup::schedule;
 use kvs_operator::backup::status;
@@ -54,18 +54,18 @@ fn serving(spec: &str) -> KvsStore {
     store
 }
 
-fn ground(store: KvsStore) -> Ground {
+fn prerequisites(store: KvsStore) -> Prerequisites {
     let validation = validate(&store, &support::settings());
-    Ground { store: Some((store, validation)), has_claim: true, secrets: Secrets::default() }
+    Prerequisites { store: Some((store, validation)), has_claim: true, secrets: Secrets::default() }
 }
 
-fn observed(ground: Ground) -> Observed {
-    Observed { ground: Some(ground), ..Observed::default() }
+fn observed(prerequisites: Prerequisites) -> Observed {
+    Observed { prerequisites: Some(prerequisites), ..Observed::default() }
 }
 
 /// The Job of a backup, with a status.
 fn job(backup: &KvsBackup, status: serde_json::Value) -> Job {
-    let Step::Start(mut job) = plan(&observed(ground(serving("{}"))), backup) else { panic!("it starts") };
+    let Step::Start(mut job) = plan(&observed(prerequisites(serving("{}"))), backup) else { panic!("it starts") };
     job.metadata.creation_timestamp = serde_json::from_value(json!("2026-12-01T02:00:01Z")).unwrap();
     job.metadata.uid = Some("j".into());
     job.status = Some(serde_json::from_value(status).unwrap());
@@ -79,14 +79,12 @@ fn ended(kind: &str) -> serde_json::Value {
 /// The client's report of a backup in this directory.
 fn report_of(folder: &str) -> Report {
     let (files, bytes, last_sequence, sha256) = (3, 4096, 17, "ab".repeat(32));
-    Report {
-        store_id: Some("1111".into()),
-        ..BackupReport { folder: format!("/backups/orders/{folder}"), files, bytes, last_sequence, sha256 }.into()
-    }
+    let backup = BackupReport { folder: format!("/backups/orders/{folder}"), files, bytes, last_sequence, sha256 };
+    Report { backup, store_id: Some("1111".into()), made_at: None, kept: Vec::new() }
 }
 
-fn report() -> Words {
-    Words::Report(report_of("monday-99999999"))
+fn report() -> PodResult {
+    PodResult::Report(report_of("monday-99999999"))
 }
 
 /// The reason of the condition Complete, and whether Failed is True, for this observation.
@@ -101,11 +99,11 @@ fn look_at(backup: &KvsBackup, observed: &Observed) -> (String, bool) {
 fn the_job_is_as_its_golden_file_says() {
     let many = "{storeRef: {name: orders}, target: {persistentVolumeClaim: {claimName: backups, path: shop/nightly}}, replaces: [sunday-00000000]}";
     for (file, backup, store) in [("open.yaml", monday(), "{}"), ("secured.yaml", backup(many), SECURED)] {
-        let mut ground = ground(serving(store));
+        let mut prerequisites = prerequisites(serving(store));
         if store == SECURED {
-            ground.secrets = Secrets { token: Some(Ok(())), certificate: Some(Ok(certificate(true))) };
+            prerequisites.secrets = Secrets { token: Some(Ok(())), certificate: Some(Ok(certificate(true))) };
         }
-        let Step::Start(job) = plan(&observed(ground), &backup) else { panic!("{file}: it starts") };
+        let Step::Start(job) = plan(&observed(prerequisites), &backup) else { panic!("{file}: it starts") };
         let text = serde_yaml::to_string(&job).unwrap();
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden-jobs").join(file);
         if std::env::var_os("KVS_FIX").is_some() {
@@ -128,22 +126,22 @@ fn certificate(has_ca: bool) -> Certificate {
 #[test]
 fn what_stands_in_the_way_is_named() {
     let monday = monday();
-    let no_claim = Ground { has_claim: false, ..ground(serving("{}")) };
-    let no_authority = Ground {
+    let no_claim = Prerequisites { has_claim: false, ..prerequisites(serving("{}")) };
+    let no_authority = Prerequisites {
         secrets: Secrets { token: None, certificate: Some(Ok(certificate(false))) },
-        ..ground(serving("{tls: {mode: Server, secretName: orders-tls}}"))
+        ..prerequisites(serving("{tls: {mode: Server, secretName: orders-tls}}"))
     };
-    let asleep = ground(serving("{desiredState: Hibernated}"));
-    for (ground, reason, words, is_final) in [
-        (Ground::default(), "StoreMissing", "KvsStore orders", false),
+    let asleep = prerequisites(serving("{desiredState: Hibernated}"));
+    for (prerequisites, reason, words, is_final) in [
+        (Prerequisites::default(), "StoreMissing", "KvsStore orders", false),
         (no_claim, "ClaimMissing", "PersistentVolumeClaim backups", false),
         (asleep, "StoreHibernated", "KvsStore orders", false),
-        (ground(serving("{image: 'a b'}")), "StoreRefused", "SpecAccepted", false),
-        (ground(support::store_with("{}")), "StoreNotAvailable", "KvsStore orders", false),
+        (prerequisites(serving("{image: 'a b'}")), "StoreRefused", "SpecAccepted", false),
+        (prerequisites(support::store_with("{}")), "StoreNotAvailable", "KvsStore orders", false),
         (no_authority, "NoAuthorities", "Secret orders-tls has no ca.crt", false),
-        (ground(serving("{engine: sled}")), "EngineHasNoBackup", "engine sled", true),
+        (prerequisites(serving("{engine: sled}")), "EngineHasNoBackup", "engine sled", true),
     ] {
-        let observed = observed(ground);
+        let observed = observed(prerequisites);
         let step = plan(&observed, &monday);
         assert!(matches!((&step, is_final), (Step::Wait(_), false) | (Step::Refuse(_), true)), "{reason}: {step:?}");
         let (status, event) = status::report(&monday, &observed, &step, now());
@@ -162,12 +160,12 @@ fn what_stands_in_the_way_is_named() {
 #[test]
 fn a_backup_ends_as_its_job_does() {
     let monday = monday();
-    let look = |status, words| Observed { job: Some(job(&monday, status)), words, ground: None };
-    let failed = || Some(Words::Failed("cannot connect".into()));
+    let look = |status, pod_result| Observed { job: Some(job(&monday, status)), pod_result, prerequisites: None };
+    let failed = || Some(PodResult::Failed("cannot connect".into()));
     assert_eq!(look_at(&monday, &look(json!({}), None)), ("Running".into(), false));
     assert_eq!(look_at(&monday, &look(json!({}), failed())), ("Retrying".into(), false));
     assert_eq!(
-        look_at(&monday, &look(json!({}), Some(Words::Waiting("no node".into())))),
+        look_at(&monday, &look(json!({}), Some(PodResult::Waiting("no node".into())))),
         ("PodWaiting".into(), false)
     );
     assert_eq!(look_at(&monday, &look(ended("Complete"), None)), ("ReportMissing".into(), false));
@@ -186,7 +184,7 @@ fn a_backup_ends_as_its_job_does() {
 
     // A final status never changes, even if the Job is deleted.
     let done = KvsBackup { status: Some(status.clone()), ..monday };
-    let gone = observed(Ground::default());
+    let gone = observed(Prerequisites::default());
     assert!(matches!(plan(&gone, &done), Step::Nothing));
     assert_eq!(status::report(&done, &gone, &Step::Nothing, now()), (status, None));
 }
@@ -195,8 +193,8 @@ fn a_backup_ends_as_its_job_does() {
 fn a_backup_that_an_earlier_kvs_backup_made_is_reported_and_not_overwritten() {
     let monday = monday();
     let made_at = "2026-10-01T02:00:07Z".parse().ok();
-    let words = Some(Words::Report(Report { made_at, ..report_of("monday-11111111") }));
-    let found = Observed { job: Some(job(&monday, ended("Complete"))), words, ground: None };
+    let pod_result = Some(PodResult::Report(Report { made_at, ..report_of("monday-11111111") }));
+    let found = Observed { job: Some(job(&monday, ended("Complete"))), pod_result, prerequisites: None };
     let (status, event) = status::report(&monday, &found, &plan(&found, &monday), now());
     assert!(status.says("Complete"), "a store can be restored from it");
     assert_eq!((status.conditions[0].reason.as_str(), event.unwrap().severity), ("BackupFound", EventType::Warning));
@@ -213,7 +211,7 @@ fn a_backup_that_an_earlier_kvs_backup_made_is_reported_and_not_overwritten() {
 fn a_store_and_the_backup_that_it_begins_with_do_not_wait_for_each_other() {
     let mut monday = monday();
     monday.metadata.creation_timestamp = serde_json::from_value(json!("2026-12-01T00:00:00Z")).unwrap();
-    let started = |spec: &str| match plan(&observed(ground(support::store_with(spec))), &monday) {
+    let started = |spec: &str| match plan(&observed(prerequisites(support::store_with(spec))), &monday) {
         Step::Start(job) => job.spec.unwrap().template.spec.unwrap(),
         step => panic!("{spec}: {step:?}"),
     };
@@ -231,17 +229,17 @@ fn a_store_and_the_backup_that_it_begins_with_do_not_wait_for_each_other() {
     }
     // If the backup does not exist, the search ends and is repeated.
     let Step::Start(mut search) =
-        plan(&observed(ground(support::store_with("{bootstrap: {backupRef: {name: monday}}}"))), &monday)
+        plan(&observed(prerequisites(support::store_with("{bootstrap: {backupRef: {name: monday}}}"))), &monday)
     else {
         panic!("it starts")
     };
     search.status = Some(serde_json::from_value(ended("Failed")).unwrap());
-    let words = Some(Words::Failed("/backups/orders holds no backup of this name".into()));
-    let found_nothing = Observed { job: Some(*search), words, ground: None };
+    let pod_result = Some(PodResult::Failed("/backups/orders holds no backup of this name".into()));
+    let found_nothing = Observed { job: Some(*search), pod_result, prerequisites: None };
     assert_eq!(look_at(&monday, &found_nothing), ("BackupNotFound".into(), false));
     let other = support::store_with("{bootstrap: {backupRef: {name: sunday}}}");
     assert!(
-        matches!(plan(&observed(ground(other)), &monday), Step::Wait(obstacle) if obstacle.reason == "StoreNotAvailable")
+        matches!(plan(&observed(prerequisites(other)), &monday), Step::Wait(obstacle) if obstacle.reason == "StoreNotAvailable")
     );
 }
 
@@ -249,7 +247,7 @@ fn a_store_and_the_backup_that_it_begins_with_do_not_wait_for_each_other() {
 fn a_job_that_gets_no_pod_is_told_after_a_minute() {
     let monday = monday();
     let look = |status, now| {
-        let observed = Observed { job: Some(job(&monday, status)), words: None, ground: None };
+        let observed = Observed { job: Some(job(&monday, status)), pod_result: None, prerequisites: None };
         let (status, event) = status::report(&monday, &observed, &plan(&observed, &monday), at(now));
         let complete = &status.conditions[0];
         (
@@ -270,7 +268,7 @@ fn a_job_that_gets_no_pod_is_told_after_a_minute() {
 #[test]
 fn a_job_of_someone_else_is_left_alone() {
     let monday = monday();
-    let look = |job: Job| Observed { job: Some(job), words: None, ground: None };
+    let look = |job: Job| Observed { job: Some(job), pod_result: None, prerequisites: None };
     let mut other = job(&monday, json!({}));
     assert!(matches!(plan(&look(other.clone()), &monday), Step::Nothing));
     other.metadata.owner_references.as_mut().unwrap()[0].uid = "another".into();
@@ -354,7 +352,7 @@ fn a_backup_whose_report_is_missing_keeps_no_other() {
 fn a_backup_that_somebody_made_and_that_never_begins_fails_after_a_day() {
     let mut monday = monday();
     monday.metadata.creation_timestamp = serde_json::from_value(json!("2026-11-30T02:00:00Z")).unwrap();
-    let nothing = observed(Ground::default());
+    let nothing = observed(Prerequisites::default());
     let look = |backup: &KvsBackup, observed: &Observed, now: &str| {
         let (status, event) = status::report(backup, observed, &plan(observed, backup), at(now));
         (status.says("Failed"), event.unwrap())
@@ -366,7 +364,7 @@ fn a_backup_that_somebody_made_and_that_never_begins_fails_after_a_day() {
     // A backup also fails if the name of its Job is taken for that long.
     let mut other = job(&monday, json!({}));
     other.metadata.owner_references.as_mut().unwrap()[0].uid = "another".into();
-    let taken = Observed { job: Some(other), words: None, ground: None };
+    let taken = Observed { job: Some(other), pod_result: None, prerequisites: None };
     assert!(!look(&monday, &taken, "2026-12-01T01:00:00Z").0);
     assert!(look(&monday, &taken, "2026-12-01T02:00:00Z").0);
 

@@ -10,7 +10,6 @@ use kvs_operator::runtime::cluster::Cluster;
 use kvs_operator::runtime::reconciler::Reconcile as _;
 use kvs_operator::runtime::reporter::Reporter;
 use kvs_operator::store::StoreReconciler;
-use kvs_operator::store::apply::Applier;
 use kvs_operator::store::member_poller::MemberPoller;
 use kvs_operator::store::observe::Observer;
 use kvs_operator::telemetry::metrics::Metrics;
@@ -37,7 +36,7 @@ fn reconciler(client: kube::Client) -> StoreReconciler {
             certificates: knows_not(),
             pod_monitors: knows_not(),
         },
-        applier: Applier { cluster: cluster.clone() },
+        cluster: cluster.clone(),
         reporter: Reporter { cluster, pod_name: None },
         with_partial_status: Mutex::default(),
     }

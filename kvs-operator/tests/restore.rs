@@ -140,17 +140,17 @@ fn a_store_that_has_begun_goes_on_when_its_backup_is_deleted_or_made_anew() {
     let set = live.stateful_set.as_ref();
     for backup in [None, Some(backup("")), Some(backup("Failed"))] {
         let judged = || BootstrapSource::of_backup("monday", None, backup.as_ref());
-        let found = judged().or_begun("monday", uid, set);
+        let found = judged().or_in_progress("monday", uid, set);
         assert_eq!(found, BootstrapSource::Backup(source()));
         let restoring = Observed { source: found, pods: vec![pod(&live, "Pending", None)], ..begun() };
         assert!(restores(&pod_spec(&restoring, SPEC)), "the pod continues");
         let done = [pod(&live, "Pending", Some(0))];
         assert_eq!(restoring.source.restored(set, &done), Some(source()), "the restore completes later");
         // None of these StatefulSets proves that the restore of this store has started.
-        assert!(judged().or_begun("monday", uid, None).problem().is_some());
-        assert!(judged().or_begun("monday", "another store", set).problem().is_some());
+        assert!(judged().or_in_progress("monday", uid, None).problem().is_some());
+        assert!(judged().or_in_progress("monday", "another store", set).problem().is_some());
         let empty = stateful_set(&valid(&store_with("{}")), &Observed::default());
-        assert!(judged().or_begun("monday", uid, Some(&empty)).problem().is_some());
+        assert!(judged().or_in_progress("monday", uid, Some(&empty)).problem().is_some());
     }
 }
 

@@ -14,21 +14,21 @@ use kvs_operator::store::build::ManagedKind;
 use kvs_operator::store::observe::Observed;
 use kvs_operator::store::restore::BootstrapSource;
 use kvs_operator::store::secrets::{Certificate, Secrets};
-use kvs_operator::store::status::{Report, Situation, change_events, report};
+use kvs_operator::store::status::{Report, StatusInput, change_events, report};
 use kvs_operator::store::validate::validate;
-use kvs_operator::store::volumes::Growth;
+use kvs_operator::store::volumes::VolumeExpansion;
 use kvs_operator::telemetry::stores::StoreState;
 use support::{settings, store_with};
 
 /// Builds the status of a store with these existing objects.
 fn reported(store: &KvsStore, observed: &Observed, outcome: &Outcome, second: i64) -> Report {
     let validation = validate(store, &settings());
-    report(&Situation {
+    report(&StatusInput {
         store,
         observed,
         validation: validation.as_ref().map_err(Vec::as_slice),
         outcome,
-        is_definition_old: false,
+        is_crd_outdated: false,
         now: Timestamp::from_second(second).unwrap(),
     })
 }
@@ -161,9 +161,9 @@ fn what_was_written_is_one_event_for_each_kind_of_change() {
     assert_eq!(reasons(&adopted, &outcome), ["Created", "VolumeAdopted"]);
     assert_eq!(reasons(&adopted, &changed(ManagedKind::Service, How::Restored)), ["Repaired"]);
     let quantity = |size: &str| k8s_openapi::apimachinery::pkg::api::resource::Quantity(size.into());
-    let growth = Growth { claim: "data-orders-0".into(), from: quantity("1Gi"), to: quantity("2Gi") };
+    let growth = VolumeExpansion { claim: "data-orders-0".into(), from: quantity("1Gi"), to: quantity("2Gi") };
     assert_eq!(
-        reasons(&adopted, &Outcome { changes: vec![Change::Growth(growth)], ..Outcome::default() }),
+        reasons(&adopted, &Outcome { changes: vec![Change::Expansion(growth)], ..Outcome::default() }),
         ["VolumeGrowing"]
     );
 }

@@ -6,7 +6,7 @@ use crate::support;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kvs_operator::store::observe::Observed;
-use kvs_operator::store::volumes::{Growth, deleted, owner_patch};
+use kvs_operator::store::volumes::{VolumeExpansion, deleted, owner_patch};
 use support::{stateful_set, store_with, valid};
 
 fn claim(size: &str) -> PersistentVolumeClaim {
@@ -22,7 +22,8 @@ fn pod() -> Pod {
 
 #[test]
 fn a_claim_that_is_too_small_grows_when_it_has_its_volume() {
-    let growth = |claim: &PersistentVolumeClaim| Growth::find(&valid(&store_with("{storage: {size: 2Gi}}")), claim);
+    let growth =
+        |claim: &PersistentVolumeClaim| VolumeExpansion::find(&valid(&store_with("{storage: {size: 2Gi}}")), claim);
     let found = growth(&claim("1Gi")).unwrap();
     assert_eq!((found.from.0.as_str(), found.to.0.as_str()), ("1Gi", "2Gi"));
     for size in ["2Gi", "2048Mi", "3Gi"] {

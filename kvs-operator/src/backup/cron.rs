@@ -13,13 +13,13 @@
 
 use std::ops::RangeInclusive;
 
-use k8s_openapi::jiff::civil::{Date, DateTime};
+use k8s_openapi::jiff::civil::Date;
 use k8s_openapi::jiff::tz::TimeZone;
 use k8s_openapi::jiff::{Timestamp, ToSpan as _};
 
 /// The maximum number of days that a search covers: over eight years, which include each day of each month and each
 /// leap day.
-const MOST_DAYS: u32 = 8 * 366 + 366;
+const MOST_DAYS: usize = 8 * 366 + 366;
 
 const MONTHS: [&str; 12] = ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
 const WEEKDAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
@@ -67,58 +67,34 @@ impl Cron {
     /// The first time after another one; `None` if there is none within eight years or before the end of the calendar.
     #[must_use]
     pub fn next(&self, after: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
-        let mut date = after.to_zoned(zone.clone()).date();
-        for _ in 0..MOST_DAYS {
-            if self.has_day(date) {
-                let found = self.times(date).find_map(|time| moment(time, zone).filter(|moment| *moment > after));
-                if found.is_some() {
-                    return found;
-                }
-            }
-            date = date.tomorrow().ok()?;
-        }
-        None
+        let dates = after.to_zoned(zone.clone()).date().series(1.day()).take(MOST_DAYS);
+        dates.flat_map(|date| self.times(date, zone)).find(|time| *time > after)
     }
 
     /// The last time after `after` and not after `until`.
     #[must_use]
     pub fn latest(&self, after: Timestamp, until: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
         let first = after.to_zoned(zone.clone()).date();
-        let mut date = until.to_zoned(zone.clone()).date();
-        for _ in 0..MOST_DAYS {
-            if date < first {
-                return None;
-            }
-            if self.has_day(date) {
-                let times: Vec<Timestamp> = self.times(date).filter_map(|time| moment(time, zone)).collect();
-                if let Some(found) = times.into_iter().filter(|moment| *moment <= until).max() {
-                    return (found > after).then_some(found);
-                }
-            }
-            date = date.yesterday().ok()?;
-        }
-        None
+        let dates = until.to_zoned(zone.clone()).date().series(-1.day()).take(MOST_DAYS);
+        let last_of = |date| self.times(date, zone).filter(|time| *time <= until).max();
+        dates.take_while(|date| *date >= first).find_map(last_of).filter(|time| *time > after)
     }
 
     fn has_day(&self, date: Date) -> bool {
         let day = has(self.days, date.day());
         let weekday = has(self.weekdays, date.weekday().to_sunday_zero_offset());
-        let is_meant = if self.either_day { day || weekday } else { day && weekday };
-        has(self.months, date.month()) && is_meant
+        let matches = if self.either_day { day || weekday } else { day && weekday };
+        has(self.months, date.month()) && matches
     }
 
-    /// The times on a day in chronological order.
-    fn times(&self, date: Date) -> impl Iterator<Item = DateTime> {
-        let (hours, minutes) = (self.hours, self.minutes);
-        (0..24).filter(move |hour| has(hours, *hour)).flat_map(move |hour| {
+    /// The scheduled times on a date of the zone, in the order of the local clock.
+    fn times(&self, date: Date, zone: &TimeZone) -> impl Iterator<Item = Timestamp> {
+        let (hours, minutes) = (if self.has_day(date) { self.hours } else { 0 }, self.minutes);
+        let local = (0..24).filter(move |hour| has(hours, *hour)).flat_map(move |hour| {
             (0..60).filter(move |minute| has(minutes, *minute)).map(move |minute| date.at(hour, minute, 0, 0))
-        })
+        });
+        local.filter_map(|time| zone.to_timestamp(time).ok())
     }
-}
-
-/// Converts a local time of the zone.
-fn moment(time: DateTime, zone: &TimeZone) -> Option<Timestamp> {
-    zone.to_ambiguous_timestamp(time).compatible().ok()
 }
 
 fn has(set: u64, number: i8) -> bool {

@@ -5,7 +5,7 @@
 //! recorded storeId is treated as one of the current store until the Job that would remove it has read the id from the
 //! backup itself.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -24,8 +24,8 @@ pub(crate) fn of_former_store<'a>(complete: &[&'a KvsBackup]) -> Vec<&'a KvsBack
     complete.iter().copied().filter(|backup| is_former(backup)).collect()
 }
 
-/// Does the same for all schedules and returns the uids. `complete` can have any order.
-pub(crate) fn of_former_stores(complete: &[&KvsBackup]) -> BTreeSet<Option<String>> {
+/// Counts the backups of former stores over all schedules. `complete` can have any order.
+pub(crate) fn count_of_former_stores(complete: &[&KvsBackup]) -> usize {
     let mut by_schedule: BTreeMap<_, Vec<&KvsBackup>> = BTreeMap::new();
     for backup in complete {
         if let Some(schedule) = backup.labels().get(names::BACKUP_SCHEDULE) {
@@ -36,7 +36,7 @@ pub(crate) fn of_former_stores(complete: &[&KvsBackup]) -> BTreeSet<Option<Strin
         newest_first(&mut backups);
         of_former_store(&backups)
     });
-    former.map(ResourceExt::uid).collect()
+    former.count()
 }
 
 /// Sorts the backups of a schedule, the newest first.

@@ -11,16 +11,14 @@ use k8s_openapi::api::core::v1::{
     Container, EnvVar, PodSpec, PodTemplateSpec, ResourceRequirements, Volume, VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use kube::ResourceExt;
 use kube::api::ObjectMeta;
-use kube::{Resource, ResourceExt};
 
 use crate::crd::KvsBackup;
 use crate::names;
 use crate::pod_layout::{
     AUTH_FILE, AUTH_MOUNT, AUTH_VOLUME, BACKUP_CONTAINER, BACKUP_MOUNT, BACKUP_VOLUME, CA_KEY, CERTIFICATE_KEY,
-    PRIVATE_KEY_KEY, TERMINATION_LOG, TLS_MOUNT, TLS_VOLUME, backup_volume, container_security, mount, mount_read_only,
-    pod_security, secret_volume,
+    PRIVATE_KEY_KEY, TERMINATION_LOG, TLS_MOUNT, TLS_VOLUME, backup_volume, mount, mount_read_only, secret_volume,
 };
 use crate::store::validate::ValidStore;
 
@@ -78,7 +76,7 @@ pub fn build(backup: &KvsBackup, store: &ValidStore) -> Job {
 #[must_use]
 pub fn build_search(backup: &KvsBackup, store: &ValidStore) -> Job {
     let mut variables = environment(backup);
-    variables.push(variable(EXISTING_ONLY, "true"));
+    variables.push(enabled(EXISTING_ONLY));
     let mut job = build_with(backup, &ValidStore { token_secret: None, tls: None, ..store.clone() }, variables);
     if let Some(spec) = &mut job.spec {
         (spec.backoff_limit, spec.ttl_seconds_after_finished) = (Some(0), Some(SEARCH_TTL_SECONDS));
@@ -100,7 +98,7 @@ fn build_with(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>) ->
             name: Some(name(backup)),
             namespace: backup.namespace(),
             labels: Some(labels(backup)),
-            owner_references: Some(vec![owner(backup)]),
+            owner_references: Some(vec![names::owner_reference(backup)]),
             ..ObjectMeta::default()
         },
         spec: Some(JobSpec {
@@ -122,19 +120,11 @@ fn build_with(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>) ->
 
 fn pod(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>) -> PodSpec {
     PodSpec {
-        automount_service_account_token: Some(false),
-        // Otherwise a Service called `kvs` would set environment variables such as KVS_PORT, which the client reads as
-        // settings.
-        enable_service_links: Some(false),
-        security_context: Some(pod_security()),
         containers: vec![container(backup, store, variables)],
-        image_pull_secrets: store.spec.image_pull_secrets.clone().filter(|secrets| !secrets.is_empty()),
         volumes: Some(volumes(backup, store)),
-        node_selector: store.spec.scheduling.node_selector.clone(),
-        tolerations: store.spec.scheduling.tolerations.clone(),
         // Never restart the container in the same pod, so that each attempt keeps its termination message.
         restart_policy: Some("Never".to_owned()),
-        ..PodSpec::default()
+        ..store.base_pod()
     }
 }
 
@@ -143,26 +133,19 @@ fn container(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>) -> 
         pairs.iter().map(|(name, amount)| ((*name).to_owned(), Quantity((*amount).to_owned()))).collect()
     };
     Container {
-        name: BACKUP_CONTAINER.to_owned(),
-        image: Some(store.image.clone()),
-        image_pull_policy: Some(store.image_pull_policy.as_str().to_owned()),
-        command: Some(command(backup, store)),
         env: Some(variables),
         resources: Some(ResourceRequirements {
             requests: Some(amounts(&REQUESTS)),
             limits: Some(amounts(&LIMITS)),
             claims: None,
         }),
-        security_context: Some(container_security()),
-        termination_message_path: Some(TERMINATION_LOG.to_owned()),
-        termination_message_policy: Some("File".to_owned()),
         volume_mounts: Some(mounts(store)),
-        ..Container::default()
+        ..store.base_container(BACKUP_CONTAINER, command(backup, store))
     }
 }
 
 fn command(backup: &KvsBackup, store: &ValidStore) -> Vec<String> {
-    let mut words = vec![
+    let mut command = vec![
         CLIENT_BINARY.to_owned(),
         "backup".to_owned(),
         format!("{BACKUP_MOUNT}/{}", path(backup)),
@@ -173,27 +156,27 @@ fn command(backup: &KvsBackup, store: &ValidStore) -> Vec<String> {
         format!("--timeout={SILENCE_SECONDS}"),
         "--output=json".to_owned(),
     ];
-    words.extend(store.token_secret.iter().map(|_| format!("--token-file={AUTH_MOUNT}/{AUTH_FILE}")));
+    command.extend(store.token_secret.iter().map(|_| format!("--token-file={AUTH_MOUNT}/{AUTH_FILE}")));
     if let Some(tls) = &store.tls {
-        words.push(format!("--tls-ca={TLS_MOUNT}/{CA_KEY}"));
-        words.push(format!("--tls-server-name={}", store.host()));
+        command.push(format!("--tls-ca={TLS_MOUNT}/{CA_KEY}"));
+        command.push(format!("--tls-server-name={}", store.host()));
         if tls.is_mutual {
-            words.push(format!("--tls-cert={TLS_MOUNT}/{CERTIFICATE_KEY}"));
-            words.push(format!("--tls-key={TLS_MOUNT}/{PRIVATE_KEY_KEY}"));
+            command.push(format!("--tls-cert={TLS_MOUNT}/{CERTIFICATE_KEY}"));
+            command.push(format!("--tls-key={TLS_MOUNT}/{PRIVATE_KEY_KEY}"));
         }
     }
-    words.extend(backup.spec.replaces.iter().map(|name| format!("--remove={name}")));
-    words
+    command.extend(backup.spec.replaces.iter().map(|name| format!("--remove={name}")));
+    command
 }
 
 fn environment(backup: &KvsBackup) -> Vec<EnvVar> {
     // Schedules of two clusters may share a volume and create backups with the same names.
     let is_scheduled = backup.labels().contains_key(names::BACKUP_SCHEDULE);
-    vec![variable(if is_scheduled { REMOVE_SAME_STORE } else { REPORT_EXISTING }, "true")]
+    vec![enabled(if is_scheduled { REMOVE_SAME_STORE } else { REPORT_EXISTING })]
 }
 
-fn variable(name: &str, value: &str) -> EnvVar {
-    EnvVar { name: name.to_owned(), value: Some(value.to_owned()), value_from: None }
+fn enabled(name: &str) -> EnvVar {
+    EnvVar { name: name.to_owned(), value: Some("true".to_owned()), value_from: None }
 }
 
 fn mounts(store: &ValidStore) -> Vec<VolumeMount> {
@@ -205,9 +188,7 @@ fn mounts(store: &ValidStore) -> Vec<VolumeMount> {
 
 fn volumes(backup: &KvsBackup, store: &ValidStore) -> Vec<Volume> {
     let mut volumes = vec![backup_volume(&backup.spec.target.persistent_volume_claim.claim_name)];
-    volumes.extend(
-        store.token_secret.as_ref().map(|token| secret_volume(AUTH_VOLUME, &token.name, &[(&token.key, AUTH_FILE)])),
-    );
+    volumes.extend(store.token_volume());
     volumes.extend(store.tls.as_ref().map(|tls| {
         let own = [(CERTIFICATE_KEY, CERTIFICATE_KEY), (PRIVATE_KEY_KEY, PRIVATE_KEY_KEY)];
         let own = own.into_iter().filter(|_| tls.is_mutual);
@@ -222,16 +203,4 @@ fn labels(backup: &KvsBackup) -> BTreeMap<String, String> {
     labels.extend(names::backup_selector_labels(&backup.spec.store_ref.name));
     labels.insert(names::BACKUP.to_owned(), backup.name_any());
     labels
-}
-
-/// The owner reference that makes Kubernetes delete the Job with its backup.
-fn owner(backup: &KvsBackup) -> OwnerReference {
-    OwnerReference {
-        api_version: KvsBackup::api_version(&()).into_owned(),
-        kind: KvsBackup::kind(&()).into_owned(),
-        name: backup.name_any(),
-        uid: backup.uid().unwrap_or_default(),
-        controller: Some(true),
-        block_owner_deletion: Some(false),
-    }
 }

@@ -8,7 +8,7 @@ use kube::runtime::reflector::Store;
 use serde_json::Value;
 
 use super::job;
-use super::plan::{Ground, Observed, Words, ended};
+use super::plan::{Observed, PodResult, Prerequisites, ended};
 use super::report::Report;
 use crate::crd::{KvsBackup, KvsStore};
 use crate::diagnosis::explain;
@@ -35,28 +35,33 @@ pub async fn observe(
     let namespace = backup.namespace().unwrap_or_default();
     let job = cluster.objects::<Job>(&namespace).get(&job::name(backup)).await?;
     Ok(match job {
-        Some(job) => Observed { words: words(cluster, &namespace, &job).await?, job: Some(job), ground: None },
-        None => Observed { ground: Some(ground(cluster, settings, stores, backup).await?), ..Observed::default() },
+        Some(job) => {
+            Observed { pod_result: pod_result(cluster, &namespace, &job).await?, job: Some(job), prerequisites: None }
+        }
+        None => Observed {
+            prerequisites: Some(prerequisites(cluster, settings, stores, backup).await?),
+            ..Observed::default()
+        },
     })
 }
 
 /// Reads the reports of a Job's pods.
-async fn words(cluster: &Cluster, namespace: &str, job: &Job) -> Result<Option<Words>, Error> {
+async fn pod_result(cluster: &Cluster, namespace: &str, job: &Job) -> Result<Option<PodResult>, Error> {
     let status = job.status.clone().unwrap_or_default();
     let is_at_work = status.ready.unwrap_or(0) > 0 && status.failed.unwrap_or(0) == 0;
     if is_at_work && ended(job).is_none() {
         return Ok(None);
     }
     let of_job = format!("{}={}", names::BACKUP_JOB_UID, job.uid().unwrap_or_default());
-    Ok(words_of(&cluster.objects::<Pod>(namespace).list(&of_job).await?))
+    Ok(result_of(&cluster.objects::<Pod>(namespace).list(&of_job).await?))
 }
 
-async fn ground(
+async fn prerequisites(
     cluster: &Cluster,
     settings: &Settings,
     stores: &Store<KvsStore>,
     backup: &KvsBackup,
-) -> Result<Ground, Error> {
+) -> Result<Prerequisites, Error> {
     let namespace = backup.namespace().unwrap_or_default();
     let claim = &backup.spec.target.persistent_volume_claim.claim_name;
     let claim = cluster.objects::<PersistentVolumeClaim>(&namespace).get(claim).await?;
@@ -71,7 +76,11 @@ async fn ground(
         Some((_, Ok(valid))) => Secrets::read(cluster, valid, true).await?,
         _ => Secrets::default(),
     };
-    Ok(Ground { store, has_claim: claim.is_some_and(|claim| claim.metadata.deletion_timestamp.is_none()), secrets })
+    Ok(Prerequisites {
+        store,
+        has_claim: claim.is_some_and(|claim| claim.metadata.deletion_timestamp.is_none()),
+        secrets,
+    })
 }
 
 /// Finds a store that waits to be restored from this backup, although no new backup can be made. The backup's own store
@@ -84,7 +93,7 @@ fn awaiting(stores: &Store<KvsStore>, backup: &KvsBackup) -> Option<KvsStore> {
 
 /// Evaluates the pods of a Job. A report takes precedence over the last failure, and a failure over the reason why the
 /// newest pod can't start.
-fn words_of(pods: &[Pod]) -> Option<Words> {
+fn result_of(pods: &[Pod]) -> Option<PodResult> {
     let ends = pods.iter().filter_map(|pod| last_end(pod));
     let mut ends: Vec<&ContainerStateTerminated> = ends.collect();
     ends.sort_by_key(|end| end.finished_at.as_ref().map(|time| time.0));
@@ -92,11 +101,11 @@ fn words_of(pods: &[Pod]) -> Option<Words> {
         end.message.as_deref().and_then(|line| serde_json::from_str::<Report>(line).ok())
     };
     if let Some(report) = ends.iter().rev().find_map(said) {
-        return Some(Words::Report(report));
+        return Some(PodResult::Report(report));
     }
-    let failed = ends.iter().rev().find(|end| end.exit_code != 0).map(|end| Words::Failed(cause_of(end)));
+    let failed = ends.iter().rev().find(|end| end.exit_code != 0).map(|end| PodResult::Failed(cause_of(end)));
     let problem = || pods.iter().find_map(|pod| explain(pod, None));
-    failed.or_else(|| problem().map(|problem| Words::Waiting(problem.message)))
+    failed.or_else(|| problem().map(|problem| PodResult::Waiting(problem.message)))
 }
 
 fn last_end(pod: &Pod) -> Option<&ContainerStateTerminated> {
@@ -139,16 +148,18 @@ mod tests {
     #[test]
     fn a_report_counts_before_failures_and_of_these_the_last() {
         let failed = ended_at(1, 3, ERROR);
-        assert_eq!(words_of(&[]), None);
-        assert_eq!(words_of(std::slice::from_ref(&failed)), Some(Words::Failed("cannot connect".into())));
+        assert_eq!(result_of(&[]), None);
+        assert_eq!(result_of(std::slice::from_ref(&failed)), Some(PodResult::Failed("cannot connect".into())));
         let killed = ended_at(2, 137, "");
-        let Some(Words::Failed(cause)) = words_of(&[killed, failed.clone()]) else { panic!("it failed") };
+        let Some(PodResult::Failed(cause)) = result_of(&[killed, failed.clone()]) else { panic!("it failed") };
         assert!(cause.contains("exit code 137"), "{cause}");
-        let Some(Words::Report(report)) = words_of(&[ended_at(3, 0, REPORT), failed]) else { panic!("it is whole") };
+        let Some(PodResult::Report(report)) = result_of(&[ended_at(3, 0, REPORT), failed]) else {
+            panic!("it is whole")
+        };
         assert_eq!((report.backup.files, report.backup.bytes, report.backup.last_sequence), (3, 99, 7));
         assert_eq!((report.store_id, report.made_at), (None, None), "an older client does not report these");
         let more = REPORT.replace('}', r#", "store_id": "s", "made_at": "2026-12-01T00:00:00Z", "kept": ["sunday"]}"#);
-        let Some(Words::Report(report)) = words_of(&[ended_at(3, 0, &more)]) else { panic!("it is whole") };
+        let Some(PodResult::Report(report)) = result_of(&[ended_at(3, 0, &more)]) else { panic!("it is whole") };
         assert_eq!((report.store_id.as_deref(), report.kept), (Some("s"), vec!["sunday".to_owned()]));
         assert_eq!(report.made_at, "2026-12-01T00:00:00Z".parse().ok());
     }
@@ -156,9 +167,9 @@ mod tests {
     #[test]
     fn what_keeps_a_pod_from_starting_is_said_the_same_in_each_round() {
         let pulls = ["ErrImagePull", "ImagePullBackOff"]
-            .map(|reason| words_of(&[pod(&format!("{{waiting: {{reason: {reason}}}}}"))]));
+            .map(|reason| result_of(&[pod(&format!("{{waiting: {{reason: {reason}}}}}"))]));
         assert_eq!(pulls[0], pulls[1]);
-        assert!(matches!(&pulls[0], Some(Words::Waiting(cause)) if cause.contains("can't pull image")));
-        assert_eq!(words_of(&[pod("{waiting: {reason: ContainerCreating}}")]), None);
+        assert!(matches!(&pulls[0], Some(PodResult::Waiting(cause)) if cause.contains("can't pull image")));
+        assert_eq!(result_of(&[pod("{waiting: {reason: ContainerCreating}}")]), None);
     }
 }

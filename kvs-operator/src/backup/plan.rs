@@ -21,14 +21,14 @@ pub struct Observed {
     /// The backup's Job.
     pub job: Option<Job>,
     /// The result of its pods, if there is one.
-    pub words: Option<Words>,
+    pub pod_result: Option<PodResult>,
     /// The prerequisites of a Job. Read only while there is no Job.
-    pub ground: Option<Ground>,
+    pub prerequisites: Option<Prerequisites>,
 }
 
 /// The result of a Job's pods.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Words {
+pub enum PodResult {
     /// The backup is complete.
     Report(Report),
     /// The last attempt failed for this reason.
@@ -39,7 +39,7 @@ pub enum Words {
 
 /// The prerequisites of a Job.
 #[derive(Debug, Default)]
-pub struct Ground {
+pub struct Prerequisites {
     /// The store, with its validation. If the store is missing, this is another one that waits to be restored from the
     /// backup.
     pub store: Option<(KvsStore, Result<ValidStore, Vec<ValidationError>>)>,
@@ -65,31 +65,22 @@ pub enum Step {
 /// Decides the next step.
 #[must_use]
 pub fn plan(observed: &Observed, backup: &KvsBackup) -> Step {
-    let Observed { job, words: _, ground } = observed;
-    if backup.status.as_ref().is_some_and(|status| status.is_final()) {
-        return Step::Nothing;
+    match (&observed.job, &observed.prerequisites) {
+        _ if backup.is_final() => Step::Nothing,
+        (Some(job), _) if !is_ours(job, backup) => {
+            let message = format!(
+                "Job {} already exists and is not managed by this backup; delete it, or create the backup under another name",
+                job.name_any()
+            );
+            Step::Wait(Problem::waits("NameTaken", message))
+        }
+        (Some(_), _) | (None, None) => Step::Nothing,
+        (None, Some(prerequisites)) => match check(prerequisites, backup) {
+            Ok(job) => Step::Start(Box::new(job)),
+            Err(problem) if problem.effect == Effect::Blocks => Step::Refuse(problem),
+            Err(problem) => Step::Wait(problem),
+        },
     }
-    if let Some(job) = job {
-        return of_job(job, backup);
-    }
-    // The prerequisites were not read, because they are not needed.
-    let Some(ground) = ground else { return Step::Nothing };
-    match check(ground, backup) {
-        Ok(job) => Step::Start(Box::new(job)),
-        Err(problem) if problem.effect == Effect::Blocks => Step::Refuse(problem),
-        Err(problem) => Step::Wait(problem),
-    }
-}
-
-fn of_job(job: &Job, backup: &KvsBackup) -> Step {
-    if is_ours(job, backup) {
-        return Step::Nothing;
-    }
-    let message = format!(
-        "Job {} already exists and is not managed by this backup; delete it, or create the backup under another name",
-        job.name_any()
-    );
-    Step::Wait(Problem::waits("NameTaken", message))
 }
 
 /// Whether a Job belongs to this backup, even if its owner reference was removed.
@@ -113,8 +104,8 @@ pub fn ended(job: &Job) -> Option<Result<(), &str>> {
 }
 
 /// Builds the Job if all prerequisites exist.
-fn check(ground: &Ground, backup: &KvsBackup) -> Result<Job, Problem> {
-    let Ground { store, has_claim, secrets } = ground;
+fn check(prerequisites: &Prerequisites, backup: &KvsBackup) -> Result<Job, Problem> {
+    let Prerequisites { store, has_claim, secrets } = prerequisites;
     let name = &backup.spec.store_ref.name;
     let wait = |reason, message: String| Err(Problem::waits(reason, message));
     let Some((store, validation)) = store else {
@@ -144,10 +135,8 @@ fn check(ground: &Ground, backup: &KvsBackup) -> Result<Job, Problem> {
         return Ok(job::build_search(backup, valid));
     }
     if store.spec.desired_state == DesiredState::Hibernated {
-        return wait(
-            "StoreHibernated",
-            format!("KvsStore {name} is hibernated; the backup starts when its desiredState is Running"),
-        );
+        let message = format!("KvsStore {name} is hibernated; the backup starts when its desiredState is Running");
+        return wait("StoreHibernated", message);
     }
     let Ok(valid) = validation else {
         return wait("StoreRefused", format!("the spec of KvsStore {name} is invalid; see its condition SpecAccepted"));

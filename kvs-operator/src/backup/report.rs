@@ -17,10 +17,8 @@ pub struct Report {
     #[serde(flatten)]
     pub backup: BackupReport,
     /// The id of the store that was backed up.
-    #[serde(default)]
     pub store_id: Option<String>,
     /// The time at which the backup was made, if it existed before the Job.
-    #[serde(default)]
     pub made_at: Option<Timestamp>,
     /// Backups that were to be removed, but were kept because they belong to another store.
     #[serde(default)]
@@ -37,11 +35,5 @@ impl Report {
             Some(name) => format!("{folder}/{name}"),
             None => job::path(backup),
         }
-    }
-}
-
-impl From<BackupReport> for Report {
-    fn from(backup: BackupReport) -> Self {
-        Self { backup, store_id: None, made_at: None, kept: Vec::new() }
     }
 }

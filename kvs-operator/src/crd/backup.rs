@@ -166,3 +166,17 @@ impl KvsBackupStatus {
         self.says("Complete") || self.says("Failed")
     }
 }
+
+impl KvsBackup {
+    /// Whether a condition of the status is True.
+    #[must_use]
+    pub fn has(&self, condition: &str) -> bool {
+        self.status.as_ref().is_some_and(|status| status.says(condition))
+    }
+
+    /// Whether the backup completed or failed.
+    #[must_use]
+    pub fn is_final(&self) -> bool {
+        self.status.as_ref().is_some_and(KvsBackupStatus::is_final)
+    }
+}

@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::error::{Error, in_time};
+use crate::error::{Error, with_timeout};
 use crate::names;
 use crate::telemetry::metrics::Metrics;
 
@@ -114,7 +114,7 @@ impl<K: Clone + Debug + DeserializeOwned> Objects<K> {
         let body = Patch::Apply(object);
         let applied = repeated(self.action("applying", name), || self.api.patch(name, &parameters, &body)).await;
         if mode == Mode::Write {
-            self.metrics.count_write(&self.kind, "apply", applied.as_ref().map(|_| ()));
+            self.metrics.count_write(&self.kind, "apply", applied.as_ref().map(drop));
         }
         applied
     }
@@ -128,8 +128,8 @@ impl<K: Clone + Debug + DeserializeOwned> Objects<K> {
         K: Serialize,
     {
         let parameters = PostParams { field_manager: Some(names::OPERATOR.to_owned()), ..PostParams::default() };
-        let created = in_time(self.action("creating", name), self.api.create(&parameters, object)).await;
-        self.metrics.count_write(&self.kind, "create", created.as_ref().map(|_| ()));
+        let created = with_timeout(self.action("creating", name), self.api.create(&parameters, object)).await;
+        self.metrics.count_write(&self.kind, "create", created.as_ref().map(drop));
         match created {
             Err(error) if error.is_conflict() => Ok(()),
             created => created.map(drop),
@@ -143,8 +143,8 @@ impl<K: Clone + Debug + DeserializeOwned> Objects<K> {
     pub async fn merge(&self, name: &str, patch: &Value) -> Result<K, Error> {
         let parameters = PatchParams { field_manager: Some(names::OPERATOR.to_owned()), ..PatchParams::default() };
         let body = Patch::Merge(patch);
-        let patched = in_time(self.action("patching", name), self.api.patch(name, &parameters, &body)).await;
-        self.metrics.count_write(&self.kind, "patch", patched.as_ref().map(|_| ()));
+        let patched = with_timeout(self.action("patching", name), self.api.patch(name, &parameters, &body)).await;
+        self.metrics.count_write(&self.kind, "patch", patched.as_ref().map(drop));
         patched
     }
 
@@ -157,8 +157,11 @@ impl<K: Clone + Debug + DeserializeOwned> Objects<K> {
         let action = self.action("writing the status of", name);
         let body = Patch::Apply(object);
         let written = repeated(action, || self.api.patch_status(name, &parameters, &body)).await;
-        self.metrics.count_write(&format!("{}/status", self.kind), "apply", written.as_ref().map(|_| ()));
-        unless_gone(written)
+        self.metrics.count_write(&format!("{}/status", self.kind), "apply", written.as_ref().map(drop));
+        match written {
+            Err(error) if error.status_code() == Some(404) => Ok(None),
+            written => written.map(Some),
+        }
     }
 
     /// Deletes the object with this uid. It is not an error if the object no longer exists.
@@ -167,12 +170,12 @@ impl<K: Clone + Debug + DeserializeOwned> Objects<K> {
     /// When the API server refuses the call or does not respond.
     pub async fn delete(&self, name: &str, uid: Option<String>) -> Result<(), Error> {
         let parameters = DeleteParams::background().preconditions(Preconditions { uid, resource_version: None });
-        let deleted = in_time(self.action("deleting", name), self.api.delete(name, &parameters)).await;
-        self.metrics.count_write(&self.kind, "delete", deleted.as_ref().map(|_| ()));
+        let deleted = with_timeout(self.action("deleting", name), self.api.delete(name, &parameters)).await;
+        self.metrics.count_write(&self.kind, "delete", deleted.as_ref().map(drop));
         match deleted {
-            // Another object now has this name.
-            Err(error) if error.is_conflict() => Ok(()),
-            deleted => unless_gone(deleted).map(drop),
+            // A conflict means that the name belongs to an object with another uid.
+            Err(error) if matches!(error.status_code(), Some(404 | 409)) => Ok(()),
+            deleted => deleted.map(drop),
         }
     }
 
@@ -187,18 +190,10 @@ where
     F: Future<Output = kube::Result<T>>,
 {
     for attempt in 1..ATTEMPTS {
-        match in_time(action.clone(), call()).await {
-            Err(error) if error.is_brief() => tokio::time::sleep(RETRY_DELAY * attempt).await,
+        match with_timeout(action.clone(), call()).await {
+            Err(error) if error.is_transient() => tokio::time::sleep(RETRY_DELAY * attempt).await,
             result => return result,
         }
     }
-    in_time(action, call()).await
-}
-
-fn unless_gone<T>(response: Result<T, Error>) -> Result<Option<T>, Error> {
-    match response {
-        Ok(object) => Ok(Some(object)),
-        Err(error) if error.reason() == "notFound" => Ok(None),
-        Err(error) => Err(error),
-    }
+    with_timeout(action, call()).await
 }

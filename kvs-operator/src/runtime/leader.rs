@@ -22,7 +22,7 @@ use tokio::time::{sleep_until, timeout};
 use crate::names;
 use crate::telemetry::metrics::Metrics;
 
-use election::{Answer, Call, Election, Timing};
+use election::{Call, Election, Response};
 use gate::Permit;
 
 /// The time limit of a call. Three attempts fit between a leader's last confirmed renewal and its deadline.
@@ -50,7 +50,7 @@ pub struct Candidate {
     permit: Arc<Permit>,
     metrics: Arc<Metrics>,
     /// The last logged reason for not being the leader, so that each reason is logged once.
-    told: String,
+    last_logged: String,
 }
 
 /// The leadership of this process. Dropping it ends the leadership without releasing the Lease.
@@ -63,24 +63,24 @@ impl Candidate {
     /// Creates a candidate that has not read the Lease yet. It sets `permit` while it is the leader.
     #[must_use]
     pub fn new(client: Client, options: Options, permit: Arc<Permit>, metrics: Arc<Metrics>) -> Self {
-        let election = Election::new(options.identity.clone(), Timing::USUAL, Instant::now());
+        let election = Election::new(options.identity.clone(), Instant::now());
         let leases = Api::namespaced(client, &options.namespace);
-        Self { leases, options, election, permit, metrics, told: String::new() }
+        Self { leases, options, election, permit, metrics, last_logged: String::new() }
     }
 
     /// Waits until this process is the leader.
     pub async fn lead(&mut self) {
         while self.election.leads_until().is_none() {
-            self.turn().await;
+            self.step().await;
             if let Some(holder) = self.election.holder().filter(|holder| *holder != self.options.identity) {
                 let holder = holder.to_owned();
-                self.tell(format!("stands by while {holder} leads"));
+                self.log_once(format!("stands by while {holder} leads"));
             }
         }
         tracing::info!(lease = %self.full_name(), identity = self.options.identity, "is the leader");
     }
 
-    /// Starts a task that renews the Lease, so that no reconcile delays a renewal.
+    /// Starts a task that remessage the Lease, so that no reconcile delays a renewal.
     #[must_use]
     pub fn begin(mut self) -> Term {
         let (stop, stopped) = oneshot::channel();
@@ -100,19 +100,19 @@ impl Candidate {
         self.permit.set(None);
         for _ in 0..RELEASE_CALLS {
             let Some(call) = self.election.release(&time_of_day()) else { break };
-            self.make(call).await;
+            self.send(call).await;
         }
         self.metrics.leader.set(0);
     }
 
-    /// Renews until the Lease is lost.
+    /// Remessage until the Lease is lost.
     async fn renew(&mut self) {
         while let Some(until) = self.election.leads_until() {
             tokio::select! {
                 // Check the deadline first: after a pause of the process both are due, and the leadership has ended.
                 biased;
                 () = sleep_until(until.into()) => break,
-                () = self.turn() => {}
+                () = self.step() => {}
             }
         }
         self.permit.set(None);
@@ -120,16 +120,16 @@ impl Candidate {
     }
 
     /// Waits until the next call is due, and makes it.
-    async fn turn(&mut self) {
+    async fn step(&mut self) {
         sleep_until(self.election.due().into()).await;
         let call = self.election.call(Instant::now(), &time_of_day());
-        self.make(call).await;
+        self.send(call).await;
         let until = self.election.leads_until();
         self.permit.set(until);
         self.metrics.leader.set(i64::from(until.is_some()));
     }
 
-    async fn make(&mut self, call: Call) {
+    async fn send(&mut self, call: Call) {
         let sent = Instant::now();
         let parameters = PostParams { field_manager: Some(names::OPERATOR.to_owned()), ..PostParams::default() };
         let name = self.options.name.as_str();
@@ -144,30 +144,31 @@ impl Candidate {
                 Call::Replace(lease) => self.leases.replace(name, &parameters, lease).await,
             }
         };
-        let (answer, trouble) = match timeout(CALL_LIMIT, request).await {
-            Ok(Ok(lease)) => (Answer::Found(Box::new(lease)), None),
+        let (answer, failure) = match timeout(CALL_LIMIT, request).await {
+            Ok(Ok(lease)) => (Response::Found(Box::new(lease)), None),
             Ok(Err(kube::Error::Api(status))) if status.code == 404 && !matches!(call, Call::Create(_)) => {
-                (Answer::Absent, None)
+                (Response::Absent, None)
             }
-            Ok(Err(kube::Error::Api(status))) if status.code == 409 => (Answer::Conflict, None),
-            Ok(Err(error)) => (Answer::Lost, Some(error.to_string())),
-            Err(_elapsed) => (Answer::Lost, Some(format!("no response within {} s", CALL_LIMIT.as_secs()))),
+            Ok(Err(kube::Error::Api(status))) if status.code == 409 => (Response::Conflict, None),
+            Ok(Err(error)) => (Response::Lost, Some(error.to_string())),
+            Err(_elapsed) => (Response::Lost, Some(format!("no response within {} s", CALL_LIMIT.as_secs()))),
         };
-        if let Some(trouble) = trouble {
-            self.tell(format!("the Lease can't be had: {trouble}"));
+        if let Some(failure) = failure {
+            self.log_once(format!("can't read or write the Lease: {failure}"));
         }
         self.election.answered(&call, sent, Instant::now(), answer);
     }
 
     /// Logs a message unless it repeats the last one.
-    fn tell(&mut self, news: String) {
-        if self.told != news {
-            tracing::info!(lease = %self.full_name(), identity = self.options.identity, "{news}");
-            self.told = news;
+    fn log_once(&mut self, message: String) {
+        if self.last_logged != message {
+            tracing::info!(lease = %self.full_name(), identity = self.options.identity, "{message}");
+            self.last_logged = message;
         }
     }
 
-    fn full_name(&self) -> String {
+    /// The namespace and name of the Lease.
+    pub(crate) fn full_name(&self) -> String {
         format!("{}/{}", self.options.namespace, self.options.name)
     }
 }

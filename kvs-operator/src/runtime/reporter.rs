@@ -2,7 +2,6 @@
 //!
 //! Invariant: an event that can't be written is dropped. It does not cause another reconcile.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use kube::runtime::events::{Event as KubernetesEvent, EventType, Recorder, Reporter as Sender};
 use serde::Serialize;
@@ -10,7 +9,7 @@ use serde_json::json;
 
 use super::cluster::{Cluster, Namespaced};
 use crate::crd::KvsStore;
-use crate::error::{Error, in_time};
+use crate::error::{Error, with_timeout};
 use crate::names;
 
 /// The maximum length of an event's note in the API server, in bytes.
@@ -69,8 +68,8 @@ impl Reporter {
 
     /// Writes events, and logs them.
     pub async fn record<K: Namespaced>(&self, object: &K, events: Vec<Event>) {
-        for Event { severity, reason, note } in events {
-            let note = shortened(note);
+        for Event { severity, reason, mut note } in events {
+            note.truncate(note.floor_char_boundary(NOTE_LIMIT_BYTES));
             let (store, kind, name) = subject::<K>(&object.namespace().unwrap_or_default(), &object.name_any());
             tracing::info!(store, kind, object = name, reason, "{note}");
             let event = KubernetesEvent {
@@ -85,8 +84,8 @@ impl Reporter {
             let sender = Sender { controller: names::OPERATOR.to_owned(), instance: self.pod_name.clone() };
             let recorder = Recorder::new(self.cluster.client.clone(), sender);
             let written =
-                in_time("writing an event".to_owned(), recorder.publish(&event, &object.object_ref(&()))).await;
-            self.cluster.metrics.count_write("Event", "create", written.as_ref().map(|_| ()));
+                with_timeout("writing an event".to_owned(), recorder.publish(&event, &object.object_ref(&()))).await;
+            self.cluster.metrics.count_write("Event", "create", written.as_ref().map(drop));
             if let Err(error) = written {
                 tracing::debug!(store, kind, object = name, %error, "an event could not be written");
             }
@@ -104,15 +103,12 @@ pub(super) fn subject<K: Namespaced>(namespace: &str, name: &str) -> (Option<Str
     }
 }
 
-/// Removes the conditions that other programs added.
+/// Whether an object already has this status. Conditions that other programs added are ignored.
 #[must_use]
-pub fn without_others(mut found: Vec<Condition>, own: &[Condition]) -> Vec<Condition> {
-    found.retain(|found| own.iter().any(|own| own.type_ == found.type_));
-    found
-}
-
-/// Shortens a note to [`NOTE_LIMIT_BYTES`] at a character boundary.
-fn shortened(mut note: String) -> String {
-    note.truncate(note.floor_char_boundary(NOTE_LIMIT_BYTES));
-    note
+pub fn has_status(object: &impl Serialize, status: &impl Serialize) -> bool {
+    let (mut found, status) = (json!(object)["status"].take(), json!(status));
+    if let (Some(found), Some(own)) = (found["conditions"].as_array_mut(), status["conditions"].as_array()) {
+        found.retain(|found| own.iter().any(|own| own["type"] == found["type"]));
+    }
+    found == status
 }

@@ -78,7 +78,7 @@ impl Watches {
             Some(namespace) => Api::namespaced_with(self.client.clone(), namespace, kind),
             None => Api::all_with(self.client.clone(), kind),
         };
-        let config = watcher::Config::default().labels(names::ALL_CHILDREN).page_size(PAGE);
+        let config = watcher::Config::default().labels(names::MANAGED_SELECTOR).page_size(PAGE);
         let woken = self.events(watcher(api, config), &kind.kind).flat_map(move |event| {
             let knowledge = match &event {
                 Ok(_) => Some(true),

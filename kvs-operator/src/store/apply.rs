@@ -1,4 +1,4 @@
-//! `Applier`: makes the objects of a store match their manifests, by server-side apply.
+//! Makes the objects of a store match their manifests, by server-side apply.
 //!
 //! Invariants:
 //! * For an object that matches its manifest, a reconcile makes only a dry run and no write, so that it does not
@@ -25,7 +25,7 @@ use super::observe::Observed;
 use super::restarts::next_restart;
 use super::secrets;
 use super::validate::ValidStore;
-use super::volumes::{self, Growth};
+use super::volumes::{self, VolumeExpansion};
 use crate::crd::RolloutMode;
 use crate::error::Error;
 use crate::names;
@@ -45,6 +45,14 @@ pub struct Outcome {
     pub growth_failure: Option<Error>,
 }
 
+impl Outcome {
+    /// Whether objects of a deleted store with the same name still exist.
+    #[must_use]
+    pub fn waits_for_former_store(&self) -> bool {
+        self.conflicts.iter().any(|conflict| conflict.owner == Owner::FormerStore)
+    }
+}
+
 /// A change of an object.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Change {
@@ -58,7 +66,7 @@ pub enum Change {
         how: How,
     },
     /// A change of a PVC.
-    Growth(Growth),
+    Expansion(VolumeExpansion),
     /// The replacement of this pod by one with the new template.
     Restart(String),
 }
@@ -80,7 +88,7 @@ impl fmt::Display for Change {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Object { kind, name, .. } => write!(formatter, "{kind} {name}"),
-            Self::Growth(growth) => write!(formatter, "PersistentVolumeClaim {}", growth.claim),
+            Self::Expansion(growth) => write!(formatter, "PersistentVolumeClaim {}", growth.claim),
             Self::Restart(pod) => write!(formatter, "Pod {pod}"),
         }
     }
@@ -114,30 +122,33 @@ impl NameConflict {
     }
 }
 
-/// Applies the manifests of stores.
-pub struct Applier {
-    /// Access to the API server.
-    pub cluster: Cluster,
+/// Makes the objects of a store match its spec, and updates the StatefulSet and the PVCs in `observed`. For a paused
+/// store nothing is written, and the outcome contains the changes that would be made.
+pub async fn apply(cluster: &Cluster, store: &ValidStore, observed: &mut Observed) -> Outcome {
+    let mut applier = Applier { cluster, store, observed, outcome: Outcome::default() };
+    if let Err(error) = applier.apply_all().await {
+        applier.outcome.failure.get_or_insert(error);
+    }
+    applier.outcome
 }
 
-impl Applier {
-    /// Makes the objects of a store match its spec, and updates the StatefulSet and the PVCs in `observed`. For a
-    /// paused store nothing is written, and the outcome contains the changes that would be made.
-    pub async fn apply(&self, store: &ValidStore, observed: &mut Observed) -> Outcome {
-        let mut outcome = Outcome::default();
-        if let Err(error) = self.apply_all(store, observed, &mut outcome).await {
-            outcome.failure.get_or_insert(error);
-        }
-        outcome
-    }
+/// One apply of a store.
+struct Applier<'a> {
+    cluster: &'a Cluster,
+    store: &'a ValidStore,
+    observed: &'a mut Observed,
+    outcome: Outcome,
+}
 
-    async fn apply_all(&self, store: &ValidStore, observed: &mut Observed, outcome: &mut Outcome) -> Result<(), Error> {
-        let mut manifests = build(store, observed);
+impl Applier<'_> {
+    async fn apply_all(&mut self) -> Result<(), Error> {
+        let store = self.store;
+        let mut manifests = build(store, self.observed);
         let mut found = Vec::new();
         for manifest in &mut manifests {
-            let live = match self.objects(store, manifest.kind).get(&manifest.name).await {
-                Err(error) if is_bearable(manifest.kind, &error) => {
-                    outcome.failure.get_or_insert(error);
+            let live = match self.objects(manifest.kind).get(&manifest.name).await {
+                Err(error) if is_tolerable(manifest.kind, &error) => {
+                    self.outcome.failure.get_or_insert(error);
                     continue;
                 }
                 live => live?,
@@ -147,69 +158,68 @@ impl Applier {
             }
             let (kind, name) = (manifest.kind, manifest.name.clone());
             match live.as_ref().and_then(|live| other_owner(store, live)) {
-                Some(owner) => outcome.conflicts.push(NameConflict { kind, name, owner }),
+                Some(owner) => self.outcome.conflicts.push(NameConflict { kind, name, owner }),
                 None => found.push((&*manifest, live)),
             }
         }
-        if outcome.conflicts.iter().any(NameConflict::blocks) {
+        if self.outcome.conflicts.iter().any(NameConflict::blocks) {
             return Ok(());
         }
         if let [.., (config, Some(live_config)), (set, Some(live_set))] = found.as_slice()
             && !store.is_paused()
-            && !is_held(store, observed, config.kind, true)
+            && !self.is_held(config.kind, true)
             && !has_hash_of(live_config, config)
         {
-            self.apply_manifest(store, set, live_set, Mode::DryRun).await?;
+            self.apply_manifest(set, live_set, Mode::DryRun).await?;
         }
         if store.group.is_some() && !store.is_paused() {
-            secrets::create_peers_secret(&self.cluster, store).await?;
+            secrets::create_peers_secret(self.cluster, store).await?;
         }
         for (manifest, live) in found {
-            if is_held(store, observed, manifest.kind, live.is_some()) {
+            if self.is_held(manifest.kind, live.is_some()) {
                 continue;
             }
-            match self.apply_object(store, manifest, live).await {
+            match self.apply_object(manifest, live).await {
                 Ok((how, applied)) => {
                     let (kind, name) = (manifest.kind, manifest.name.clone());
-                    outcome.changes.extend(how.map(|how| Change::Object { kind, name, how }));
+                    self.outcome.changes.extend(how.map(|how| Change::Object { kind, name, how }));
                     if let Some(applied) = applied.filter(|_| manifest.kind == ManagedKind::StatefulSet) {
-                        observed.stateful_set = applied.try_parse::<StatefulSet>().ok();
+                        self.observed.stateful_set = applied.try_parse::<StatefulSet>().ok();
                     }
                 }
-                Err(error) if is_bearable(manifest.kind, &error) => {
-                    outcome.failure.get_or_insert(error);
+                Err(error) if is_tolerable(manifest.kind, &error) => {
+                    self.outcome.failure.get_or_insert(error);
                 }
                 Err(error) => return Err(error),
             }
         }
-        self.remove_unwanted(store, &manifests, observed, outcome).await?;
-        self.update_claims(store, observed, outcome).await?;
-        self.restart_next(store, observed, outcome).await
+        self.remove_unwanted(&manifests).await?;
+        self.update_claims().await?;
+        self.restart_next().await
     }
 
     /// Replaces one pod that has an older template, if the others can go on without it.
-    async fn restart_next(&self, store: &ValidStore, observed: &Observed, outcome: &mut Outcome) -> Result<(), Error> {
-        if is_held(store, observed, ManagedKind::StatefulSet, true) {
+    async fn restart_next(&mut self) -> Result<(), Error> {
+        if self.is_held(ManagedKind::StatefulSet, true) {
             return Ok(());
         }
-        let Some(pod) = next_restart(store, observed) else { return Ok(()) };
-        if !store.is_paused() {
-            self.cluster.objects::<Pod>(&store.namespace).delete(&pod.name_any(), pod.uid()).await?;
+        let Some(pod) = next_restart(self.store, self.observed) else { return Ok(()) };
+        if !self.store.is_paused() {
+            self.cluster.objects::<Pod>(&self.store.namespace).delete(&pod.name_any(), pod.uid()).await?;
         }
-        outcome.changes.push(Change::Restart(pod.name_any()));
+        self.outcome.changes.push(Change::Restart(pod.name_any()));
         Ok(())
     }
 
     /// Applies a manifest if that changes the object. Returns the change and the current object.
     async fn apply_object(
         &self,
-        store: &ValidStore,
         manifest: &Manifest,
         live: Option<DynamicObject>,
     ) -> Result<(Option<How>, Option<DynamicObject>), Error> {
-        let objects = self.objects(store, manifest.kind);
+        let objects = self.objects(manifest.kind);
         let Some(live) = live else {
-            if store.is_paused() {
+            if self.store.is_paused() {
                 return Ok((Some(How::Created), None));
             }
             return Ok((Some(How::Created), Some(objects.apply(&manifest.name, &manifest.body, Mode::Write).await?)));
@@ -226,7 +236,7 @@ impl Applier {
                 Ok(_) | Err(_) => {}
             }
         }
-        if store.is_paused() {
+        if self.store.is_paused() {
             return Ok((Some(how), Some(live)));
         }
         let (mut manifest, mut live) = (manifest.clone(), live);
@@ -234,7 +244,7 @@ impl Applier {
             live = take_over(&objects, &live).await?.unwrap_or(live);
             manifest.body["metadata"]["resourceVersion"] = live.resource_version().into();
         }
-        let applied = self.apply_manifest(store, &manifest, &live, Mode::Write).await?;
+        let applied = self.apply_manifest(&manifest, &live, Mode::Write).await?;
         Ok(((content(&applied) != content(&live)).then_some(how), Some(applied)))
     }
 
@@ -242,12 +252,11 @@ impl Applier {
     /// by updates.
     async fn apply_manifest(
         &self,
-        store: &ValidStore,
         manifest: &Manifest,
         live: &DynamicObject,
         mode: Mode,
     ) -> Result<DynamicObject, Error> {
-        let objects = self.objects(store, manifest.kind);
+        let objects = self.objects(manifest.kind);
         match objects.apply(&manifest.name, &manifest.body, mode).await {
             Err(error) if error.is_invalid() => {
                 if take_over(&objects, live).await?.is_none() {
@@ -263,93 +272,82 @@ impl Applier {
     }
 
     /// Deletes objects that the spec no longer requires.
-    async fn remove_unwanted(
-        &self,
-        store: &ValidStore,
-        wanted: &[Manifest],
-        observed: &Observed,
-        outcome: &mut Outcome,
-    ) -> Result<(), Error> {
+    async fn remove_unwanted(&mut self, wanted: &[Manifest]) -> Result<(), Error> {
         let optional = [
             (ManagedKind::NetworkPolicy, true),
-            (ManagedKind::Certificate, observed.kinds.certificates),
-            (ManagedKind::PodMonitor, observed.kinds.pod_monitors),
+            (ManagedKind::Certificate, self.observed.kinds.certificates),
+            (ManagedKind::PodMonitor, self.observed.kinds.pod_monitors),
             // A store without a group never had one.
-            (ManagedKind::PodDisruptionBudget, store.group.is_some()),
+            (ManagedKind::PodDisruptionBudget, self.store.group.is_some()),
         ];
         let is_unwanted = |kind: ManagedKind| wanted.iter().all(|manifest| manifest.kind != kind);
         for (kind, _) in optional.into_iter().filter(|(kind, is_known)| *is_known && is_unwanted(*kind)) {
-            let objects = self.objects(store, kind);
-            let live = objects.get(&store.name).await?.filter(|live| live.metadata.deletion_timestamp.is_none());
-            let Some(live) = live.filter(|live| other_owner(store, live).is_none()) else { continue };
-            if !store.is_paused() {
-                objects.delete(&store.name, live.uid()).await?;
+            let objects = self.objects(kind);
+            let live = objects.get(&self.store.name).await?.filter(|live| live.metadata.deletion_timestamp.is_none());
+            let Some(live) = live.filter(|live| other_owner(self.store, live).is_none()) else { continue };
+            if !self.store.is_paused() {
+                objects.delete(&self.store.name, live.uid()).await?;
             }
-            outcome.changes.push(Change::Object { kind, name: store.name.clone(), how: How::Removed });
+            self.outcome.changes.push(Change::Object { kind, name: self.store.name.clone(), how: How::Removed });
         }
         Ok(())
     }
 
     /// Patches the PVCs of the members.
-    async fn update_claims(
-        &self,
-        store: &ValidStore,
-        observed: &mut Observed,
-        outcome: &mut Outcome,
-    ) -> Result<(), Error> {
-        let Observed { claims, stateful_set, pods, .. } = observed;
-        let objects = self.cluster.objects::<PersistentVolumeClaim>(&store.namespace);
+    async fn update_claims(&mut self) -> Result<(), Error> {
+        let Observed { claims, stateful_set, pods, .. } = &mut *self.observed;
+        let objects = self.cluster.objects::<PersistentVolumeClaim>(&self.store.namespace);
         for claim in claims {
             let name = claim.name_any();
-            if !store.is_paused() {
-                if let Some(patch) = names::lasting_patch(claim.labels()) {
-                    *claim = objects.merge(&name, &patch).await?;
-                }
-                if let Some(patch) = volumes::owner_patch(store, stateful_set.as_ref(), pods, claim) {
-                    *claim = objects.merge(&name, &patch).await?;
-                }
+            if self.store.is_paused() {
+                self.outcome.changes.extend(VolumeExpansion::find(self.store, claim).map(Change::Expansion));
+                continue;
             }
-            if let Some(patch) = volumes::members_patch(store, claim).filter(|_| !store.is_paused()) {
+            if let Some(patch) = names::lasting_patch(claim.labels()) {
                 *claim = objects.merge(&name, &patch).await?;
             }
-            let Some(growth) = Growth::find(store, claim) else { continue };
-            if !store.is_paused() {
-                match objects.merge(&name, &growth.patch()).await {
-                    Ok(grown) => *claim = grown,
-                    Err(error) => {
-                        outcome.growth_failure.get_or_insert(error);
-                        continue;
-                    }
-                }
+            if let Some(patch) = volumes::owner_patch(self.store, stateful_set.as_ref(), pods, claim) {
+                *claim = objects.merge(&name, &patch).await?;
             }
-            outcome.changes.push(Change::Growth(growth));
+            if let Some(patch) = volumes::members_patch(self.store, claim) {
+                *claim = objects.merge(&name, &patch).await?;
+            }
+            let Some(growth) = VolumeExpansion::find(self.store, claim) else { continue };
+            match objects.merge(&name, &growth.patch()).await {
+                Ok(grown) => {
+                    *claim = grown;
+                    self.outcome.changes.push(Change::Expansion(growth));
+                }
+                Err(error) => _ = self.outcome.growth_failure.get_or_insert(error),
+            }
         }
         Ok(())
     }
 
-    fn objects(&self, store: &ValidStore, kind: ManagedKind) -> Objects<DynamicObject> {
-        self.cluster.objects_of(&kind.resource(), &store.namespace)
+    /// Whether an object must not be changed at the moment.
+    fn is_held(&self, kind: ManagedKind, exists: bool) -> bool {
+        let Self { store, observed, .. } = self;
+        let is_unusable = observed.secrets.problems().any(|problem| problem.effect != Effect::Degrades);
+        let lacks_something = (store.is_running() && is_unusable) || observed.source.problem().is_some();
+        let is_rollout_paused = store.is_running() && store.spec.update.rollout == RolloutMode::Paused;
+        match kind {
+            ManagedKind::StatefulSet => lacks_something,
+            // Existing pods need a configuration when they restart.
+            ManagedKind::ConfigMap if !exists && observed.stateful_set.is_some() => false,
+            ManagedKind::ConfigMap => lacks_something || (is_rollout_paused && observed.stateful_set.is_some()),
+            _ => false,
+        }
+    }
+
+    fn objects(&self, kind: ManagedKind) -> Objects<DynamicObject> {
+        self.cluster.objects_of(&kind.resource(), &self.store.namespace)
     }
 }
 
 /// Whether the apply can continue although the API server rejected this object. Pods start without a Service or a
 /// PodMonitor, for example.
-fn is_bearable(kind: ManagedKind, error: &Error) -> bool {
+fn is_tolerable(kind: ManagedKind, error: &Error) -> bool {
     error.is_refusal() && matches!(kind, ManagedKind::Service | ManagedKind::PodMonitor)
-}
-
-/// Whether an object must not be changed at the moment.
-fn is_held(store: &ValidStore, observed: &Observed, kind: ManagedKind, exists: bool) -> bool {
-    let is_unusable = observed.secrets.problems().any(|problem| problem.effect != Effect::Degrades);
-    let lacks_something = (store.is_running() && is_unusable) || observed.source.problem().is_some();
-    let is_rollout_paused = store.is_running() && store.spec.update.rollout == RolloutMode::Paused;
-    match kind {
-        ManagedKind::StatefulSet => lacks_something,
-        // Existing pods need a configuration when they restart.
-        ManagedKind::ConfigMap if !exists && observed.stateful_set.is_some() => false,
-        ManagedKind::ConfigMap => lacks_something || (is_rollout_paused && observed.stateful_set.is_some()),
-        _ => false,
-    }
 }
 
 /// The owner of an object; `None` if it belongs to the store. An object without a controller belongs to the store if it

@@ -81,6 +81,6 @@ impl Group {
 
 /// The number of pods of a group, as the operator noted it on the StatefulSet or on the PVC of the first member. The note also
 /// holds while the store is hibernated, and the PVC's after the store was deleted.
-pub(super) fn noted_pods<K: ResourceExt>(object: &K) -> Option<u8> {
+pub(super) fn recorded_pods<K: ResourceExt>(object: &K) -> Option<u8> {
     object.annotations().get(names::MEMBERS)?.parse().ok()
 }

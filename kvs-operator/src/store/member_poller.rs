@@ -1,6 +1,11 @@
 //! `MemberPoller`: polls ready members for what Kubernetes does not know: full volumes, and who leads the group.
 //!
 //! Invariants:
+//! * A poll is a GET of `/status` at the pod's address, and sends no credentials.
+//! * The duration and size of a response and the number of concurrent polls are limited.
+//! * A missing response never marks a volume as full.
+//! * Several consecutive responses must agree before a volume changes between full and not full. Otherwise a store near
+//!   its limit would get a new status at each poll.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -34,7 +39,7 @@ const RESPONSES_FOR_FULL: u32 = 2;
 /// at once.
 const RESPONSES_FOR_SPACE: u32 = 4;
 /// The maximum number of concurrent polls.
-const AT_A_TIME: usize = 16;
+const CONCURRENT_POLLS: usize = 16;
 /// The time limit for a connection. A network policy may drop all packets.
 const CONNECT_LIMIT: Duration = Duration::from_millis(300);
 /// The time limit for a whole response.
@@ -42,7 +47,7 @@ const RESPONSE_LIMIT: Duration = Duration::from_secs(2);
 /// The maximum size of a response, in bytes. A server sends about 500, and 150 for each member.
 const RESPONSE_LIMIT_BYTES: usize = 16 * 1024;
 /// The capacity of the queue of stores that wait for a reconcile. If the queue is full, polling pauses.
-const MOST_WOKEN: usize = 16;
+const WAKE_QUEUE: usize = 16;
 
 type Failed = Box<dyn std::error::Error + Send + Sync>;
 
@@ -76,7 +81,7 @@ struct Member {
     address: SocketAddr,
     is_full: bool,
     /// The number of consecutive responses that contradict `is_full`.
-    opposites: u32,
+    contradictions: u32,
     /// The last report of the group.
     group: Option<Group>,
     /// Whether the last report was that the member can serve requests.
@@ -84,20 +89,24 @@ struct Member {
 }
 
 impl Member {
+    fn new(uid: String, pod: String, address: SocketAddr) -> Self {
+        Self { uid, pod, address, is_full: false, contradictions: 0, group: None, is_serving: false }
+    }
+
     /// Processes a response about the group. Returns whether a reconcile must know of it.
-    fn hear_of_group(&mut self, group: Option<Group>) -> bool {
+    fn update_group(&mut self, group: Option<Group>) -> bool {
         self.is_serving = group.as_ref().is_none_or(|group| group.leader.is_some());
         let before = std::mem::replace(&mut self.group, group);
         before.as_ref().map(Group::outline) != self.group.as_ref().map(Group::outline)
     }
 
     /// Returns whether `is_full` changed.
-    fn hear_of_volume(&mut self, is_full: bool) -> bool {
-        self.opposites = if is_full == self.is_full { 0 } else { self.opposites + 1 };
+    fn update_volume(&mut self, is_full: bool) -> bool {
+        self.contradictions = if is_full == self.is_full { 0 } else { self.contradictions + 1 };
         let needed = if self.is_full { RESPONSES_FOR_SPACE } else { RESPONSES_FOR_FULL };
-        let has_changed = self.opposites >= needed;
+        let has_changed = self.contradictions >= needed;
         if has_changed {
-            (self.is_full, self.opposites) = (is_full, 0);
+            (self.is_full, self.contradictions) = (is_full, 0);
         }
         has_changed
     }
@@ -116,7 +125,7 @@ impl MemberPoller {
     /// longer full.
     #[must_use]
     pub fn new() -> (Self, mpsc::Receiver<ObjectRef<KvsStore>>) {
-        let (wake, woken) = mpsc::channel(MOST_WOKEN);
+        let (wake, woken) = mpsc::channel(WAKE_QUEUE);
         (Self { members: Mutex::default(), wake, has_warned: AtomicBool::new(false) }, woken)
     }
 
@@ -129,26 +138,17 @@ impl MemberPoller {
             let (uid, address) = (pod.uid()?, address(pod)?);
             let found = known.iter().find(|member| member.uid == uid).cloned();
             let is_new = found.is_none();
-            let new = Member {
-                uid,
-                pod: pod.name_any(),
-                address,
-                is_full: false,
-                opposites: 0,
-                group: None,
-                is_serving: false,
-            };
-            Some((found.unwrap_or(new), is_new))
+            Some((found.unwrap_or_else(|| Member::new(uid, pod.name_any(), address)), is_new))
         });
         let polled = members.map(async |(mut member, is_new)| {
             if member.is_serving && member.group.is_none() {
                 return member;
             }
-            match self.ask(&store, &member).await {
+            match self.poll(&store, &member).await {
                 Some(status) => {
                     // Several responses in a row change this for a known member.
                     member.is_full = if is_new { status.read_only } else { member.is_full };
-                    member.hear_of_group(status.replication);
+                    member.update_group(status.replication);
                 }
                 None => member.is_serving = false,
             }
@@ -176,19 +176,21 @@ impl MemberPoller {
             let members = self.members().clone().into_iter();
             let members =
                 members.flat_map(|(store, members)| members.into_iter().map(move |member| (store.clone(), member)));
-            stream::iter(members).for_each_concurrent(AT_A_TIME, |(store, member)| self.ask_again(store, member)).await;
+            stream::iter(members)
+                .for_each_concurrent(CONCURRENT_POLLS, |(store, member)| self.poll_again(store, member))
+                .await;
         }
     }
 
-    async fn ask_again(&self, store: ObjectRef<KvsStore>, member: Member) {
-        let Some(status) = self.ask(&store, &member).await else { return };
+    async fn poll_again(&self, store: ObjectRef<KvsStore>, member: Member) {
+        let Some(status) = self.poll(&store, &member).await else { return };
         let has_changed = {
             let mut members = self.members();
             let known =
                 members.get_mut(&store).and_then(|known| known.iter_mut().find(|known| known.uid == member.uid));
             known.is_some_and(|known| {
-                let has_other_group = known.hear_of_group(status.replication);
-                known.hear_of_volume(status.read_only) || has_other_group
+                let has_other_group = known.update_group(status.replication);
+                known.update_volume(status.read_only) || has_other_group
             })
         };
         if has_changed {
@@ -198,7 +200,7 @@ impl MemberPoller {
     }
 
     /// Polls a member; `None` if it does not respond.
-    async fn ask(&self, store: &ObjectRef<KvsStore>, member: &Member) -> Option<ServerStatus> {
+    async fn poll(&self, store: &ObjectRef<KvsStore>, member: &Member) -> Option<ServerStatus> {
         let name = format!("{}/{}", store.namespace.as_deref().unwrap_or_default(), store.name);
         let response = tokio::time::timeout(RESPONSE_LIMIT, status(member.address, &name)).await;
         let error = match response {
@@ -270,7 +272,7 @@ mod tests {
     use super::*;
 
     /// Polls a fake server that sends this response.
-    async fn asked(answer: String) -> Result<bool, String> {
+    async fn polled(answer: String) -> Result<bool, String> {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
         let served = tokio::spawn(async move {
@@ -300,10 +302,10 @@ mod tests {
         let status = |store: &str, read_only: bool| {
             http("200 OK", &format!("{{\"version\":\"1\",\"store\":{store},\"keys\":7,\"readOnly\":{read_only}}}\n"))
         };
-        assert_eq!(asked(status("\"shop/orders\"", true)).await, Ok(true));
-        assert_eq!(asked(status("\"shop/orders\"", false)).await, Ok(false));
-        assert_eq!(asked(status("null", true)).await, Ok(true));
-        let other = asked(status("\"shop/carts\"", true)).await.unwrap_err();
+        assert_eq!(polled(status("\"shop/orders\"", true)).await, Ok(true));
+        assert_eq!(polled(status("\"shop/orders\"", false)).await, Ok(false));
+        assert_eq!(polled(status("null", true)).await, Ok(true));
+        let other = polled(status("\"shop/carts\"", true)).await.unwrap_err();
         assert!(other.contains("shop/carts"), "{other}");
     }
 
@@ -320,27 +322,19 @@ mod tests {
             "SSH-2.0-OpenSSH\r\n".to_owned(),
             String::new(),
         ] {
-            assert!(asked(answer.clone()).await.is_err(), "{answer:?}");
+            assert!(polled(answer.clone()).await.is_err(), "{answer:?}");
         }
     }
 
     #[test]
     fn several_responses_in_a_row_change_what_is_known() {
         let address = SocketAddr::from(([127, 0, 0, 1], 1));
-        let mut member = Member {
-            uid: "u".into(),
-            pod: "orders-0".into(),
-            address,
-            is_full: false,
-            opposites: 0,
-            group: None,
-            is_serving: false,
-        };
-        let mut hear =
-            |responses: &[bool]| responses.iter().map(|full| member.hear_of_volume(*full)).collect::<Vec<_>>();
-        assert_eq!(hear(&[true, false, true, true]), [false, false, false, true]);
-        assert_eq!(hear(&[false, false, false, true]), [false; 4]);
-        assert_eq!(hear(&[false, false, false, false]), [false, false, false, true]);
+        let mut member = Member::new("u".into(), "orders-0".into(), address);
+        let mut update =
+            |responses: &[bool]| responses.iter().map(|full| member.update_volume(*full)).collect::<Vec<_>>();
+        assert_eq!(update(&[true, false, true, true]), [false, false, false, true]);
+        assert_eq!(update(&[false, false, false, true]), [false; 4]);
+        assert_eq!(update(&[false, false, false, false]), [false, false, false, true]);
     }
 
     #[test]

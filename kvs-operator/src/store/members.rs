@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
 use kvs_protocol::config::PEER_PORT;
 
-use super::group::noted_pods;
+use super::group::recorded_pods;
 use super::observe::Observed;
 use super::restore::BootstrapSource;
 use super::validate::ValidStore;
@@ -48,7 +48,7 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
     let set = observed.stateful_set.as_ref();
     let live = set.and_then(|set| set.spec.as_ref());
     let first_claim = observed.claims.iter().find(|claim| claim.name_any() == names::claim(&store.name, 0));
-    let noted = set.and_then(noted_pods).or_else(|| first_claim.and_then(noted_pods));
+    let noted = set.and_then(recorded_pods).or_else(|| first_claim.and_then(recorded_pods));
     // While a rollout is paused, new pods get the old template.
     let is_held = live.is_some() && store.spec.update.rollout == RolloutMode::Paused;
     let (members, group) = match (live, live.and_then(listed), noted) {
@@ -56,8 +56,8 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
         (None, _, Some(noted)) => (noted, Some(noted)),
         (Some(live), Some(listed), _) => {
             // All members of a hibernated store must start before they can change their group.
-            let is_asleep = live.replicas == Some(0);
-            let group = if is_held || is_asleep { listed } else { store.members };
+            let is_hibernated = live.replicas == Some(0);
+            let group = if is_held || is_hibernated { listed } else { store.members };
             let is_done = observed.group.as_ref().is_some_and(|found| found.is_within(&store.name, group));
             (if is_done { group } else { noted.unwrap_or(listed).max(group) }, Some(group))
         }

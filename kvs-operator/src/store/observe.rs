@@ -76,7 +76,7 @@ impl Observer {
         let stateful_set = self.cluster.objects::<StatefulSet>(&namespace).get(&name).await?;
         let mut pods = self.cluster.objects::<Pod>(&namespace).list(&names::selector(&name)).await?;
         pods.retain(|pod| (0..names::MOST_MEMBERS).any(|ordinal| pod.name_any() == names::member(&name, ordinal)));
-        let before = stateful_set.as_ref().and_then(group::noted_pods).unwrap_or(1);
+        let before = stateful_set.as_ref().and_then(group::recorded_pods).unwrap_or(1);
         let members = valid.map_or(before, |valid| valid.members.max(before));
         let mut claims = Vec::new();
         for ordinal in 0..members {

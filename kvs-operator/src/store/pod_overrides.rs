@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::{Container, ContainerPort, PodSpec, PodTemplateS
 use kvs_protocol::config::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::crd::{OverlayMetadata, PodTemplateOverlay};
 use crate::names;
@@ -64,7 +64,7 @@ impl PodOverrides {
                         port.protocol.get_or_insert_with(|| "TCP".to_owned());
                     }
                 }
-                if let Value::Object(fields) = json(&typed) {
+                if let Value::Object(fields) = json!(typed) {
                     spec = fields;
                 }
                 // Serializing a pod's spec always adds this list, even if it is empty.
@@ -88,7 +88,7 @@ impl PodOverrides {
         let metadata = template.metadata.get_or_insert_default();
         metadata.labels.get_or_insert_default().extend(labels.clone());
         metadata.annotations.get_or_insert_default().extend(annotations.clone());
-        let mut value = json(&template);
+        let mut value = json!(template);
         merge(&mut value["spec"], Value::Object(spec.clone()), "spec");
         serde_json::from_value(value).expect("two pod specs, merged, are a pod spec")
     }
@@ -100,7 +100,7 @@ impl PodOverrides {
 /// If a field has a wrong type, or the type does not have the field.
 pub fn typed<T: DeserializeOwned + Serialize>(value: &Value) -> Result<T, String> {
     let typed: T = serde_json::from_value(value.clone()).map_err(|error| format!("is not understood: {error}"))?;
-    match first_lost(value, &json(&typed), "") {
+    match first_lost(value, &json!(typed), "") {
         Some(path) => Err(format!("{path} is not a field of a pod, or is null; correct it or leave it out")),
         None => Ok(typed),
     }
@@ -232,10 +232,6 @@ fn list_keys(list: &str) -> Option<&'static [&'static str]> {
         "topologySpreadConstraints" => Some(&["topologyKey", "whenUnsatisfiable"]),
         _ => None,
     }
-}
-
-fn json(value: &impl Serialize) -> Value {
-    serde_json::to_value(value).expect("a Kubernetes object always has a JSON form")
 }
 
 #[cfg(test)]

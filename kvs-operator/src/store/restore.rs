@@ -1,6 +1,11 @@
 //! `BootstrapSource`: the backup from which a new store is restored, and whether the restore is complete.
 //!
 //! Invariants:
+//! * A store with `spec.bootstrap` never gets a pod that would start without the backup.
+//! * The status records a completed restore. From then on, neither the KvsBackup nor its volume is needed.
+//! * The init container is removed with the next change of the pod template, or when no pod runs. So its removal never
+//!   restarts a pod.
+//! * A restore that has started continues even if the KvsBackup is deleted or recreated.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, PodTemplateSpec};
@@ -12,7 +17,7 @@ use crate::crd::{BackupDirectory, Bootstrap, KvsBackup, KvsBackupStatus, KvsStor
 use crate::error::Error;
 use crate::pod_layout::{
     BACKUP_MOUNT, BACKUP_VOLUME, DATA_DIRECTORY, DATA_MOUNT, DATA_VOLUME, RESTORE_CONTAINER, SERVER_BINARY,
-    TERMINATION_LOG, backup_volume, container_security, mount, mount_read_only,
+    TERMINATION_LOG, backup_volume, mount, mount_read_only,
 };
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
@@ -46,7 +51,7 @@ impl BootstrapSource {
                 let backups = cluster.objects::<KvsBackup>(&store.namespace().unwrap_or_default());
                 let found = if restored.is_some() { None } else { backups.get(&backup.name).await? };
                 let source = Self::of_backup(&backup.name, restored, found.as_ref());
-                Ok(source.or_begun(&backup.name, &store.uid().unwrap_or_default(), set))
+                Ok(source.or_in_progress(&backup.name, &store.uid().unwrap_or_default(), set))
             }
             // The CRD's validation rules reject a bootstrap without a source.
             Some(_) | None => Ok(Self::None),
@@ -100,7 +105,7 @@ impl BootstrapSource {
     /// restoring. `name` is the name of the KvsBackup. A StatefulSet that does not belong to the store with `store_uid`
     /// is ignored.
     #[must_use]
-    pub fn or_begun(self, name: &str, store_uid: &str, set: Option<&StatefulSet>) -> Self {
+    pub fn or_in_progress(self, name: &str, store_uid: &str, set: Option<&StatefulSet>) -> Self {
         match (self, set.and_then(|set| begun(name, store_uid, set))) {
             (Self::Unavailable(_), Some(source)) => Self::Backup(source),
             (source, _) => source,
@@ -221,16 +226,8 @@ fn add_container(template: &mut PodTemplateSpec, store: &ValidStore, source: &Re
     command.extend(["--data-dir", DATA_DIRECTORY, "--engine", "kvs", "--store", &name]);
     command.extend(["--termination-log", TERMINATION_LOG]);
     let container = Container {
-        name: RESTORE_CONTAINER.to_owned(),
-        image: Some(store.image.clone()),
-        image_pull_policy: Some(store.image_pull_policy.as_str().to_owned()),
-        command: Some(command.into_iter().map(str::to_owned).collect()),
-        resources: Some(store.resources()),
-        security_context: Some(container_security()),
-        termination_message_path: Some(TERMINATION_LOG.to_owned()),
-        termination_message_policy: Some("File".to_owned()),
         volume_mounts: Some(vec![mount(DATA_VOLUME, DATA_MOUNT), mount_read_only(BACKUP_VOLUME, BACKUP_MOUNT)]),
-        ..Container::default()
+        ..store.base_container(RESTORE_CONTAINER, command.into_iter().map(str::to_owned).collect())
     };
     spec.init_containers.get_or_insert_default().insert(0, container);
     spec.volumes.get_or_insert_default().push(backup_volume(&source.claim_name));

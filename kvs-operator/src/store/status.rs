@@ -5,7 +5,6 @@
 
 mod certificate;
 mod changes;
-mod condition;
 mod progress;
 mod rollout;
 mod storage;
@@ -18,7 +17,6 @@ use kvs_protocol::config::CLIENT_PORT;
 
 pub use changes::change_events;
 
-use condition::{ConditionValue, Conditions};
 use progress::Stage;
 use rollout::Rollout;
 
@@ -27,8 +25,9 @@ use super::build::server_image;
 use super::observe::Observed;
 use super::validate::{ValidStore, ValidationError, image_tag};
 use super::volumes;
+use crate::condition::{ConditionValue, Conditions, Trigger};
 use crate::crd::{ConditionType, Endpoints, KvsStore, KvsStoreStatus, Member, StorageStatus};
-use crate::diagnosis::{VOLUME_FULL, explain, is_ready};
+use crate::diagnosis::{VOLUME_FULL, WAITING_FOR_MEMBERS, explain, is_ready};
 use crate::names;
 use crate::problem::{Effect, Problem};
 use crate::quantity::{Amount, capacity};
@@ -36,7 +35,7 @@ use crate::runtime::reporter::Event;
 
 /// The input of a status: everything that the reconcile found and did.
 #[derive(Clone, Copy)]
-pub struct Situation<'a> {
+pub struct StatusInput<'a> {
     /// The store.
     pub store: &'a KvsStore,
     /// Whether its spec is valid.
@@ -46,7 +45,7 @@ pub struct Situation<'a> {
     /// The result of the writes.
     pub outcome: &'a Outcome,
     /// Whether the cluster's CRD is older than the operator, so that the API server drops a part of the status.
-    pub is_definition_old: bool,
+    pub is_crd_outdated: bool,
     /// The current time, in whole seconds.
     pub now: Timestamp,
 }
@@ -62,11 +61,11 @@ pub struct Report {
 
 /// Builds the status.
 #[must_use]
-pub fn report(situation: &Situation<'_>) -> Report {
-    let Situation { store, validation, observed, outcome, is_definition_old, now } = *situation;
+pub fn report(input: &StatusInput<'_>) -> Report {
+    let StatusInput { store, validation, observed, outcome, is_crd_outdated, now } = *input;
     let valid = validation.ok();
     let previous = store.status.clone().unwrap_or_default();
-    let is_former_leaving = outcome.conflicts.iter().any(|conflict| conflict.owner == Owner::FormerStore);
+    let is_former_leaving = outcome.waits_for_former_store();
     // Pods and PVCs of a former store with this name don't belong to this store.
     let nothing = Observed::default();
     let own = if is_former_leaving { &nothing } else { observed };
@@ -79,14 +78,14 @@ pub fn report(situation: &Situation<'_>) -> Report {
         false => Rollout::count(store, valid.filter(|_| held.is_empty()), observed),
     };
     let cause = own.pods.iter().find_map(|pod| explain(pod, claim_of(pod, &own.claims)));
-    let fault = fault(situation, own, cause.as_ref());
+    let fault = fault(input, own, cause.as_ref());
     let accepted = accepted(validation, outcome);
     let (resized, is_growing) = match valid {
         Some(valid) => storage::resized(&valid.spec.storage.size, &observed.claims, outcome.growth_failure.as_ref()),
         None => (needs_correction(), false),
     };
-    let answering = answering(rollout, cause.as_ref());
-    let work = progress::of_members(store, observed, rollout, &held, cause.as_ref(), &answering);
+    let ready_summary = describe_ready(rollout, cause.as_ref());
+    let work = progress::of_members(store, observed, rollout, &held, cause.as_ref(), &ready_summary);
     let is_ready = accepted.is_true() && fault.is_none() && work.stage == Stage::Stable && !is_former_leaving;
     let growth = is_growing.then_some(resized.message.as_str());
     let progress = if is_former_leaving {
@@ -98,41 +97,35 @@ pub fn report(situation: &Situation<'_>) -> Report {
         _ if is_ready => {
             let message = format!("{}/{} members are ready", rollout.ready, rollout.wanted);
             let event = Event::normal("Ready", format!("{message}; clients connect to {}", endpoints(store).client));
-            ConditionValue::yes("AllMembersReady", message).tell_as(event)
+            ConditionValue::yes("AllMembersReady", message).with_event(Trigger::Changed, event)
         }
         _ if !accepted.is_true() => ConditionValue::no(accepted.reason, accepted.message.clone()),
-        Some(fault) => ConditionValue::no(fault.reason, fault.message.clone()),
-        None if progress.is_told => ConditionValue::no(progress.reason, progress.message.clone()).tell(),
+        Some(fault) => ConditionValue::because_of(fault),
+        None if progress.has_event => {
+            ConditionValue::no(progress.reason, progress.message.clone()).inform(Trigger::Changed)
+        }
         None => ConditionValue::no(progress.reason, progress.message.clone()),
     };
 
-    let mut conditions = Conditions {
-        previous: &previous.conditions,
-        generation: store.metadata.generation,
-        now,
-        list: Vec::new(),
-        events: Vec::new(),
-    };
-    conditions.set(ConditionType::Available, available(rollout, own.is_serving, answering));
-    conditions.set(ConditionType::Progressing, progress.condition());
-    conditions.set(ConditionType::Degraded, degraded(fault));
-    conditions.set(ConditionType::SpecAccepted, accepted);
-    conditions.set(ConditionType::StorageResized, resized);
-    let warning = valid.map(|valid| warning::find(valid, observed, &outcome.conflicts, is_definition_old));
-    conditions.set(ConditionType::ConfigurationWarning, warning.unwrap_or_else(needs_correction));
-    conditions.set(ConditionType::Paused, paused(valid, &held));
+    let mut conditions = Conditions::new(&previous.conditions, store.metadata.generation, now);
+    conditions.set(ConditionType::Available.as_str(), available(rollout, own.is_serving, ready_summary));
+    conditions.set(ConditionType::Progressing.as_str(), progress.condition());
+    conditions.set(ConditionType::Degraded.as_str(), degraded(fault));
+    conditions.set(ConditionType::SpecAccepted.as_str(), accepted);
+    conditions.set(ConditionType::StorageResized.as_str(), resized);
+    let warning = valid.map(|valid| warning::find(valid, observed, &outcome.conflicts, is_crd_outdated));
+    conditions.set(ConditionType::ConfigurationWarning.as_str(), warning.unwrap_or_else(needs_correction));
+    conditions.set(ConditionType::Paused.as_str(), paused(valid, &held));
     if let Some(tls_ready) = valid.and_then(|valid| certificate::condition(valid, &observed.secrets, now)) {
-        conditions.set(ConditionType::TlsReady, tls_ready);
+        conditions.set(ConditionType::TlsReady.as_str(), tls_ready);
     }
-    // If another event reports the cause, the end of Ready gets no event of its own.
-    let ready = match conditions.events.is_empty() && !progress.is_told && !is_ready {
-        true => {
-            let event = Event::normal(ready.reason, ready.message.clone());
-            ready.tell_end_of("True", event)
-        }
-        false => ready,
-    };
-    conditions.set(ConditionType::Ready, ready);
+    // If another event reports the cause, the end of Ready gets no event of its own. A node may report the exit of a
+    // server after the pod stopped being ready, so the exit gets an event when it appears in the message.
+    let needs_event = conditions.events.is_empty() && !progress.has_event && !is_ready;
+    let has_exit =
+        cause.is_some_and(|cause| cause.reason == WAITING_FOR_MEMBERS) && ready.reason == WAITING_FOR_MEMBERS;
+    let trigger = if has_exit { Trigger::FlippedOrNewMessage } else { Trigger::Flipped };
+    conditions.set(ConditionType::Ready.as_str(), if needs_event { ready.inform(trigger) } else { ready });
     let Conditions { list: mut conditions, events, .. } = conditions;
     // Move Ready to the front of the list.
     conditions.rotate_right(1);
@@ -159,8 +152,8 @@ pub fn report(situation: &Situation<'_>) -> Report {
 
 /// The most urgent problem that a user must resolve. A PVC that is being deleted comes first, because its data is lost
 /// as soon as its pod stops.
-fn fault(situation: &Situation<'_>, own: &Observed, cause: Option<&Problem>) -> Option<Problem> {
-    let Situation { validation, observed, outcome, now, .. } = situation;
+fn fault(input: &StatusInput<'_>, own: &Observed, cause: Option<&Problem>) -> Option<Problem> {
+    let StatusInput { validation, observed, outcome, now, .. } = input;
     let valid = validation.ok();
     let deleted = own.claims.iter().find_map(|claim| volumes::deleted(claim, &own.pods));
     let taken = outcome.conflicts.iter().find(|conflict| conflict.blocks() && conflict.owner == Owner::Other);
@@ -171,7 +164,7 @@ fn fault(situation: &Situation<'_>, own: &Observed, cause: Option<&Problem>) -> 
         Problem::blocks("NameTaken", message)
     });
     let failed = outcome.failure.as_ref().filter(|error| !error.is_invalid()).map(|error| {
-        Problem::blocks(if error.is_refusal() { "ApplyRefused" } else { "ApplyFailed" }, error.in_steady_words())
+        Problem::blocks(if error.is_refusal() { "ApplyRefused" } else { "ApplyFailed" }, error.stable_message())
     });
     // A hibernated store needs no Secret.
     let is_running = valid.is_some_and(ValidStore::is_running);
@@ -232,17 +225,17 @@ fn paused(valid: Option<&ValidStore>, held: &[String]) -> ConditionValue {
     let Some(valid) = valid else { return needs_correction() };
     if !valid.is_paused() {
         let event = Event::normal("Managed", "The operator manages the store again");
-        return ConditionValue::no("Managed", "The operator manages the store").tell_end_of("True", event);
+        return ConditionValue::no("Managed", "The operator manages the store").with_event(Trigger::Flipped, event);
     }
     let message = match held {
         [] => "No pending changes".to_owned(),
         held => format!("Pending changes: {}; set reconcilePolicy: Managed to apply them", held.join(", ")),
     };
     let event = Event::normal("Paused", "The operator only updates the status, because reconcilePolicy is Paused");
-    ConditionValue::yes("ReconcilePolicyPaused", message).tell_as(event)
+    ConditionValue::yes("ReconcilePolicyPaused", message).with_event(Trigger::Changed, event)
 }
 
-fn available(rollout: Rollout, is_serving: bool, answering: String) -> ConditionValue {
+fn available(rollout: Rollout, is_serving: bool, ready_summary: String) -> ConditionValue {
     if rollout.is_hibernated() {
         return ConditionValue::no("Hibernated", "No member runs, because spec.desiredState is Hibernated");
     }
@@ -251,14 +244,14 @@ fn available(rollout: Rollout, is_serving: bool, answering: String) -> Condition
     }
     // If no member answers the operator, more than half of them must be ready: one of one, or a majority.
     if rollout.ready > 0 && (is_serving || rollout.ready * 2 > rollout.wanted) {
-        ConditionValue::yes("Serving", answering)
+        ConditionValue::yes("Serving", ready_summary)
     } else {
-        ConditionValue::no("NotServing", answering)
+        ConditionValue::no("NotServing", ready_summary)
     }
 }
 
 /// The number of ready members, and the reason why the others are not ready.
-fn answering(rollout: Rollout, cause: Option<&Problem>) -> String {
+fn describe_ready(rollout: Rollout, cause: Option<&Problem>) -> String {
     let Rollout { ready, wanted, .. } = rollout;
     let cause = cause.filter(|_| ready < wanted).map_or_else(String::new, |cause| format!("; {}", cause.message));
     format!("{ready}/{wanted} members are ready{cause}")

@@ -4,13 +4,10 @@
 //! the rules. Each error names the field and the solution. A [`ValidStore`] needs no further checks.
 
 mod checks;
-mod engine;
 mod image;
 mod server_config;
 mod valid_store;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use kube::Resource;
 use kvs_protocol::names::{EngineName, SyncMode};
 
 pub use checks::ValidationError;
@@ -20,6 +17,7 @@ pub use valid_store::{ServerTls, ValidStore};
 use checks::Checks;
 
 use crate::crd::KvsStore;
+use crate::names;
 
 /// The settings that apply to every store.
 #[derive(Debug, Clone)]
@@ -44,15 +42,15 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
         1
     });
     checks.thread_pool(&spec.thread_pool);
-    let engine = checks.engine(spec.engine, spec.engine_config.as_ref());
-    if members > 1 && engine.name != EngineName::Kvs {
+    let mut config = server_config::build(&mut checks, format!("{namespace}/{name}"), &spec);
+    if members > 1 && spec.engine != EngineName::Kvs {
         checks.add("spec.replicas", "may be above 1 only when engine is kvs");
     }
-    if members > 1 && engine.sync.is_some_and(|sync| sync != SyncMode::Always) {
+    if members > 1 && config.sync.is_some_and(|sync| sync != SyncMode::Always) {
         checks.add("spec.engineConfig.syncPolicy", "must have mode always when replicas is above 1");
     }
     checks.positive("spec.storage.size", &spec.storage.size);
-    if spec.bootstrap.is_some() && engine.name != EngineName::Kvs {
+    if spec.bootstrap.is_some() && spec.engine != EngineName::Kvs {
         checks.add("spec.bootstrap", "may be set only when engine is kvs; sled has no backup");
     }
     checks.resources(spec.resources.as_ref());
@@ -60,6 +58,7 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
     checks.image(&image);
     let token_secret = checks.token(spec.auth.as_ref());
     let tls = checks.tls(&name, spec.tls.as_ref());
+    server_config::add_access(&mut config, token_secret.is_some(), tls.as_ref());
     checks.service(&spec.service);
     let affinity = checks.affinity(spec.scheduling.affinity.as_ref());
     let pod_overrides = checks.pod_overrides(spec.pod_template.as_ref());
@@ -69,21 +68,14 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
     spec.scheduling.node_selector = spec.scheduling.node_selector.filter(|labels| !labels.is_empty());
     spec.scheduling.tolerations = spec.scheduling.tolerations.filter(|tolerations| !tolerations.is_empty());
     checks.finish(ValidStore {
-        owner: owner(store),
+        owner: names::owner_reference(store),
         members,
         group: (members > 1).then_some(members),
         is_founded: false,
-        warnings: [engine.warning(), image::warning(&image)].into_iter().flatten().collect(),
+        warnings: [server_config::durability_warning(&config), image::warning(&image)].into_iter().flatten().collect(),
         image_pull_policy: spec.image_pull_policy.unwrap_or_else(|| image::default_pull_policy(&image)),
         image,
-        config: server_config::build(
-            format!("{namespace}/{name}"),
-            &engine,
-            &spec.thread_pool,
-            token_secret.is_some(),
-            tls.as_ref(),
-            &spec.logging,
-        ),
+        config,
         token_secret,
         tls,
         affinity,
@@ -92,19 +84,6 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
         namespace,
         spec,
     })
-}
-
-/// The owner reference that makes Kubernetes delete an object with its store. It does not block the deletion of the
-/// store, so that the operator needs no permission for finalizers.
-fn owner(store: &KvsStore) -> OwnerReference {
-    OwnerReference {
-        api_version: KvsStore::api_version(&()).into_owned(),
-        kind: KvsStore::kind(&()).into_owned(),
-        name: store.metadata.name.clone().unwrap_or_default(),
-        uid: store.metadata.uid.clone().unwrap_or_default(),
-        controller: Some(true),
-        block_owner_deletion: Some(false),
-    }
 }
 
 #[cfg(test)]

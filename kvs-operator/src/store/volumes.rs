@@ -20,7 +20,7 @@ use crate::quantity::Amount;
 
 /// The expansion of a PVC.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Growth {
+pub struct VolumeExpansion {
     /// The PVC.
     pub claim: String,
     /// The current request.
@@ -29,7 +29,7 @@ pub struct Growth {
     pub to: Quantity,
 }
 
-impl Growth {
+impl VolumeExpansion {
     /// The required expansion of a PVC; `None` if it is large enough or has no volume yet.
     #[must_use]
     pub fn find(store: &ValidStore, claim: &PersistentVolumeClaim) -> Option<Self> {
@@ -69,8 +69,8 @@ pub fn owner_patch(
     let has_pod = member_of(claim).is_some_and(|member| pods.iter().any(|pod| pod.name_any() == member));
     let mut owners = claim.owner_references().to_vec();
     let is_owned = owners.iter().any(|owner| owner.uid == uid);
-    let is_to_go = store.spec.storage.retention_policy.when_deleted == ClaimRetention::Delete;
-    if has_pod || is_owned == is_to_go || claim.metadata.deletion_timestamp.is_some() {
+    let should_be_owned = store.spec.storage.retention_policy.when_deleted == ClaimRetention::Delete;
+    if has_pod || is_owned == should_be_owned || claim.metadata.deletion_timestamp.is_some() {
         return None;
     }
     if is_owned {

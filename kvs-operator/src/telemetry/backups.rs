@@ -7,197 +7,62 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use k8s_openapi::jiff::Timestamp;
-use k8s_openapi::jiff::tz::TimeZone;
 use kube::ResourceExt;
-use kube::runtime::reflector::Store;
 
-use crate::backup::cron::Cron;
 use crate::backup::former;
+use crate::backup::schedule::parse_schedule;
 use crate::crd::{KvsBackup, KvsBackupSchedule};
 
-/// The state of a backup.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BackupState {
-    /// It is in progress: its Job is running, or it waits for a prerequisite.
-    Running,
-    /// It is complete on its volume.
-    Complete,
-    /// It failed, and no newer one of its store is complete.
-    Failed,
-    /// It failed, and a newer one of its store is complete.
-    Superseded,
-    /// It is complete, and its schedule keeps it because the store now has another storeId.
-    FormerStore,
-}
-
-impl BackupState {
-    /// All states, in the order of the documentation.
-    pub const ALL: [Self; 5] = [Self::Running, Self::Complete, Self::Failed, Self::Superseded, Self::FormerStore];
-
-    /// The label's value.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Running => "running",
-            Self::Complete => "complete",
-            Self::Failed => "failed",
-            Self::Superseded => "superseded",
-            Self::FormerStore => "former_store",
-        }
-    }
-}
-
-/// The state of a schedule.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ScheduleState {
-    /// At most one of its times has passed since its last success.
-    OnTime,
-    /// At least two of its times have passed since its last success.
-    Late,
-    /// It is suspended by a user.
-    Suspended,
-    /// Its spec is invalid, so it never creates a backup.
-    Refused,
-}
-
-impl ScheduleState {
-    /// All states, in the order of the documentation.
-    pub const ALL: [Self; 4] = [Self::OnTime, Self::Late, Self::Suspended, Self::Refused];
-
-    /// The label's value.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::OnTime => "on_time",
-            Self::Late => "late",
-            Self::Suspended => "suspended",
-            Self::Refused => "refused",
-        }
-    }
-}
-
-/// The values that determine the next times of a schedule.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Terms {
-    schedule: String,
-    time_zone: String,
-    /// The time of its last success, or of its creation.
-    since: Timestamp,
-}
-
-/// The time at which a schedule is late unless it succeeds earlier.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Late {
-    At(Timestamp),
-    /// It has fewer than two future times.
-    Never,
-    /// Its spec is invalid.
-    Refused,
-}
-
-/// The time at which each schedule is late, with the values it was computed from. The key is namespace, name and uid.
-/// There is at most one entry for each schedule.
-type LateAt = HashMap<[String; 3], (Terms, Late)>;
-
-/// Counts the backups and schedules in the caches, and remembers when each schedule will be late.
-pub struct BackupCensus {
-    backups: Store<KvsBackup>,
-    schedules: Store<KvsBackupSchedule>,
-    late_at: LateAt,
-}
-
-/// The result of a count.
-#[derive(Debug, PartialEq, Eq)]
-pub struct BackupsCounted {
-    /// The number of backups by state.
-    pub backups: [(BackupState, usize); 5],
-    /// The number of schedules by state.
-    pub schedules: [(ScheduleState, usize); 4],
-}
-
-impl BackupCensus {
-    /// Creates a collector for these caches.
-    #[must_use]
-    pub fn new(backups: Store<KvsBackup>, schedules: Store<KvsBackupSchedule>) -> Self {
-        Self { backups, schedules, late_at: HashMap::new() }
-    }
-
-    /// Counts all backups and schedules in the caches.
-    pub fn take(&mut self, now: Timestamp) -> BackupsCounted {
-        let backups = states_of(&self.backups.state());
-        let backups = BackupState::ALL.map(|state| (state, backups.iter().filter(|found| **found == state).count()));
-        let mut late_at = HashMap::new();
-        let mut schedules = ScheduleState::ALL.map(|state| (state, 0));
-        for schedule in self.schedules.state() {
-            let state = self.state_of(&schedule, now, &mut late_at);
-            schedules.iter_mut().filter(|(other, _)| *other == state).for_each(|(_, count)| *count += 1);
-        }
-        self.late_at = late_at;
-        BackupsCounted { backups, schedules }
-    }
-
-    fn state_of(&self, schedule: &KvsBackupSchedule, now: Timestamp, late_at: &mut LateAt) -> ScheduleState {
-        let key = [schedule.namespace().unwrap_or_default(), schedule.name_any(), schedule.uid().unwrap_or_default()];
-        let born = schedule.metadata.creation_timestamp.as_ref().map_or(now, |time| time.0);
-        let succeeded =
-            schedule.status.as_ref().and_then(|status| status.last_successful_time.as_deref()?.parse().ok());
-        let terms = Terms {
-            schedule: schedule.spec.schedule.clone(),
-            time_zone: schedule.spec.time_zone.clone(),
-            since: succeeded.unwrap_or(born),
-        };
-        let known = self.late_at.get(&key).filter(|(of, _)| *of == terms).map(|(_, late)| *late);
-        let late = known.unwrap_or_else(|| second_time(&terms));
-        late_at.insert(key, (terms, late));
-        match late {
-            _ if schedule.spec.suspend => ScheduleState::Suspended,
-            Late::Refused => ScheduleState::Refused,
-            Late::At(moment) if moment <= now => ScheduleState::Late,
-            Late::At(_) | Late::Never => ScheduleState::OnTime,
-        }
-    }
-}
-
-/// The second time of a schedule after its last success. The backup of the first one may still be in progress.
-fn second_time(terms: &Terms) -> Late {
-    let (Ok(cron), Ok(zone)) = (Cron::parse(&terms.schedule), TimeZone::get(&terms.time_zone)) else {
-        return Late::Refused;
-    };
-    cron.next(terms.since, &zone).and_then(|first| cron.next(first, &zone)).map_or(Late::Never, Late::At)
-}
-
-/// The state of each backup.
-fn states_of(backups: &[Arc<KvsBackup>]) -> Vec<BackupState> {
+/// The number of backups for each value of the label `state`. The help of the metric explains the values.
+#[must_use]
+pub fn count_backups(backups: &[Arc<KvsBackup>]) -> [(&'static str, usize); 5] {
+    let with = |condition| backups.iter().map(AsRef::as_ref).filter(|backup| backup.has(condition)).collect::<Vec<_>>();
+    let (complete, failed) = (with("Complete"), with("Failed"));
     let store = |backup: &KvsBackup| (backup.namespace(), backup.spec.store_ref.name.clone());
-    let says = |backup: &KvsBackup, word| backup.status.as_ref().is_some_and(|status| status.says(word));
     let ended = |backup: &KvsBackup| backup.status.as_ref()?.completed_at.as_deref()?.parse::<Timestamp>().ok();
     let mut newest = HashMap::new();
-    for backup in backups.iter().filter(|backup| says(backup, "Complete")) {
+    for backup in &complete {
         let of_store = newest.entry(store(backup)).or_insert(None);
         *of_store = ended(backup).max(*of_store);
     }
-    let complete: Vec<&KvsBackup> =
-        backups.iter().map(AsRef::as_ref).filter(|backup| says(backup, "Complete")).collect();
-    let former = former::of_former_stores(&complete);
-    let state = |backup: &Arc<KvsBackup>| {
-        if former.contains(&backup.uid()) {
-            BackupState::FormerStore
-        } else if says(backup, "Complete") {
-            BackupState::Complete
-        } else if !says(backup, "Failed") {
-            BackupState::Running
-        } else if newest.get(&store(backup)).is_some_and(|newest| *newest > ended(backup)) {
-            BackupState::Superseded
-        } else {
-            BackupState::Failed
+    let superseded = failed.iter().filter(|old| newest.get(&store(old)).is_some_and(|new| *new > ended(old))).count();
+    let former = former::count_of_former_stores(&complete);
+    [
+        ("running", backups.iter().filter(|backup| !backup.is_final()).count()),
+        ("complete", complete.len() - former),
+        ("failed", failed.len() - superseded),
+        ("superseded", superseded),
+        ("former_store", former),
+    ]
+}
+
+/// The number of schedules for each value of the label `state`.
+#[must_use]
+pub fn count_schedules(schedules: &[Arc<KvsBackupSchedule>], now: Timestamp) -> [(&'static str, usize); 4] {
+    let [mut on_time, mut late, mut suspended, mut refused] = [0; 4];
+    for schedule in schedules {
+        match is_late(schedule, now) {
+            _ if schedule.spec.suspend => suspended += 1,
+            None => refused += 1,
+            Some(true) => late += 1,
+            Some(false) => on_time += 1,
         }
-    };
-    backups.iter().map(state).collect()
+    }
+    [("on_time", on_time), ("late", late), ("suspended", suspended), ("refused", refused)]
+}
+
+/// Whether two scheduled times have passed since the last success; `None` if the schedule is invalid. One time is not
+/// enough, because its backup may still be in progress.
+fn is_late(schedule: &KvsBackupSchedule, now: Timestamp) -> Option<bool> {
+    let (cron, zone) = parse_schedule(&schedule.spec).ok()?;
+    let succeeded = schedule.status.as_ref().and_then(|status| status.last_successful_time.as_deref()?.parse().ok());
+    let since = succeeded.or(schedule.creation_timestamp().map(|time| time.0)).unwrap_or(now);
+    let second = cron.next(since, &zone).and_then(|first| cron.next(first, &zone));
+    Some(second.is_some_and(|second| second <= now))
 }
 
 #[cfg(test)]
 mod tests {
-    use kube::runtime::reflector;
     use kube::runtime::reflector::store::Writer;
     use kube::runtime::watcher::Event;
     use serde_json::json;
@@ -236,35 +101,29 @@ mod tests {
         .unwrap()
     }
 
+    #[derive(Default)]
     struct Cluster {
         backups: Writer<KvsBackup>,
         schedules: Writer<KvsBackupSchedule>,
-        census: BackupCensus,
     }
 
     impl Cluster {
-        fn new() -> Self {
-            let (backups, of_backups) = reflector::store();
-            let (schedules, of_schedules) = reflector::store();
-            Self { census: BackupCensus::new(backups, schedules), backups: of_backups, schedules: of_schedules }
-        }
-
         fn backups(&mut self, event: Event<KvsBackup>) -> [usize; 5] {
             self.backups.apply_watcher_event(&event);
-            self.census.take(Timestamp::UNIX_EPOCH).backups.map(|(_, count)| count)
+            count_backups(&self.backups.as_reader().state()).map(|(_, count)| count)
         }
 
         fn schedules(&mut self, now: &str, event: Option<Event<KvsBackupSchedule>>) -> [usize; 4] {
             if let Some(event) = event {
                 self.schedules.apply_watcher_event(&event);
             }
-            self.census.take(now.parse().unwrap()).schedules.map(|(_, count)| count)
+            count_schedules(&self.schedules.as_reader().state(), now.parse().unwrap()).map(|(_, count)| count)
         }
     }
 
     #[test]
     fn a_failed_backup_is_trouble_until_a_newer_one_of_its_store_is_complete() {
-        let mut cluster = Cluster::new();
+        let mut cluster = Cluster::default();
         let failed = backup("monday", "orders", "Failed", "2026-11-23T02:05:00Z");
         assert_eq!(
             cluster.backups(Event::Apply(backup("now", "orders", "Running", "2026-11-30T00:00:00Z"))),
@@ -282,7 +141,7 @@ mod tests {
 
     #[test]
     fn a_scheduled_backup_of_another_store_id_than_the_newest_is_of_a_former_store() {
-        let mut cluster = Cluster::new();
+        let mut cluster = Cluster::default();
         let of_day = |day: u8, store_id: &str| {
             let mut backup = backup(&format!("n-{day}"), "orders", "Complete", &format!("2026-11-{day}T02:05:00Z"));
             backup.metadata.uid = Some(day.to_string());
@@ -301,7 +160,7 @@ mod tests {
 
     #[test]
     fn a_schedule_is_late_when_two_of_its_times_have_passed_since_its_last_success() {
-        let mut cluster = Cluster::new();
+        let mut cluster = Cluster::default();
         let nightly = |success| Some(Event::Apply(schedule("nightly", "0 2 * * *", false, success)));
         // The schedule was created on the 20th at noon.
         assert_eq!(cluster.schedules("2026-11-21T03:00:00Z", nightly(None)), [1, 0, 0, 0]);
@@ -319,6 +178,5 @@ mod tests {
         assert_eq!(cluster.schedules("2026-11-24T02:00:00Z", neither), [0, 0, 1, 0], "it is suspended");
         let gone = Some(Event::Delete(schedule("nightly", "0 2 * * *", true, None)));
         assert_eq!(cluster.schedules("2026-11-24T02:00:00Z", gone), [0, 0, 0, 0]);
-        assert!(cluster.census.late_at.is_empty(), "deleted schedules leave no entry");
     }
 }

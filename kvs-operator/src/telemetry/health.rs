@@ -5,7 +5,6 @@
 //! connections are limited.
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -25,28 +24,11 @@ const MOST_CONNECTIONS: usize = 32;
 /// The time limit of a connection, which also applies to slow readers.
 const CONNECTION_LIMIT: Duration = Duration::from_secs(10);
 
-/// Whether the operator is ready.
-#[derive(Debug, Default)]
-pub struct Health {
-    ready: AtomicBool,
-}
-
-impl Health {
-    /// Reports that every watch is synchronized.
-    pub fn set_ready(&self) {
-        self.ready.store(true, Ordering::Relaxed);
-    }
-
-    fn is_ready(&self) -> bool {
-        self.ready.load(Ordering::Relaxed)
-    }
-}
-
-/// Serves `listener` until the task is dropped.
-pub async fn serve(listener: TcpListener, health: Arc<Health>, metrics: Arc<Metrics>) {
-    let places = Arc::new(Semaphore::new(MOST_CONNECTIONS));
+/// Serves `listener` until the task is dropped. /readyz reports `is_ready`.
+pub async fn serve(listener: TcpListener, is_ready: Arc<AtomicBool>, metrics: Arc<Metrics>) {
+    let slots = Arc::new(Semaphore::new(MOST_CONNECTIONS));
     loop {
-        let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
+        let Ok(slot) = Arc::clone(&slots).acquire_owned().await else { return };
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(error) => {
@@ -57,10 +39,10 @@ pub async fn serve(listener: TcpListener, health: Arc<Health>, metrics: Arc<Metr
                 continue;
             }
         };
-        let (health, metrics) = (Arc::clone(&health), Arc::clone(&metrics));
+        let (is_ready, metrics) = (Arc::clone(&is_ready), Arc::clone(&metrics));
         tokio::spawn(async move {
             let service = service_fn(|request| {
-                let response = answer(&request, &health, &metrics);
+                let response = respond(&request, is_ready.load(Ordering::Relaxed), &metrics);
                 async { Ok::<_, Infallible>(response) }
             });
             let mut builder = hyper::server::conn::http1::Builder::new();
@@ -68,26 +50,18 @@ pub async fn serve(listener: TcpListener, health: Arc<Health>, metrics: Arc<Metr
             let connection = builder.serve_connection(TokioIo::new(stream), service);
             // Ignore errors of the connection, which are up to the client.
             let _ = tokio::time::timeout(CONNECTION_LIMIT, connection).await;
-            drop(place);
+            drop(slot);
         });
     }
 }
 
-/// Opens the admin port.
-///
-/// # Errors
-/// If the address is in use or does not belong to this machine.
-pub async fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
-    TcpListener::bind(address).await
-}
-
-fn answer(request: &Request<Incoming>, health: &Health, metrics: &Metrics) -> Response<Full<Bytes>> {
+fn respond(request: &Request<Incoming>, is_ready: bool, metrics: &Metrics) -> Response<Full<Bytes>> {
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
         return text(StatusCode::METHOD_NOT_ALLOWED, "only GET\n");
     }
     match request.uri().path() {
         "/livez" => text(StatusCode::OK, "ok\n"),
-        "/readyz" if health.is_ready() => text(StatusCode::OK, "ok\n"),
+        "/readyz" if is_ready => text(StatusCode::OK, "ok\n"),
         "/readyz" => text(StatusCode::SERVICE_UNAVAILABLE, "the watches are not synchronized yet\n"),
         "/metrics" => match metrics.text() {
             Ok(body) => with_type(StatusCode::OK, prometheus::TEXT_FORMAT, body.into()),

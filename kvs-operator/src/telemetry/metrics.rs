@@ -19,8 +19,8 @@ use prometheus::{
     exponential_buckets,
 };
 
-use super::backups::{BackupCensus, BackupState, BackupsCounted, ScheduleState};
-use super::stores::{Census, Counted, StoreState};
+use super::backups::{count_backups, count_schedules};
+use super::stores::{StoreCollector, StoreCounts, StoreState};
 use crate::crd::{KvsBackup, KvsBackupSchedule, KvsStore};
 use crate::error::Error;
 
@@ -44,11 +44,11 @@ pub struct Metrics {
     stores: IntGaugeVec,
     store_not_ready: IntGaugeVec,
     /// Counts the stores, once this operator is active. Locked during the count of one scrape, without I/O.
-    known: OnceLock<Mutex<Census>>,
+    store_collector: OnceLock<Mutex<StoreCollector>>,
     backups: IntGaugeVec,
     schedules: IntGaugeVec,
-    /// The same for backups and schedules.
-    known_backups: OnceLock<Mutex<BackupCensus>>,
+    /// The caches of backups and schedules, which each scrape counts.
+    backup_caches: OnceLock<(Store<KvsBackup>, Store<KvsBackupSchedule>)>,
     /// The number of errors of the watches, which are retried.
     watch_errors: IntCounterVec,
     /// 1 while this process holds the Lease, otherwise 0. The sum over all replicas is 1.
@@ -62,50 +62,35 @@ impl Metrics {
     /// If two metrics have the same name, which is a bug.
     pub fn new() -> Result<Self, prometheus::Error> {
         let registry = Registry::new();
-        let reconcile_seconds = histograms(&registry, &catalogue::RECONCILE_DURATION)?;
-        let errors = counters(&registry, &catalogue::RECONCILE_ERRORS)?;
-        let writes = counters(&registry, &catalogue::API_WRITES)?;
-        let watch_errors = counters(&registry, &catalogue::WATCH_ERRORS)?;
-        let objects_in_backoff = gauges(&registry, &catalogue::OBJECTS_IN_BACKOFF)?.with_label_values::<&str>(&[]);
-        let stores = gauges(&registry, &catalogue::STORES)?;
-        let store_not_ready = gauges(&registry, &catalogue::STORE_NOT_READY)?;
-        drop(store_not_ready.with_label_values(&NO_STORE));
-        let backups = gauges(&registry, &catalogue::BACKUPS)?;
-        let schedules = gauges(&registry, &catalogue::BACKUP_SCHEDULES)?;
-        let leader = gauges(&registry, &catalogue::LEADER)?.with_label_values::<&str>(&[]);
+        registry.register(Box::new(ProcessCollector::for_self()))?;
         gauges(&registry, &catalogue::BUILD_INFO)?.with_label_values(&[env!("CARGO_PKG_VERSION")]).set(1);
+        let metrics = Self {
+            reconcile_seconds: histograms(&registry, &catalogue::RECONCILE_DURATION)?,
+            errors: counters(&registry, &catalogue::RECONCILE_ERRORS)?,
+            writes: counters(&registry, &catalogue::API_WRITES)?,
+            objects_in_backoff: gauges(&registry, &catalogue::OBJECTS_IN_BACKOFF)?.with_label_values::<&str>(&[]),
+            stores: gauges(&registry, &catalogue::STORES)?,
+            store_not_ready: gauges(&registry, &catalogue::STORE_NOT_READY)?,
+            store_collector: OnceLock::new(),
+            backups: gauges(&registry, &catalogue::BACKUPS)?,
+            schedules: gauges(&registry, &catalogue::BACKUP_SCHEDULES)?,
+            backup_caches: OnceLock::new(),
+            watch_errors: counters(&registry, &catalogue::WATCH_ERRORS)?,
+            leader: gauges(&registry, &catalogue::LEADER)?.with_label_values::<&str>(&[]),
+            registry,
+        };
         // Create the series before the first event, so that a rate includes the first event.
         for result in ["ok", "error"] {
-            drop(reconcile_seconds.with_label_values(&[result]));
-        }
-        for state in StoreState::ALL {
-            drop(stores.with_label_values(&[state.as_str()]));
-        }
-        for state in BackupState::ALL {
-            drop(backups.with_label_values(&[state.as_str()]));
-        }
-        for state in ScheduleState::ALL {
-            drop(schedules.with_label_values(&[state.as_str()]));
+            drop(metrics.reconcile_seconds.with_label_values(&[result]));
         }
         for reason in REASONS {
-            drop(errors.with_label_values(&[reason]));
+            drop(metrics.errors.with_label_values(&[reason]));
         }
-        registry.register(Box::new(ProcessCollector::for_self()))?;
-        Ok(Self {
-            registry,
-            reconcile_seconds,
-            errors,
-            writes,
-            objects_in_backoff,
-            stores,
-            store_not_ready,
-            known: OnceLock::new(),
-            backups,
-            schedules,
-            known_backups: OnceLock::new(),
-            watch_errors,
-            leader,
-        })
+        drop(metrics.store_not_ready.with_label_values(&NO_STORE));
+        set_counts(&metrics.stores, &StoreState::LABELS.map(|(_, label)| (label, 0)));
+        set_counts(&metrics.backups, &count_backups(&[]));
+        set_counts(&metrics.schedules, &count_schedules(&[], Timestamp::now()));
+        Ok(metrics)
     }
 
     /// Counts one reconcile.
@@ -134,16 +119,14 @@ impl Metrics {
         self.writes.with_label_values(&[kind, verb, outcome]).inc();
     }
 
-    /// Starts to count the stores in this cache.
+    /// Starts to count the stores in this cache. Only the first call has an effect.
     pub fn count_stores_of(&self, stores: Store<KvsStore>) {
-        // This is called only once, because a process exits when it loses its leadership.
-        let _ = self.known.set(Mutex::new(Census::new(stores)));
+        self.store_collector.get_or_init(|| Mutex::new(StoreCollector::new(stores)));
     }
 
-    /// Starts to count the backups and schedules in these caches.
+    /// Starts to count the backups and schedules in these caches. Only the first call has an effect.
     pub fn count_backups_of(&self, backups: Store<KvsBackup>, schedules: Store<KvsBackupSchedule>) {
-        // This too is called only once.
-        let _ = self.known_backups.set(Mutex::new(BackupCensus::new(backups, schedules)));
+        self.backup_caches.get_or_init(|| (backups, schedules));
     }
 
     /// All metrics in the text format of Prometheus.
@@ -152,12 +135,10 @@ impl Metrics {
     /// If a metric can't be written as text, which is a bug.
     pub fn text(&self) -> Result<Vec<u8>, prometheus::Error> {
         // Hold the lock until the text is complete: a concurrent scrape could otherwise see partially updated gauges.
-        let mut census = self.known.get().map(|known| known.lock().unwrap_or_else(PoisonError::into_inner));
-        if let Some(census) = &mut census {
-            let Counted { states, not_ready } = census.take(Timestamp::now());
-            for (state, count) in states {
-                self.stores.with_label_values(&[state.as_str()]).set(number(count));
-            }
+        let mut collector = self.store_collector.get().map(|lock| lock.lock().unwrap_or_else(PoisonError::into_inner));
+        if let Some(collector) = &mut collector {
+            let StoreCounts { states, not_ready } = collector.count(Timestamp::now());
+            set_counts(&self.stores, &states);
             self.store_not_ready.reset();
             if not_ready.is_empty() {
                 drop(self.store_not_ready.with_label_values(&NO_STORE));
@@ -166,15 +147,9 @@ impl Metrics {
                 self.store_not_ready.with_label_values(&store).set(number(time.as_secs()));
             }
         }
-        if let Some(known) = self.known_backups.get() {
-            let mut census = known.lock().unwrap_or_else(PoisonError::into_inner);
-            let BackupsCounted { backups, schedules } = census.take(Timestamp::now());
-            for (state, count) in backups {
-                self.backups.with_label_values(&[state.as_str()]).set(number(count));
-            }
-            for (state, count) in schedules {
-                self.schedules.with_label_values(&[state.as_str()]).set(number(count));
-            }
+        if let Some((backups, schedules)) = self.backup_caches.get() {
+            set_counts(&self.backups, &count_backups(&backups.state()));
+            set_counts(&self.schedules, &count_schedules(&schedules.state(), Timestamp::now()));
         }
         let mut text = Vec::new();
         TextEncoder::new().encode(&self.registry.gather(), &mut text)?;
@@ -194,6 +169,13 @@ pub fn registered() -> BTreeSet<String> {
     metrics.expect_watch("any");
     let families = metrics.registry.gather();
     families.iter().map(|family| family.name().to_owned()).filter(|name| !name.starts_with("process_")).collect()
+}
+
+/// Sets one series for each value of a gauge's only label.
+fn set_counts(gauge: &IntGaugeVec, counts: &[(&str, usize)]) {
+    for (label, count) in counts {
+        gauge.with_label_values(&[label]).set(number(*count));
+    }
 }
 
 /// Converts a count to the type of a gauge.

@@ -28,20 +28,14 @@ pub enum StoreState {
 }
 
 impl StoreState {
-    /// All states, in the order of the documentation.
-    pub const ALL: [Self; 5] = [Self::Ready, Self::Degraded, Self::NotReady, Self::Paused, Self::Hibernated];
-
-    /// The label's value.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Ready => "ready",
-            Self::Degraded => "degraded",
-            Self::NotReady => "not_ready",
-            Self::Paused => "paused",
-            Self::Hibernated => "hibernated",
-        }
-    }
+    /// Each state with its value of the label `state`, in the order of the documentation.
+    pub const LABELS: [(Self, &'static str); 5] = [
+        (Self::Ready, "ready"),
+        (Self::Degraded, "degraded"),
+        (Self::NotReady, "not_ready"),
+        (Self::Paused, "paused"),
+        (Self::Hibernated, "hibernated"),
+    ];
 
     /// The state of a store.
     #[must_use]
@@ -62,7 +56,7 @@ impl StoreState {
 }
 
 /// Counts the stores in a cache, and remembers how long each one has been unavailable.
-pub struct Census {
+pub struct StoreCollector {
     stores: Store<KvsStore>,
     /// The time at which each unavailable store was first seen so, by namespace, name and uid. There is at most one
     /// entry for each store.
@@ -74,15 +68,15 @@ pub const MOST_NAMED: usize = 20;
 
 /// The result of a count.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Counted {
+pub struct StoreCounts {
     /// The number of stores by state.
-    pub states: [(StoreState, usize); 5],
+    pub states: [(&'static str, usize); 5],
     /// The duration of each outage with the store's namespace and name, the longest first. At most [`MOST_NAMED`]
     /// entries.
     pub not_ready: Vec<(Duration, [String; 2])>,
 }
 
-impl Census {
+impl StoreCollector {
     /// Creates a collector for this cache.
     #[must_use]
     pub fn new(stores: Store<KvsStore>) -> Self {
@@ -90,34 +84,29 @@ impl Census {
     }
 
     /// Counts all stores in the cache by their last status.
-    pub fn take(&mut self, now: Timestamp) -> Counted {
+    pub fn count(&mut self, now: Timestamp) -> StoreCounts {
+        let stores = self.stores.state();
+        let with = |state| stores.iter().filter(move |store| StoreState::of(store) == state);
+        let states = StoreState::LABELS.map(|(state, label)| (label, with(state).count()));
         let mut not_ready = HashMap::new();
         let mut waiting = Vec::new();
-        let mut states = StoreState::ALL.map(|state| (state, 0));
-        for store in self.stores.state() {
-            let state = StoreState::of(&store);
-            states.iter_mut().filter(|(other, _)| *other == state).for_each(|(_, count)| *count += 1);
-            if state == StoreState::NotReady {
-                let key = [store.namespace().unwrap_or_default(), store.name_any(), store.uid().unwrap_or_default()];
-                let seen = self.not_ready.get(&key).copied().unwrap_or(now);
-                // The outage starts at the later of two times. The store may have been ready since the last count, so
-                // the condition's transition counts. But a store that was hibernated for weeks was unavailable on
-                // purpose, so the first sighting counts as well.
-                let conditions = store.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
-                let turned =
-                    find_condition(conditions, ConditionType::Available).filter(|found| found.status != "True");
-                let since = turned.map_or(seen, |found| found.last_transition_time.0.max(seen));
-                // If the clock was set back, the duration is 0.
-                let time = Duration::try_from(now.duration_since(since)).unwrap_or_default();
-                let [namespace, name, _] = &key;
-                waiting.push((time, [namespace.clone(), name.clone()]));
-                not_ready.insert(key, seen);
-            }
+        for store in with(StoreState::NotReady) {
+            let (namespace, name) = (store.namespace().unwrap_or_default(), store.name_any());
+            let key = [namespace.clone(), name.clone(), store.uid().unwrap_or_default()];
+            let seen = self.not_ready.get(&key).copied().unwrap_or(now);
+            // The outage starts at the later of two times: the transition of Available, because the store may have
+            // recovered between two counts, and the first count as unavailable, because hibernation is not an outage.
+            let conditions = store.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
+            let available = find_condition(conditions, ConditionType::Available);
+            let since = available.map_or(seen, |available| available.last_transition_time.0.max(seen));
+            // If the clock was set back, the duration is 0.
+            waiting.push((Duration::try_from(now.duration_since(since)).unwrap_or_default(), [namespace, name]));
+            not_ready.insert(key, seen);
         }
         self.not_ready = not_ready;
         waiting.sort_unstable_by(|one, other| other.cmp(one));
         waiting.truncate(MOST_NAMED);
-        Counted { states, not_ready: waiting }
+        StoreCounts { states, not_ready: waiting }
     }
 }
 
@@ -185,10 +174,10 @@ mod tests {
     #[test]
     fn each_store_counts_once_until_it_is_gone() {
         let (reader, mut writer) = reflector::store();
-        let mut census = Census::new(reader);
+        let mut collector = StoreCollector::new(reader);
         let mut tell = |event| {
             writer.apply_watcher_event(&event);
-            census.take(at(0)).states.map(|(_, count)| count)
+            collector.count(at(0)).states.map(|(_, count)| count)
         };
         assert_eq!(tell(Event::Apply(store("orders", &[]))), [0, 0, 1, 0, 0]);
         assert_eq!(tell(Event::Apply(store("carts", &WELL))), [1, 0, 1, 0, 0]);
@@ -199,12 +188,12 @@ mod tests {
     #[test]
     fn stores_that_roll_one_after_another_are_not_one_that_stays_down() {
         let (reader, mut writer) = reflector::store();
-        let mut census = Census::new(reader);
+        let mut collector = StoreCollector::new(reader);
         let mut tell = |second, stores: &[(&str, Conditions<'_>)]| {
             for (name, conditions) in stores {
                 writer.apply_watcher_event(&Event::Apply(store(name, conditions)));
             }
-            let waiting = census.take(at(second)).not_ready.into_iter();
+            let waiting = collector.count(at(second)).not_ready.into_iter();
             waiting.map(|(time, [_, name])| format!("{name} {}", time.as_secs())).collect::<Vec<_>>()
         };
         assert_eq!(tell(0, &[("a", &ROLLS), ("b", &WELL)]), ["a 0"]);
@@ -221,25 +210,25 @@ mod tests {
     #[test]
     fn no_more_are_named_than_may_be() {
         let (reader, mut writer) = reflector::store();
-        let mut census = Census::new(reader);
+        let mut collector = StoreCollector::new(reader);
         for number in 0..=MOST_NAMED {
             writer.apply_watcher_event(&Event::Apply(store(&format!("store-{number}"), &ROLLS)));
         }
-        let Counted { states, not_ready } = census.take(at(0));
+        let StoreCounts { states, not_ready } = collector.count(at(0));
         assert_eq!((states[2].1, not_ready.len()), (MOST_NAMED + 1, MOST_NAMED));
     }
 
     #[test]
     fn a_store_that_was_ready_between_two_looks_begins_anew() {
         let (reader, mut writer) = reflector::store();
-        let mut census = Census::new(reader);
+        let mut collector = StoreCollector::new(reader);
         writer.apply_watcher_event(&Event::Apply(store("orders", &ROLLS)));
-        assert_eq!(census.take(at(1_000)).not_ready[0].0.as_secs(), 0);
+        assert_eq!(collector.count(at(1_000)).not_ready[0].0.as_secs(), 0);
         let mut again = store("orders", &ROLLS);
         for condition in again.status.iter_mut().flat_map(|status| &mut status.conditions) {
             condition.last_transition_time = Time(at(1_025));
         }
         writer.apply_watcher_event(&Event::Apply(again));
-        assert_eq!(census.take(at(1_030)).not_ready[0].0.as_secs(), 5);
+        assert_eq!(collector.count(at(1_030)).not_ready[0].0.as_secs(), 5);
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! Invariants:
 //! * This module is pure: time and responses are parameters.
-//! * A process leads until `renew_deadline` after it **sent** its last confirmed write, and no other takes the Lease
-//!   before `duration` after it **received** that write or a later one. So two never lead at once.
+//! * A process leads until `RENEW_DEADLINE` after it **sent** its last confirmed write, and no other takes the Lease
+//!   before `LEASE_SECONDS` after it **received** that write or a later one. So two never lead at once.
 //! * The times in the Lease are for users. They are never compared, because clocks of two machines may differ.
 //! * Each write names the resource version that was read, so that the API server accepts one of two candidates.
 //! * Only a confirmed write makes a process the leader. A lost response proves nothing.
@@ -16,31 +16,17 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::ObjectMeta;
 
-/// The intervals and time limits of an election.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Timing {
-    /// The time after the last observed renewal at which other candidates may take the Lease.
-    pub duration: Duration,
-    /// The time after its last confirmed renewal for which a leader may act.
-    pub renew_deadline: Duration,
-    /// The interval between renewals, and between attempts of a failed call.
-    pub retry: Duration,
-    /// The interval at which a candidate reads the Lease. It is shorter than `retry`, so that a released Lease is taken
-    /// within a second.
-    pub look: Duration,
-}
+// The first three times are those of Kubernetes' own components. A dead leader is replaced within 17 s, and a network
+// outage of less than 10 s has no effect.
 
-impl Timing {
-    /// The values of Kubernetes' own components. A dead leader is replaced within 17 s, and a network outage of less
-    /// than 10 s has no effect.
-    pub const USUAL: Self = Self {
-        duration: Duration::from_secs(15),
-        renew_deadline: Duration::from_secs(10),
-        retry: Duration::from_secs(2),
-        look: Duration::from_secs(1),
-    };
-}
-
+/// The time after the last observed renewal at which other candidates may take the Lease, in seconds.
+const LEASE_SECONDS: u16 = 15;
+/// The time after its last confirmed renewal for which a leader may act.
+const RENEW_DEADLINE: Duration = Duration::from_secs(10);
+/// The interval between renewals, and between attempts of a failed call.
+const RETRY: Duration = Duration::from_secs(2);
+/// The interval at which a candidate reads the Lease, so that a released Lease is taken within a second.
+const POLL: Duration = Duration::from_secs(1);
 /// The delay after a conflict with another candidate: long enough for the winner's write to be readable.
 const AFTER_CONFLICT: Duration = Duration::from_millis(100);
 
@@ -57,7 +43,7 @@ pub enum Call {
 
 /// The result of a call.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Answer {
+pub enum Response {
     /// The current Lease, as it was read or written.
     Found(Box<Lease>),
     /// The Lease does not exist.
@@ -72,7 +58,6 @@ pub enum Answer {
 #[derive(Debug)]
 pub struct Election {
     identity: String,
-    timing: Timing,
     known: Known,
     /// The time at which the last confirmed write that made this process the holder was sent.
     confirmed: Option<Instant>,
@@ -101,8 +86,8 @@ enum Known {
 impl Election {
     /// Creates a candidate that has not read the Lease yet. No other running process may have the same identity.
     #[must_use]
-    pub fn new(identity: String, timing: Timing, now: Instant) -> Self {
-        Self { identity, timing, known: Known::Nothing, confirmed: None, due: now }
+    pub fn new(identity: String, now: Instant) -> Self {
+        Self { identity, known: Known::Nothing, confirmed: None, due: now }
     }
 
     /// The time of the next call.
@@ -115,7 +100,7 @@ impl Election {
     /// then.
     #[must_use]
     pub fn leads_until(&self) -> Option<Instant> {
-        self.confirmed.map(|sent| sent + self.timing.renew_deadline)
+        self.confirmed.map(|sent| sent + RENEW_DEADLINE)
     }
 
     /// The holder of the Lease, as far as known.
@@ -160,9 +145,9 @@ impl Election {
     }
 
     /// Processes the result of a call that was sent and answered at these times.
-    pub fn answered(&mut self, call: &Call, sent: Instant, received: Instant, answer: Answer) {
+    pub fn answered(&mut self, call: &Call, sent: Instant, received: Instant, answer: Response) {
         match answer {
-            Answer::Found(lease) => {
+            Response::Found(lease) => {
                 let is_ours = holder(&lease) == Some(self.identity.as_str());
                 match call {
                     Call::Create(_) | Call::Replace(_) if is_ours => self.confirmed = Some(sent),
@@ -174,27 +159,27 @@ impl Election {
                 self.remember(lease, received);
                 self.due = received + self.pause(call, received);
             }
-            Answer::Absent => {
+            Response::Absent => {
                 // The Lease was deleted, so any candidate can take it.
                 self.confirmed = None;
                 self.known = Known::Absent;
                 self.due = received;
             }
-            Answer::Conflict => {
-                self.doubt();
+            Response::Conflict => {
+                self.invalidate();
                 self.due = received + AFTER_CONFLICT;
             }
-            Answer::Lost => {
+            Response::Lost => {
                 if !matches!(call, Call::Read) {
-                    self.doubt();
+                    self.invalidate();
                 }
-                self.due = received + self.timing.retry;
+                self.due = received + RETRY;
             }
         }
     }
 
     /// Marks the known state as possibly outdated.
-    fn doubt(&mut self) {
+    fn invalidate(&mut self) {
         match &mut self.known {
             Known::Lease { is_current, .. } => *is_current = false,
             known @ (Known::Absent | Known::Nothing) => *known = Known::Nothing,
@@ -220,49 +205,45 @@ impl Election {
     fn pause(&self, call: &Call, now: Instant) -> Duration {
         let Known::Lease { lease, since, .. } = &self.known else { return Duration::ZERO };
         if !matches!(call, Call::Read) {
-            return self.timing.retry;
+            return RETRY;
         }
         if self.may_write(lease, *since, now) {
             return Duration::ZERO;
         }
-        let expiry = *since + self.expiry(lease);
-        self.timing.look.min(expiry.saturating_duration_since(now))
+        let expires = *since + expiry(lease);
+        POLL.min(expires.saturating_duration_since(now))
     }
 
     /// Whether this process may write the Lease: it is the holder, there is no holder, or the holder's time has
     /// expired.
     fn may_write(&self, lease: &Lease, since: Instant, now: Instant) -> bool {
-        match holder(lease) {
-            None => true,
-            Some(holder) => holder == self.identity || now >= since + self.expiry(lease),
-        }
-    }
-
-    /// The time after which a holder counts as dead: the duration that it wrote into the Lease, but at least our own.
-    fn expiry(&self, lease: &Lease) -> Duration {
-        let promised = lease.spec.as_ref().and_then(|spec| spec.lease_duration_seconds).unwrap_or(0);
-        self.timing.duration.max(Duration::from_secs(u64::try_from(promised).unwrap_or(0)))
+        holder(lease).is_none_or(|holder| holder == self.identity || now >= since + expiry(lease))
     }
 
     /// The Lease with this process as the holder.
     fn held(&self, lease: &Lease, clock: &MicroTime) -> Lease {
         let before = lease.spec.clone().unwrap_or_default();
-        let goes_on = before.holder_identity.as_deref() == Some(self.identity.as_str());
-        let transitions = before.lease_transitions.unwrap_or(0).saturating_add(i32::from(!goes_on));
+        let is_renewal = before.holder_identity.as_deref() == Some(self.identity.as_str());
+        let transitions = before.lease_transitions.unwrap_or(0).saturating_add(i32::from(!is_renewal));
         let is_new = lease.metadata.resource_version.is_none();
-        let seconds = i32::try_from(self.timing.duration.as_secs()).unwrap_or(i32::MAX);
         Lease {
             metadata: ObjectMeta { managed_fields: None, ..lease.metadata.clone() },
             spec: Some(LeaseSpec {
-                acquire_time: if goes_on { before.acquire_time.clone() } else { Some(clock.clone()) },
+                acquire_time: if is_renewal { before.acquire_time.clone() } else { Some(clock.clone()) },
                 holder_identity: Some(self.identity.clone()),
-                lease_duration_seconds: Some(seconds.max(1)),
+                lease_duration_seconds: Some(LEASE_SECONDS.into()),
                 lease_transitions: Some(if is_new { 0 } else { transitions }),
                 renew_time: Some(different(clock, before.renew_time.as_ref())),
                 ..before
             }),
         }
     }
+}
+
+/// The time after which a holder counts as dead: the duration in the Lease, but at least [`LEASE_SECONDS`].
+fn expiry(lease: &Lease) -> Duration {
+    let seconds = lease.spec.as_ref().and_then(|spec| spec.lease_duration_seconds).unwrap_or(0);
+    Duration::from_secs(u64::try_from(seconds).unwrap_or(0).max(LEASE_SECONDS.into()))
 }
 
 /// The holder of a Lease. An empty name means that there is none.

@@ -2,7 +2,6 @@
 //! Prometheus operator.
 
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::{Value, json};
 
@@ -21,10 +20,7 @@ pub(super) fn disruption_budget(store: &ValidStore) -> Option<PodDisruptionBudge
         spec: Some(PodDisruptionBudgetSpec {
             min_available: Some(IntOrString::Int(i32::from(store.members / 2 + 1))),
             max_unavailable: None,
-            selector: Some(LabelSelector {
-                match_labels: Some(names::selector_labels(&store.name)),
-                match_expressions: None,
-            }),
+            selector: Some(names::pod_selector(&store.name)),
             unhealthy_pod_eviction_policy: Some("AlwaysAllow".to_owned()),
         }),
         status: None,

@@ -17,7 +17,7 @@ use crate::store::validate::ValidStore;
 
 /// The policy, unless the spec disables it.
 pub(super) fn build(store: &ValidStore) -> Option<NetworkPolicy> {
-    let own = LabelSelector { match_labels: Some(names::selector_labels(&store.name)), match_expressions: None };
+    let own = names::pod_selector(&store.name);
     let members = NetworkPolicyPeer { pod_selector: Some(own.clone()), ..NetworkPolicyPeer::default() };
     (store.spec.network_policy.mode == NetworkPolicyMode::Managed).then(|| NetworkPolicy {
         metadata: store.metadata(store.name.clone()),

@@ -8,7 +8,6 @@ use k8s_openapi::api::core::v1::{
     Lifecycle, LifecycleHandler, ObjectFieldSelector, PodSpec, PodTemplateSpec, Probe, SleepAction,
     TopologySpreadConstraint, Volume, VolumeMount,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::api::ObjectMeta;
 use kvs_protocol::config::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
@@ -16,10 +15,9 @@ use kvs_protocol::config::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 use crate::crd::Spread;
 use crate::names;
 use crate::pod_layout::{
-    ADMIN_PORT_NAME, AUTH_FILE, AUTH_MOUNT, AUTH_VOLUME, CA_KEY, CERTIFICATE_KEY, CLIENT_PORT_NAME, CONFIG_FILE,
-    CONFIG_MOUNT, CONFIG_VOLUME, DATA_MOUNT, DATA_VOLUME, FOUNDED_KEY, PEER_PORT_NAME, PEERS_KEY, PEERS_MOUNT,
-    PEERS_VOLUME, PRIVATE_KEY_KEY, SERVER_BINARY, SERVER_CONTAINER, TERMINATION_LOG, TLS_MOUNT, TLS_VOLUME,
-    container_security, mount, mount_read_only, pod_security, secret_volume,
+    ADMIN_PORT_NAME, AUTH_MOUNT, AUTH_VOLUME, CA_KEY, CERTIFICATE_KEY, CLIENT_PORT_NAME, CONFIG_FILE, CONFIG_MOUNT,
+    CONFIG_VOLUME, DATA_MOUNT, DATA_VOLUME, FOUNDED_KEY, PEER_PORT_NAME, PEERS_KEY, PEERS_MOUNT, PEERS_VOLUME,
+    PRIVATE_KEY_KEY, SERVER_BINARY, SERVER_CONTAINER, TLS_MOUNT, TLS_VOLUME, mount, mount_read_only, secret_volume,
 };
 use crate::store::members::{self, MEMBERS_FLAG};
 use crate::store::validate::{ServerTls, ValidStore};
@@ -47,16 +45,8 @@ pub(super) fn build(store: &ValidStore, config_hash: &str) -> PodTemplateSpec {
         }),
         spec: Some(PodSpec {
             service_account_name: Some(names::service_account(&store.name)),
-            automount_service_account_token: Some(false),
-            // Otherwise a Service called `kvs` would set environment variables such as KVS_PORT, which the server reads
-            // as settings.
-            enable_service_links: Some(false),
-            security_context: Some(pod_security()),
             containers: vec![container(store)],
-            image_pull_secrets: store.spec.image_pull_secrets.clone().filter(|secrets| !secrets.is_empty()),
             volumes: Some(volumes(store)),
-            node_selector: scheduling.node_selector.clone(),
-            tolerations: scheduling.tolerations.clone(),
             affinity: store.affinity.clone(),
             priority_class_name: scheduling.priority_class_name.clone(),
             topology_spread_constraints: spread(store),
@@ -64,7 +54,7 @@ pub(super) fn build(store: &ValidStore, config_hash: &str) -> PodTemplateSpec {
             restart_policy: Some("Always".to_owned()),
             dns_policy: Some("ClusterFirst".to_owned()),
             scheduler_name: Some("default-scheduler".to_owned()),
-            ..PodSpec::default()
+            ..store.base_pod()
         }),
     };
     store.pod_overrides.apply_to(template)
@@ -72,29 +62,21 @@ pub(super) fn build(store: &ValidStore, config_hash: &str) -> PodTemplateSpec {
 
 fn container(store: &ValidStore) -> Container {
     Container {
-        name: SERVER_CONTAINER.to_owned(),
-        image: Some(store.image.clone()),
-        image_pull_policy: Some(store.image_pull_policy.as_str().to_owned()),
-        command: Some(command(store)),
         env: store.group.map(|_| vec![pod_name(), founded(store)]),
         ports: Some(vec![
             port(CLIENT_PORT_NAME, CLIENT_PORT),
             port(PEER_PORT_NAME, PEER_PORT),
             port(ADMIN_PORT_NAME, ADMIN_PORT),
         ]),
-        resources: Some(store.resources()),
         startup_probe: Some(probe("/livez", 1, STARTUP_FAILURES)),
         // With two failures at an interval of two seconds, a store that lost its disk leaves the Service quickly, and a
         // recovered one joins it quickly.
         readiness_probe: Some(probe("/readyz", 2, 2)),
         // The server may be unresponsive for a minute, because a restart would make a slow disk even slower.
         liveness_probe: Some(probe("/livez", 10, 6)),
-        lifecycle: store.group.map(|_| stop_late()),
-        security_context: Some(container_security()),
-        termination_message_path: Some(TERMINATION_LOG.to_owned()),
-        termination_message_policy: Some("File".to_owned()),
+        lifecycle: store.group.map(|_| delayed_stop()),
         volume_mounts: Some(volume_mounts(store)),
-        ..Container::default()
+        ..store.base_container(SERVER_CONTAINER, command(store))
     }
 }
 
@@ -130,7 +112,7 @@ fn founded(store: &ValidStore) -> EnvVar {
 }
 
 /// Keeps the server running until every node sends new connections to the other members.
-fn stop_late() -> Lifecycle {
+fn delayed_stop() -> Lifecycle {
     let sleep = SleepAction { seconds: UNLISTED_SECONDS };
     Lifecycle {
         pre_stop: Some(LifecycleHandler { sleep: Some(sleep), ..LifecycleHandler::default() }),
@@ -175,9 +157,7 @@ fn probe(path: &str, period_seconds: i32, failure_threshold: i32) -> Probe {
 /// Mount whole directories, not single files: Kubernetes updates a changed Secret only in directory mounts.
 fn volumes(store: &ValidStore) -> Vec<Volume> {
     let mut volumes = vec![config_volume(store)];
-    volumes.extend(
-        store.token_secret.as_ref().map(|token| secret_volume(AUTH_VOLUME, &token.name, &[(&token.key, AUTH_FILE)])),
-    );
+    volumes.extend(store.token_volume());
     volumes.extend(store.tls.as_ref().map(|ServerTls { secret, is_mutual, issuer: _ }| {
         let own = [(CERTIFICATE_KEY, CERTIFICATE_KEY), (PRIVATE_KEY_KEY, PRIVATE_KEY_KEY)];
         let authorities = is_mutual.then_some((CA_KEY, CA_KEY));
@@ -217,10 +197,7 @@ fn spread(store: &ValidStore) -> Option<Vec<TopologySpreadConstraint>> {
         max_skew: 1,
         topology_key: scheduling.topology_key.clone(),
         when_unsatisfiable: when_unsatisfiable.to_owned(),
-        label_selector: Some(LabelSelector {
-            match_labels: Some(names::selector_labels(&store.name)),
-            match_expressions: None,
-        }),
+        label_selector: Some(names::pod_selector(&store.name)),
         ..TopologySpreadConstraint::default()
     });
     let given = scheduling.topology_spread_constraints.clone().unwrap_or_default();

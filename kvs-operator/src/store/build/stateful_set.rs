@@ -11,7 +11,6 @@ use k8s_openapi::api::core::v1::{
     PersistentVolumeClaim, PersistentVolumeClaimSpec, PodTemplateSpec, VolumeResourceRequirements,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::api::ObjectMeta;
 
 use super::pod_template;
@@ -32,10 +31,7 @@ pub(super) fn build(store: &ValidStore, config_hash: &str, live: Option<&Statefu
         metadata,
         spec: Some(StatefulSetSpec {
             replicas: Some(if store.is_running() { i32::from(store.members) } else { 0 }),
-            selector: LabelSelector {
-                match_labels: Some(names::selector_labels(&store.name)),
-                match_expressions: None,
-            },
+            selector: names::pod_selector(&store.name),
             service_name: Some(names::peers_service(&store.name)),
             template: template(store, config_hash, live),
             volume_claim_templates: Some(vec![claim_template(store, live)]),

@@ -5,7 +5,7 @@
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::condition::ConditionValue;
+use crate::condition::ConditionValue;
 use crate::crd::TlsStatus;
 use crate::problem::{Effect, Problem};
 use crate::store::secrets::{Certificate, Secrets, Validity};
@@ -38,7 +38,7 @@ pub(super) fn condition(store: &ValidStore, secrets: &Secrets, now: Timestamp) -
         Err(problem) if problem.effect == Effect::Degrades => {
             return Some(ConditionValue::unknown(problem.reason, problem.message.clone()));
         }
-        Err(problem) => return Some(ConditionValue::no(problem.reason, problem.message.clone())),
+        Err(problem) => return Some(ConditionValue::because_of(problem)),
     };
     if let Some(Problem { reason, message, .. }) = problem(store, certificate, now) {
         return Some(ConditionValue::no(reason, message));

@@ -7,7 +7,7 @@ use crate::runtime::reporter::Event;
 use crate::store::apply::{Change, How, Outcome};
 use crate::store::build::ManagedKind;
 use crate::store::observe::Observed;
-use crate::store::volumes::Growth;
+use crate::store::volumes::VolumeExpansion;
 
 /// Reports the changes, with one event for each kind of change.
 #[must_use]
@@ -22,18 +22,14 @@ pub fn change_events(observed: &Observed, outcome: &Outcome) -> Vec<Event> {
         let note = format!("PVC {} already existed; the store uses its data", claim.name_any());
         Event::normal("VolumeAdopted", note)
     });
-    let updated = changed(How::Updated).map(|names| {
-        Event::normal(
-            "Updated",
-            format!("updated {names}, because the spec or the operator changed, or the pods restart"),
-        )
-    });
+    let cause = "because the spec or the operator changed, or the pods restart";
+    let updated = changed(How::Updated).map(|names| Event::normal("Updated", format!("updated {names}, {cause}")));
     let restored = changed(How::Restored)
         .map(|names| Event::normal("Repaired", format!("restored {names}, which someone else had changed")));
     let removed = changed(How::Removed)
         .map(|names| Event::normal("Removed", format!("deleted {names}, because the store no longer needs it")));
     let others = outcome.changes.iter().filter_map(|change| match change {
-        Change::Growth(Growth { claim, from, to }) => {
+        Change::Expansion(VolumeExpansion { claim, from, to }) => {
             Some(Event::normal("VolumeGrowing", format!("{claim} grows from {} to {}", from.0, to.0)))
         }
         Change::Restart(pod) => {

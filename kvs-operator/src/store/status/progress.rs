@@ -2,8 +2,8 @@
 
 use kube::ResourceExt;
 
-use super::condition::ConditionValue;
 use super::rollout::Rollout;
+use crate::condition::ConditionValue;
 use crate::crd::{KvsStore, RolloutMode, UpdateStrategy};
 use crate::diagnosis::WAITING_FOR_MEMBERS;
 use crate::problem::{Effect, Problem};
@@ -17,7 +17,7 @@ pub(super) struct Progress {
     pub(super) reason: &'static str,
     pub(super) message: String,
     /// Whether the activity gets its own event.
-    pub(super) is_told: bool,
+    pub(super) has_event: bool,
 }
 
 /// The kind of activity.
@@ -26,26 +26,26 @@ pub(super) enum Stage {
     /// Everything matches the spec.
     Stable,
     /// Nothing happens, as the spec requires.
-    Rests,
+    Idle,
     /// The members are starting, which may need a user's help.
-    Waits,
+    Starting,
     /// A change is in progress, which may resolve an existing problem.
-    Works,
+    Changing,
 }
 
 impl Progress {
     fn new(stage: Stage, reason: &'static str, message: impl Into<String>) -> Self {
-        Self { stage, reason, message: message.into(), is_told: false }
+        Self { stage, reason, message: message.into(), has_event: false }
     }
 
-    fn told(self) -> Self {
-        Self { is_told: true, ..self }
+    fn with_event(self) -> Self {
+        Self { has_event: true, ..self }
     }
 
     pub(super) fn condition(&self) -> ConditionValue {
         match self.stage {
-            Stage::Stable | Stage::Rests => ConditionValue::no(self.reason, self.message.clone()),
-            Stage::Waits | Stage::Works => ConditionValue::yes(self.reason, self.message.clone()),
+            Stage::Stable | Stage::Idle => ConditionValue::no(self.reason, self.message.clone()),
+            Stage::Starting | Stage::Changing => ConditionValue::yes(self.reason, self.message.clone()),
         }
     }
 }
@@ -57,21 +57,21 @@ pub(super) fn former_leaving(store: &KvsStore) -> Progress {
          usually the Service of a load balancer: see kubectl describe service {}",
         store.name_any()
     );
-    Progress::new(Stage::Works, "FormerStoreLeaving", message)
+    Progress::new(Stage::Changing, "FormerStoreLeaving", message)
 }
 
 /// Builds the condition. `growth` is set while a volume is being expanded.
 pub(super) fn decide(members: Progress, is_accepted: bool, fault: Option<&Problem>, growth: Option<&str>) -> Progress {
-    let stopped = |message: String| Progress::new(Stage::Rests, "Stopped", message);
+    let stopped = |message: String| Progress::new(Stage::Idle, "Stopped", message);
     if !is_accepted {
         return stopped("Correct the spec first".to_owned());
     }
     let is_blocked = fault.is_some_and(|fault| fault.effect == Effect::Blocks);
     match (fault, growth) {
-        _ if matches!(members.stage, Stage::Works | Stage::Rests) && !is_blocked => members,
+        _ if matches!(members.stage, Stage::Changing | Stage::Idle) && !is_blocked => members,
         // A full volume that is being expanded no longer needs a user.
         (_, Some(growth)) if !is_blocked && (fault.is_some() || members.stage == Stage::Stable) => {
-            Progress::new(Stage::Works, "GrowingStorage", growth)
+            Progress::new(Stage::Changing, "GrowingStorage", growth)
         }
         (Some(fault), _) => stopped(format!("Manual action required: {}", fault.reason)),
         (None, _) => members,
@@ -86,23 +86,23 @@ pub(super) fn of_members(
     rollout: Rollout,
     held: &[String],
     cause: Option<&Problem>,
-    answering: &str,
+    ready_summary: &str,
 ) -> Progress {
-    use Stage::{Rests, Stable, Waits, Works};
+    use Stage::{Changing, Idle, Stable, Starting};
     let update = store.spec.update;
     if !held.is_empty() {
-        return Progress::new(Rests, "Paused", format!("Paused with pending changes: {}", held.join(", ")));
+        return Progress::new(Idle, "Paused", format!("Paused with pending changes: {}", held.join(", ")));
     }
     if rollout.is_hibernated() {
         let message = "No member runs; the data is kept. Set desiredState: Running to resume";
-        return Progress::new(Rests, "Hibernated", message).told();
+        return Progress::new(Idle, "Hibernated", message).with_event();
     }
     if !rollout.is_running {
-        return Progress::new(Works, "Hibernating", "The members are stopping; their data is kept").told();
+        return Progress::new(Changing, "Hibernating", "The members are stopping; their data is kept").with_event();
     }
     let missing = observed.secrets.problems().find(|problem| problem.effect == Effect::Waits);
     if let Some(Problem { reason, message, .. }) = missing.or(observed.source.problem()) {
-        return Progress::new(Works, reason, message.clone());
+        return Progress::new(Changing, reason, message.clone());
     }
     if rollout.existing == 0 {
         // If a quota or a policy rejects the pod, only an event of the StatefulSet reports it.
@@ -110,42 +110,41 @@ pub(super) fn of_members(
         let hint = hint
             .map_or_else(String::new, |name| format!("; if this takes long, see kubectl describe statefulset {name}"));
         return match observed.claims.iter().any(|claim| capacity(claim).is_some()) {
-            true => Progress::new(Works, "Resuming", format!("The members are starting on their existing data{hint}"))
-                .told(),
-            false => Progress::new(Works, "Creating", format!("The members are being created{hint}")),
+            true => {
+                Progress::new(Changing, "Resuming", format!("The members are starting on their existing data{hint}"))
+                    .with_event()
+            }
+            false => Progress::new(Changing, "Creating", format!("The members are being created{hint}")),
         };
     }
     if !rollout.is_seen {
-        return Progress::new(
-            Works,
-            "RollingUpdate",
-            "The StatefulSet controller has not processed the last change yet",
-        );
+        let message = "The StatefulSet controller has not processed the last change yet";
+        return Progress::new(Changing, "RollingUpdate", message);
     }
     // The number of members changes in steps: see members.rs.
     if rollout.wanted > store.spec.replicas {
         let message =
             format!("The store leaves {} of its members; their volumes stay", rollout.wanted - store.spec.replicas);
-        return Progress::new(Works, "ChangingMembers", message);
+        return Progress::new(Changing, "ChangingMembers", message);
     }
     if rollout.updated < rollout.wanted {
         let count = format!("{}/{} members run the new pod template", rollout.updated, rollout.wanted);
         return match (update.rollout, update.strategy) {
             (RolloutMode::Paused, _) => {
                 let message = "The members run an older pod template until spec.update.rollout is Active";
-                Progress::new(Rests, "RolloutPaused", message)
+                Progress::new(Idle, "RolloutPaused", message)
             }
             (RolloutMode::Active, UpdateStrategy::OnDelete) => {
                 let message = format!("{count}; spec.update.strategy is OnDelete: delete the other pods");
-                Progress::new(Works, "WaitingForDeletion", message)
+                Progress::new(Changing, "WaitingForDeletion", message)
             }
-            (RolloutMode::Active, _) => Progress::new(Works, "RollingUpdate", count),
+            (RolloutMode::Active, _) => Progress::new(Changing, "RollingUpdate", count),
         };
     }
     if !rollout.is_complete() {
         let reason =
             cause.filter(|cause| cause.effect == Effect::Waits).map_or(WAITING_FOR_MEMBERS, |cause| cause.reason);
-        return Progress::new(Waits, reason, answering);
+        return Progress::new(Starting, reason, ready_summary);
     }
     if rollout.wanted < store.spec.replicas {
         let former: Vec<String> = former_claims(&store.name_any(), observed).map(ResourceExt::name_any).collect();
@@ -153,7 +152,7 @@ pub(super) fn of_members(
             [] => "The other members start when the first one has the data and the rollout is active".to_owned(),
             claims => format!("Delete the PVCs that a former store left, or rename this store: {}", claims.join(", ")),
         };
-        return Progress::new(Works, "ChangingMembers", message);
+        return Progress::new(Changing, "ChangingMembers", message);
     }
     Progress::new(Stable, "Stable", "Everything matches the spec")
 }

@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
 
-use super::condition::ConditionValue;
+use crate::condition::{ConditionValue, Trigger};
 use crate::error::Error;
 use crate::quantity::{Amount, capacity};
 use crate::runtime::reporter::Event;
@@ -44,7 +44,7 @@ pub(super) fn resized(size: &str, claims: &[PersistentVolumeClaim], failure: Opt
     }
     let message = format!("every volume has at least {size}");
     let event = Event::normal("VolumeGrown", message.clone());
-    (ConditionValue::yes("AsRequested", message).tell_end_of("False", event), false)
+    (ConditionValue::yes("AsRequested", message).with_event(Trigger::Flipped, event), false)
 }
 
 /// The driver's message if the volume has grown but its node must still expand the file system. Some nodes do this only

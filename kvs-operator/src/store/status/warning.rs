@@ -1,6 +1,6 @@
 //! Builds the condition ConfigurationWarning, which reports settings that are valid but possibly unintended.
 
-use super::condition::ConditionValue;
+use crate::condition::ConditionValue;
 use crate::crd::{PodMonitorMode, ServiceType};
 use crate::store::apply::NameConflict;
 use crate::store::observe::Observed;
@@ -11,7 +11,7 @@ pub(super) fn find(
     store: &ValidStore,
     observed: &Observed,
     conflicts: &[NameConflict],
-    is_definition_old: bool,
+    is_crd_outdated: bool,
 ) -> ConditionValue {
     let mut warnings: Vec<(&'static str, String)> = open_to_network(store).into_iter().collect();
     warnings.extend(store.warnings.iter().map(|warning| ("SpecMaySurprise", warning.clone())));
@@ -28,7 +28,7 @@ pub(super) fn find(
         );
         warnings.push(("NameTaken", text));
     }
-    if is_definition_old {
+    if is_crd_outdated {
         let text = "the cluster's CRD of KvsStore is older than the operator, so a part of the status is lost; install the \
                     operator's own: kubectl apply --server-side -f deploy/crds.yaml";
         warnings.push(("DefinitionOld", text.to_owned()));

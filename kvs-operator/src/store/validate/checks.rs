@@ -3,7 +3,6 @@
 //! Invariant: all checks run even after an error, so that the user sees all errors at once.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use k8s_openapi::api::core::v1::Affinity;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -20,18 +19,13 @@ use crate::quantity::Amount;
 use crate::store::pod_overrides::{PodOverrides, typed};
 
 /// An invalid field.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{field}: {problem}")]
 pub struct ValidationError {
     /// The path of the field, such as `spec.resources.requests.memory`.
     pub field: String,
     /// The problem and its solution.
     pub problem: String,
-}
-
-impl fmt::Display for ValidationError {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}: {}", self.field, self.problem)
-    }
 }
 
 /// Collects errors.
@@ -47,9 +41,10 @@ impl Checks {
         Amount::parse(text).map_err(|error| self.add(field, error.to_string())).ok()
     }
 
-    pub(super) fn positive(&mut self, field: &str, text: &str) -> Option<Amount> {
-        let amount = self.amount(field, text)?;
-        if amount.ceiling() == 0 {
+    /// Parses a quantity above 0, rounded up to a whole number.
+    pub(super) fn positive(&mut self, field: &str, text: &str) -> Option<u64> {
+        let amount = self.amount(field, text)?.ceiling();
+        if amount == 0 {
             self.add(field, "must be above 0");
             return None;
         }

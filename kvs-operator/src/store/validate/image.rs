@@ -4,8 +4,12 @@ use crate::crd::ImagePullPolicy;
 
 /// A warning for an image whose tag can refer to another version later.
 pub(super) fn warning(image: &str) -> Option<String> {
-    let names_no_version = !image.contains('@') && matches!(image_tag(image), None | Some("latest"));
-    names_no_version.then(|| format!("image {image} names no version: each start of a pod may run another one"))
+    is_floating(image).then(|| format!("image {image} names no version: each start of a pod may run another one"))
+}
+
+/// Whether an image has neither a digest nor a tag other than `latest`.
+fn is_floating(image: &str) -> bool {
+    !image.contains('@') && matches!(image_tag(image), None | Some("latest"))
 }
 
 /// The tag of an image; `None` if it has no tag or only a digest.
@@ -19,11 +23,7 @@ pub fn image_tag(image: &str) -> Option<&str> {
 /// The API server's default for this image. It is set explicitly, so that the live pod template contains no field that
 /// the operator did not set.
 pub(super) fn default_pull_policy(image: &str) -> ImagePullPolicy {
-    match image_tag(image) {
-        _ if image.contains('@') => ImagePullPolicy::IfNotPresent,
-        None | Some("latest") => ImagePullPolicy::Always,
-        Some(_) => ImagePullPolicy::IfNotPresent,
-    }
+    if is_floating(image) { ImagePullPolicy::Always } else { ImagePullPolicy::IfNotPresent }
 }
 
 #[cfg(test)]

@@ -1,13 +1,14 @@
 //! `ValidStore`: a store with a valid spec.
 
-use k8s_openapi::api::core::v1::{Affinity, ResourceRequirements};
+use k8s_openapi::api::core::v1::{Affinity, Container, PodSpec, ResourceRequirements, Volume};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::api::ObjectMeta;
 use kvs_protocol::config::{CLIENT_PORT, ServerConfig};
 
 use super::image::default_pull_policy;
-use crate::crd::{DesiredState, ImagePullPolicy, IssuerRef, KvsStoreSpec, ReconcilePolicy, SecretKeyRef};
+use crate::crd::{DesiredState, ImagePullPolicy, IssuerRef, KvsStoreSpec, ReconcilePolicy, Resources, SecretKeyRef};
 use crate::names;
+use crate::pod_layout::{AUTH_FILE, AUTH_VOLUME, TERMINATION_LOG, container_security, pod_security, secret_volume};
 use crate::store::pod_overrides::PodOverrides;
 
 /// A store with a valid spec, and the values derived from it.
@@ -76,6 +77,45 @@ impl ValidStore {
         }
     }
 
+    /// The fields that the pods of the members and of backups share.
+    #[must_use]
+    pub fn base_pod(&self) -> PodSpec {
+        PodSpec {
+            automount_service_account_token: Some(false),
+            // Otherwise a Service called `kvs` would set environment variables such as KVS_PORT, which the server and
+            // the client read as settings.
+            enable_service_links: Some(false),
+            security_context: Some(pod_security()),
+            image_pull_secrets: self.spec.image_pull_secrets.clone().filter(|secrets| !secrets.is_empty()),
+            node_selector: self.spec.scheduling.node_selector.clone(),
+            tolerations: self.spec.scheduling.tolerations.clone(),
+            ..PodSpec::default()
+        }
+    }
+
+    /// A container that runs `command` in the server's image, with the resources of the spec.
+    #[must_use]
+    pub fn base_container(&self, name: &str, command: Vec<String>) -> Container {
+        let Resources { requests, limits } = self.spec.resources.clone().unwrap_or_default();
+        Container {
+            name: name.to_owned(),
+            image: Some(self.image.clone()),
+            image_pull_policy: Some(self.image_pull_policy.as_str().to_owned()),
+            command: Some(command),
+            resources: Some(ResourceRequirements { requests, limits, claims: None }),
+            security_context: Some(container_security()),
+            termination_message_path: Some(TERMINATION_LOG.to_owned()),
+            termination_message_policy: Some("File".to_owned()),
+            ..Container::default()
+        }
+    }
+
+    /// The volume with the token; `None` if clients need no token.
+    #[must_use]
+    pub fn token_volume(&self) -> Option<Volume> {
+        self.token_secret.as_ref().map(|token| secret_volume(AUTH_VOLUME, &token.name, &[(&token.key, AUTH_FILE)]))
+    }
+
     /// The host name of the store for kvs-client and clients in other namespaces. The certificate must contain this
     /// name.
     #[must_use]
@@ -99,12 +139,5 @@ impl ValidStore {
     #[must_use]
     pub fn is_paused(&self) -> bool {
         self.spec.reconcile_policy == ReconcilePolicy::Paused
-    }
-
-    /// The CPU and memory of the server's container.
-    #[must_use]
-    pub fn resources(&self) -> ResourceRequirements {
-        let (requests, limits) = self.spec.resources.clone().map(|all| (all.requests, all.limits)).unwrap_or_default();
-        ResourceRequirements { requests, limits, claims: None }
     }
 }

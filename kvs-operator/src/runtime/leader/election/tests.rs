@@ -28,15 +28,15 @@ struct Server {
 }
 
 impl Server {
-    fn answer(&mut self, call: &Call) -> Answer {
+    fn answer(&mut self, call: &Call) -> Response {
         let found =
-            |lease: &Option<Lease>| lease.clone().map_or(Answer::Absent, |lease| Answer::Found(Box::new(lease)));
+            |lease: &Option<Lease>| lease.clone().map_or(Response::Absent, |lease| Response::Found(Box::new(lease)));
         match (call, &self.lease) {
             (Call::Read, lease) => found(lease),
-            (Call::Create(_), Some(_)) => Answer::Conflict,
-            (Call::Replace(_), None) => Answer::Absent,
+            (Call::Create(_), Some(_)) => Response::Conflict,
+            (Call::Replace(_), None) => Response::Absent,
             (Call::Replace(new), Some(old)) if new.metadata.resource_version != old.metadata.resource_version => {
-                Answer::Conflict
+                Response::Conflict
             }
             // As in Kubernetes, a write without a change creates no new version.
             (Call::Replace(new), Some(old)) if new.spec == old.spec => found(&self.lease),
@@ -55,9 +55,9 @@ impl Server {
 }
 
 /// Pseudorandom numbers from a seed.
-struct Dice(u64);
+struct Random(u64);
 
-impl Dice {
+impl Random {
     fn below(&mut self, bound: u64) -> u64 {
         // splitmix64 of Steele, Lea and Flood.
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -73,13 +73,13 @@ impl Dice {
 }
 
 /// A call in progress.
-struct Flight {
+struct PendingCall {
     call: Call,
     sent: u64,
     /// The time at which the call takes effect; `None` if the request was lost or has taken effect.
     commit: Option<u64>,
     /// The response on its way back; `None` before the call has taken effect.
-    answer: Option<Answer>,
+    answer: Option<Response>,
     /// The time at which the caller receives the response or gives up.
     received: u64,
     is_lost: bool,
@@ -92,7 +92,7 @@ struct Candidate {
     is_frozen: bool,
     /// The process is suspended until this time.
     paused_until: u64,
-    flight: Option<Flight>,
+    pending: Option<PendingCall>,
 }
 
 /// The time limit of a call, as in `leader.rs`.
@@ -100,7 +100,7 @@ const CALL_LIMIT_MS: u64 = 2000;
 
 struct World {
     clock: Clock,
-    dice: Dice,
+    random: Random,
     server: Server,
     candidates: Vec<Candidate>,
     /// Calls whose sender gave up, but which still take effect.
@@ -112,17 +112,17 @@ struct World {
 impl World {
     fn new(seed: u64, candidates: u64) -> Self {
         let clock = Clock(Instant::now());
-        let mut dice = Dice(seed);
+        let mut random = Random(seed);
         let candidates = (0..candidates)
             .map(|number| Candidate {
-                election: Election::new(format!("operator-{number}"), Timing::USUAL, clock.at(0)),
-                skew_seconds: i64::try_from(dice.below(7200)).unwrap() - 3600,
-                is_frozen: dice.one_in(4),
+                election: Election::new(format!("operator-{number}"), clock.at(0)),
+                skew_seconds: i64::try_from(random.below(7200)).unwrap() - 3600,
+                is_frozen: random.one_in(4),
                 paused_until: 0,
-                flight: None,
+                pending: None,
             })
             .collect();
-        Self { clock, dice, server: Server::default(), candidates, stray: Vec::new(), now: 0, faults: true }
+        Self { clock, random, server: Server::default(), candidates, stray: Vec::new(), now: 0, faults: true }
     }
 
     /// The candidates that currently consider themselves the leader.
@@ -134,9 +134,9 @@ impl World {
 
     /// The time of a candidate's next event.
     fn next(&self, candidate: &Candidate) -> u64 {
-        let due = match &candidate.flight {
-            Some(Flight { commit: Some(commit), .. }) => return *commit,
-            Some(flight) => flight.received,
+        let due = match &candidate.pending {
+            Some(PendingCall { commit: Some(commit), .. }) => return *commit,
+            Some(pending) => pending.received,
             None => {
                 let due = candidate.election.due().saturating_duration_since(self.clock.0);
                 u64::try_from(due.as_millis()).unwrap() + 1
@@ -159,20 +159,20 @@ impl World {
             return;
         }
         self.now = self.now.max(at);
-        if self.faults && self.dice.one_in(40) {
-            self.candidates[number].paused_until = self.now + self.dice.below(30_000);
+        if self.faults && self.random.one_in(40) {
+            self.candidates[number].paused_until = self.now + self.random.below(30_000);
         }
-        match self.candidates[number].flight.take() {
+        match self.candidates[number].pending.take() {
             None => self.send(number),
-            Some(mut flight) if flight.commit.is_some() => {
-                flight.commit = None;
-                flight.answer = Some(self.server.answer(&flight.call));
-                self.candidates[number].flight = Some(flight);
+            Some(mut pending) if pending.commit.is_some() => {
+                pending.commit = None;
+                pending.answer = Some(self.server.answer(&pending.call));
+                self.candidates[number].pending = Some(pending);
             }
-            Some(flight) => {
-                let answer = flight.answer.filter(|_| !flight.is_lost).unwrap_or(Answer::Lost);
-                let (sent, now) = (self.clock.at(flight.sent), self.clock.at(self.now));
-                self.candidates[number].election.answered(&flight.call, sent, now, answer);
+            Some(pending) => {
+                let answer = pending.answer.filter(|_| !pending.is_lost).unwrap_or(Response::Lost);
+                let (sent, now) = (self.clock.at(pending.sent), self.clock.at(self.now));
+                self.candidates[number].election.answered(&pending.call, sent, now, answer);
             }
         }
     }
@@ -181,9 +181,9 @@ impl World {
         let candidate = &self.candidates[number];
         let day = Clock::day(if candidate.is_frozen { 0 } else { self.now }, candidate.skew_seconds);
         let call = candidate.election.call(self.clock.at(self.now), &day);
-        let there = 1 + self.dice.below(100);
-        let back = 1 + self.dice.below(100);
-        let mut flight = Flight {
+        let there = 1 + self.random.below(100);
+        let back = 1 + self.random.below(100);
+        let mut pending = PendingCall {
             call,
             sent: self.now,
             commit: Some(self.now + there),
@@ -191,20 +191,20 @@ impl World {
             received: self.now + there + back,
             is_lost: false,
         };
-        if self.faults && self.dice.one_in(5) {
-            flight.is_lost = true;
-            flight.received = self.now + CALL_LIMIT_MS;
-            match self.dice.below(3) {
+        if self.faults && self.random.one_in(5) {
+            pending.is_lost = true;
+            pending.received = self.now + CALL_LIMIT_MS;
+            match self.random.below(3) {
                 // The request is lost, the response is lost, or the call takes effect after its sender gave up.
-                0 => flight.commit = None,
+                0 => pending.commit = None,
                 1 => {}
                 _ => {
-                    flight.commit = None;
-                    self.stray.push((flight.received + self.dice.below(3000), flight.call.clone()));
+                    pending.commit = None;
+                    self.stray.push((pending.received + self.random.below(3000), pending.call.clone()));
                 }
             }
         }
-        self.candidates[number].flight = Some(flight);
+        self.candidates[number].pending = Some(pending);
     }
 
     fn run_until(&mut self, end: u64) {
@@ -247,7 +247,7 @@ fn of_two_candidates_at_the_same_instant_one_wins() {
 }
 
 /// Makes the next call of a candidate, without faults.
-fn turn(server: &mut Server, election: &mut Election, clock: Clock, at: u64) -> (Call, Answer) {
+fn turn(server: &mut Server, election: &mut Election, clock: Clock, at: u64) -> (Call, Response) {
     let call = election.call(clock.at(at), &Clock::day(at, 0));
     let answer = server.answer(&call);
     election.answered(&call, clock.at(at), clock.at(at), answer.clone());
@@ -256,9 +256,9 @@ fn turn(server: &mut Server, election: &mut Election, clock: Clock, at: u64) -> 
 
 /// The leader of a new Lease, which it confirmed at time 0.
 fn leader(server: &mut Server, clock: Clock) -> Election {
-    let mut election = Election::new("one".into(), Timing::USUAL, clock.at(0));
-    assert!(matches!(turn(server, &mut election, clock, 0), (Call::Read, Answer::Absent)));
-    assert!(matches!(turn(server, &mut election, clock, 0), (Call::Create(_), Answer::Found(_))));
+    let mut election = Election::new("one".into(), clock.at(0));
+    assert!(matches!(turn(server, &mut election, clock, 0), (Call::Read, Response::Absent)));
+    assert!(matches!(turn(server, &mut election, clock, 0), (Call::Create(_), Response::Found(_))));
     assert_eq!(election.leads_until(), Some(clock.at(10_000)));
     election
 }
@@ -267,7 +267,7 @@ fn leader(server: &mut Server, clock: Clock) -> Election {
 fn a_lease_that_was_given_back_is_taken_at_the_next_look() {
     let (mut server, clock) = (Server::default(), Clock(Instant::now()));
     let mut one = leader(&mut server, clock);
-    let mut two = Election::new("two".into(), Timing::USUAL, clock.at(0));
+    let mut two = Election::new("two".into(), clock.at(0));
     turn(&mut server, &mut two, clock, 0);
     assert_eq!(two.due(), clock.at(1000), "the Lease is read once a second");
 
@@ -288,7 +288,7 @@ fn a_lease_that_was_given_back_is_taken_at_the_next_look() {
 fn a_holder_without_a_sign_of_life_is_followed_after_fifteen_seconds_and_not_before() {
     let (mut server, clock) = (Server::default(), Clock(Instant::now()));
     leader(&mut server, clock);
-    let mut two = Election::new("two".into(), Timing::USUAL, clock.at(0));
+    let mut two = Election::new("two".into(), clock.at(0));
     let mut at = 300;
     turn(&mut server, &mut two, clock, at);
     while matches!(two.call(clock.at(at), &Clock::day(at, 3600)), Call::Read) {
@@ -305,10 +305,10 @@ fn a_renewal_whose_answer_was_lost_is_found_and_confirmed() {
     let mut one = leader(&mut server, clock);
     let renewal = one.call(clock.at(2000), &Clock::day(2000, 0));
     server.answer(&renewal);
-    one.answered(&renewal, clock.at(2000), clock.at(4000), Answer::Lost);
+    one.answered(&renewal, clock.at(2000), clock.at(4000), Response::Lost);
     assert_eq!(one.leads_until(), Some(clock.at(10_000)), "an unconfirmed write does not count");
     assert!(matches!(turn(&mut server, &mut one, clock, 6000).0, Call::Read));
-    assert!(matches!(turn(&mut server, &mut one, clock, 6000), (Call::Replace(_), Answer::Found(_))));
+    assert!(matches!(turn(&mut server, &mut one, clock, 6000), (Call::Replace(_), Response::Found(_))));
     assert_eq!(one.leads_until(), Some(clock.at(16_000)));
     assert_eq!(server.holders, ["one"], "it was the holder all the time");
 }
@@ -324,7 +324,7 @@ fn a_leader_whose_lease_was_deleted_or_taken_stops_at_once() {
             server.lease.as_mut().unwrap().spec.as_mut().unwrap().holder_identity = Some("two".into());
             // The Lease has another version than the one that the first leader knows.
             server.lease.as_mut().unwrap().metadata.resource_version = Some("77".into());
-            assert!(matches!(turn(&mut server, &mut one, clock, 2000).1, Answer::Conflict));
+            assert!(matches!(turn(&mut server, &mut one, clock, 2000).1, Response::Conflict));
         }
         turn(&mut server, &mut one, clock, 2100);
         assert_eq!(one.leads_until(), None, "taken: {taken}");
@@ -335,7 +335,7 @@ fn a_leader_whose_lease_was_deleted_or_taken_stops_at_once() {
 fn a_process_that_starts_again_in_its_place_goes_on_at_once() {
     let (mut server, clock) = (Server::default(), Clock(Instant::now()));
     leader(&mut server, clock);
-    let mut again = Election::new("one".into(), Timing::USUAL, clock.at(1000));
+    let mut again = Election::new("one".into(), clock.at(1000));
     turn(&mut server, &mut again, clock, 1000);
     assert_eq!(again.leads_until(), None, "reading confirms nothing");
     turn(&mut server, &mut again, clock, 1000);

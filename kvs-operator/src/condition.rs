@@ -1,0 +1,119 @@
+//! Builds the conditions of stores, backups and schedules, and the events for their changes.
+//!
+//! Invariants: `lastTransitionTime` changes only with the status; otherwise each reconcile would write. An event is
+//! created only for a change. A previous condition is only compared with the new one; its message is never parsed.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::jiff::Timestamp;
+
+use crate::problem::Problem;
+use crate::runtime::reporter::Event;
+
+/// The maximum length of a condition's message in the API server, in characters.
+const MESSAGE_LIMIT: usize = 32_768;
+
+/// The change of a condition that creates an event.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Trigger {
+    /// The status or the reason changed, or the condition is new.
+    Changed,
+    /// The status changed between True and False.
+    Flipped,
+    /// The status changed between True and False, or the message changed while the reason stayed the same.
+    FlippedOrNewMessage,
+}
+
+/// The content of a condition.
+#[derive(Debug, Clone)]
+pub(crate) struct ConditionValue {
+    /// `None` means Unknown.
+    status: Option<bool>,
+    pub(crate) reason: &'static str,
+    pub(crate) message: String,
+    event: Option<(Trigger, Event)>,
+}
+
+impl ConditionValue {
+    pub(crate) fn yes(reason: &'static str, message: impl Into<String>) -> Self {
+        Self { status: Some(true), reason, message: message.into(), event: None }
+    }
+
+    pub(crate) fn no(reason: &'static str, message: impl Into<String>) -> Self {
+        Self { status: Some(false), ..Self::yes(reason, message) }
+    }
+
+    pub(crate) fn unknown(reason: &'static str, message: impl Into<String>) -> Self {
+        Self { status: None, ..Self::yes(reason, message) }
+    }
+
+    /// A condition that is False because of this problem.
+    pub(crate) fn because_of(problem: &Problem) -> Self {
+        Self::no(problem.reason, &problem.message)
+    }
+
+    pub(crate) fn is_true(&self) -> bool {
+        self.status == Some(true)
+    }
+
+    /// Reports a change of this condition as a warning event, with the same reason and message.
+    pub(crate) fn warn(self) -> Self {
+        let event = Event::warning(self.reason, &self.message);
+        self.with_event(Trigger::Changed, event)
+    }
+
+    /// Reports a change of this condition as a normal event, with the same reason and message.
+    pub(crate) fn inform(self, trigger: Trigger) -> Self {
+        let event = Event::normal(self.reason, &self.message);
+        self.with_event(trigger, event)
+    }
+
+    /// Reports a change of this condition with this event.
+    pub(crate) fn with_event(self, trigger: Trigger, event: Event) -> Self {
+        Self { event: Some((trigger, event)), ..self }
+    }
+}
+
+/// The conditions of a new status.
+pub(crate) struct Conditions<'a> {
+    previous: &'a [Condition],
+    generation: Option<i64>,
+    now: Timestamp,
+    pub(crate) list: Vec<Condition>,
+    pub(crate) events: Vec<Event>,
+}
+
+impl<'a> Conditions<'a> {
+    /// Starts an empty list. `previous` contains the conditions of the previous status.
+    pub(crate) fn new(previous: &'a [Condition], generation: Option<i64>, now: Timestamp) -> Self {
+        Self { previous, generation, now, list: Vec::new(), events: Vec::new() }
+    }
+
+    /// Adds a condition, and its event if the condition changed.
+    pub(crate) fn set(&mut self, name: &str, value: ConditionValue) {
+        let ConditionValue { status, reason, mut message, event } = value;
+        let as_text = |status: bool| if status { "True" } else { "False" };
+        let (status, opposite) = (status.map_or("Unknown", as_text), status.map(|status| as_text(!status)));
+        // A message can contain user input of any length.
+        if let Some((end, _)) = message.char_indices().nth(MESSAGE_LIMIT) {
+            message.truncate(end);
+        }
+        let previous = self.previous.iter().find(|previous| previous.type_ == name);
+        let same_status = previous.filter(|previous| previous.status == status);
+        let same_reason = same_status.filter(|previous| previous.reason == reason);
+        let has_flipped = previous.is_some_and(|previous| Some(previous.status.as_str()) == opposite);
+        let is_due = |trigger| match trigger {
+            Trigger::Changed => same_reason.is_none(),
+            Trigger::Flipped => has_flipped,
+            Trigger::FlippedOrNewMessage => has_flipped || same_reason.is_some_and(|same| same.message != message),
+        };
+        self.events.extend(event.filter(|(trigger, _)| is_due(*trigger)).map(|(_, event)| event));
+        self.list.push(Condition {
+            type_: name.to_owned(),
+            status: status.to_owned(),
+            reason: reason.to_owned(),
+            message,
+            observed_generation: self.generation,
+            last_transition_time: same_status.map_or(Time(self.now), |same| same.last_transition_time.clone()),
+        });
+    }
+}
