@@ -1,7 +1,7 @@
 //! The reconciles of `KvsBackup` and of `KvsBackupSchedule`.
 //!
-//! Invariants: a backup that is complete or failed never changes again. If nothing happens to a backup or a schedule,
-//! its reconcile writes nothing. A schedule creates its new backup before it deletes old ones.
+//! Invariants: a backup that is complete or failed never changes again. The reconcile of an unchanged backup or
+//! schedule writes nothing. A schedule creates its new backup before it deletes old ones.
 
 pub mod cron;
 pub mod former;
@@ -30,22 +30,21 @@ use crate::problem::Problem;
 use crate::runtime::backoff::jittered;
 use crate::runtime::cluster::{Cluster, Mode};
 use crate::runtime::reconciler::Reconcile;
-use crate::runtime::reporter::{Reporter, has_status};
+use crate::runtime::reporter::{has_status, record};
 use crate::store::validate::Settings;
 
 /// The time until the next reconcile if no watch triggers it earlier.
 const RESYNC: Duration = Duration::from_secs(3600);
-/// The same while a backup waits for something that no watch reports.
+/// The time until the next reconcile while a backup waits for something that no watch reports.
 const WAITING_RETRY: Duration = Duration::from_secs(10);
-/// The same while its Job runs: if a pod can't start, the Job does not change.
+/// The time until the next reconcile while a Job runs. No watch reports a pod of the Job that can't start.
 const RUNNING_RETRY: Duration = Duration::from_secs(15);
 
-/// Reconciles backups.
+/// Reconciles backups and schedules.
+#[derive(Clone)]
 pub struct BackupReconciler {
     /// Access to the API server.
     pub cluster: Cluster,
-    /// Writes statuses and events.
-    pub reporter: Reporter,
     /// The settings that apply to every store.
     pub settings: Settings,
     /// The cache of all stores.
@@ -76,8 +75,8 @@ impl Reconcile<KvsBackup> for BackupReconciler {
         }
         let (status, event) = status::report(backup, &observed, &step, Timestamp::now());
         if !has_status(backup, &status) {
-            self.reporter.write_status(backup, &status).await?;
-            self.reporter.record(backup, event.into_iter().collect()).await;
+            self.cluster.write_status(backup, &status).await?;
+            record(&self.cluster, backup, event.into_iter().collect()).await;
         }
         if let Some(error) = failure.filter(|_| !status.is_final()) {
             return Err(error);
@@ -92,17 +91,7 @@ impl Reconcile<KvsBackup> for BackupReconciler {
     }
 }
 
-/// Reconciles schedules.
-pub struct ScheduleReconciler {
-    /// Access to the API server.
-    pub cluster: Cluster,
-    /// Writes statuses and events.
-    pub reporter: Reporter,
-    /// The cache of all stores.
-    pub stores: Store<KvsStore>,
-}
-
-impl Reconcile<KvsBackupSchedule> for ScheduleReconciler {
+impl Reconcile<KvsBackupSchedule> for BackupReconciler {
     async fn reconcile(&self, schedule: &KvsBackupSchedule, _failures: u32) -> Result<Action, Error> {
         let backups = self.cluster.objects::<KvsBackup>(&schedule.namespace().unwrap_or_default());
         let own = backups.list(&format!("{}={}", names::BACKUP_SCHEDULE, schedule.name_any())).await?;
@@ -115,9 +104,9 @@ impl Reconcile<KvsBackupSchedule> for ScheduleReconciler {
             backups.delete(&name, Some(uid)).await?;
         }
         if !has_status(schedule, &status) {
-            self.reporter.write_status(schedule, &status).await?;
+            self.cluster.write_status(schedule, &status).await?;
         }
-        self.reporter.record(schedule, events).await;
+        record(&self.cluster, schedule, events).await;
         let wait = next.map(|next| Duration::try_from(next.duration_since(Timestamp::now())).unwrap_or_default());
         Ok(Action::requeue(wait.unwrap_or(RESYNC).min(jittered(RESYNC))))
     }

@@ -14,7 +14,7 @@ use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Api, Client, ResourceExt};
 use tokio::sync::watch;
 
-use crate::backup::{BackupReconciler, ScheduleReconciler};
+use crate::backup::BackupReconciler;
 use crate::cli::RunArguments;
 use crate::crd::{KvsBackup, KvsBackupSchedule, KvsStore};
 use crate::error::{Error, with_timeout};
@@ -22,7 +22,6 @@ use crate::names;
 use crate::runtime::backoff::Backoff;
 use crate::runtime::cluster::Cluster;
 use crate::runtime::reconciler::Runner;
-use crate::runtime::reporter::Reporter;
 use crate::runtime::watches::Watches;
 use crate::store::StoreReconciler;
 use crate::store::build::ManagedKind;
@@ -43,7 +42,7 @@ pub async fn run(
 ) {
     let RunArguments { watch_namespace, concurrency, server_image, pod_name, .. } = arguments;
     let settings = Settings { server_image };
-    let cluster = Cluster { client: client.clone(), metrics: Arc::clone(&metrics) };
+    let cluster = Cluster { client: client.clone(), metrics: Arc::clone(&metrics), pod_name };
     let watches = Watches { client, namespace: watch_namespace.clone(), metrics: Arc::clone(&metrics) };
     let (stores, stores_listed, store_stream) = watches.objects::<KvsStore>();
     let (backups, backups_listed, backup_stream) = watches.objects::<KvsBackup>();
@@ -77,7 +76,6 @@ pub async fn run(
     let (scheduled_listed, triggers) = watches.owners_of(&backup_kind, &[names::BACKUP_SCHEDULE], schedules.clone());
     let of_schedules = Controller::for_stream(schedule_stream, schedules.clone()).reconcile_on(triggers);
 
-    let reporter = Reporter { cluster: cluster.clone(), pod_name };
     let store_reconciler = StoreReconciler {
         settings: settings.clone(),
         observer: Observer {
@@ -87,20 +85,17 @@ pub async fn run(
             pod_monitors: listed[1].clone(),
         },
         cluster: cluster.clone(),
-        reporter: reporter.clone(),
         with_partial_status: Mutex::default(),
     };
-    let backup_reconciler =
-        BackupReconciler { cluster: cluster.clone(), reporter: reporter.clone(), settings, stores: stores.clone() };
-    let schedule_reconciler = ScheduleReconciler { cluster: cluster.clone(), reporter, stores: stores.clone() };
+    let backup_reconciler = BackupReconciler { cluster: cluster.clone(), settings, stores: stores.clone() };
 
     let (begin, begins) = watch::channel(false);
     let backoff = Arc::new(Backoff::new(metrics));
     let runner = Runner { cluster: cluster.clone(), backoff, concurrency, leads: begins };
     let reconciles = future::join3(
         runner.clone().run(of_stores, store_reconciler, shutdown.clone()),
-        runner.clone().run(of_backups, backup_reconciler, shutdown.clone()),
-        runner.run(of_schedules, schedule_reconciler, shutdown),
+        runner.clone().run(of_backups, backup_reconciler.clone(), shutdown.clone()),
+        runner.run(of_schedules, backup_reconciler, shutdown),
     );
     let startup = async {
         listed.extend([jobs_listed, scheduled_listed, stores_listed, backups_listed, schedules_listed]);
@@ -114,7 +109,7 @@ pub async fn run(
         if leads.wait_for(|leads| *leads).await.is_ok() {
             begin.send_replace(true);
             if let Err(error) = relabel_claims(&cluster, watch_namespace.as_deref(), &stores).await {
-                tracing::warn!(%error, "the PVCs of deleted stores keep their old label");
+                tracing::warn!(%error, "can't relabel the PVCs of deleted stores");
             }
             poller.run(stores).await;
         }
@@ -139,7 +134,7 @@ async fn relabel_claims(cluster: &Cluster, namespace: Option<&str>, stores: &Sto
         let is_store_there = stores.get(&ObjectRef::new(store).within(&namespace)).is_some();
         let Some(patch) = names::lasting_patch(claim.labels()).filter(|_| !is_store_there) else { continue };
         cluster.objects::<PersistentVolumeClaim>(&namespace).merge(&name, &patch).await?;
-        tracing::info!(claim = %format!("{namespace}/{name}"), "the PVC of a deleted store has a label that outlives the store");
+        tracing::info!(claim = %format!("{namespace}/{name}"), "relabelled the PVC of a deleted store, so that Argo CD does not prune it");
     }
     Ok(())
 }

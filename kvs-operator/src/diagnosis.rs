@@ -26,7 +26,7 @@ pub const WAITING_FOR_MEMBERS: &str = "WaitingForMembers";
 
 /// The number of restarts from which a container counts as crash-looping.
 const LOOP_RESTARTS: i32 = 2;
-/// How late a busy node may report that a pod with a restarted container is not ready.
+/// The longest delay between the restart of a container and a busy node's report that the pod is not ready.
 const REPORT_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// Diagnoses a pod; `None` if it is ready, starting or stopping normally. `claim` is the PVC of its data.
@@ -36,7 +36,7 @@ pub fn explain(pod: &Pod, claim: Option<&PersistentVolumeClaim>) -> Option<Probl
     let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()).unwrap_or("(none)");
     if pod.metadata.deletion_timestamp.is_some() {
         // The replacement of this pod can't start until the node confirms that the pod has stopped.
-        return (is_given_up(pod) && !has(pod, "Ready")).then(|| {
+        return (is_on_lost_node(pod) && !has(pod, "Ready")).then(|| {
             let message = format!(
                 "{name}: node {node} is unreachable, so Kubernetes can't confirm that the pod has stopped; if the node is switched \
                  off, release the pod: kubectl taint nodes {node} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
@@ -61,7 +61,7 @@ pub fn explain(pod: &Pod, claim: Option<&PersistentVolumeClaim>) -> Option<Probl
     of_containers(pod)
         .or_else(|| of_scheduling(pod))
         .or_else(|| claim.and_then(of_claim))
-        .or_else(|| last_end_of_server(pod))
+        .or_else(|| last_exit_of_server(pod))
 }
 
 /// Whether a pod is ready and is not being deleted.
@@ -85,7 +85,7 @@ fn message_of<'a>(pod: &'a Pod, name: &str, reason: &str) -> Option<&'a str> {
 }
 
 /// Whether Kubernetes is deleting a pod because its node does not respond.
-fn is_given_up(pod: &Pod) -> bool {
+fn is_on_lost_node(pod: &Pod) -> bool {
     let target = condition(pod, "DisruptionTarget").filter(|condition| condition.status == "True");
     target.is_some_and(|condition| condition.reason.as_deref() == Some("DeletionByTaintManager"))
 }
@@ -120,8 +120,8 @@ fn of_claim(claim: &PersistentVolumeClaim) -> Option<Problem> {
     capacity(claim).is_none().then(|| Problem::waits("WaitingForVolume", message))
 }
 
-/// The first problem of a container, in the order in which the containers start. Of those that start together, the
-/// server comes first.
+/// The first problem of a container, in the order in which the containers start. Among containers that start together,
+/// the server comes first.
 fn of_containers(pod: &Pod) -> Option<Problem> {
     let status = pod.status.as_ref()?;
     let init = status.init_container_statuses.iter().flatten();
@@ -138,8 +138,8 @@ fn of_container(pod: &str, status: &ContainerStatus) -> Option<(&'static str, St
     // For these containers, the store's spec determines the image, and the termination message has the cause of an
     // exit.
     let is_ours = is_server || name == RESTORE_CONTAINER || name == BACKUP_CONTAINER;
-    let who = if is_server { "the server".to_owned() } else { format!("container {name}") };
-    let end = last_end(status);
+    let subject = if is_server { "the server".to_owned() } else { format!("container {name}") };
+    let end = last_exit(status);
     if let Some(end) = end {
         let message = end.message.as_deref().filter(|_| is_ours).and_then(TerminationMessage::parse);
         if let Some(message) = message {
@@ -147,26 +147,24 @@ fn of_container(pod: &str, status: &ContainerStatus) -> Option<(&'static str, St
         }
         if end.reason.as_deref() == Some("OOMKilled") {
             let limit = if is_ours { "spec.resources.limits.memory" } else { "it" };
-            return Some(("OutOfMemory", format!("{who} was killed at its memory limit; raise {limit}")));
+            return Some(("OutOfMemory", format!("{subject} was killed at its memory limit; raise {limit}")));
         }
     }
     match status.state.as_ref().and_then(|state| state.waiting.as_ref()?.reason.as_deref()) {
         Some("ErrImagePull" | "ImagePullBackOff" | "InvalidImageName" | "ErrImageNeverPull") => {
-            let whose = if is_server { String::new() } else { format!(" of {who}") };
+            let owner = if is_server { String::new() } else { format!(" of {subject}") };
             let field = if is_ours { "spec.image" } else { "its name" };
-            let problem = format!("the node can't pull image {image}{whose}; check {field} and the pull secrets");
+            let problem = format!("the node can't pull image {image}{owner}; check {field} and the pull secrets");
             Some((IMAGE_PULL_FAILED, problem))
         }
         Some("CreateContainerConfigError" | "CreateContainerError" | "RunContainerError") => {
-            Some(("ContainerNotStarted", format!("the node can't start {who}; see kubectl describe pod {pod}")))
+            Some(("ContainerNotStarted", format!("the node can't start {subject}; see kubectl describe pod {pod}")))
         }
         // Between two crashes the container is running for a while.
         waiting if waiting == Some("CrashLoopBackOff") || (end.is_some() && status.restart_count >= LOOP_RESTARTS) => {
             let option = if is_server { String::new() } else { format!(" --container {name}") };
-            Some((
-                "CrashLoop",
-                format!("{who} keeps crashing without reporting a reason; see kubectl logs --previous {pod}{option}"),
-            ))
+            let advice = format!("see kubectl logs --previous {pod}{option}");
+            Some(("CrashLoop", format!("{subject} keeps crashing without reporting a reason; {advice}")))
         }
         _ => None,
     }
@@ -190,13 +188,13 @@ fn reason_of(message: &TerminationMessage) -> &'static str {
 
 /// Describes the last exit of a server that its node is restarting. A single exit is not a problem, but explains why
 /// the pod is not ready.
-fn last_end_of_server(pod: &Pod) -> Option<Problem> {
+fn last_exit_of_server(pod: &Pod) -> Option<Problem> {
     let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
     let server = statuses.iter().find(|status| status.name == SERVER_CONTAINER)?;
     if was_ready(pod, server) {
         return None;
     }
-    let ContainerStateTerminated { exit_code, signal, reason, .. } = last_end(server)?;
+    let ContainerStateTerminated { exit_code, signal, reason, .. } = last_exit(server)?;
     // Most nodes report a signal as exit code 128 + signal, as a shell does.
     let signal = signal.or_else(|| (129..=192).contains(exit_code).then_some(exit_code - 128));
     let end = signal.map_or_else(|| format!("with exit code {exit_code}"), |signal| format!("by signal {signal}"));
@@ -215,7 +213,7 @@ fn was_ready(pod: &Pod, server: &ContainerStatus) -> bool {
 }
 
 /// The last termination of a container, unless its exit code was 0.
-fn last_end(status: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+fn last_exit(status: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     fn ended(state: &Option<ContainerState>) -> Option<&ContainerStateTerminated> {
         state.as_ref()?.terminated.as_ref()
     }

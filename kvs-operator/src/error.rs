@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::future::Future;
 use std::time::Duration;
 
-/// The time limit of a call. A reconcile that waits longer would delay others.
+/// The time limit of a call. A reconcile that waited longer would delay other reconciles.
 pub const CALL_LIMIT: Duration = Duration::from_secs(15);
 
 /// The start of the API server's message if it can't merge a body, for example because a list contains a key twice.
@@ -14,7 +14,7 @@ const NOT_MERGED: &str = "failed to create typed patch object";
 const MESSAGE_LIMIT: usize = 2_000;
 
 /// The number of consecutive failures after which the status reports a failure that may be temporary. A restart of the
-/// API server causes fewer.
+/// API server causes fewer failures than this.
 const FAILURES_BEFORE_REPORT: u32 = 3;
 
 /// Why a reconcile could not finish.
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_is_news_at_once_a_trouble_when_it_lasts_and_a_conflict_never() {
+    fn rejections_are_reported_at_once_server_errors_after_retries_and_conflicts_never() {
         let news = |error: Error| [0, 1, 2, 9].map(|before| error.is_reportable(before));
         assert_eq!(news(answered(403)), [true; 4]);
         for passing in [answered(500), answered(503), Error::TimedOut { action: "applying".into() }] {
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_that_cannot_be_merged_is_wrong_whatever_the_api_server_calls_it() {
+    fn an_unmergeable_body_counts_as_invalid_despite_status_500() {
         let twice = said(
             500,
             "failed to create typed patch object (shop/orders; apps/v1, Kind=StatefulSet): \
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn the_causes_of_a_refusal_have_one_order_and_an_end() {
+    fn the_causes_of_a_rejection_are_sorted_and_truncated() {
         let refused = |causes: &[(&str, &str)]| {
             let causes: Vec<_> =
                 causes.iter().map(|(field, message)| serde_json::json!({"field": field, "message": message})).collect();
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trouble_that_lasts_has_one_text() {
+    fn different_server_errors_give_the_same_message() {
         assert_eq!(answered(500).stable_message(), answered(503).stable_message());
         assert!(answered(403).stable_message().ends_with("try 403"), "a rejection keeps its reason");
     }

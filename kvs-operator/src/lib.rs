@@ -28,5 +28,5 @@ pub mod selftest;
 pub mod store;
 pub mod telemetry;
 
-/// Former names of [`crd`] and [`telemetry::metrics`].
+/// Aliases of [`crd`] and [`telemetry::metrics`].
 pub use crate::{crd as resource, telemetry::metrics};

@@ -24,7 +24,8 @@ pub const STORE: &str = "kvs.aryavarth.io/store";
 pub const APPLIED_HASH: &str = "kvs.aryavarth.io/applied-hash";
 /// The annotation of a StatefulSet with a hash of its pod template and the other reasons for a restart of its pods.
 pub const TEMPLATE_HASH: &str = "kvs.aryavarth.io/template-hash";
-/// The annotation of a StatefulSet, and of the first member's PVC, with the number of pods. Only with replication.
+/// The annotation with the number of pods of a replicated store. It is set on the StatefulSet and on the first member's
+/// PVC.
 pub const MEMBERS: &str = "kvs.aryavarth.io/members";
 /// The annotation of a StatefulSet whose members have formed their group.
 pub const FOUNDED: &str = "kvs.aryavarth.io/founded";
@@ -39,7 +40,7 @@ pub const BACKUP_SCHEDULE: &str = "kvs.aryavarth.io/backup-schedule";
 /// The annotation of a KvsBackup with its scheduled time.
 pub const SCHEDULED_AT: &str = "kvs.aryavarth.io/scheduled-at";
 
-/// The maximum number of members in a store. Ordinals are lower than this.
+/// The maximum number of members in a store. Each pod's ordinal is lower than this number.
 pub const MOST_MEMBERS: u8 = 9;
 
 /// The maximum length of an object's name in Kubernetes, in bytes.
@@ -54,7 +55,8 @@ pub fn peers_service(store: &str) -> String {
     format!("{store}-peers")
 }
 
-/// The Secret that the members of a store prove to each other. The uid keeps a new store from using that of a former one.
+/// The Secret with which the members of a store authenticate each other. The name contains the store's uid, so that a
+/// new store never uses the Secret of a deleted one.
 #[must_use]
 pub fn peers_secret(store: &str, uid: &str) -> String {
     format!("{store}-peers-{}", uid.split('-').next().unwrap_or_default())
@@ -111,8 +113,8 @@ pub fn claim_of_member(pod: &str) -> String {
 }
 
 /// The merge patch that replaces [`INSTANCE`] by [`STORE`], for an object that the operator created and that has no
-/// owner. Other objects are not changed. Nor is an object whose old label came back: a tool that manages the object
-/// from Git would restore the label each time.
+/// owner. Returns `None` for other objects, and for an object that has both labels: a GitOps tool restored the old
+/// label there, and would do so after each patch.
 #[must_use]
 pub fn lasting_patch(labels: &BTreeMap<String, String>) -> Option<Value> {
     let store = labels.get(INSTANCE).filter(|_| !labels.contains_key(STORE))?;
@@ -182,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_object_that_outlives_its_store_loses_the_label_of_an_application_once() {
+    fn the_instance_label_is_replaced_only_once_and_only_on_managed_objects() {
         let old = labels("orders");
         let patch = json!({"metadata": {"labels": {INSTANCE: null, STORE: "orders"}}});
         assert_eq!(lasting_patch(&old), Some(patch));
@@ -195,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_object_is_called_stands_in_no_path() {
+    fn invalid_object_names_are_rejected() {
         for name in ["a", "orders", "my.secret-2", "9", &"a".repeat(253)] {
             assert!(is_object_name(name), "{name}");
         }

@@ -26,11 +26,11 @@ pub const AUTH_VOLUME: &str = "auth";
 pub const TLS_MOUNT: &str = "/etc/kvs-tls";
 /// The volume of the certificate and private key.
 pub const TLS_VOLUME: &str = "tls";
-/// The mount path of the secret between members.
+/// The mount path of the secret that the members share.
 pub const PEERS_MOUNT: &str = "/etc/kvs-peers";
-/// The volume of the secret between members.
+/// The volume of the secret that the members share.
 pub const PEERS_VOLUME: &str = "kvs-peers";
-/// The key of the Secret between members, and the name of its file.
+/// The key in the Secret that the members share, and the name of its file.
 pub const PEERS_KEY: &str = "key";
 /// The key that the ConfigMap has once the members have formed their group.
 pub const FOUNDED_KEY: &str = "founded";
@@ -57,7 +57,7 @@ pub const BACKUP_CONTAINER: &str = "kvs-backup";
 
 /// The name of the port for clients.
 pub const CLIENT_PORT_NAME: &str = "client";
-/// The name of the port between members.
+/// The name of the port for replication.
 pub const PEER_PORT_NAME: &str = "peer";
 /// The name of the port for health checks and metrics.
 pub const ADMIN_PORT_NAME: &str = "admin";

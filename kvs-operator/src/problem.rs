@@ -14,7 +14,7 @@ pub struct Problem {
 /// The effect of a problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
-    /// The pods wait until another program or time resolves the problem.
+    /// The problem resolves without a user's action. The pods wait until then.
     Waits,
     /// Pods are neither created nor changed until a user resolves the problem.
     Blocks,

@@ -52,8 +52,7 @@ impl Amount {
         let (multiplier, divisor) = unit_nanos(suffix)?;
         let digits = format!("{whole}{fraction}");
         let digits = digits.trim_start_matches('0');
-        // The value is digits * multiplier / (divisor * 10^fraction). Each part is either exact or outside of the
-        // range.
+        // The value is digits * multiplier / (divisor * 10^fraction). A part that overflows becomes `None`.
         let scale = u32::try_from(fraction.len()).ok().and_then(|places| 10_i128.checked_pow(places));
         let divisor = scale.and_then(|scale| scale.checked_mul(divisor));
         let dividend = match digits {
@@ -104,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spellings_of_one_value_are_equal() {
+    fn different_notations_of_a_value_are_equal() {
         for (one, other) in [
             ("1Gi", "1024Mi"),
             ("0.5Gi", "512Mi"),
@@ -127,14 +126,14 @@ mod tests {
     }
 
     #[test]
-    fn bytes_are_whole_and_rounded_up() {
+    fn ceiling_rounds_up_to_whole_units() {
         assert_eq!(Amount::parse("64Mi").unwrap().ceiling(), 64 << 20);
         assert_eq!(Amount::parse("1m").unwrap().ceiling(), 1);
         assert_eq!(Amount::parse("0").unwrap().ceiling(), 0);
     }
 
     #[test]
-    fn what_is_no_quantity_is_refused() {
+    fn invalid_quantities_are_rejected() {
         for text in ["", "lots", "-1Gi", "1 Gi", "1gi", "1.2.3", ".", "Gi", "+", "++1", "1e", "1e+-3", "1e1.5"] {
             assert!(Amount::parse(text).is_err(), "{text}");
         }

@@ -22,7 +22,7 @@ use tracing_subscriber::EnvFilter;
 use crate::cli::{Cli, Command, RunArguments};
 use crate::controllers;
 use crate::crd::{definitions_yaml, store_values_schema};
-use crate::runtime::leader::gate::{GateLayer, Permit};
+use crate::runtime::leader::gate::{Permit, gate_layer};
 use crate::runtime::leader::{self, Candidate};
 use crate::selftest;
 use crate::telemetry::health;
@@ -30,8 +30,8 @@ use crate::telemetry::metrics::Metrics;
 
 /// The time limit from SIGTERM to the exit. The next operator repeats a reconcile that was interrupted.
 ///
-/// The limit is short, because no operator works in the meantime. Another operator takes about a second to notice that
-/// the Lease is free, so stores are without an operator for about 2 s at most.
+/// The limit is short, because no operator starts a reconcile during the shutdown. Another operator takes about a
+/// second to notice that the Lease is free, so stores are without an operator for about 2 s at most.
 const SHUTDOWN_LIMIT: Duration = Duration::from_millis(1500);
 /// The time limit for connecting to the API server.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
@@ -89,7 +89,7 @@ pub async fn run(cli: Cli) -> Result<(), Error> {
 
 async fn run_operator(mut arguments: RunArguments) -> Result<(), Error> {
     start_log();
-    // A Helm chart can only set an empty value to mean "none".
+    // The Helm chart passes an empty value for "all namespaces".
     arguments.watch_namespace.take_if(|namespace| namespace.is_empty());
     let permit = Arc::new(Permit::default());
     // The client for the Lease is not fenced, because writing the Lease is what permits other writes.
@@ -177,14 +177,14 @@ async fn client() -> Result<Client, Error> {
 /// Creates a client that sends writes only while this process is the leader.
 async fn gated_client(permit: &Arc<Permit>) -> Result<Client, Error> {
     let builder = ClientBuilder::try_from(configuration().await?).map_err(|error| Error::NoCluster(error.into()))?;
-    Ok(builder.with_layer(&GateLayer(Arc::clone(permit))).build())
+    Ok(builder.with_layer(&gate_layer(Arc::clone(permit))).build())
 }
 
 /// The configuration for the connection to the cluster.
 async fn configuration() -> Result<Config, Error> {
     let mut config = Config::infer().await.map_err(|error| Error::NoCluster(error.into()))?;
-    // Otherwise kube would retry a failed call for up to 1,000 s within a reconcile. The back-off for each object
-    // replaces this.
+    // Otherwise kube would retry a failed call for up to 1,000 s within a reconcile. The operator has its own back-off
+    // for each object.
     config.default_retry = false;
     config.connect_timeout = Some(CONNECT_LIMIT);
     config.read_timeout = Some(SILENCE_LIMIT);

@@ -54,7 +54,7 @@ pub async fn run(client: Client, arguments: SelftestArguments, print: impl Fn(&s
         // After a lost response, the store may exist. After a conflict, the name belongs to another store, which must
         // not be deleted.
         if !error.is_refusal() && !error.is_conflict() {
-            // Ignore this error, because the first one is more informative.
+            // Ignore an error of the deletion, because the error of the creation is more informative.
             let _ = delete().await;
         }
         return Err(error.into());
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_store_that_may_have_been_made_is_deleted_and_no_other() {
+    async fn a_failed_creation_is_cleaned_up_only_if_the_store_may_exist() {
         assert_eq!(calls(504).await, [Method::POST, Method::DELETE], "the store may exist after a lost response");
         for refused in [403, 409] {
             assert_eq!(calls(refused).await, [Method::POST], "{refused}");

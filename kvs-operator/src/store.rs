@@ -34,7 +34,7 @@ use crate::error::Error;
 use crate::runtime::backoff::jittered;
 use crate::runtime::cluster::Cluster;
 use crate::runtime::reconciler::Reconcile;
-use crate::runtime::reporter::{Reporter, has_status};
+use crate::runtime::reporter::{has_status, record};
 
 /// Reconciles stores.
 pub struct StoreReconciler {
@@ -44,8 +44,6 @@ pub struct StoreReconciler {
     pub settings: Settings,
     /// Reads the existing objects.
     pub observer: Observer,
-    /// Writes statuses and events.
-    pub reporter: Reporter,
     /// The uids of stores whose status the API server stores only in part, because the cluster's CRD is older than the
     /// operator.
     pub with_partial_status: Mutex<HashSet<String>>,
@@ -61,7 +59,7 @@ impl Reconcile<KvsStore> for StoreReconciler {
             Err(_) => Outcome::default(),
         };
         if validation.as_ref().is_ok_and(|valid| !valid.is_paused()) {
-            self.reporter.record(store, change_events(&observed, &outcome)).await;
+            record(&self.cluster, store, change_events(&observed, &outcome)).await;
         }
         // A failure that may be temporary does not appear in the status at once.
         if let Some(error) = outcome.failure.take_if(|error| !error.is_reportable(failures)) {
@@ -76,7 +74,7 @@ impl Reconcile<KvsStore> for StoreReconciler {
             now: Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default(),
         });
         self.write_status(store, &report.status).await?;
-        self.reporter.record(store, report.events).await;
+        record(&self.cluster, store, report.events).await;
         let has_several = |valid: &ValidStore| valid.group.is_some() || valid.spec.replicas > 1;
         let is_changing = validation.as_ref().is_ok_and(has_several) && !report.status.is_stable();
         let next = next_reconcile(&observed, &outcome, is_changing);
@@ -94,7 +92,7 @@ impl StoreReconciler {
         if has_status(store, status) {
             return Ok(());
         }
-        if let Some(written) = self.reporter.write_status(store, status).await? {
+        if let Some(written) = self.cluster.write_status(store, status).await? {
             let uid = store.uid().unwrap_or_default();
             let mut partial = self.with_partial_status.lock().unwrap_or_else(PoisonError::into_inner);
             if has_status(&written, status) {
@@ -116,7 +114,7 @@ impl StoreReconciler {
 fn next_reconcile(observed: &Observed, outcome: &Outcome, is_changing: bool) -> Duration {
     let waits = observed.source.problem().is_some() || observed.secrets.problems().next().is_some();
     let has_secrets = observed.secrets.token.is_some() || observed.secrets.certificate.is_some();
-    // No watch reports how far the members are.
+    // No watch reports the replication progress of the members.
     Duration::from_secs(if outcome.waits_for_former_store() || is_changing {
         2
     } else if waits {

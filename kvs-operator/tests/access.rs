@@ -49,8 +49,8 @@ fn certificate(spec: &str, secret: Option<&Secret>) -> Result<Certificate, Probl
     check_certificate(&store, store.tls.as_ref().unwrap(), secret, false)
 }
 
-fn reason<T: std::fmt::Debug>(judged: Result<T, Problem>) -> &'static str {
-    judged.unwrap_err().reason
+fn reason<T: std::fmt::Debug>(checked: Result<T, Problem>) -> &'static str {
+    checked.unwrap_err().reason
 }
 
 fn at(days: i64) -> Timestamp {
@@ -58,7 +58,7 @@ fn at(days: i64) -> Timestamp {
 }
 
 #[test]
-fn a_certificate_that_fits_is_known_by_its_dates_and_its_name() {
+fn a_usable_certificate_reports_its_validity_and_dns_name() {
     let (chain, key) = pair(&["orders.shop.svc"], -1, 90);
     let found = certificate(TLS, Some(&secret(&[("tls.crt", &chain), ("tls.key", &key), ("ca.crt", &chain)]))).unwrap();
     assert_eq!((found.not_before, found.not_after), (at(-1), at(90)));
@@ -74,7 +74,7 @@ fn a_certificate_that_fits_is_known_by_its_dates_and_its_name() {
 }
 
 #[test]
-fn each_mistake_of_a_secret_has_a_reason_of_its_own_and_names_it() {
+fn each_error_in_a_secret_has_its_own_reason() {
     let (chain, key) = pair(&["orders.shop.svc"], -1, 90);
     let (_, other_key) = pair(&["orders.shop.svc"], -1, 90);
     assert_eq!(reason(certificate(TLS, None)), "SecretMissing");
@@ -98,7 +98,7 @@ fn each_mistake_of_a_secret_has_a_reason_of_its_own_and_names_it() {
 }
 
 #[test]
-fn no_word_of_a_secret_is_repeated() {
+fn messages_never_contain_secret_data() {
     let (chain, key) = pair(&["orders.shop.svc"], -1, 90);
     let (_, other) = pair(&["x"], -1, 90);
     for wrong in [
@@ -114,10 +114,10 @@ fn no_word_of_a_secret_is_repeated() {
 }
 
 #[test]
-fn an_issuer_without_cert_manager_is_told_and_with_it_waited_for() {
+fn an_issuer_requires_cert_manager_and_waits_for_the_certificate() {
     let store = valid(&store_with(ISSUER));
-    let judged = |knows| reason(check_certificate(&store, store.tls.as_ref().unwrap(), None, knows));
-    assert_eq!((judged(false), judged(true)), ("CertManagerMissing", "CertificatePending"));
+    let checked = |knows| reason(check_certificate(&store, store.tls.as_ref().unwrap(), None, knows));
+    assert_eq!((checked(false), checked(true)), ("CertManagerMissing", "CertificatePending"));
 }
 
 /// The status of a store with these Secrets.
@@ -141,7 +141,7 @@ fn condition<'a>(report: &'a Report, name: &str) -> Option<(&'a str, &'a str, &'
 }
 
 #[test]
-fn an_expired_certificate_is_told_once_with_its_date_and_the_next_step() {
+fn an_expired_certificate_is_reported_once_with_its_expiry_date() {
     let found = Certificate { not_before: at(-90), not_after: at(-1), names_service: true, has_ca: true };
     let mut store = store_with(TLS);
     let secrets = Secrets { token: None, certificate: Some(Ok(found)) };
@@ -152,16 +152,16 @@ fn an_expired_certificate_is_told_once_with_its_date_and_the_next_step() {
         assert!(message.contains("2027-01-14T08:00:00Z") && message.contains("Secret c"), "{message}");
     }
     assert_eq!(first.status.tls.as_ref().unwrap().not_after.as_deref(), Some("2027-01-14T08:00:00Z"));
-    let told: Vec<_> = first.events.iter().filter(|event| event.reason == "CertificateExpired").collect();
-    assert_eq!(told.len(), 1);
-    assert_eq!(told[0].severity, EventType::Warning);
+    let actual: Vec<_> = first.events.iter().filter(|event| event.reason == "CertificateExpired").collect();
+    assert_eq!(actual.len(), 1);
+    assert_eq!(actual[0].severity, EventType::Warning);
     store.status = Some(first.status.clone());
     let second = reported(&store, secrets, NOW + 3600);
     assert_eq!((second.status, second.events.len()), (first.status, 0), "an hour later nothing is written");
 }
 
 #[test]
-fn tls_ready_is_only_where_there_is_tls() {
+fn the_tls_ready_condition_exists_only_with_tls() {
     assert_eq!(condition(&reported(&store_with("{}"), Secrets::default(), NOW), "TLSReady"), None);
     let found = Certificate { not_before: at(-1), not_after: at(9), names_service: false, has_ca: false };
     let ends_soon = reported(&store_with(TLS), Secrets { token: None, certificate: Some(Ok(found)) }, NOW);
@@ -172,7 +172,7 @@ fn tls_ready_is_only_where_there_is_tls() {
 }
 
 #[test]
-fn a_token_in_the_clear_is_served_with_a_warning() {
+fn a_token_without_tls_causes_a_warning() {
     let store = store_with("{auth: {mode: Token, tokenSecretRef: {name: t, key: token}}}");
     let warned = reported(&store, Secrets { token: Some(Ok(())), certificate: None }, NOW);
     assert_eq!(condition(&warned, "ConfigurationWarning").unwrap().1, "TokenInTheClear");

@@ -29,7 +29,7 @@ struct Fixture {
 impl Fixture {
     fn new() -> Self {
         let (server, client) = ApiServer::start();
-        let cluster = Cluster { client, metrics: Arc::new(Metrics::new().unwrap()) };
+        let cluster = Cluster { client, metrics: Arc::new(Metrics::new().unwrap()), pod_name: None };
         Self { server, cluster, observed: Observed::default() }
     }
 
@@ -61,7 +61,7 @@ fn changes(outcome: &Outcome, wanted: How) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_new_store_takes_six_writes_and_the_next_look_none() {
+async fn the_first_apply_writes_six_objects_and_the_second_writes_nothing() {
     let mut fixture = Fixture::new();
     let outcome = fixture.apply("{}").await;
     assert_eq!(changes(&outcome, How::Created).len(), 6);
@@ -77,14 +77,14 @@ async fn a_new_store_takes_six_writes_and_the_next_look_none() {
             "apply statefulsets/orders",
         ]
     );
-    assert!(fixture.observed.stateful_set.is_some(), "the status is made from it");
+    assert!(fixture.observed.stateful_set.is_some(), "the status needs the applied StatefulSet");
     let again = fixture.apply("{}").await;
     assert!(again.changes.is_empty() && again.failure.is_none(), "{again:?}");
     assert_eq!(fixture.server.writes(), [""; 0]);
 }
 
 #[tokio::test]
-async fn what_someone_changed_is_restored() {
+async fn manual_changes_are_reverted() {
     let mut fixture = Fixture::applied("{}").await;
     fixture.server.edit(SERVICE, |service| service["spec"]["ports"][0]["port"] = json!(4100));
     let outcome = fixture.apply("{}").await;
@@ -96,7 +96,7 @@ async fn what_someone_changed_is_restored() {
 }
 
 #[tokio::test]
-async fn fields_that_an_update_set_are_taken_over_before_they_are_undone() {
+async fn fields_of_other_managers_are_taken_over_before_a_repair() {
     let mut fixture = Fixture::applied("{}").await;
     let entry = |manager: &str, operation: &str, fields: Value| json!({"manager": manager, "operation": operation, "apiVersion": "v1", "fieldsType": "FieldsV1", "fieldsV1": fields});
     let port = |number: u16| format!("k:{{\"port\":{number},\"protocol\":\"TCP\"}}");
@@ -135,7 +135,7 @@ async fn a_repair_fails_if_the_object_changes_after_it_was_read() {
 }
 
 #[tokio::test]
-async fn a_paused_store_is_not_written_to_and_says_what_waits() {
+async fn a_paused_store_lists_pending_changes_without_writing() {
     let mut fixture = Fixture::applied("{}").await;
     let outcome = fixture
         .apply("{reconcilePolicy: Paused, threadPool: {strategy: rayon}, networkPolicy: {mode: Disabled}}")
@@ -146,7 +146,7 @@ async fn a_paused_store_is_not_written_to_and_says_what_waits() {
 }
 
 #[tokio::test]
-async fn a_refused_configuration_stops_the_pods_and_a_refused_service_does_not() {
+async fn a_rejected_config_map_blocks_the_stateful_set_but_a_rejected_service_does_not() {
     let mut fixture = Fixture::new();
     fixture.server.refuse(|call| call.object.starts_with("configmaps").then_some(403));
     let outcome = fixture.apply("{}").await;
@@ -160,7 +160,7 @@ async fn a_refused_configuration_stops_the_pods_and_a_refused_service_does_not()
 }
 
 #[tokio::test]
-async fn the_configuration_stays_if_the_api_server_refuses_its_pods() {
+async fn the_config_map_is_unchanged_if_the_stateful_set_is_rejected() {
     let mut fixture = Fixture::applied("{}").await;
     let before = fixture.server.get(CONFIG);
     fixture.server.refuse(|call| call.object.starts_with("statefulsets").then_some(422));
@@ -180,7 +180,7 @@ async fn an_object_that_the_store_no_longer_needs_is_deleted_by_its_uid() {
 }
 
 #[tokio::test]
-async fn an_object_of_someone_else_is_left_alone() {
+async fn objects_of_other_owners_are_not_changed() {
     let mut fixture = Fixture::new();
     fixture.server.put(POLICY, json!({"metadata": {"name": "orders"}}));
     let outcome = fixture.apply("{}").await;
@@ -196,12 +196,12 @@ async fn an_object_of_someone_else_is_left_alone() {
         fixture.server.put(SERVICE, json!({"metadata": {"name": "orders", "ownerReferences": [reference]}}));
         let outcome = fixture.apply("{}").await;
         assert_eq!((outcome.conflicts[0].owner, outcome.conflicts[0].blocks()), (owner, true));
-        assert_eq!(fixture.server.writes(), [""; 0], "not a part of the store");
+        assert_eq!(fixture.server.writes(), [""; 0], "the Service does not belong to the store");
     }
 }
 
 #[tokio::test]
-async fn pods_wait_for_a_secret_that_can_be_used_and_those_that_run_go_on() {
+async fn an_unusable_secret_blocks_the_creation_and_replacement_of_pods() {
     let mut fixture = Fixture::new();
     let missing = || Secrets { token: Some(Err(Problem::blocks("SecretMissing", "no"))), certificate: None };
     fixture.observed.secrets = missing();
@@ -212,7 +212,7 @@ async fn pods_wait_for_a_secret_that_can_be_used_and_those_that_run_go_on() {
     fixture.observed.secrets = missing();
     assert_eq!(fixture.writes("{threadPool: {strategy: rayon}}").await, [""; 0]);
     let hibernated = "{desiredState: Hibernated}";
-    assert_eq!(fixture.writes(hibernated).await, ["apply statefulsets/orders"], "it needs no Secret");
+    assert_eq!(fixture.writes(hibernated).await, ["apply statefulsets/orders"], "a hibernated store needs no Secret");
     fixture.observed.secrets = Secrets::default();
     let both = ["apply configmaps/orders-config", "apply statefulsets/orders"];
     assert_eq!(fixture.writes("{threadPool: {strategy: rayon}}").await, both);
@@ -225,14 +225,14 @@ async fn a_paused_rollout_keeps_pods_and_their_configuration() {
     assert_eq!(fixture.writes(paused).await, ["apply statefulsets/orders"]);
     let set = fixture.observed.stateful_set.clone().unwrap().spec.unwrap();
     let partition = set.update_strategy.unwrap().rolling_update.unwrap().partition;
-    assert_eq!(partition, Some(1), "no ordinal is at or above it");
+    assert_eq!(partition, Some(1), "the partition is above every ordinal");
     assert_eq!(fixture.writes(paused).await, [""; 0]);
     let both = ["apply configmaps/orders-config", "apply statefulsets/orders"];
     assert_eq!(fixture.writes("{threadPool: {strategy: rayon}}").await, both);
 }
 
 #[tokio::test]
-async fn cert_manager_gets_an_order_only_where_it_is() {
+async fn a_certificate_is_created_only_if_cert_manager_is_installed() {
     let issued = "{tls: {mode: Server, issuerRef: {name: shop-ca}}}";
     for certificates in [false, true] {
         let mut fixture = Fixture::new();

@@ -65,7 +65,9 @@ fn observed(prerequisites: Prerequisites) -> Observed {
 
 /// The Job of a backup, with a status.
 fn job(backup: &KvsBackup, status: serde_json::Value) -> Job {
-    let Step::Start(mut job) = plan(&observed(prerequisites(serving("{}"))), backup) else { panic!("it starts") };
+    let Step::Start(mut job) = plan(&observed(prerequisites(serving("{}"))), backup) else {
+        panic!("expected Step::Start")
+    };
     job.metadata.creation_timestamp = serde_json::from_value(json!("2026-12-01T02:00:01Z")).unwrap();
     job.metadata.uid = Some("j".into());
     job.status = Some(serde_json::from_value(status).unwrap());
@@ -88,7 +90,7 @@ fn report() -> PodResult {
 }
 
 /// The reason of the condition Complete, and whether Failed is True, for this observation.
-fn look_at(backup: &KvsBackup, observed: &Observed) -> (String, bool) {
+fn state_of(backup: &KvsBackup, observed: &Observed) -> (String, bool) {
     let step = plan(observed, backup);
     let (status, _) = status::report(backup, observed, &step, now());
     let complete = status.conditions.iter().find(|condition| condition.type_ == "Complete").unwrap();
@@ -96,7 +98,7 @@ fn look_at(backup: &KvsBackup, observed: &Observed) -> (String, bool) {
 }
 
 #[test]
-fn the_job_is_as_its_golden_file_says() {
+fn jobs_match_their_golden_files() {
     let many = "{storeRef: {name: orders}, target: {persistentVolumeClaim: {claimName: backups, path: shop/nightly}}, replaces: [sunday-00000000]}";
     for (file, backup, store) in [("open.yaml", monday(), "{}"), ("secured.yaml", backup(many), SECURED)] {
         let mut prerequisites = prerequisites(serving(store));
@@ -110,7 +112,11 @@ fn the_job_is_as_its_golden_file_says() {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(&path, &text).unwrap();
         }
-        assert_eq!(fs::read_to_string(&path).unwrap_or_default(), text, "look, then run deploy/generate");
+        assert_eq!(
+            fs::read_to_string(&path).unwrap_or_default(),
+            text,
+            "review the difference, then run deploy/generate"
+        );
     }
 }
 
@@ -124,7 +130,7 @@ fn certificate(has_ca: bool) -> Certificate {
 }
 
 #[test]
-fn what_stands_in_the_way_is_named() {
+fn each_missing_prerequisite_has_its_own_reason() {
     let monday = monday();
     let no_claim = Prerequisites { has_claim: false, ..prerequisites(serving("{}")) };
     let no_authority = Prerequisites {
@@ -152,25 +158,25 @@ fn what_stands_in_the_way_is_named() {
         let again = KvsBackup { status: Some(status.clone()), ..monday.clone() };
         let (second, event) = status::report(&again, &observed, &plan(&observed, &again), at("2026-12-01T03:00:00Z"));
         if !is_final {
-            assert_eq!((second, event), (status, None), "{reason}: no news, no write");
+            assert_eq!((second, event), (status, None), "{reason}: the status is unchanged");
         }
     }
 }
 
 #[test]
-fn a_backup_ends_as_its_job_does() {
+fn the_status_of_a_backup_follows_its_job() {
     let monday = monday();
     let look = |status, pod_result| Observed { job: Some(job(&monday, status)), pod_result, prerequisites: None };
     let failed = || Some(PodResult::Failed("cannot connect".into()));
-    assert_eq!(look_at(&monday, &look(json!({}), None)), ("Running".into(), false));
-    assert_eq!(look_at(&monday, &look(json!({}), failed())), ("Retrying".into(), false));
+    assert_eq!(state_of(&monday, &look(json!({}), None)), ("Running".into(), false));
+    assert_eq!(state_of(&monday, &look(json!({}), failed())), ("Retrying".into(), false));
     assert_eq!(
-        look_at(&monday, &look(json!({}), Some(PodResult::Waiting("no node".into())))),
+        state_of(&monday, &look(json!({}), Some(PodResult::Waiting("no node".into())))),
         ("PodWaiting".into(), false)
     );
-    assert_eq!(look_at(&monday, &look(ended("Complete"), None)), ("ReportMissing".into(), false));
-    assert_eq!(look_at(&monday, &look(ended("Failed"), failed())), ("BackupFailed".into(), true));
-    assert_eq!(look_at(&monday, &look(ended("Failed"), None)), ("BackupFailed".into(), true));
+    assert_eq!(state_of(&monday, &look(ended("Complete"), None)), ("ReportMissing".into(), false));
+    assert_eq!(state_of(&monday, &look(ended("Failed"), failed())), ("BackupFailed".into(), true));
+    assert_eq!(state_of(&monday, &look(ended("Failed"), None)), ("BackupFailed".into(), true));
 
     let whole = look(ended("Complete"), Some(report()));
     let (status, event) = status::report(&monday, &whole, &plan(&whole, &monday), now());
@@ -196,7 +202,7 @@ fn a_backup_that_an_earlier_kvs_backup_made_is_reported_and_not_overwritten() {
     let pod_result = Some(PodResult::Report(Report { made_at, ..report_of("monday-11111111") }));
     let found = Observed { job: Some(job(&monday, ended("Complete"))), pod_result, prerequisites: None };
     let (status, event) = status::report(&monday, &found, &plan(&found, &monday), now());
-    assert!(status.says("Complete"), "a store can be restored from it");
+    assert!(status.says("Complete"), "a store can be restored from the backup");
     assert_eq!((status.conditions[0].reason.as_str(), event.unwrap().severity), ("BackupFound", EventType::Warning));
     for words in ["orders/monday-11111111", "4096 bytes", "2026-10-01T02:00:07Z", "storeId 1111", "not overwritten"] {
         assert!(status.conditions[0].message.contains(words), "{}", status.conditions[0].message);
@@ -208,7 +214,7 @@ fn a_backup_that_an_earlier_kvs_backup_made_is_reported_and_not_overwritten() {
 }
 
 #[test]
-fn a_store_and_the_backup_that_it_begins_with_do_not_wait_for_each_other() {
+fn a_store_and_its_bootstrap_backup_do_not_deadlock() {
     let mut monday = monday();
     monday.metadata.creation_timestamp = serde_json::from_value(json!("2026-12-01T00:00:00Z")).unwrap();
     let started = |spec: &str| match plan(&observed(prerequisites(support::store_with(spec))), &monday) {
@@ -236,7 +242,7 @@ fn a_store_and_the_backup_that_it_begins_with_do_not_wait_for_each_other() {
     search.status = Some(serde_json::from_value(ended("Failed")).unwrap());
     let pod_result = Some(PodResult::Failed("/backups/orders holds no backup of this name".into()));
     let found_nothing = Observed { job: Some(*search), pod_result, prerequisites: None };
-    assert_eq!(look_at(&monday, &found_nothing), ("BackupNotFound".into(), false));
+    assert_eq!(state_of(&monday, &found_nothing), ("BackupNotFound".into(), false));
     let other = support::store_with("{bootstrap: {backupRef: {name: sunday}}}");
     assert!(
         matches!(plan(&observed(prerequisites(other)), &monday), Step::Wait(obstacle) if obstacle.reason == "StoreNotAvailable")
@@ -244,7 +250,7 @@ fn a_store_and_the_backup_that_it_begins_with_do_not_wait_for_each_other() {
 }
 
 #[test]
-fn a_job_that_gets_no_pod_is_told_after_a_minute() {
+fn a_job_without_a_pod_is_reported_after_a_minute() {
     let monday = monday();
     let look = |status, now| {
         let observed = Observed { job: Some(job(&monday, status)), pod_result: None, prerequisites: None };
@@ -262,11 +268,11 @@ fn a_job_that_gets_no_pod_is_told_after_a_minute() {
     assert_eq!(look(json!({}), "2026-12-01T02:01:01Z"), told);
     assert_eq!(look(json!({"active": 0, "ready": 0}), "2026-12-01T02:01:01Z"), told);
     assert_eq!(look(json!({"active": 1}), "2026-12-01T02:01:01Z"), runs);
-    assert_eq!(look(json!({"active": 0, "failed": 1}), "2026-12-01T02:01:01Z"), runs, "between two tries");
+    assert_eq!(look(json!({"active": 0, "failed": 1}), "2026-12-01T02:01:01Z"), runs, "between two attempts");
 }
 
 #[test]
-fn a_job_of_someone_else_is_left_alone() {
+fn a_job_of_another_owner_is_a_name_conflict() {
     let monday = monday();
     let look = |job: Job| Observed { job: Some(job), pod_result: None, prerequisites: None };
     let mut other = job(&monday, json!({}));
@@ -306,7 +312,7 @@ fn of_day(day: u8, end: &str) -> KvsBackup {
 }
 
 #[test]
-fn of_the_times_that_passed_the_last_is_made_up_for_once() {
+fn several_missed_times_create_one_backup() {
     let mut schedule = nightly("keep: {last: 3}");
     let first = schedule::plan(&schedule, &[], &[], now());
     let made = first.create.unwrap();
@@ -316,7 +322,7 @@ fn of_the_times_that_passed_the_last_is_made_up_for_once() {
     assert_eq!(
         made.labels().get("app.kubernetes.io/instance"),
         None,
-        "Argo CD would prune it with an application orders"
+        "Argo CD would prune the backup as a part of the application orders"
     );
     assert_eq!(first.status.last_schedule_time.as_deref(), Some("2026-12-01T02:00:00Z"));
     assert_eq!(first.status.active.as_deref(), Some("nightly-202612010200"));
@@ -336,7 +342,7 @@ fn of_the_times_that_passed_the_last_is_made_up_for_once() {
 }
 
 #[test]
-fn a_backup_whose_report_is_missing_keeps_no_other() {
+fn a_backup_with_a_completion_time_does_not_block_the_next() {
     let mut lost = of_day(30, "Running");
     let schedule = nightly("keep: {last: 2}");
     let made = |backup: &KvsBackup| schedule::plan(&schedule, std::slice::from_ref(backup), &[], now());
@@ -344,12 +350,12 @@ fn a_backup_whose_report_is_missing_keeps_no_other() {
     lost.status.as_mut().unwrap().completed_at = Some("2026-11-30T02:00:09Z".into());
     let plan = made(&lost);
     assert_eq!(plan.create.unwrap().name_any(), "nightly-202612010200");
-    assert!(plan.delete.is_empty(), "it finds its data when its Job is made again");
+    assert!(plan.delete.is_empty(), "a recreated Job finds the data");
     assert_eq!(schedule::plan(&schedule, &[lost], &[], at("2026-11-30T03:00:00Z")).status.active, None);
 }
 
 #[test]
-fn a_backup_that_somebody_made_and_that_never_begins_fails_after_a_day() {
+fn a_manual_backup_that_never_starts_fails_after_a_day() {
     let mut monday = monday();
     monday.metadata.creation_timestamp = serde_json::from_value(json!("2026-11-30T02:00:00Z")).unwrap();
     let nothing = observed(Prerequisites::default());
@@ -376,7 +382,7 @@ fn a_backup_that_somebody_made_and_that_never_begins_fails_after_a_day() {
 }
 
 #[test]
-fn an_old_backup_goes_only_when_a_newer_one_is_complete() {
+fn an_old_backup_is_deleted_only_when_a_newer_one_is_complete() {
     let schedule = nightly("keep: {last: 2}");
     let mut backups =
         vec![of_day(27, "Complete"), of_day(28, "Complete"), of_day(29, "Failed"), of_day(30, "Complete")];
@@ -399,7 +405,7 @@ fn an_old_backup_goes_only_when_a_newer_one_is_complete() {
         assert_eq!(deleted, gone, "{end}");
     }
 
-    // Backups on the former volume are out of reach after a change of the target.
+    // After a change of the target, backups on the previous volume are not replaced.
     backups[0].spec.target.persistent_volume_claim.claim_name = "former".into();
     assert_eq!(
         schedule::plan(&schedule, &backups, &[], now()).create.unwrap().spec.replaces,
@@ -421,8 +427,8 @@ fn backups_of_a_lost_store_are_neither_counted_nor_removed() {
     let healthy = schedule::plan(&schedule, &backups, &[], at("2026-11-26T03:00:00Z"));
     assert!(!replaced(&healthy));
 
-    // The store was recreated without its data. The status did not show this yet when its first backup was made, and
-    // that backup's Job kept the backup that it was to remove.
+    // The store was recreated without its data. Its first backup names an old backup in spec.replaces, but the Job
+    // keeps the old backup because of its storeId.
     backups.push(of_store(of_day(27, "Complete"), "new"));
     let first = &mut backups[2];
     first.spec.replaces = vec!["nightly-202611250200-00000025".into()];
@@ -470,7 +476,7 @@ fn the_job_of_a_schedule_removes_only_backups_of_the_same_store() {
 }
 
 #[test]
-fn a_backup_that_a_store_begins_with_stays_until_the_store_has_it() {
+fn a_bootstrap_backup_is_kept_until_it_is_restored() {
     let schedule = nightly("keep: {last: 2}");
     let backups = [of_day(27, "Complete"), of_day(28, "Complete"), of_day(30, "Complete")];
     let begins_with =
@@ -491,7 +497,7 @@ fn a_backup_that_a_store_begins_with_stays_until_the_store_has_it() {
 }
 
 #[test]
-fn a_store_that_begins_with_a_backup_hides_it_from_nothing_else() {
+fn a_bootstrap_backup_still_supersedes_the_backups_that_it_replaced() {
     let schedule = nightly("keep: {last: 1}");
     let mut newest = of_day(30, "Complete");
     newest.spec.replaces = vec!["nightly-202611280200-00000028".into()];
@@ -505,7 +511,7 @@ fn a_store_that_begins_with_a_backup_hides_it_from_nothing_else() {
 }
 
 #[test]
-fn a_schedule_rests_and_says_why() {
+fn a_suspended_or_invalid_schedule_creates_no_backup_and_reports_the_reason() {
     for (spec, reason) in [
         ("suspend: true", "Suspended"),
         ("timeZone: Europe/Atlantis", "ScheduleRefused"),

@@ -95,24 +95,24 @@ fn run(file: &str, least: usize, kind: &str, judge: impl Fn(&Case) -> Result<(),
 }
 
 #[test]
-fn new_stores_are_judged_as_the_cases_say() {
+fn store_creation_cases_are_accepted_or_rejected_as_expected() {
     run("create.yaml", 80, "KvsStore", judge!(KvsStore));
 }
 
 #[test]
-fn changes_are_judged_as_the_cases_say() {
+fn store_update_cases_are_accepted_or_rejected_as_expected() {
     run("update.yaml", 29, "KvsStore", judge!(KvsStore));
 }
 
 #[test]
-fn backups_and_schedules_are_judged_as_the_cases_say() {
+fn backup_and_schedule_cases_are_accepted_or_rejected_as_expected() {
     run("backup-create.yaml", 13, "KvsBackup", judge!(KvsBackup));
     run("backup-update.yaml", 5, "KvsBackup", judge!(KvsBackup));
     run("schedule-create.yaml", 8, "KvsBackupSchedule", judge!(KvsBackupSchedule));
 }
 
 #[test]
-fn every_example_can_be_served() {
+fn every_example_is_valid() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/examples");
     let (mut stores, mut others) = (0, 0);
     for entry in fs::read_dir(folder).unwrap() {

@@ -48,7 +48,7 @@ fn kinds(case: &str) -> KnownKinds {
 }
 
 #[test]
-fn every_child_is_as_its_golden_file_says() {
+fn manifests_match_their_golden_files() {
     let fix = std::env::var_os("KVS_FIX").is_some();
     let mut differences = Vec::new();
     let mut cases = 0;
@@ -75,5 +75,5 @@ fn every_child_is_as_its_golden_file_says() {
         cases += 1;
     }
     assert!(cases >= 5, "the cases are missing");
-    assert!(differences.is_empty(), "look, then run deploy/generate:\n{}", differences.join("\n"));
+    assert!(differences.is_empty(), "review the difference, then run deploy/generate:\n{}", differences.join("\n"));
 }

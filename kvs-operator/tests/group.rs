@@ -1,4 +1,4 @@
-//! How the number of members changes, and in which order pods are replaced.
+//! Tests the scaling of a replicated store, and the order in which its pods are replaced.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;
@@ -31,12 +31,12 @@ fn template(set: Option<&StatefulSet>) -> String {
     json!(set.unwrap().spec.as_ref().unwrap().template).to_string()
 }
 
-/// A cluster in memory: what the operator applied, and what the members report.
+/// A cluster in memory, with the applied StatefulSet and the reports of the members.
 #[derive(Default)]
 struct World(Observed);
 
 impl World {
-    /// Applies a spec, and returns the number of pods, whether the store is hibernated, and the number of listed members.
+    /// Applies a spec, and returns the number of pods and the number of members in their command.
     fn apply(&mut self, spec: &str) -> (i32, usize) {
         let next = next_members(wanted(spec), &self.0);
         let set: StatefulSet = stateful_set(&next, &self.0);
@@ -59,7 +59,7 @@ fn a_store_has_at_least_as_many_pods_as_its_group_has_members() {
     assert_eq!(world.apply("{replicas: 1}"), (3, 1), "the members leave the group first");
     assert_eq!(world.apply("{replicas: 1, desiredState: Hibernated}"), (0, 1));
     world.0.group = None;
-    assert_eq!(world.apply("{replicas: 1}"), (3, 1), "no majority without the others");
+    assert_eq!(world.apply("{replicas: 1}"), (3, 1), "the quorum needs the other pods");
     let before = template(world.0.stateful_set.as_ref());
     world.0.group = group(0, &[0], 0);
     assert_eq!(world.apply("{replicas: 1}"), (1, 1));
@@ -74,7 +74,7 @@ fn a_store_has_at_least_as_many_pods_as_its_group_has_members() {
 }
 
 #[test]
-fn a_group_stays_founded_while_no_member_responds_and_that_restarts_no_pod() {
+fn the_founded_mark_persists_and_restarts_no_pod() {
     let is_founded = |world: &World| next_members(wanted("{replicas: 3}"), &world.0).is_founded;
     let mut world = World::default();
     world.apply("{replicas: 3}");
@@ -104,7 +104,7 @@ fn the_first_member_serves_until_the_others_have_started() {
 }
 
 #[test]
-fn a_new_store_continues_with_the_group_of_its_volumes_or_refuses_it() {
+fn leftover_pvcs_determine_the_initial_group_or_block_scaling() {
     let claim = |ordinal: u8, members: Option<&str>| -> PersistentVolumeClaim {
         let annotations = members.map(|members| json!({"kvs.aryavarth.io/members": members}));
         let metadata = json!({"name": format!("data-orders-{ordinal}"), "annotations": annotations});
@@ -152,8 +152,8 @@ fn pods_are_replaced_one_at_a_time_and_the_leader_last() {
     let (old, new) = (("old", true), ("new", true));
     let all = [0, 1, 2];
     assert_eq!(next(&store, [old, old, old], group(0, &all, 0)).as_deref(), Some("orders-1"));
-    assert_eq!(next(&store, [old, ("new", false), old], group(0, &all, 0)), None, "it starts");
-    assert_eq!(next(&store, [old, new, old], group(0, &all, 5_000)), None, "it lacks entries");
+    assert_eq!(next(&store, [old, ("new", false), old], group(0, &all, 0)), None, "a pod is starting");
+    assert_eq!(next(&store, [old, new, old], group(0, &all, 5_000)), None, "a member lags behind");
     let with_a_lost_node = group(0, &all, 0).map(|group| Group { spare_members: Some(0), ..group });
     assert_eq!(next(&store, [old, old, old], with_a_lost_node), None, "a member does not respond");
     assert_eq!(next(&store, [old, new, old], group(0, &all, 5)).as_deref(), Some("orders-2"));
@@ -164,11 +164,11 @@ fn pods_are_replaced_one_at_a_time_and_the_leader_last() {
     assert_eq!(
         next(&fewer, [old, old, old], group(0, &all, 0)).as_deref(),
         Some("orders-0"),
-        "the others serve meanwhile"
+        "the leaving members still serve"
     );
     assert_eq!(next(&fewer, [new, ("new", false), old], group(2, &all, 0)).as_deref(), Some("orders-2"));
     assert_eq!(next(&store, [old, ("new", false), ("old", false)], None).as_deref(), Some("orders-2"));
     assert_eq!(next(&store, [("old", false), ("new", false), ("new", false)], None).as_deref(), Some("orders-0"));
-    // The first member has the data of a store that did not replicate. The others wait for it.
+    // The first member has the data from before the store was replicated. The others wait for it.
     assert_eq!(next(&store, [old, ("new", false), ("new", false)], None).as_deref(), Some("orders-0"));
 }

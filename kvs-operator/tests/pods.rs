@@ -22,7 +22,7 @@ fn object<K: DeserializeOwned>(store: &ValidStore, kind: ManagedKind) -> Option<
 }
 
 #[test]
-fn one_to_nine_members_are_built() {
+fn manifests_are_built_for_one_to_nine_members() {
     for members in 1..=9_u8 {
         let mut store = valid(&store_with("{}"));
         store.members = members;
@@ -41,7 +41,7 @@ fn one_to_nine_members_are_built() {
 }
 
 #[test]
-fn hibernation_takes_the_pods_and_nothing_else() {
+fn hibernation_changes_only_the_replica_count() {
     let sets = ["Running", "Hibernated"].map(|state| {
         let store = valid(&store_with(&format!("{{desiredState: {state}}}")));
         let mut spec = stateful_set(&store, &Observed::default()).spec.unwrap();
@@ -52,7 +52,7 @@ fn hibernation_takes_the_pods_and_nothing_else() {
 }
 
 #[test]
-fn a_log_level_that_the_server_reloads_restarts_no_pod() {
+fn changing_the_log_level_restarts_no_pod() {
     let hash = |spec: &str, live| {
         let observed = Observed { stateful_set: live, ..Observed::default() };
         let set = stateful_set(&valid(&store_with(spec)), &observed);
@@ -62,7 +62,7 @@ fn a_log_level_that_the_server_reloads_restarts_no_pod() {
     for (from, to) in [("{}", "{logging: {level: debug}}"), ("{logging: {level: debug}}", "{}")] {
         let (before, live) = hash(from, None);
         assert_eq!(hash(to, live.clone()).0, before, "{from} to {to}");
-        assert_ne!(hash("{logging: {format: text}}", live).0, before, "the format waits for a restart");
+        assert_ne!(hash("{logging: {format: text}}", live).0, before, "a new format needs a restart");
     }
 }
 
@@ -73,7 +73,7 @@ fn with_default_image(image: &str, spec: &str, live: Option<&StatefulSet>, pods:
 }
 
 #[test]
-fn a_new_default_image_comes_with_the_next_restart() {
+fn a_new_default_image_is_applied_at_the_next_restart() {
     // Without a tag, the image has another pull policy.
     let (old, new) = ("kvs", "kvs:2");
     for (before, after, expected) in [
@@ -100,7 +100,7 @@ fn a_new_default_image_comes_with_the_next_restart() {
 }
 
 #[test]
-fn a_restart_by_a_user_brings_the_new_default_image_once() {
+fn a_rollout_restart_applies_the_new_default_image_once() {
     let mut live = with_default_image("kvs:1", "{}", None, Vec::new());
     let template = live.spec.as_mut().unwrap().template.metadata.as_mut().unwrap();
     template.annotations.as_mut().unwrap().insert("kubectl.kubernetes.io/restartedAt".into(), "noon".into());
@@ -123,7 +123,7 @@ fn a_corrected_default_image_replaces_one_that_no_node_can_pull() {
 }
 
 #[test]
-fn the_client_port_is_for_the_namespace_for_those_listed_or_for_the_outside() {
+fn the_network_policy_admits_the_namespace_listed_clients_or_everyone() {
     let from = |spec: &str| {
         let policy = object::<NetworkPolicy>(&valid(&store_with(spec)), ManagedKind::NetworkPolicy).unwrap();
         let rules = policy.spec.unwrap().ingress.unwrap();
@@ -143,11 +143,11 @@ fn the_client_port_is_for_the_namespace_for_those_listed_or_for_the_outside() {
         "app.kubernetes.io/component": "backup", "app.kubernetes.io/instance": "orders", "app.kubernetes.io/name": "kvs-store",
     }});
     let expected = serde_json::json!([{"namespaceSelector": {}}, {"podSelector": backups}]);
-    assert_eq!(from(listed), expected, "and the backup pods");
+    assert_eq!(from(listed), expected, "the backup pods are allowed too");
 }
 
 #[test]
-fn several_members_keep_apart_as_they_are_told() {
+fn spread_constraints_follow_the_scheduling_spec() {
     let constraints = |spec: &str| {
         let mut wanted = valid(&store_with(spec));
         wanted.members = 3;

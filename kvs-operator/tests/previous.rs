@@ -34,7 +34,7 @@ fn text(folder: &Path, file: &str) -> String {
 }
 
 #[test]
-fn the_pods_of_the_previous_operator_stay_as_they_are() {
+fn pod_templates_match_those_of_the_previous_operator() {
     // Each version has another default image.
     let settings = Settings { server_image: "localhost/aryavarth/kvs-server:next".into() };
     for folder in stores() {
@@ -44,7 +44,7 @@ fn the_pods_of_the_previous_operator_stay_as_they_are() {
         valid.members = if folder.ends_with("three-members") { 3 } else { 1 };
         let before: StatefulSet = serde_yaml::from_str(&text(&folder, "stateful-set.yaml")).unwrap();
         let template = |set: &StatefulSet| serde_yaml::to_string(&set.spec.as_ref().unwrap().template).unwrap();
-        let restarts = format!("{}: every pod restarts; the top of this test says what to do", folder.display());
+        let restarts = format!("{}: every pod restarts; see the comment at the top of this file", folder.display());
         let observed = Observed { stateful_set: Some(before.clone()), ..Observed::default() };
         let upgraded = support::stateful_set(&valid, &observed);
         assert_eq!(template(&upgraded), template(&before), "{restarts}");

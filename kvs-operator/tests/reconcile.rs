@@ -8,7 +8,6 @@ use std::sync::{Arc, Mutex};
 use kvs_operator::crd::KvsStore;
 use kvs_operator::runtime::cluster::Cluster;
 use kvs_operator::runtime::reconciler::Reconcile as _;
-use kvs_operator::runtime::reporter::Reporter;
 use kvs_operator::store::StoreReconciler;
 use kvs_operator::store::member_poller::MemberPoller;
 use kvs_operator::store::observe::Observer;
@@ -26,24 +25,23 @@ const CLAIM: &str = "/api/v1/namespaces/shop/persistentvolumeclaims/data-orders-
 const MOST_REQUESTS: usize = 16;
 
 fn reconciler(client: kube::Client) -> StoreReconciler {
-    let cluster = Cluster { client, metrics: Arc::new(Metrics::new().unwrap()) };
-    let knows_not = || watch::channel(Some(false)).1;
+    let cluster = Cluster { client, metrics: Arc::new(Metrics::new().unwrap()), pod_name: None };
+    let absent = || watch::channel(Some(false)).1;
     StoreReconciler {
         settings: support::settings(),
         observer: Observer {
             cluster: cluster.clone(),
             poller: Arc::new(MemberPoller::new().0),
-            certificates: knows_not(),
-            pod_monitors: knows_not(),
+            certificates: absent(),
+            pod_monitors: absent(),
         },
         cluster: cluster.clone(),
-        reporter: Reporter { cluster, pod_name: None },
         with_partial_status: Mutex::default(),
     }
 }
 
 #[tokio::test]
-async fn a_store_that_is_as_its_spec_asks_is_only_read() {
+async fn reconciling_an_unchanged_store_writes_nothing() {
     let (server, client) = ApiServer::start();
     let reconciler = reconciler(client);
     server.put(STORE, json!(store_with("{storage: {size: 1Gi}}")));
@@ -90,5 +88,5 @@ async fn a_store_that_is_as_its_spec_asks_is_only_read() {
     let grown = reconcile().await;
     assert!(grown.contains(&"merge persistentvolumeclaims/data-orders-0".to_owned()), "{grown:?}");
     assert!(!grown.iter().any(|write| write.contains("statefulsets")), "{grown:?}");
-    assert_eq!(reconcile().await, [""; 0], "it waits for the driver");
+    assert_eq!(reconcile().await, [""; 0], "the expansion waits for the CSI driver");
 }

@@ -49,7 +49,7 @@ fn pod_spec(observed: &Observed, spec: &str) -> PodSpec {
 fn restores(spec: &PodSpec) -> bool {
     let named = |name: &str| spec.volumes.iter().flatten().any(|volume| volume.name == name);
     let container = spec.init_containers.iter().flatten().any(|container| container.name == "kvs-restore");
-    assert_eq!(container, named("kvs-backups"), "the container and its volume go together");
+    assert_eq!(container, named("kvs-backups"), "the init container and its volume are added together");
     container
 }
 
@@ -76,7 +76,7 @@ fn begun() -> Observed {
 }
 
 #[test]
-fn a_backup_is_judged_by_its_status_unless_it_was_restored() {
+fn the_backups_status_matters_only_before_the_restore() {
     let judge = |backup: Option<&KvsBackup>| BootstrapSource::of_backup("monday", None, backup);
     let reason =
         |source: BootstrapSource| source.problem().map(|problem| (problem.reason, problem.effect == Effect::Blocks));
@@ -87,7 +87,7 @@ fn a_backup_is_judged_by_its_status_unless_it_was_restored() {
     assert_eq!(
         BootstrapSource::of_backup("monday", Some(&source()), None),
         BootstrapSource::Restored(source()),
-        "it is no longer needed"
+        "the KvsBackup is not needed after the restore"
     );
     assert!(
         BootstrapSource::of_backup("tuesday", Some(&source()), None).problem().is_some(),
@@ -96,7 +96,7 @@ fn a_backup_is_judged_by_its_status_unless_it_was_restored() {
 }
 
 #[test]
-fn the_first_container_restores_exactly_this_backup() {
+fn the_init_container_restores_the_backup_with_its_checksum() {
     let fresh = Observed { source: BootstrapSource::Backup(source()), ..Observed::default() };
     let spec = pod_spec(&fresh, SPEC);
     assert!(restores(&spec));
@@ -116,7 +116,7 @@ fn the_first_container_restores_exactly_this_backup() {
 }
 
 #[test]
-fn it_is_remembered_once_the_container_has_ended_well() {
+fn the_restore_is_recorded_when_the_init_container_succeeds() {
     let observed = begun();
     let set = observed.stateful_set.as_ref();
     for (code, expected) in [(None, None), (Some(65), None), (Some(0), Some(source()))] {
@@ -124,43 +124,43 @@ fn it_is_remembered_once_the_container_has_ended_well() {
     }
     let done = [pod(&observed, "Running", Some(0))];
     let other = BootstrapSource::Backup(Restored { sha256: "cd".repeat(32), ..source() });
-    assert_eq!(other.restored(set, &done), None, "that pod restored another one");
+    assert_eq!(other.restored(set, &done), None, "the pod restored another backup");
     let mut successor = set.unwrap().clone();
     successor.metadata.uid = Some("another".into());
     for set in [Some(&successor), None] {
-        assert_eq!(observed.source.restored(set, &done), None, "a former store's pod, whose volume may go with it");
+        assert_eq!(observed.source.restored(set, &done), None, "the pod belongs to a deleted store");
     }
 }
 
 #[test]
-fn a_store_that_has_begun_goes_on_when_its_backup_is_deleted_or_made_anew() {
+fn a_started_restore_continues_if_the_kvs_backup_is_deleted_or_recreated() {
     let store = store_with(SPEC);
     let uid = store.metadata.uid.as_deref().unwrap();
     let live = begun();
     let set = live.stateful_set.as_ref();
     for backup in [None, Some(backup("")), Some(backup("Failed"))] {
-        let judged = || BootstrapSource::of_backup("monday", None, backup.as_ref());
-        let found = judged().or_in_progress("monday", uid, set);
+        let checked = || BootstrapSource::of_backup("monday", None, backup.as_ref());
+        let found = checked().or_in_progress("monday", uid, set);
         assert_eq!(found, BootstrapSource::Backup(source()));
         let restoring = Observed { source: found, pods: vec![pod(&live, "Pending", None)], ..begun() };
         assert!(restores(&pod_spec(&restoring, SPEC)), "the pod continues");
         let done = [pod(&live, "Pending", Some(0))];
         assert_eq!(restoring.source.restored(set, &done), Some(source()), "the restore completes later");
         // None of these StatefulSets proves that the restore of this store has started.
-        assert!(judged().or_in_progress("monday", uid, None).problem().is_some());
-        assert!(judged().or_in_progress("monday", "another store", set).problem().is_some());
+        assert!(checked().or_in_progress("monday", uid, None).problem().is_some());
+        assert!(checked().or_in_progress("monday", "another store", set).problem().is_some());
         let empty = stateful_set(&valid(&store_with("{}")), &Observed::default());
-        assert!(judged().or_in_progress("monday", uid, Some(&empty)).problem().is_some());
+        assert!(checked().or_in_progress("monday", uid, Some(&empty)).problem().is_some());
     }
 }
 
 #[test]
-fn what_restored_a_store_goes_without_a_restart() {
+fn removing_the_init_container_restarts_no_pod() {
     let done = |pods: Vec<Pod>| Observed { source: BootstrapSource::Restored(source()), pods, ..begun() };
     let running = || vec![pod(&begun(), "Running", Some(0))];
     assert!(restores(&pod_spec(&done(running()), SPEC)), "a pod runs on this template");
     let starting = vec![pod(&begun(), "Pending", Some(0))];
-    assert!(restores(&pod_spec(&done(starting), SPEC)), "it has restored and its server is about to start");
+    assert!(restores(&pod_spec(&done(starting), SPEC)), "the restore is done and the server is about to start");
     // A new pod does not wait for the restore, possibly without the backup's volume.
     for pods in [vec![], vec![pod(&begun(), "Pending", None)]] {
         assert!(!restores(&pod_spec(&done(pods), SPEC)));
@@ -171,7 +171,7 @@ fn what_restored_a_store_goes_without_a_restart() {
 }
 
 #[test]
-fn a_store_begins_with_a_directory_without_any_kvs_backup() {
+fn a_store_is_restored_from_a_directory_without_a_kvs_backup() {
     let spec = "{bootstrap: {persistentVolumeClaim: {claimName: backups, path: orders/monday-11111111}}}";
     let directory = store_with(spec).spec.bootstrap.unwrap().persistent_volume_claim.unwrap();
     let found = BootstrapSource::of_directory(&directory, None);

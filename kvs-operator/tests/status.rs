@@ -103,7 +103,7 @@ fn failed(code: u16) -> Outcome {
 }
 
 #[test]
-fn from_creation_to_ready_to_a_roll_and_back() {
+fn conditions_follow_creation_readiness_and_a_rollout() {
     let quiet = Outcome::default();
     let mut store = store_with("{}");
     let mut young = scaled(1, 0, 0, 0);
@@ -116,9 +116,9 @@ fn from_creation_to_ready_to_a_roll_and_back() {
 
     store.status = Some(first.status);
     let second = reported(&store, &cluster(1, 1), &quiet, 110);
-    assert_eq!(second.status.conditions[0].type_, "Ready", "it comes first");
+    assert_eq!(second.status.conditions[0].type_, "Ready", "Ready is the first condition");
     assert_eq!(condition(&second.status, "Ready"), ("True", "AllMembersReady", 110));
-    assert_eq!(condition(&second.status, "SpecAccepted"), ("True", "Accepted", 100), "it did not change");
+    assert_eq!(condition(&second.status, "SpecAccepted"), ("True", "Accepted", 100), "the transition time is kept");
     assert_eq!(second.status.endpoints.as_ref().unwrap().client, "orders.shop.svc:4000");
     assert_eq!(second.status.version.as_deref(), Some("0.1.0"));
     assert_eq!(events(&second), [(EventType::Normal, "Ready")]);
@@ -134,7 +134,7 @@ fn from_creation_to_ready_to_a_roll_and_back() {
 }
 
 #[test]
-fn a_refused_spec_leaves_the_members_serving_and_says_why() {
+fn an_invalid_spec_is_reported_and_the_store_stays_available() {
     let mut store = store_with("{}");
     store.status = Some(reported(&store, &cluster(1, 1), &Outcome::default(), 1).status);
     store.spec.replicas = 2;
@@ -149,7 +149,7 @@ fn a_refused_spec_leaves_the_members_serving_and_says_why() {
 }
 
 #[test]
-fn what_was_written_is_one_event_for_each_kind_of_change() {
+fn each_kind_of_change_creates_one_event() {
     let reasons = |observed: &Observed, outcome: &Outcome| {
         let events = change_events(observed, outcome);
         events.into_iter().map(|event| event.reason).collect::<Vec<_>>()
@@ -169,7 +169,7 @@ fn what_was_written_is_one_event_for_each_kind_of_change() {
 }
 
 #[test]
-fn a_corrupt_log_is_degraded_and_told_once() {
+fn a_corrupt_log_degrades_the_store_and_is_reported_once() {
     let mut store = store_with("{}");
     let end = "{terminated: {exitCode: 1, message: 'corruption: 1.log: corruption at byte 7 (sequence 3)'}}";
     let observed = Observed { pods: vec![with_server(1, end)], ..cluster(0, 1) };
@@ -184,7 +184,7 @@ fn a_corrupt_log_is_degraded_and_told_once() {
 }
 
 #[test]
-fn a_server_that_was_killed_once_is_no_problem_and_told_with_its_end() {
+fn a_single_kill_is_reported_with_its_signal_without_degrading_the_store() {
     let quiet = Outcome::default();
     let mut store = store_with("{}");
     store.status = Some(reported(&store, &cluster(1, 1), &quiet, 1).status);
@@ -207,43 +207,43 @@ fn a_server_that_was_killed_once_is_no_problem_and_told_with_its_end() {
 }
 
 #[test]
-fn a_gate_that_others_open_is_told_and_is_no_problem() {
+fn scheduling_and_readiness_gates_are_reported_without_degrading_the_store() {
     let store = store_with("{}");
     let scheduling = "spec: {containers: [], schedulingGates: [{name: example.com/gate}]}\nstatus: {conditions: [{type: PodScheduled, status: 'False', reason: SchedulingGated, message: blocked}]}";
     let readiness = "status: {conditions: [{type: ContainersReady, status: 'True'}, {type: Ready, status: 'False', reason: ReadinessGatesNotReady, message: example.com/gate is not True}]}";
     for (reason, rest) in [("SchedulingGated", scheduling), ("ReadinessGatesNotReady", readiness)] {
         let observed = Observed { pods: vec![pod(rest)], ..cluster(0, 1) };
-        let told = reported(&store, &observed, &Outcome::default(), 1).status;
-        assert_eq!(condition(&told, "Ready"), ("False", reason, 1));
-        assert_eq!(condition(&told, "Degraded").0, "False");
-        let message = message(&told, "Ready");
+        let actual = reported(&store, &observed, &Outcome::default(), 1).status;
+        assert_eq!(condition(&actual, "Ready"), ("False", reason, 1));
+        assert_eq!(condition(&actual, "Degraded").0, "False");
+        let message = message(&actual, "Ready");
         assert!(message.contains("orders-0") && message.contains("example.com/gate"), "{message}");
     }
 }
 
 #[test]
-fn a_full_volume_is_told_until_it_has_space() {
+fn a_full_volume_is_reported_until_it_has_free_space() {
     let quiet = Outcome::default();
     let mut store = store_with("{storage: {size: 64Mi}}");
     let well = Observed { pods: vec![ready_pod()], claims: vec![claim("64Mi", "")], ..cluster(1, 1) };
     let mut full = Observed { full_volumes: vec!["orders-0".into()], ..well.clone() };
     store.status = Some(reported(&store, &well, &quiet, 1).status);
 
-    let told = reported(&store, &full, &quiet, 2);
-    assert_eq!(condition(&told.status, "Degraded"), ("True", "VolumeFull", 2));
-    assert_eq!(condition(&told.status, "Ready"), ("False", "VolumeFull", 2));
-    assert_eq!(condition(&told.status, "Available"), ("True", "Serving", 1), "reads go on");
-    assert_eq!(condition(&told.status, "Progressing").1, "Stopped");
-    assert_eq!(events(&told), [(EventType::Warning, "VolumeFull")]);
-    let note = &told.events[0].note;
+    let actual = reported(&store, &full, &quiet, 2);
+    assert_eq!(condition(&actual.status, "Degraded"), ("True", "VolumeFull", 2));
+    assert_eq!(condition(&actual.status, "Ready"), ("False", "VolumeFull", 2));
+    assert_eq!(condition(&actual.status, "Available"), ("True", "Serving", 1), "reads still work");
+    assert_eq!(condition(&actual.status, "Progressing").1, "Stopped");
+    assert_eq!(events(&actual), [(EventType::Warning, "VolumeFull")]);
+    let note = &actual.events[0].note;
     assert!(note.contains("64Mi of PVC data-orders-0") && note.contains("spec.storage.size"), "{note}");
-    store.status = Some(told.status);
+    store.status = Some(actual.status);
     assert!(reported(&store, &full, &quiet, 3).events.is_empty());
 
     store.spec.storage.size = "96Mi".into();
     let growing = reported(&store, &full, &quiet, 5);
     assert_eq!(condition(&growing.status, "Progressing"), ("True", "GrowingStorage", 5));
-    assert_eq!(condition(&growing.status, "Degraded"), ("True", "VolumeFull", 2), "it still takes no writes");
+    assert_eq!(condition(&growing.status, "Degraded"), ("True", "VolumeFull", 2), "writes still fail");
     store.status = Some(growing.status);
 
     (full.claims, full.full_volumes) = (vec![claim("96Mi", "")], Vec::new());
@@ -253,13 +253,13 @@ fn a_full_volume_is_told_until_it_has_space() {
 }
 
 #[test]
-fn the_nearest_cause_is_told_and_a_volume_that_is_about_to_be_lost_before_all_else() {
+fn the_most_urgent_problem_is_reported() {
     let mut store = store_with("{tls: {mode: Server, secretName: c}}");
     let second = |second| Timestamp::from_second(second).unwrap();
     let expired = Certificate { not_before: second(0), not_after: second(1), names_service: true, has_ca: true };
     let secrets = Secrets { token: None, certificate: Some(Ok(expired)) };
     let mut observed = Observed { pods: vec![ready_pod()], secrets, ..cluster(1, 1) };
-    let mut told = |observed: &Observed, outcome: &Outcome| {
+    let mut actual = |observed: &Observed, outcome: &Outcome| {
         let report = reported(&store, observed, outcome, 2);
         let warnings = report.events.iter().filter(|event| event.severity == EventType::Warning);
         let warnings: Vec<String> = warnings.map(|event| event.reason.clone()).collect();
@@ -267,17 +267,17 @@ fn the_nearest_cause_is_told_and_a_volume_that_is_about_to_be_lost_before_all_el
         store.status = Some(report.status);
         warnings.concat()
     };
-    assert_eq!(told(&observed, &Outcome::default()), "CertificateExpired");
+    assert_eq!(actual(&observed, &Outcome::default()), "CertificateExpired");
     observed.full_volumes = vec!["orders-0".into()];
-    assert_eq!(told(&observed, &Outcome::default()), "VolumeFull");
+    assert_eq!(actual(&observed, &Outcome::default()), "VolumeFull");
     observed.claims = vec![claim("1Gi", ", deletionTimestamp: '2026-01-01T00:00:00Z'")];
-    assert_eq!(told(&observed, &Outcome::default()), "VolumeClaimDeleted");
+    assert_eq!(actual(&observed, &Outcome::default()), "VolumeClaimDeleted");
     observed.claims.clear();
-    assert_eq!(told(&observed, &failed(403)), "ApplyRefused");
+    assert_eq!(actual(&observed, &failed(403)), "ApplyRefused");
 }
 
 #[test]
-fn what_is_in_progress_goes_on_beside_a_problem_that_it_may_resolve() {
+fn a_rollout_that_may_fix_a_problem_is_reported_as_progressing() {
     let quiet = Outcome::default();
     let store = store_with("{}");
     let progress = |ready, updated, pod: Pod, outcome: &Outcome| {
@@ -293,7 +293,7 @@ fn what_is_in_progress_goes_on_beside_a_problem_that_it_may_resolve() {
 }
 
 #[test]
-fn a_write_that_fails_on_and_on_is_told_once_in_words_that_stay() {
+fn a_persistent_write_failure_is_reported_once_with_a_stable_message() {
     let mut store = store_with("{}");
     let first = reported(&store, &cluster(1, 1), &failed(500), 1);
     assert_eq!(condition(&first.status, "Degraded"), ("True", "ApplyFailed", 1));
@@ -306,7 +306,7 @@ fn a_write_that_fails_on_and_on_is_told_once_in_words_that_stay() {
 }
 
 #[test]
-fn a_name_that_is_taken_is_a_problem_and_a_former_store_is_waited_for() {
+fn a_name_conflict_degrades_the_store_unless_a_deleted_store_causes_it() {
     let taken = |owner| {
         let conflict = NameConflict { kind: ManagedKind::Service, name: "orders".into(), owner };
         Outcome { conflicts: vec![conflict], ..Outcome::default() }
@@ -323,7 +323,7 @@ fn a_name_that_is_taken_is_a_problem_and_a_former_store_is_waited_for() {
 }
 
 #[test]
-fn from_serving_to_hibernation_and_back_each_step_is_told_once() {
+fn each_step_of_hibernating_and_resuming_creates_one_event() {
     let quiet = Outcome::default();
     let normal = |reason| vec![(EventType::Normal, reason)];
     let with_data = |observed: Observed| Observed { claims: vec![claim("1Gi", "")], ..observed };
@@ -357,7 +357,7 @@ fn from_serving_to_hibernation_and_back_each_step_is_told_once() {
 }
 
 #[test]
-fn a_store_whose_members_somebody_took_away_hibernates_only_where_it_is_to() {
+fn a_store_scaled_to_zero_is_hibernated_only_if_its_spec_says_so() {
     let taken = scaled(0, 0, 0, 0);
     for held in ["replicas: 2", "reconcilePolicy: Paused"] {
         let held_back = || changed(ManagedKind::StatefulSet, How::Restored);
@@ -366,7 +366,7 @@ fn a_store_whose_members_somebody_took_away_hibernates_only_where_it_is_to() {
         let status = down.status.as_ref().unwrap();
         assert_eq!(condition(status, "Available"), ("False", "NotServing", 1), "{held}");
         assert_eq!(message(status, "Available"), "0/1 members are ready", "{held}");
-        assert_eq!(StoreState::of(&down), StoreState::NotReady, "{held}: it counts as trouble");
+        assert_eq!(StoreState::of(&down), StoreState::NotReady, "{held}: the metrics count an outage");
         let hibernated = store_with(&format!("{{{held}, desiredState: Hibernated}}"));
         let status = reported(&hibernated, &taken, &held_back(), 1).status;
         assert_eq!(condition(&status, "Available"), ("False", "Hibernated", 1), "{held}");
@@ -374,11 +374,11 @@ fn a_store_whose_members_somebody_took_away_hibernates_only_where_it_is_to() {
     let waiting = Observed { source: BootstrapSource::of_backup("monday", None, None), ..Observed::default() };
     let store = store_with("{desiredState: Hibernated, bootstrap: {backupRef: {name: monday}}}");
     let status = reported(&store, &waiting, &Outcome::default(), 1).status;
-    assert_eq!(condition(&status, "Available"), ("False", "Hibernated", 1), "it has never had a StatefulSet");
+    assert_eq!(condition(&status, "Available"), ("False", "Hibernated", 1), "the store never had a StatefulSet");
 }
 
 #[test]
-fn a_message_has_a_length_that_the_api_server_accepts() {
+fn long_messages_are_truncated_to_the_api_servers_limit() {
     let long = "\u{fc}".repeat(40_000);
     let store = store_with(&format!("{{podTemplate: {{spec: {{containers: {long}}}}}}}"));
     let refused = reported(&store, &cluster(1, 1), &Outcome::default(), 1);
@@ -388,7 +388,7 @@ fn a_message_has_a_length_that_the_api_server_accepts() {
 }
 
 #[test]
-fn a_paused_store_tells_what_is_not_written_and_goes_on_serving() {
+fn a_paused_store_reports_pending_changes_and_stays_available() {
     let quiet = Outcome::default();
     let mut store = store_with("{reconcilePolicy: Paused}");
     let paused = reported(&store, &cluster(1, 1), &quiet, 1);
@@ -413,7 +413,7 @@ fn a_paused_store_tells_what_is_not_written_and_goes_on_serving() {
 }
 
 #[test]
-fn pods_count_while_their_stateful_set_is_new() {
+fn pods_are_counted_directly_while_the_stateful_set_has_no_status() {
     let mut observed = Observed { pods: vec![ready_pod()], ..cluster(1, 1) };
     observed.stateful_set.as_mut().unwrap().status = None;
     let status = reported(&store_with("{}"), &observed, &Outcome::default(), 2).status;
@@ -422,7 +422,7 @@ fn pods_count_while_their_stateful_set_is_new() {
 }
 
 #[test]
-fn what_may_surprise_is_told_once_and_stops_nothing() {
+fn a_configuration_warning_is_reported_once_and_the_store_stays_ready() {
     let mut store = store_with("{engineConfig: {syncPolicy: {mode: os}}}");
     let warned = reported(&store, &cluster(1, 1), &Outcome::default(), 1);
     assert_eq!(condition(&warned.status, "ConfigurationWarning"), ("True", "SpecMaySurprise", 1));

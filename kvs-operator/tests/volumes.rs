@@ -21,7 +21,7 @@ fn pod() -> Pod {
 }
 
 #[test]
-fn a_claim_that_is_too_small_grows_when_it_has_its_volume() {
+fn a_pvc_that_is_too_small_is_expanded_once_it_is_bound() {
     let growth =
         |claim: &PersistentVolumeClaim| VolumeExpansion::find(&valid(&store_with("{storage: {size: 2Gi}}")), claim);
     let found = growth(&claim("1Gi")).unwrap();
@@ -31,7 +31,7 @@ fn a_claim_that_is_too_small_grows_when_it_has_its_volume() {
     }
     let mut unbound = claim("1Gi");
     unbound.spec.as_mut().unwrap().volume_name = None;
-    assert_eq!(growth(&unbound), None, "the API server would refuse it");
+    assert_eq!(growth(&unbound), None, "the API server rejects the expansion of an unbound PVC");
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn the_claim_template_keeps_its_size() {
 }
 
 #[test]
-fn the_volume_of_a_store_without_a_pod_goes_or_stays_as_the_spec_says() {
+fn the_owner_of_a_pvc_without_a_pod_follows_the_retention_policy() {
     let owner = |uid: &&str| -> OwnerReference {
         serde_yaml::from_str(&format!("{{apiVersion: apps/v1, kind: StatefulSet, name: orders, uid: {uid}}}")).unwrap()
     };
@@ -66,17 +66,21 @@ fn the_volume_of_a_store_without_a_pod_goes_or_stays_as_the_spec_says() {
         format!("{{desiredState: {state}, storage: {{retentionPolicy: {{whenDeleted: {kept}}}}}}}")
     };
     let (retained, deleted) = (spec("Retain", "Hibernated"), spec("Delete", "Hibernated"));
-    assert_eq!(owners(&retained, &["set", "theirs"], &[]), Some(vec!["theirs".into()]), "or its data would be lost");
+    assert_eq!(
+        owners(&retained, &["set", "theirs"], &[]),
+        Some(vec!["theirs".into()]),
+        "otherwise the data would be deleted"
+    );
     assert_eq!(owners(&deleted, &["theirs"], &[]), Some(vec!["theirs".into(), "set".into()]));
     assert_eq!((owners(&retained, &[], &[]), owners(&deleted, &["set"], &[])), (None, None));
     // If the member has a pod or will have one, Kubernetes sets the owner.
     assert_eq!((owners(&retained, &["set"], &[pod()]), owners(&deleted, &[], &[pod()])), (None, None));
     assert_eq!(owners(&spec("Delete", "Running"), &[], &[]), None);
-    assert_eq!(owners(&spec("Retain", "Running"), &["set"], &[]), Some(vec![]), "a quota may keep its pod away");
+    assert_eq!(owners(&spec("Retain", "Running"), &["set"], &[]), Some(vec![]), "a quota may prevent the pod");
 }
 
 #[test]
-fn a_claim_that_goes_with_its_pod_is_a_problem_with_the_way_to_keep_its_volume() {
+fn a_deleted_pvc_in_use_is_reported_with_the_command_to_keep_its_volume() {
     let mut going = claim("1Gi");
     going.metadata.deletion_timestamp = serde_json::from_value("2026-01-01T00:00:00Z".into()).unwrap();
     let problem = deleted(&going, &[pod()]).unwrap();

@@ -17,6 +17,8 @@ use k8s_openapi::jiff::civil::Date;
 use k8s_openapi::jiff::tz::TimeZone;
 use k8s_openapi::jiff::{Timestamp, ToSpan as _};
 
+use crate::crd::KvsBackupScheduleSpec;
+
 /// The maximum number of days that a search covers: over eight years, which include each day of each month and each
 /// leap day.
 const MOST_DAYS: usize = 8 * 366 + 366;
@@ -56,7 +58,7 @@ impl Cron {
             weekdays: (weekdays | (weekdays >> 7)) & 0x7f,
             either_day: !day.starts_with('*') && !weekday.starts_with('*'),
         };
-        // Any eight years contain the same days as these.
+        // If no date of these nine years matches, no date ever does.
         let (begin, end) = (Date::constant(2024, 1, 1), Date::constant(2032, 12, 31));
         if !begin.series(1.day()).take_while(|date| *date <= end).any(|date| cron.has_day(date)) {
             return Err("no date matches; correct day and month".to_owned());
@@ -64,14 +66,15 @@ impl Cron {
         Ok(cron)
     }
 
-    /// The first time after another one; `None` if there is none within eight years or before the end of the calendar.
+    /// The first scheduled time after `after`; `None` if there is none within eight years or before the end of the
+    /// calendar.
     #[must_use]
     pub fn next(&self, after: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
         let dates = after.to_zoned(zone.clone()).date().series(1.day()).take(MOST_DAYS);
         dates.flat_map(|date| self.times(date, zone)).find(|time| *time > after)
     }
 
-    /// The last time after `after` and not after `until`.
+    /// The last scheduled time that is later than `after` and not later than `until`.
     #[must_use]
     pub fn latest(&self, after: Timestamp, until: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
         let first = after.to_zoned(zone.clone()).date();
@@ -97,11 +100,19 @@ impl Cron {
     }
 }
 
+/// Parses the times and the time zone of a schedule. The error names the invalid field.
+pub(crate) fn parse_schedule(spec: &KvsBackupScheduleSpec) -> Result<(Cron, TimeZone), String> {
+    let cron = Cron::parse(&spec.schedule).map_err(|cause| format!("spec.schedule: {cause}"))?;
+    let zone = TimeZone::get(&spec.time_zone)
+        .map_err(|_| format!("spec.timeZone: {} is not a time zone; use one such as Europe/Berlin", spec.time_zone))?;
+    Ok((cron, zone))
+}
+
 fn has(set: u64, number: i8) -> bool {
     u32::try_from(number).is_ok_and(|number| (set >> number) & 1 == 1)
 }
 
-/// Parses a field. The names stand for the numbers from the start of the range on.
+/// Parses a field. `names` are aliases of the numbers, beginning with the first number of the range.
 fn set(field: &str, text: &str, range: RangeInclusive<u32>, names: &[&str]) -> Result<u64, String> {
     let wrong = || {
         let (least, most) = (range.start(), range.end());
@@ -166,14 +177,14 @@ mod tests {
     }
 
     #[test]
-    fn each_form_of_a_field_means_what_it_does_in_cron() {
+    fn field_syntax_matches_standard_cron() {
         let days = |cron: &str| following(cron, "UTC", "2026-11-30T23:59:30Z", 3);
         assert_eq!(days("0 2 * * *"), ["2026-12-01T02:00:00Z", "2026-12-02T02:00:00Z", "2026-12-03T02:00:00Z"]);
         assert_eq!(days("*/20 5 * * *"), ["2026-12-01T05:00:00Z", "2026-12-01T05:20:00Z", "2026-12-01T05:40:00Z"]);
         assert_eq!(days("50/5 5 * * *"), ["2026-12-01T05:50:00Z", "2026-12-01T05:55:00Z", "2026-12-02T05:50:00Z"]);
         assert_eq!(days("0 1-9/4 * * *"), ["2026-12-01T01:00:00Z", "2026-12-01T05:00:00Z", "2026-12-01T09:00:00Z"]);
         assert_eq!(days("7,3 0 * * *"), ["2026-12-01T00:03:00Z", "2026-12-01T00:07:00Z", "2026-12-02T00:03:00Z"]);
-        // The first is a Tuesday.
+        // 1 December 2026 is a Tuesday.
         assert_eq!(days("0 0 * * mon-tue"), ["2026-12-01T00:00:00Z", "2026-12-07T00:00:00Z", "2026-12-08T00:00:00Z"]);
         assert_eq!(days("0 0 * * 7"), days("0 0 * * SUN"));
         assert_eq!(days("0 0 1 jan,mar *"), ["2027-01-01T00:00:00Z", "2027-03-01T00:00:00Z", "2028-01-01T00:00:00Z"]);
@@ -184,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_schedule_is_refused_with_its_field() {
+    fn parse_errors_name_the_invalid_field() {
         for (wrong, field) in [
             ("", "five fields"),
             ("* * * *", "five fields"),
@@ -212,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn the_clock_is_that_of_the_zone_in_summer_and_in_winter() {
+    fn times_follow_the_time_zone_and_daylight_saving() {
         assert_eq!(
             following("30 5 * * *", "Asia/Kolkata", "2026-12-01T00:00:00Z", 2),
             ["2026-12-02T00:00:00Z", "2026-12-03T00:00:00Z"]
@@ -230,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn of_what_was_missed_the_latest_is_found() {
+    fn latest_returns_the_last_missed_time() {
         let cron = Cron::parse("*/10 * * * *").unwrap();
         let latest =
             |after: &str, until: &str| cron.latest(at(after), at(until), &TimeZone::UTC).map(|found| found.to_string());
@@ -244,7 +255,7 @@ mod tests {
 
     /// `latest` must find the same times as repeated calls of `next`.
     #[test]
-    fn looking_back_agrees_with_looking_ahead() {
+    fn latest_agrees_with_next() {
         for (cron, name) in
             [("*/7 1-3 * * *", "Europe/Berlin"), ("30 2 * * 0", "America/New_York"), ("0 */6 1,15 * *", "Asia/Kolkata")]
         {

@@ -2,8 +2,8 @@
 //! storeId.
 //!
 //! Invariant: such a backup may be the only copy of its data, so no schedule counts or removes it. A backup without a
-//! recorded storeId is treated as one of the current store until the Job that would remove it has read the id from the
-//! backup itself.
+//! recorded storeId counts as a backup of the current store. The Job that is to remove it reads the storeId from the
+//! volume, and keeps the backup if the storeId differs.
 
 use std::collections::BTreeMap;
 
@@ -49,7 +49,7 @@ pub(crate) fn scheduled_at(backup: &KvsBackup) -> Option<Timestamp> {
     backup.annotations().get(names::SCHEDULED_AT)?.parse().ok()
 }
 
-/// Whether `newer` was to remove the data of `old`, and did so.
+/// Whether the Job of `newer` removed the data of `old`.
 pub(crate) fn has_removed(newer: &KvsBackup, old: &KvsBackup) -> bool {
     directory(old).is_some_and(|name| newer.spec.replaces.iter().any(|other| other == name)) && !has_kept(newer, old)
 }

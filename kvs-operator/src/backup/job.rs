@@ -1,8 +1,8 @@
 //! Builds the Job of a backup: one pod that receives the backup from the store and writes it to the volume.
 //!
 //! Invariants: the pod satisfies the Pod Security Standard `restricted`, and has a read-only root file system and no
-//! service account token. The pod of a failed attempt remains, with the cause in its termination message. An attempt
-//! after a success finds the backup and reports it again.
+//! service account token. The pod of a failed attempt remains, with the cause in its termination message. If an attempt
+//! finds that the backup is already complete, it reports that backup again.
 
 use std::collections::BTreeMap;
 
@@ -34,10 +34,6 @@ const TTL_SECONDS: i32 = 24 * 3600;
 const SEARCH_TTL_SECONDS: i32 = 300;
 /// The time limit for the server's next response during a backup, in seconds.
 const SILENCE_SECONDS: u32 = 60;
-/// The resource requests. The client buffers a few megabytes of the stream at a time.
-const REQUESTS: [(&str, &str); 2] = [("cpu", "100m"), ("memory", "64Mi")];
-/// The limit applies only to memory: a CPU limit would slow backups down without any benefit.
-const LIMITS: [(&str, &str); 1] = [("memory", "256Mi")];
 
 /// If set, the client reports a complete backup that an earlier KvsBackup of the same name made, instead of making
 /// another. These options are environment variables, because an older client would reject an unknown flag.
@@ -56,8 +52,8 @@ pub fn name(backup: &KvsBackup) -> String {
     format!("{}-backup", backup.name_any())
 }
 
-/// The backup's directory on its volume. The name contains a part of the uid, so that a later backup of the same name
-/// does not mistake this backup for its own.
+/// The backup's directory on its volume. The name contains a part of the uid, so that a later KvsBackup of the same
+/// name gets another directory.
 #[must_use]
 pub fn path(backup: &KvsBackup) -> String {
     let uid = backup.uid().unwrap_or_default();
@@ -119,28 +115,23 @@ fn build_with(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>) ->
 }
 
 fn pod(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>) -> PodSpec {
+    let amount = |name: &str, amount: &str| (name.to_owned(), Quantity(amount.to_owned()));
+    // The client buffers a few megabytes of the stream at a time.
+    let requests = Some([amount("cpu", "100m"), amount("memory", "64Mi")].into());
+    // A CPU limit would slow backups down without any benefit.
+    let limits = Some([amount("memory", "256Mi")].into());
+    let container = Container {
+        env: Some(variables),
+        resources: Some(ResourceRequirements { requests, limits, claims: None }),
+        volume_mounts: Some(mounts(store)),
+        ..store.base_container(BACKUP_CONTAINER, command(backup, store))
+    };
     PodSpec {
-        containers: vec![container(backup, store, variables)],
+        containers: vec![container],
         volumes: Some(volumes(backup, store)),
         // Never restart the container in the same pod, so that each attempt keeps its termination message.
         restart_policy: Some("Never".to_owned()),
         ..store.base_pod()
-    }
-}
-
-fn container(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>) -> Container {
-    let amounts = |pairs: &[(&str, &str)]| {
-        pairs.iter().map(|(name, amount)| ((*name).to_owned(), Quantity((*amount).to_owned()))).collect()
-    };
-    Container {
-        env: Some(variables),
-        resources: Some(ResourceRequirements {
-            requests: Some(amounts(&REQUESTS)),
-            limits: Some(amounts(&LIMITS)),
-            claims: None,
-        }),
-        volume_mounts: Some(mounts(store)),
-        ..store.base_container(BACKUP_CONTAINER, command(backup, store))
     }
 }
 

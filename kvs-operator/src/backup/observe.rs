@@ -9,7 +9,6 @@ use serde_json::Value;
 
 use super::job;
 use super::plan::{Observed, PodResult, Prerequisites, ended};
-use super::report::Report;
 use crate::crd::{KvsBackup, KvsStore};
 use crate::diagnosis::explain;
 use crate::error::Error;
@@ -48,8 +47,8 @@ pub async fn observe(
 /// Reads the reports of a Job's pods.
 async fn pod_result(cluster: &Cluster, namespace: &str, job: &Job) -> Result<Option<PodResult>, Error> {
     let status = job.status.clone().unwrap_or_default();
-    let is_at_work = status.ready.unwrap_or(0) > 0 && status.failed.unwrap_or(0) == 0;
-    if is_at_work && ended(job).is_none() {
+    let is_running = status.ready.unwrap_or(0) > 0 && status.failed.unwrap_or(0) == 0;
+    if is_running && ended(job).is_none() {
         return Ok(None);
     }
     let of_job = format!("{}={}", names::BACKUP_JOB_UID, job.uid().unwrap_or_default());
@@ -83,8 +82,8 @@ async fn prerequisites(
     })
 }
 
-/// Finds a store that waits to be restored from this backup, although no new backup can be made. The backup's own store
-/// gets some time, in case it is being created at the moment.
+/// Finds a store that waits to be restored from this backup. Returns `None` while the backup is younger than
+/// [`STORE_MISSING`], because the store that the backup names may still be starting.
 fn awaiting(stores: &Store<KvsStore>, backup: &KvsBackup) -> Option<KvsStore> {
     let created = backup.metadata.creation_timestamp.as_ref()?.0;
     let store = stores.state().into_iter().find(|store| store.awaits(backup));
@@ -94,21 +93,17 @@ fn awaiting(stores: &Store<KvsStore>, backup: &KvsBackup) -> Option<KvsStore> {
 /// Evaluates the pods of a Job. A report takes precedence over the last failure, and a failure over the reason why the
 /// newest pod can't start.
 fn result_of(pods: &[Pod]) -> Option<PodResult> {
-    let ends = pods.iter().filter_map(|pod| last_end(pod));
-    let mut ends: Vec<&ContainerStateTerminated> = ends.collect();
-    ends.sort_by_key(|end| end.finished_at.as_ref().map(|time| time.0));
-    let said = |end: &&ContainerStateTerminated| {
-        end.message.as_deref().and_then(|line| serde_json::from_str::<Report>(line).ok())
-    };
-    if let Some(report) = ends.iter().rev().find_map(said) {
+    let mut exits: Vec<_> = pods.iter().filter_map(termination).collect();
+    exits.sort_by_key(|end| end.finished_at.as_ref().map(|time| time.0));
+    if let Some(report) = exits.iter().rev().find_map(|end| serde_json::from_str(end.message.as_ref()?).ok()) {
         return Some(PodResult::Report(report));
     }
-    let failed = ends.iter().rev().find(|end| end.exit_code != 0).map(|end| PodResult::Failed(cause_of(end)));
+    let failed = exits.iter().rev().find(|end| end.exit_code != 0).map(|end| PodResult::Failed(cause_of(end)));
     let problem = || pods.iter().find_map(|pod| explain(pod, None));
     failed.or_else(|| problem().map(|problem| PodResult::Waiting(problem.message)))
 }
 
-fn last_end(pod: &Pod) -> Option<&ContainerStateTerminated> {
+fn termination(pod: &Pod) -> Option<&ContainerStateTerminated> {
     let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
     let status = statuses.iter().find(|status| status.name == BACKUP_CONTAINER)?;
     status.state.as_ref()?.terminated.as_ref()
@@ -116,9 +111,9 @@ fn last_end(pod: &Pod) -> Option<&ContainerStateTerminated> {
 
 /// The client's error message or, if it left none, how its container exited.
 fn cause_of(end: &ContainerStateTerminated) -> String {
-    let said = end.message.as_deref().and_then(|line| serde_json::from_str::<Value>(line).ok());
-    let said = said.and_then(|said| said["error"]["message"].as_str().map(str::to_owned));
-    said.unwrap_or_else(|| {
+    let message = end.message.as_deref().and_then(|line| serde_json::from_str::<Value>(line).ok());
+    let message = message.and_then(|message| message["error"]["message"].as_str().map(str::to_owned));
+    message.unwrap_or_else(|| {
         let reason = end.reason.as_deref().unwrap_or("Error");
         format!("the pod ended with exit code {} ({reason}) and without a termination message", end.exit_code)
     })
@@ -146,26 +141,26 @@ mod tests {
     const ERROR: &str = r#"{"error": {"code": "connect", "message": "cannot connect", "exit": 3}}"#;
 
     #[test]
-    fn a_report_counts_before_failures_and_of_these_the_last() {
+    fn a_report_takes_precedence_over_the_last_failure() {
         let failed = ended_at(1, 3, ERROR);
         assert_eq!(result_of(&[]), None);
         assert_eq!(result_of(std::slice::from_ref(&failed)), Some(PodResult::Failed("cannot connect".into())));
         let killed = ended_at(2, 137, "");
-        let Some(PodResult::Failed(cause)) = result_of(&[killed, failed.clone()]) else { panic!("it failed") };
+        let Some(PodResult::Failed(cause)) = result_of(&[killed, failed.clone()]) else { panic!("expected a failure") };
         assert!(cause.contains("exit code 137"), "{cause}");
         let Some(PodResult::Report(report)) = result_of(&[ended_at(3, 0, REPORT), failed]) else {
-            panic!("it is whole")
+            panic!("expected a report")
         };
         assert_eq!((report.backup.files, report.backup.bytes, report.backup.last_sequence), (3, 99, 7));
         assert_eq!((report.store_id, report.made_at), (None, None), "an older client does not report these");
         let more = REPORT.replace('}', r#", "store_id": "s", "made_at": "2026-12-01T00:00:00Z", "kept": ["sunday"]}"#);
-        let Some(PodResult::Report(report)) = result_of(&[ended_at(3, 0, &more)]) else { panic!("it is whole") };
+        let Some(PodResult::Report(report)) = result_of(&[ended_at(3, 0, &more)]) else { panic!("expected a report") };
         assert_eq!((report.store_id.as_deref(), report.kept), (Some("s"), vec!["sunday".to_owned()]));
         assert_eq!(report.made_at, "2026-12-01T00:00:00Z".parse().ok());
     }
 
     #[test]
-    fn what_keeps_a_pod_from_starting_is_said_the_same_in_each_round() {
+    fn the_reason_for_a_waiting_pod_is_stable_across_retries() {
         let pulls = ["ErrImagePull", "ImagePullBackOff"]
             .map(|reason| result_of(&[pod(&format!("{{waiting: {{reason: {reason}}}}}"))]));
         assert_eq!(pulls[0], pulls[1]);

@@ -20,7 +20,7 @@ use crate::store::validate::{ValidStore, ValidationError};
 pub struct Observed {
     /// The backup's Job.
     pub job: Option<Job>,
-    /// The result of its pods, if there is one.
+    /// The result of the Job's pods, if there is one.
     pub pod_result: Option<PodResult>,
     /// The prerequisites of a Job. Read only while there is no Job.
     pub prerequisites: Option<Prerequisites>,
@@ -40,8 +40,8 @@ pub enum PodResult {
 /// The prerequisites of a Job.
 #[derive(Debug, Default)]
 pub struct Prerequisites {
-    /// The store, with its validation. If the store is missing, this is another one that waits to be restored from the
-    /// backup.
+    /// The store to back up, with its validation. If that store is unavailable, this may be another store that waits to
+    /// be restored from the backup.
     pub store: Option<(KvsStore, Result<ValidStore, Vec<ValidationError>>)>,
     /// Whether the PVC exists and is not being deleted.
     pub has_claim: bool,
@@ -58,7 +58,7 @@ pub enum Step {
     Wait(Problem),
     /// The backup fails, because waiting would not help.
     Refuse(Problem),
-    /// Create its Job.
+    /// Create the backup's Job.
     Start(Box<Job>),
 }
 
@@ -109,12 +109,10 @@ fn check(prerequisites: &Prerequisites, backup: &KvsBackup) -> Result<Job, Probl
     let name = &backup.spec.store_ref.name;
     let wait = |reason, message: String| Err(Problem::waits(reason, message));
     let Some((store, validation)) = store else {
-        return wait(
-            "StoreMissing",
-            format!(
-                "KvsStore {name} does not exist in this namespace; create it, or delete this backup. To restore a backup that is on the volume already, name its directory in spec.bootstrap.persistentVolumeClaim of a new store"
-            ),
+        let message = format!(
+            "KvsStore {name} does not exist in this namespace; create it, or delete this backup. To restore a backup that is on the volume already, name its directory in spec.bootstrap.persistentVolumeClaim of a new store"
         );
+        return wait("StoreMissing", message);
     };
     let name = store.name_any();
     if store.spec.engine == EngineName::Sled {
@@ -125,10 +123,9 @@ fn check(prerequisites: &Prerequisites, backup: &KvsBackup) -> Result<Job, Probl
     }
     let claim = &backup.spec.target.persistent_volume_claim.claim_name;
     if !has_claim {
-        return wait(
-            "ClaimMissing",
-            format!("PersistentVolumeClaim {claim} does not exist, or is being deleted; create it in this namespace"),
-        );
+        let message =
+            format!("PersistentVolumeClaim {claim} does not exist, or is being deleted; create it in this namespace");
+        return wait("ClaimMissing", message);
     }
     if let (true, Ok(valid)) = (store.awaits(backup), validation) {
         // The store and the backup would wait for each other, so search for an existing backup.
@@ -149,10 +146,9 @@ fn check(prerequisites: &Prerequisites, backup: &KvsBackup) -> Result<Job, Probl
         && !certificate.has_ca
     {
         let secret = &tls.secret;
-        return wait(
-            "NoAuthorities",
-            format!("Secret {secret} has no ca.crt, without which the backup's client can't verify the server; add it"),
-        );
+        let message =
+            format!("Secret {secret} has no ca.crt, without which the backup's client can't verify the server; add it");
+        return wait("NoAuthorities", message);
     }
     if !store.is_available() {
         return wait("StoreNotAvailable", format!("KvsStore {name} is not available; see its conditions"));

@@ -20,7 +20,7 @@ pub struct Report {
     pub store_id: Option<String>,
     /// The time at which the backup was made, if it existed before the Job.
     pub made_at: Option<Timestamp>,
-    /// Backups that were to be removed, but were kept because they belong to another store.
+    /// Backups in `spec.replaces` that the Job kept, because they belong to another store.
     #[serde(default)]
     pub kept: Vec<String>,
 }

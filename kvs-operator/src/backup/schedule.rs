@@ -12,22 +12,18 @@
 use std::sync::Arc;
 
 use k8s_openapi::jiff::Timestamp;
-use k8s_openapi::jiff::tz::TimeZone;
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 
-use super::cron::Cron;
+use super::cron::parse_schedule;
 use super::former::{self, directory, newest_first, scheduled_at};
 use super::status::seconds;
 use crate::condition::{ConditionValue, Conditions, Trigger};
-use crate::crd::{
-    KvsBackup, KvsBackupSchedule, KvsBackupScheduleSpec, KvsBackupScheduleStatus, KvsBackupSpec, KvsStore,
-};
+use crate::crd::{KvsBackup, KvsBackupSchedule, KvsBackupScheduleStatus, KvsBackupSpec, KvsStore};
 use crate::names;
 use crate::runtime::reporter::Event;
 
-/// The maximum number of backups that one new backup replaces, which is the limit of its field. The next backups
-/// replace the rest.
+/// The maximum length of `spec.replaces`. If more backups must be replaced, later backups replace them.
 const MOST_REPLACED: usize = 32;
 
 /// The condition that shows that a schedule keeps backups of a former store.
@@ -69,8 +65,8 @@ pub fn plan(schedule: &KvsBackupSchedule, backups: &[KvsBackup], stores: &[Arc<K
     if let (Ok((cron, zone)), None, false) = (&parsed, active, spec.suspend)
         && let Some(due) = cron.latest(last_schedule_time.unwrap_or(created), now, zone)
     {
-        // Backups that a store waits to be restored from, and those of a former store, are neither replaced nor
-        // counted.
+        // Two kinds of backups are not replaced or counted: those that a store waits to be restored from, and those of
+        // a former store.
         let is_free = |backup: &&KvsBackup| {
             !stores.iter().any(|store| store.awaits(backup)) && !former.iter().any(|kept| std::ptr::eq(*kept, *backup))
         };
@@ -111,14 +107,6 @@ pub fn plan(schedule: &KvsBackupSchedule, backups: &[KvsBackup], stores: &[Arc<K
     Plan { create, delete, status, events, next }
 }
 
-/// Parses the times and the time zone of a schedule. The error names the invalid field.
-pub(crate) fn parse_schedule(spec: &KvsBackupScheduleSpec) -> Result<(Cron, TimeZone), String> {
-    let cron = Cron::parse(&spec.schedule).map_err(|cause| format!("spec.schedule: {cause}"))?;
-    let zone = TimeZone::get(&spec.time_zone)
-        .map_err(|_| format!("spec.timeZone: {} is not a time zone; use one such as Europe/Berlin", spec.time_zone))?;
-    Ok((cron, zone))
-}
-
 /// The condition StoreReplaced. `former` contains the backups of former stores, the newest first.
 fn store_replaced(former: &[&KvsBackup]) -> ConditionValue {
     let Some(newest) = former.first() else {
@@ -126,7 +114,7 @@ fn store_replaced(former: &[&KvsBackup]) -> ConditionValue {
     };
     let (count, name) = (former.len(), newest.name_any());
     let message = format!(
-        "{count} backups are of another storeId than the newest one, because the store was lost, replaced or restored. They \
+        "{count} backups have a different storeId than the newest one, because the store was lost, replaced or restored. They \
          are kept and do not count for keep.last. The last of them is {name}: restore it with spec.bootstrap of a new store, \
          or delete these KvsBackups if you do not need them"
     );
@@ -138,7 +126,7 @@ fn backup(schedule: &KvsBackupSchedule, complete: &[&KvsBackup], due: Timestamp)
     let KvsBackupSchedule { spec, .. } = schedule;
     let name = schedule.name_any();
     let new = KvsBackupSpec { store_ref: spec.store_ref.clone(), target: spec.target.clone(), replaces: Vec::new() };
-    // Backups on another volume or path, from before a change of the target, are out of reach.
+    // After a change of the target, the new Job can't access the backups on the previous volume or path.
     let reachable = complete.iter().filter(|backup| {
         backup.spec.target.persistent_volume_claim.claim_name == new.target.persistent_volume_claim.claim_name
             && backup.spec.folder() == new.folder()
@@ -170,8 +158,8 @@ fn superseded(backups: &[&KvsBackup], complete: &[&KvsBackup]) -> Vec<(String, S
     old.map(|backup| (backup.name_any(), backup.uid().unwrap_or_default())).collect()
 }
 
-/// Whether a backup is still in progress. A backup that is on its volume but has lost its report has a completion time,
-/// and does not delay the next one.
+/// Whether a backup is still in progress. A backup with a completion time never delays the next one, even if its report
+/// is missing.
 fn is_active(backup: &KvsBackup) -> bool {
     backup.status.as_ref().is_none_or(|status| !status.is_final() && status.completed_at.is_none())
 }

@@ -18,7 +18,7 @@ use crate::problem::Problem;
 use crate::runtime::reporter::Event;
 
 /// The time limit for a manually created backup to wait for its prerequisites. A scheduled backup waits without a
-/// limit, because there is only one at a time.
+/// limit, because a schedule has only one waiting backup at a time.
 const LONGEST_WAIT: SignedDuration = SignedDuration::from_hours(24);
 
 /// The time after which a Job without a pod is reported. Kubernetes normally creates the pod in less than a second, and

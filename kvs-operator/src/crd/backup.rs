@@ -1,7 +1,7 @@
 //! `KvsBackup`: one backup of a store on a volume.
 //!
-//! Invariants: a spec never changes, because it says where a backup is; a status that is Complete or Failed never
-//! changes either.
+//! Invariants: the spec is immutable, because it records the location of the backup. A status that is Complete or
+//! Failed never changes.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};

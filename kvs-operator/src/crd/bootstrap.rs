@@ -50,7 +50,7 @@ pub struct BackupDirectory {
 }
 
 impl KvsStore {
-    /// Whether the store is to be restored from this backup and does not have its data yet.
+    /// Whether the store names this backup in `spec.bootstrap` and has not restored it yet.
     #[must_use]
     pub fn awaits(&self, backup: &KvsBackup) -> bool {
         let has_begun = self.status.as_ref().is_some_and(|status| status.restored.is_some());

@@ -1,17 +1,17 @@
 //! The CRDs as YAML.
 //!
-//! Invariants: nothing is nullable; the status has no defaults, because the API server would add them to another
-//! manager's write; the same types give the same text.
+//! Invariants: nothing is nullable; the output is deterministic; the status has no defaults, because the API server
+//! would add them to the writes of other field managers.
 
 use kube::CustomResourceExt;
 use serde_json::Value;
 
 use super::{KvsBackup, KvsBackupSchedule, KvsStore};
 
-/// The definitions of every kind of ours as YAML, ready to be applied.
+/// The CRDs of all three kinds as YAML, ready to be applied.
 ///
 /// # Panics
-/// Never for the types of this crate: a test builds it.
+/// If a CRD can't be serialized, which a test rules out.
 #[must_use]
 pub fn definitions_yaml() -> String {
     let definitions = [definition::<KvsStore>(), definition::<KvsBackup>(), definition::<KvsBackupSchedule>()];
@@ -32,7 +32,7 @@ pub(super) fn definition<K: CustomResourceExt>() -> Value {
     value
 }
 
-/// Removes `nullable` and prints whole numbers as such.
+/// Removes `nullable` and converts whole-number bounds from floats to integers.
 fn tidy(value: &mut Value) {
     match value {
         Value::Object(fields) => {

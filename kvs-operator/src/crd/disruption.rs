@@ -1,4 +1,4 @@
-//! `spec.disruption`: what drains of nodes may do to the store.
+//! `spec.disruption`: availability of the store while nodes are drained.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

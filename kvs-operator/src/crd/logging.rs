@@ -38,7 +38,7 @@ impl LogLevel {
     /// Every level.
     pub const ALL: [Self; 5] = [Self::Error, Self::Warn, Self::Info, Self::Debug, Self::Trace];
 
-    /// The word that the server's configuration uses.
+    /// The value in the server's configuration.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

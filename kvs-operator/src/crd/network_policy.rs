@@ -1,4 +1,4 @@
-//! `spec.networkPolicy`: who reaches the store's pods.
+//! `spec.networkPolicy`: which clients can connect to the store's pods.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::KubeSchema;

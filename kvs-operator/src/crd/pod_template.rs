@@ -1,4 +1,4 @@
-//! `spec.podTemplate`: what a person lays over the pods that the operator makes.
+//! `spec.podTemplate`: a user's overrides for the pod template.
 
 use std::collections::BTreeMap;
 

@@ -21,7 +21,7 @@ pub struct Resources {
     pub limits: Option<BTreeMap<String, Quantity>>,
 }
 
-/// A map of at most 16 quantities, each a number or a string that is no negative quantity.
+/// A map of at most 16 quantities, each a number or a string with a non-negative quantity.
 fn quantities_schema(_generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "object",

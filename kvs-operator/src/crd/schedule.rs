@@ -1,4 +1,4 @@
-//! `KvsBackupSchedule`: backups of a store at times that repeat.
+//! `KvsBackupSchedule`: periodic backups of a store.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};

@@ -80,7 +80,7 @@ fn hostname() -> String {
     "kubernetes.io/hostname".to_owned()
 }
 
-/// An object without a schema, which would be larger than the rest of the CRD.
+/// An object with any fields. The full schema of such an object would be larger than the rest of the CRD.
 pub(super) fn any_object_schema(_generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
 }

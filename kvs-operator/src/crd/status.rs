@@ -1,7 +1,7 @@
 //! `status` of a `KvsStore`.
 //!
-//! Invariants: nothing here changes while nothing happens (numbers that change often are metrics); each condition has
-//! the generation of the spec that it is about.
+//! Invariants: the status of an idle store never changes, so numbers that change often are metrics instead. Each
+//! condition records the generation of the spec that it refers to.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::JsonSchema;
@@ -183,7 +183,7 @@ pub enum ConditionType {
     Ready,
     /// Enough members are ready to serve reads and writes.
     Available,
-    /// The operator or Kubernetes is at work.
+    /// The operator or Kubernetes is changing the store.
     Progressing,
     /// Something is wrong that a user must resolve.
     Degraded,
@@ -224,7 +224,7 @@ pub fn find_condition(conditions: &[Condition], condition: ConditionType) -> Opt
 }
 
 impl KvsStoreStatus {
-    /// Whether nothing is being changed.
+    /// Whether the condition Progressing is False.
     #[must_use]
     pub fn is_stable(&self) -> bool {
         find_condition(&self.conditions, ConditionType::Progressing).is_some_and(|found| found.status == "False")
@@ -239,7 +239,7 @@ impl super::KvsStore {
         find_condition(conditions, condition).is_some_and(|found| found.status == "True")
     }
 
-    /// Whether the store is to run and answers clients.
+    /// Whether the desired state is Running and the store serves requests.
     #[must_use]
     pub fn is_available(&self) -> bool {
         self.spec.desired_state == super::DesiredState::Running && self.has(ConditionType::Available)

@@ -1,4 +1,4 @@
-//! `spec.tls`: whether clients speak TLS, and where the certificate comes from.
+//! `spec.tls`: whether clients use TLS, and where the certificate comes from.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;

@@ -1,7 +1,7 @@
 //! Generates the schema for the values of the chart kvs-store from the spec of `KvsStore`.
 //!
-//! Invariants: an unknown field is refused wherever the CRD lists the fields; `global` accepts everything and `enabled`
-//! is known, so that another chart can depend on this one; the schema refuses nothing that the API server and the
+//! Invariants: an unknown field is refused wherever the CRD lists the fields; the values `global` and `enabled` are
+//! accepted, so that another chart can depend on this one; the schema accepts every spec that the API server and the
 //! operator accept.
 
 use serde_json::{Map, Value, json};
@@ -9,11 +9,12 @@ use serde_json::{Map, Value, json};
 use super::KvsStore;
 use super::definition::definition;
 
-/// The other chart's schema, which holds the shapes that both charts know, such as labels and quantities.
+/// The schema of the chart kvs-operator. It contains the definitions that both charts share, such as labels and
+/// quantities.
 const OPERATOR_CHART: &str = include_str!("../../../charts/kvs-operator/values.schema.json");
 
-/// Fields of the spec whose words have a shape that the definition leaves to CEL, to the API server's judgement of
-/// children or to the operator: the end of the field's path, and the name of the shape.
+/// Fields for which the chart uses a shared definition, because the CRD's schema does not check their format. Each
+/// entry is the end of the field's path and the name of the definition.
 const SHAPES: [(&str, &str); 26] = [
     ("affinity", "affinity"),
     ("tolerations", "tolerations"),
@@ -46,7 +47,7 @@ const SHAPES: [(&str, &str); 26] = [
 /// The schema as JSON, with a line break at its end.
 ///
 /// # Panics
-/// Never for the types of this crate: a test builds it.
+/// If a CRD can't be serialized, which a test rules out.
 #[must_use]
 pub fn store_values_schema() -> String {
     let mut definition = definition::<KvsStore>();
@@ -89,12 +90,12 @@ pub fn store_values_schema() -> String {
     text
 }
 
-/// A reference to a shape that both charts know.
+/// A reference to a definition that both charts share.
 fn shape(name: &str) -> Value {
     json!({"$ref": format!("#/definitions/{name}")})
 }
 
-/// Turns the structural schema of the field at that path into a plain one.
+/// Converts the Kubernetes schema of the field at `path` to a plain JSON schema.
 fn plain(path: &str, schema: &mut Value) {
     let Value::Object(fields) = schema else { return };
     if let Some((_, name)) = SHAPES.iter().find(|(end, _)| path.ends_with(end)) {

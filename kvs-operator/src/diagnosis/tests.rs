@@ -22,7 +22,7 @@ fn reason(pod: &Pod) -> Option<(&'static str, Effect)> {
 }
 
 #[test]
-fn a_claim_without_a_class_is_a_problem_and_one_that_waits_resolves_itself() {
+fn a_pvc_without_a_storage_class_degrades_and_an_unbound_pvc_waits() {
     let with = |spec: &str| {
         let yaml =
             format!("apiVersion: v1\nkind: PersistentVolumeClaim\nmetadata: {{name: data-orders-0}}\nspec: {spec}");
@@ -33,7 +33,7 @@ fn a_claim_without_a_class_is_a_problem_and_one_that_waits_resolves_itself() {
 }
 
 #[test]
-fn the_termination_message_is_the_cause_in_every_round_of_restarts() {
+fn the_termination_message_is_reported_in_every_phase_of_a_crash_loop() {
     let end = "terminated: {exitCode: 3, message: 'corruption: data/1.log: byte 7'}";
     for state in [
         format!("state: {{{end}}}"),
@@ -45,7 +45,7 @@ fn the_termination_message_is_the_cause_in_every_round_of_restarts() {
 }
 
 #[test]
-fn the_container_that_keeps_a_pod_from_being_ready_is_named() {
+fn the_diagnosis_names_the_failing_container() {
     let status = |name: &str, ready: bool, state: &str| {
         format!("{{name: {name}, image: i, imageID: '', ready: {ready}, restartCount: 0, {state}}}")
     };
@@ -95,27 +95,27 @@ fn a_ready_pod_has_no_problem() {
 }
 
 #[test]
-fn a_server_that_ended_for_want_of_space_has_a_full_volume() {
+fn an_exit_for_lack_of_space_is_reported_as_a_full_volume() {
     let end = "state: {terminated: {exitCode: 74, message: 'failure: writing identity.json: No space left on device (os error 28)'}}";
     assert_eq!(reason(&server(end)), Some((VOLUME_FULL, Effect::Degrades)));
 }
 
 #[test]
-fn one_end_resolves_itself_and_a_loop_does_not() {
+fn a_crash_loop_degrades_but_a_single_crash_does_not() {
     let loops = Some(("CrashLoop", Effect::Degrades));
     let mut once = server("state: {terminated: {exitCode: 137}}");
     once.status.as_mut().unwrap().container_statuses.as_mut().unwrap()[0].restart_count = 1;
     assert_eq!(reason(&once), Some((WAITING_FOR_MEMBERS, Effect::Waits)));
     let running = server("state: {running: {}}, lastState: {terminated: {exitCode: 137}}");
-    assert_eq!(reason(&running), loops, "it goes on while the server runs");
+    assert_eq!(reason(&running), loops, "the crash loop is still reported while the server runs");
     let looping = server("state: {waiting: {reason: CrashLoopBackOff}}, lastState: {terminated: {exitCode: 137}}");
     assert_eq!(reason(&looping), loops);
     let well = server("state: {running: {}}, lastState: {terminated: {exitCode: 0}}");
-    assert_eq!(reason(&well), None, "it was stopped and starts");
+    assert_eq!(reason(&well), None, "a clean exit is not a problem");
 }
 
 #[test]
-fn the_last_end_of_a_server_explains_why_it_is_not_ready_until_it_was_ready_again() {
+fn the_last_exit_is_reported_until_the_server_is_ready_again() {
     let end = |conditions: &str, state: &str| {
         let server = format!("{{name: kvs-server, image: i, imageID: '', ready: false, restartCount: 1, {state}}}");
         let pod = pod(&format!("{{conditions: [{conditions}], containerStatuses: [{server}]}}"));
@@ -131,14 +131,14 @@ fn the_last_end_of_a_server_explains_why_it_is_not_ready_until_it_was_ready_agai
         let running =
             format!("state: {{running: {{startedAt: '2026-01-01T00:00:05Z'}}}}, lastState: {{terminated: {how}}}");
         let changed = |at: &str| format!("{{type: Ready, status: 'False', lastTransitionTime: '{at}'}}");
-        assert_eq!(end(&changed("2026-01-01T00:00:04Z"), &running), expected, "it still reads its log");
-        assert_eq!(end(&changed("2026-01-01T00:00:07Z"), &running), expected, "its node reported the end late");
-        assert_eq!(end(&changed("2026-01-01T00:00:16Z"), &running), None, "it has been ready since");
+        assert_eq!(end(&changed("2026-01-01T00:00:04Z"), &running), expected, "the server is still reading its log");
+        assert_eq!(end(&changed("2026-01-01T00:00:07Z"), &running), expected, "the node reported the exit late");
+        assert_eq!(end(&changed("2026-01-01T00:00:16Z"), &running), None, "the server was ready after its restart");
     }
 }
 
 #[test]
-fn a_node_that_is_silent_or_given_up_is_named() {
+fn unresponsive_and_lost_nodes_are_reported() {
     let silent = pod("{conditions: [{type: Ready, status: 'False'}, {type: ContainersReady, status: 'True'}]}");
     assert_eq!(reason(&silent), Some(("NodeSilent", Effect::Degrades)));
     let deleted = |reason: &str| -> Pod {
@@ -154,18 +154,18 @@ fn a_node_that_is_silent_or_given_up_is_named() {
         "{}",
         problem.message
     );
-    assert_eq!(explain(&deleted("EvictionByEvictionAPI"), None), None, "a drain is no problem");
+    assert_eq!(explain(&deleted("EvictionByEvictionAPI"), None), None, "a drain is not a problem");
 }
 
 #[test]
-fn both_reasons_of_a_failed_pull_are_one_cause() {
+fn both_image_pull_errors_give_the_same_diagnosis() {
     let pull = |reason: &str| explain(&server(&format!("state: {{waiting: {{reason: {reason}}}}}")), None);
     assert_eq!(pull("ErrImagePull"), pull("ImagePullBackOff"));
     assert_eq!(pull("ErrImagePull").unwrap().reason, "ImagePullFailed");
 }
 
 #[test]
-fn a_pod_without_a_node_says_why() {
+fn an_unscheduled_pod_reports_the_reason() {
     let unscheduled = |why: &str, message: &str| {
         let condition = format!("{{type: PodScheduled, status: 'False', reason: {why}, message: '{message}'}}");
         reason(&pod(&format!("{{conditions: [{condition}]}}")))

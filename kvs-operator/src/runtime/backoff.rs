@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn waits_double_up_to_five_minutes_and_a_success_ends_them() {
+    fn the_delay_doubles_up_to_five_minutes_and_resets_after_a_success() {
         let backoff = Backoff::new(Arc::new(Metrics::new().unwrap()));
         let store = KvsStore::new("orders", KvsStoreSpec::default());
         for expected_seconds in [1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300] {
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_row_of_failures_does_not_overflow() {
+    fn the_maximum_failure_count_does_not_overflow() {
         assert_eq!(exponential(FIRST, u32::MAX), LONGEST);
     }
 }

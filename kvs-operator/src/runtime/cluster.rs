@@ -1,7 +1,8 @@
 //! `Cluster`: calls to the API server.
 //!
-//! Invariants: each call has a time limit. Each write is counted, except for dry runs. Reads and applies are repeated if the
-//! API server fails for a moment: a reconcile makes some 20 calls, and one failure among them would repeat them all.
+//! Invariants: each call has a time limit. Each write is counted, except for dry runs. Reads and applies are retried
+//! after a transient failure. A reconcile makes about 20 calls, and without these retries one failure would repeat all
+//! of them.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -9,10 +10,10 @@ use std::time::Duration;
 
 use k8s_openapi::NamespaceResourceScope;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams, Preconditions};
-use kube::{Api, Client, Resource};
+use kube::{Api, Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::error::{Error, with_timeout};
 use crate::names;
@@ -23,16 +24,15 @@ const ATTEMPTS: u32 = 4;
 /// The delay before the second attempt. It grows with each attempt.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// A namespaced kind that has a Rust type.
-pub trait Namespaced:
-    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned
-{
-}
+/// The traits that an object needs for calls to the API server.
+pub trait Object: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static {}
 
-impl<K> Namespaced for K where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned
-{
-}
+impl<K: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static> Object for K {}
+
+/// A namespaced kind that has a Rust type.
+pub trait Namespaced: Object + Resource<DynamicType = (), Scope = NamespaceResourceScope> {}
+
+impl<K: Object + Resource<DynamicType = (), Scope = NamespaceResourceScope>> Namespaced for K {}
 
 /// Whether an apply is a dry run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,6 +50,8 @@ pub struct Cluster {
     pub client: Client,
     /// Counts the writes.
     pub metrics: Arc<Metrics>,
+    /// The name of the operator's pod, as the source of events.
+    pub pod_name: Option<String>,
 }
 
 /// The objects of one kind in one namespace.
@@ -73,13 +75,33 @@ impl Cluster {
         self.with_api(Api::namespaced_with(self.client.clone(), namespace, kind), &kind.kind, namespace)
     }
 
+    /// Writes the status of an object. Returns the object as the API server stored it; `None` if it no longer exists.
+    ///
+    /// # Errors
+    /// When the API server refuses the status or does not respond.
+    pub async fn write_status<K: Namespaced>(&self, object: &K, status: &impl Serialize) -> Result<Option<K>, Error> {
+        let (name, objects) = (object.name_any(), self.objects::<K>(&object.namespace().unwrap_or_default()));
+        // With the uid, the API server rejects the write if the name belongs to another object.
+        let metadata = json!({"name": name, "namespace": objects.namespace, "uid": object.uid()});
+        let body =
+            json!({"apiVersion": K::api_version(&()), "kind": objects.kind, "metadata": metadata, "status": status});
+        let (parameters, body) = (PatchParams::apply(names::OPERATOR).force(), Patch::Apply(body));
+        let action = objects.action("writing the status of", &name);
+        let written = with_retries(action, || objects.api.patch_status(&name, &parameters, &body)).await;
+        self.metrics.count_write(&format!("{}/status", objects.kind), "apply", written.as_ref().map(drop));
+        match written {
+            Err(error) if error.status_code() == Some(404) => Ok(None),
+            written => written.map(Some),
+        }
+    }
+
     fn with_api<K>(&self, api: Api<K>, kind: &str, namespace: &str) -> Objects<K> {
         let (kind, namespace) = (kind.to_owned(), namespace.to_owned());
         Objects { api, kind, namespace, metrics: Arc::clone(&self.metrics) }
     }
 }
 
-impl<K: Clone + Debug + DeserializeOwned> Objects<K> {
+impl<K: Object> Objects<K> {
     /// Reads an object; `None` if it does not exist.
     ///
     /// # Errors
@@ -90,7 +112,7 @@ impl<K: Clone + Debug + DeserializeOwned> Objects<K> {
         if !names::is_object_name(name) {
             return Ok(None);
         }
-        repeated(self.action("reading", name), || self.api.get_opt(name)).await
+        with_retries(self.action("reading", name), || self.api.get_opt(name)).await
     }
 
     /// Reads the objects with these labels.
@@ -100,7 +122,7 @@ impl<K: Clone + Debug + DeserializeOwned> Objects<K> {
     pub async fn list(&self, labels: &str) -> Result<Vec<K>, Error> {
         let action = format!("listing the {}s of {} with {labels}", self.kind, self.namespace);
         let parameters = ListParams::default().labels(labels);
-        Ok(repeated(action, || self.api.list(&parameters)).await?.items)
+        Ok(with_retries(action, || self.api.list(&parameters)).await?.items)
     }
 
     /// Creates or changes an object by server-side apply.
@@ -112,7 +134,7 @@ impl<K: Clone + Debug + DeserializeOwned> Objects<K> {
         let mut parameters = PatchParams::apply(names::OPERATOR).force().validation_strict();
         parameters.dry_run = mode == Mode::DryRun;
         let body = Patch::Apply(object);
-        let applied = repeated(self.action("applying", name), || self.api.patch(name, &parameters, &body)).await;
+        let applied = with_retries(self.action("applying", name), || self.api.patch(name, &parameters, &body)).await;
         if mode == Mode::Write {
             self.metrics.count_write(&self.kind, "apply", applied.as_ref().map(drop));
         }
@@ -123,10 +145,7 @@ impl<K: Clone + Debug + DeserializeOwned> Objects<K> {
     ///
     /// # Errors
     /// When the API server refuses the object or does not respond.
-    pub async fn create(&self, name: &str, object: &K) -> Result<(), Error>
-    where
-        K: Serialize,
-    {
+    pub async fn create(&self, name: &str, object: &K) -> Result<(), Error> {
         let parameters = PostParams { field_manager: Some(names::OPERATOR.to_owned()), ..PostParams::default() };
         let created = with_timeout(self.action("creating", name), self.api.create(&parameters, object)).await;
         self.metrics.count_write(&self.kind, "create", created.as_ref().map(drop));
@@ -146,22 +165,6 @@ impl<K: Clone + Debug + DeserializeOwned> Objects<K> {
         let patched = with_timeout(self.action("patching", name), self.api.patch(name, &parameters, &body)).await;
         self.metrics.count_write(&self.kind, "patch", patched.as_ref().map(drop));
         patched
-    }
-
-    /// Writes the status of an object; `None` if the object no longer exists.
-    ///
-    /// # Errors
-    /// When the API server refuses the status or does not respond.
-    pub async fn apply_status(&self, name: &str, object: &Value) -> Result<Option<K>, Error> {
-        let parameters = PatchParams::apply(names::OPERATOR).force();
-        let action = self.action("writing the status of", name);
-        let body = Patch::Apply(object);
-        let written = repeated(action, || self.api.patch_status(name, &parameters, &body)).await;
-        self.metrics.count_write(&format!("{}/status", self.kind), "apply", written.as_ref().map(drop));
-        match written {
-            Err(error) if error.status_code() == Some(404) => Ok(None),
-            written => written.map(Some),
-        }
     }
 
     /// Deletes the object with this uid. It is not an error if the object no longer exists.
@@ -184,11 +187,11 @@ impl<K: Clone + Debug + DeserializeOwned> Objects<K> {
     }
 }
 
-/// Makes a call that can be repeated, again if it fails briefly.
-async fn repeated<T, F>(action: String, call: impl Fn() -> F) -> Result<T, Error>
-where
-    F: Future<Output = kube::Result<T>>,
-{
+/// Makes an idempotent call, and retries it after a transient failure.
+async fn with_retries<T, F: Future<Output = kube::Result<T>>>(
+    action: String,
+    call: impl Fn() -> F,
+) -> Result<T, Error> {
     for attempt in 1..ATTEMPTS {
         match with_timeout(action.clone(), call()).await {
             Err(error) if error.is_transient() => tokio::time::sleep(RETRY_DELAY * attempt).await,

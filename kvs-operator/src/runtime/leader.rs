@@ -80,7 +80,7 @@ impl Candidate {
         tracing::info!(lease = %self.full_name(), identity = self.options.identity, "is the leader");
     }
 
-    /// Starts a task that remessage the Lease, so that no reconcile delays a renewal.
+    /// Starts a task that renews the Lease, so that no reconcile delays a renewal.
     #[must_use]
     pub fn begin(mut self) -> Term {
         let (stop, stopped) = oneshot::channel();
@@ -105,11 +105,12 @@ impl Candidate {
         self.metrics.leader.set(0);
     }
 
-    /// Remessage until the Lease is lost.
+    /// Renews the Lease until it is lost.
     async fn renew(&mut self) {
         while let Some(until) = self.election.leads_until() {
             tokio::select! {
-                // Check the deadline first: after a pause of the process both are due, and the leadership has ended.
+                // Check the deadline first. If the process was suspended, both branches are ready, and the leadership
+                // has already ended.
                 biased;
                 () = sleep_until(until.into()) => break,
                 () = self.step() => {}
@@ -213,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pod_is_the_same_after_a_restart_and_another_process_never() {
+    fn the_identity_is_stable_in_a_pod_and_random_elsewhere() {
         assert_eq!(identity(Some("operator-1"), Some("u")), "operator-1_u");
         assert_ne!(identity(None, None), identity(None, None));
         assert_ne!(identity(Some("operator-1"), None), identity(Some("operator-1"), None), "a pod name can be reused");

@@ -4,10 +4,11 @@
 //! server, not from a cache. An object whose reconcile fails is retried with exponential back-off, and does not delay
 //! others. On shutdown, the reconciles in progress finish.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures::{StreamExt, future};
+use futures::StreamExt;
 use kube::ResourceExt;
 use kube::runtime::Controller;
 use kube::runtime::controller::{Action, Config, Error as ControllerError};
@@ -45,14 +46,12 @@ pub struct Runner {
 
 impl Runner {
     /// Reconciles until `shutdown`, then lets the reconciles in progress finish.
-    pub async fn run<K>(
+    pub async fn run<K: Namespaced>(
         self,
         controller: Controller<K>,
         reconcile: impl Reconcile<K>,
         shutdown: impl Future<Output = ()> + Send + Sync + 'static,
-    ) where
-        K: Namespaced + Send + Sync + 'static,
-    {
+    ) {
         let backoff = Arc::clone(&self.backoff);
         // kube interprets 0 as "no limit".
         let config = Config::default().debounce(DEBOUNCE).concurrency(self.concurrency.max(1));
@@ -64,28 +63,23 @@ impl Runner {
             |object, error, context| Action::requeue(context.0.backoff.failed(object.as_ref(), error)),
             Arc::new((self, reconcile)),
         );
-        results
-            .for_each(|result| {
-                match result {
-                    Ok(_) => {}
-                    Err(ControllerError::ObjectNotFound(gone)) => {
-                        backoff.reset::<K>(gone.namespace.as_deref().unwrap_or_default(), &gone.name);
-                    }
-                    Err(ControllerError::ReconcilerFailed(error, failed)) => {
-                        log_failure::<K>(&error, failed.namespace.as_deref().unwrap_or_default(), &failed.name);
-                    }
-                    Err(error) => tracing::warn!(%error, "the controller's queue failed"),
+        let mut results = pin!(results);
+        while let Some(result) = results.next().await {
+            match result {
+                Ok(_) => {}
+                Err(ControllerError::ObjectNotFound(gone)) => {
+                    backoff.reset::<K>(gone.namespace.as_deref().unwrap_or_default(), &gone.name);
                 }
-                future::ready(())
-            })
-            .await;
+                Err(ControllerError::ReconcilerFailed(error, failed)) => {
+                    log_failure::<K>(&error, failed.namespace.as_deref().unwrap_or_default(), &failed.name);
+                }
+                Err(error) => tracing::warn!(%error, "the controller's queue failed"),
+            }
+        }
     }
 
     /// Waits until this process is the leader, reads the object, and reconciles it unless it is being deleted.
-    async fn reconcile<K>(&self, cached: &K, reconcile: &impl Reconcile<K>) -> Result<Action, Error>
-    where
-        K: Namespaced + Send + Sync,
-    {
+    async fn reconcile<K: Namespaced>(&self, cached: &K, reconcile: &impl Reconcile<K>) -> Result<Action, Error> {
         if self.leads.clone().wait_for(|leads| *leads).await.is_err() {
             return Ok(Action::await_change());
         }
@@ -111,7 +105,7 @@ fn log_failure<K: Namespaced>(error: &Error, namespace: &str, name: &str) {
     let (store, kind, object) = subject::<K>(namespace, name);
     if error.is_conflict() {
         // Another program wrote first. The next reconcile reads its change.
-        tracing::debug!(store, kind, object, %error, "a conflict; the object is reconciled again");
+        tracing::debug!(store, kind, object, %error, "a write conflicted; the object is reconciled again");
     } else {
         tracing::warn!(store, kind, object, %error, "reconcile failed");
     }

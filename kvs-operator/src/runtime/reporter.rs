@@ -1,4 +1,4 @@
-//! `Reporter`: writes statuses and events.
+//! Writes the events of an object, and detects whether its status must be written.
 //!
 //! Invariant: an event that can't be written is dropped. It does not cause another reconcile.
 
@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::cluster::{Cluster, Namespaced};
 use crate::crd::KvsStore;
-use crate::error::{Error, with_timeout};
+use crate::error::with_timeout;
 use crate::names;
 
 /// The maximum length of an event's note in the API server, in bytes.
@@ -40,55 +40,28 @@ impl Event {
     }
 }
 
-/// Writes statuses and events.
-#[derive(Clone)]
-pub struct Reporter {
-    /// Access to the API server.
-    pub cluster: Cluster,
-    /// The name of the operator's pod, as the source of events.
-    pub pod_name: Option<String>,
-}
-
-impl Reporter {
-    /// Writes a status. Returns the object as the API server stored it; `None` if it no longer exists.
-    ///
-    /// # Errors
-    /// When the API server refuses the status or does not respond.
-    pub async fn write_status<K: Namespaced>(&self, object: &K, status: &impl Serialize) -> Result<Option<K>, Error> {
-        let (name, namespace) = (object.name_any(), object.namespace().unwrap_or_default());
-        // With the uid, the API server rejects the write if the name now belongs to another object.
-        let body = json!({
-            "apiVersion": K::api_version(&()),
-            "kind": K::kind(&()),
-            "metadata": {"name": name, "namespace": namespace, "uid": object.uid()},
-            "status": status,
-        });
-        self.cluster.objects::<K>(&namespace).apply_status(&name, &body).await
-    }
-
-    /// Writes events, and logs them.
-    pub async fn record<K: Namespaced>(&self, object: &K, events: Vec<Event>) {
-        for Event { severity, reason, mut note } in events {
-            note.truncate(note.floor_char_boundary(NOTE_LIMIT_BYTES));
-            let (store, kind, name) = subject::<K>(&object.namespace().unwrap_or_default(), &object.name_any());
-            tracing::info!(store, kind, object = name, reason, "{note}");
-            let event = KubernetesEvent {
-                type_: severity,
-                reason,
-                note: Some(note),
-                action: "Reconcile".to_owned(),
-                secondary: None,
-            };
-            // A recorder merges events that have the same reason, even if their messages differ. So each event gets its
-            // own recorder.
-            let sender = Sender { controller: names::OPERATOR.to_owned(), instance: self.pod_name.clone() };
-            let recorder = Recorder::new(self.cluster.client.clone(), sender);
-            let written =
-                with_timeout("writing an event".to_owned(), recorder.publish(&event, &object.object_ref(&()))).await;
-            self.cluster.metrics.count_write("Event", "create", written.as_ref().map(drop));
-            if let Err(error) = written {
-                tracing::debug!(store, kind, object = name, %error, "an event could not be written");
-            }
+/// Writes events, and logs them.
+pub async fn record<K: Namespaced>(cluster: &Cluster, object: &K, events: Vec<Event>) {
+    for Event { severity, reason, mut note } in events {
+        note.truncate(note.floor_char_boundary(NOTE_LIMIT_BYTES));
+        let (store, kind, name) = subject::<K>(&object.namespace().unwrap_or_default(), &object.name_any());
+        tracing::info!(store, kind, object = name, reason, "{note}");
+        let event = KubernetesEvent {
+            type_: severity,
+            reason,
+            note: Some(note),
+            action: "Reconcile".to_owned(),
+            secondary: None,
+        };
+        // A recorder merges events that have the same reason, even if their messages differ. So each event gets its
+        // own recorder.
+        let sender = Sender { controller: names::OPERATOR.to_owned(), instance: cluster.pod_name.clone() };
+        let recorder = Recorder::new(cluster.client.clone(), sender);
+        let written =
+            with_timeout("writing an event".to_owned(), recorder.publish(&event, &object.object_ref(&()))).await;
+        cluster.metrics.count_write("Event", "create", written.as_ref().map(drop));
+        if let Err(error) = written {
+            tracing::debug!(store, kind, object = name, %error, "an event could not be written");
         }
     }
 }

@@ -18,8 +18,8 @@ use super::cluster::Namespaced;
 use crate::names;
 use crate::telemetry::metrics::Metrics;
 
-/// The page size of lists. The managed fields in a response, which no cache keeps, take more memory than all caches
-/// together: 80 MiB for 500 objects.
+/// The page size of lists. A response includes the managed fields, which the caches drop. They take more memory than
+/// all caches together: 80 MiB for 500 objects.
 const PAGE: u32 = 50;
 
 /// Creates the watches.
@@ -35,12 +35,9 @@ pub struct Watches {
 impl Watches {
     /// Watches a custom resource of the operator. Returns its cache, whether the initial list is complete, and the
     /// stream that triggers reconciles. An object that this version can't parse is logged and ignored.
-    pub fn objects<K>(
+    pub fn objects<K: Namespaced>(
         &self,
-    ) -> (Store<K>, watch::Receiver<Option<bool>>, impl Stream<Item = watcher::Result<K>> + Send + 'static)
-    where
-        K: Namespaced + Send + Sync + 'static,
-    {
+    ) -> (Store<K>, watch::Receiver<Option<bool>>, impl Stream<Item = watcher::Result<K>> + Send + 'static) {
         let (cache, writer) = reflector::store();
         let api: Api<DeserializeGuard<K>> = match &self.namespace {
             Some(namespace) => Api::namespaced(self.client.clone(), namespace),
@@ -48,7 +45,7 @@ impl Watches {
         };
         let events = self.events(watcher(api, watcher::Config::default().page_size(PAGE)), &K::kind(&()));
         let readable = events.filter_map(|event| future::ready(event.ok().and_then(readable).map(Ok)));
-        // The cache's own wait is not usable here: it wakes only one waiter, which is the controller.
+        // `Store::wait_until_ready` is not usable here: it wakes only one waiter, and the controller is that waiter.
         let (listed, is_listed) = watch::channel(None);
         let events = readable.reflect(writer).inspect(move |event| {
             if matches!(event, Ok(watcher::Event::InitDone)) {
@@ -58,40 +55,37 @@ impl Watches {
         (cache, is_listed, events.applied_objects())
     }
 
-    /// Watches a kind of managed resource. Returns its owners whenever an object is created, changed or deleted. The
-    /// owner is found by its owner reference and by these labels, because a user may have removed one of them. `owners`
-    /// is the cache of all owners.
+    /// Watches a kind of managed resource. The stream yields the owners of each object that is created, changed or
+    /// deleted. The owner is found by its owner reference and by these labels, because a user may have removed one of
+    /// them. `owners` is the cache of all owners.
     ///
     /// The cluster may lack this kind. The receiver reports whether the kind exists, once that is known.
-    pub fn owners_of<O>(
+    pub fn owners_of<O: Namespaced>(
         &self,
         kind: &ApiResource,
         labels: &'static [&'static str],
         owners: Store<O>,
-    ) -> (watch::Receiver<Option<bool>>, impl Stream<Item = ObjectRef<O>> + Send + 'static)
-    where
-        O: Namespaced + Send + Sync + 'static,
-    {
+    ) -> (watch::Receiver<Option<bool>>, impl Stream<Item = ObjectRef<O>> + Send + 'static) {
         use watcher::Event::{Apply, Delete, Init, InitApply, InitDone};
-        let (knows, is_known) = watch::channel(None);
+        let (report_exists, kind_exists) = watch::channel(None);
         let api: Api<PartialObjectMeta> = match &self.namespace {
             Some(namespace) => Api::namespaced_with(self.client.clone(), namespace, kind),
             None => Api::all_with(self.client.clone(), kind),
         };
         let config = watcher::Config::default().labels(names::MANAGED_SELECTOR).page_size(PAGE);
-        let woken = self.events(watcher(api, config), &kind.kind).flat_map(move |event| {
-            let knowledge = match &event {
+        let triggers = self.events(watcher(api, config), &kind.kind).flat_map(move |event| {
+            let exists = match &event {
                 Ok(_) => Some(true),
                 Err(error) => code(error).filter(|code| matches!(code, 403 | 404)).map(|_| false),
             };
-            knows.send_if_modified(|known| knowledge.is_some() && std::mem::replace(known, knowledge) != knowledge);
+            report_exists.send_if_modified(|known| exists.is_some() && std::mem::replace(known, exists) != exists);
             stream::iter(match event {
                 Ok(Apply(object) | InitApply(object) | Delete(object)) => owners_in(&object, labels),
                 Ok(InitDone) => owners.state().iter().map(|owner| ObjectRef::from_obj(owner.as_ref())).collect(),
                 Ok(Init) | Err(_) => Vec::new(),
             })
         });
-        (is_known, woken)
+        (kind_exists, triggers)
     }
 
     /// Wraps the events of a watch. Errors are counted and logged, and the stream continues after each.
@@ -105,8 +99,8 @@ impl Watches {
     {
         let (metrics, kind) = (Arc::clone(&self.metrics), kind.to_owned());
         metrics.expect_watch(&kind);
-        // Each attempt starts with Init. It is delayed until the API server has responded; otherwise it would reset the
-        // back-off.
+        // Each attempt starts with the event Init. Delay that event until the API server has responded; otherwise it
+        // would reset the back-off.
         let mut has_begun = false;
         let events = events.flat_map(move |event| {
             let is_init = matches!(event, Ok(watcher::Event::Init));

@@ -5,8 +5,8 @@
 //!   trigger the next reconcile.
 //! * Fields that another field manager applied are kept. A change by an update (`kubectl edit`, `kubectl patch`) is
 //!   reverted if it affects a field of the manifest, or if the API server rejects the manifest because of it.
-//! * A repair fails if the object changes after it was read. Otherwise the apply could add the operator's port beside a
-//!   port that a user changed in the meantime, and both would stay.
+//! * A repair fails if the object changes after it was read. Otherwise, if a user changed a port in the meantime, the
+//!   apply could add a second port instead of reverting the change.
 //! * An object that does not belong to the store is never changed.
 //! * Pods are created and replaced only if their Secrets are usable. The configuration changes only if the API server
 //!   accepts the corresponding pod template, because a pod reads the configuration whenever it starts.
@@ -198,7 +198,7 @@ impl Applier<'_> {
         self.restart_next().await
     }
 
-    /// Replaces one pod that has an older template, if the others can go on without it.
+    /// Replaces one pod that has an older template, if the other members can serve without it.
     async fn restart_next(&mut self) -> Result<(), Error> {
         if self.is_held(ManagedKind::StatefulSet, true) {
             return Ok(());
@@ -248,8 +248,8 @@ impl Applier<'_> {
         Ok(((content(&applied) != content(&live)).then_some(how), Some(applied)))
     }
 
-    /// Applies a manifest to an existing object. If the API server rejects it, the cause may be fields that others set
-    /// by updates.
+    /// Applies a manifest to an existing object. If the API server rejects the manifest, takes over the fields that
+    /// other managers set by updates, and tries again.
     async fn apply_manifest(
         &self,
         manifest: &Manifest,
@@ -277,7 +277,7 @@ impl Applier<'_> {
             (ManagedKind::NetworkPolicy, true),
             (ManagedKind::Certificate, self.observed.kinds.certificates),
             (ManagedKind::PodMonitor, self.observed.kinds.pod_monitors),
-            // A store without a group never had one.
+            // Only a replicated store can have a PodDisruptionBudget.
             (ManagedKind::PodDisruptionBudget, self.store.group.is_some()),
         ];
         let is_unwanted = |kind: ManagedKind| wanted.iter().all(|manifest| manifest.kind != kind);
@@ -381,9 +381,9 @@ fn content(object: &DynamicObject) -> Value {
     content
 }
 
-/// Makes the operator the manager of all fields that others set by updates, so that the next apply removes those that
-/// are not in the manifest. Metadata is excluded, because a rollout restart sets an annotation there. Returns the
-/// updated object, or `None` if there was no such field.
+/// Makes the operator the manager of all fields that other managers set by updates, so that the next apply removes the
+/// fields that are not in the manifest. Metadata is excluded, because a rollout restart sets an annotation there.
+/// Returns the updated object, or `None` if there was no such field.
 async fn take_over(objects: &Objects<DynamicObject>, live: &DynamicObject) -> Result<Option<DynamicObject>, Error> {
     let is_update = |entry: &ManagedFieldsEntry| {
         entry.operation.as_deref() == Some("Update") && entry.subresource.as_deref().unwrap_or_default().is_empty()

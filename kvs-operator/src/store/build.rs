@@ -1,9 +1,8 @@
 //! Builds the manifests of a store's objects.
 //!
-//! Invariants: this module is pure. Of the live objects, it uses only values that must not change without need: the
-//! immutable claim template, and the configuration hash, server image and restart time of the pods. The API server sets
-//! defaults for fields that are missing here. So a manifest sets each default explicitly if a manual change of the field
-//! would break the store.
+//! Invariants: this module is pure. It copies from the live objects only the immutable claim template and three values
+//! whose change would restart the pods: configuration hash, server image and restart time. A manual change of a field
+//! is reverted only if the manifest sets the field. So a manifest spells out each default that the store depends on.
 
 mod addons;
 mod config_hash;
@@ -19,7 +18,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use kube::api::{ApiResource, DynamicObject};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -57,20 +56,14 @@ impl ManagedKind {
     /// The kind as a Kubernetes resource.
     #[must_use]
     pub fn resource(self) -> ApiResource {
-        let of_project = |group: &str, plural: &str| ApiResource {
-            group: group.to_owned(),
-            version: "v1".to_owned(),
-            api_version: format!("{group}/v1"),
-            kind: self.to_string(),
-            plural: plural.to_owned(),
-        };
+        let gvk = |group| GroupVersionKind::gvk(group, "v1", &self.to_string());
         match self {
             Self::ServiceAccount => ApiResource::erase::<ServiceAccount>(&()),
             Self::Service => ApiResource::erase::<Service>(&()),
             Self::NetworkPolicy => ApiResource::erase::<NetworkPolicy>(&()),
             Self::PodDisruptionBudget => ApiResource::erase::<PodDisruptionBudget>(&()),
-            Self::Certificate => of_project("cert-manager.io", "certificates"),
-            Self::PodMonitor => of_project("monitoring.coreos.com", "podmonitors"),
+            Self::Certificate => ApiResource::from_gvk_with_plural(&gvk("cert-manager.io"), "certificates"),
+            Self::PodMonitor => ApiResource::from_gvk_with_plural(&gvk("monitoring.coreos.com"), "podmonitors"),
             Self::ConfigMap => ApiResource::erase::<ConfigMap>(&()),
             Self::StatefulSet => ApiResource::erase::<StatefulSet>(&()),
         }
@@ -110,8 +103,8 @@ impl Manifest {
         Self { kind, name, body }
     }
 
-    /// Adds the annotation that `kubectl rollout restart` set on the live pod template. If an apply removed it, the pods
-    /// would restart. It is not part of the hash.
+    /// Adds the annotation that `kubectl rollout restart` set on the live pod template. If an apply removed it, the
+    /// pods would restart. It is not part of the hash.
     pub fn keep_restart(&mut self, live: &DynamicObject) {
         if let Some(restarted_at) = live.data["spec"]["template"]["metadata"]["annotations"].get(RESTARTED_AT) {
             self.body["spec"]["template"]["metadata"]["annotations"][RESTARTED_AT] = restarted_at.clone();
@@ -161,7 +154,7 @@ fn service_account(store: &ValidStore) -> ServiceAccount {
     }
 }
 
-/// The server's configuration file, and whether its group exists.
+/// The ConfigMap with the server's configuration file, and with a key that marks a founded group.
 fn config_map(store: &ValidStore) -> ConfigMap {
     let founded = store.is_founded.then(|| (FOUNDED_KEY.to_owned(), "true".to_owned()));
     ConfigMap {

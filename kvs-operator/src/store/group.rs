@@ -1,4 +1,4 @@
-//! `Group`: what the leader of a replicated store reports of its members.
+//! `Group`: the leader's report on the members of a replicated store.
 
 use kube::ResourceExt;
 use serde::Deserialize;
@@ -9,27 +9,27 @@ use crate::names;
 /// A member has caught up if it lacks at most this many entries of the log.
 const LAG: u64 = 100;
 
-/// What a member reports of its group.
+/// A member's report on its group.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Group {
     /// The address of the leader, if there is one.
     pub leader: Option<String>,
-    /// How many more members may fail. Only the leader reports this.
+    /// The number of further members that can fail without loss of the quorum. Only the leader reports this.
     pub spare_members: Option<usize>,
     /// The members.
     pub members: Vec<GroupMember>,
 }
 
-/// What a member reports of another one.
+/// One member in a report.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupMember {
-    /// Its address.
+    /// The member's address.
     pub address: String,
-    /// Whether it takes part in decisions.
+    /// Whether the member is a voter.
     pub votes: bool,
-    /// The number of log entries that it lacks. Only the leader reports this.
+    /// The number of log entries that the member is behind the leader. Only the leader reports this.
     pub missing_entries: Option<u64>,
 }
 
@@ -39,7 +39,7 @@ impl GroupMember {
     }
 }
 
-/// The pod at an address.
+/// The name of the pod in a member's address.
 fn pod_at(address: &str) -> &str {
     address.split('.').next().unwrap_or_default()
 }
@@ -56,10 +56,11 @@ impl Group {
         })
     }
 
-    /// Whether every member responds, takes part in decisions and has nearly all entries.
+    /// Whether the group has a leader, and every member responds, is a voter and has caught up.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        // The pod on a lost node stays ready for a while, and on an idle store it lacks no entries.
+        // Readiness and lag are not enough: a pod on a lost node stays ready for a while, and has no lag if the store
+        // is idle.
         let all_respond = self.spare_members >= Some(self.members.len().saturating_sub(1) / 2);
         self.leader.is_some() && all_respond && self.members.iter().all(GroupMember::has_caught_up)
     }
@@ -71,7 +72,7 @@ impl Group {
             .all(|member| (0..count).any(|ordinal| pod_at(&member.address) == names::member(store, ordinal)))
     }
 
-    /// The same group without the numbers that change all the time.
+    /// The leader and the members, without the counters that change with each write.
     #[must_use]
     pub fn outline(&self) -> (Option<&str>, Vec<(&str, bool)>) {
         let members = self.members.iter().map(|member| (member.address.as_str(), member.votes));
@@ -79,8 +80,8 @@ impl Group {
     }
 }
 
-/// The number of pods of a group, as the operator noted it on the StatefulSet or on the PVC of the first member. The note also
-/// holds while the store is hibernated, and the PVC's after the store was deleted.
+/// The number of pods of a group, from the annotation on the StatefulSet or on the first member's PVC. Both annotations
+/// stay while the store is hibernated. The annotation on the PVC also outlives the store.
 pub(super) fn recorded_pods<K: ResourceExt>(object: &K) -> Option<u8> {
     object.annotations().get(names::MEMBERS)?.parse().ok()
 }

@@ -1,4 +1,5 @@
-//! `MemberPoller`: polls ready members for what Kubernetes does not know: full volumes, and who leads the group.
+//! `MemberPoller`: polls the ready members for two facts that Kubernetes lacks: whether a volume is full, and which
+//! member is the leader.
 //!
 //! Invariants:
 //! * A poll is a GET of `/status` at the pod's address, and sends no credentials.
@@ -62,14 +63,14 @@ struct ServerStatus {
     replication: Option<Group>,
 }
 
-/// What the members of a store report.
+/// The combined reports of a store's members.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Reports {
     /// The names of the pods whose volume is full.
     pub full_volumes: Vec<String>,
     /// The leader's report of the group; `None` if the store does not replicate its data, or if there is no leader.
     pub group: Option<Group>,
-    /// Whether a member can serve requests: it is alone, or knows the leader.
+    /// Whether a member can serve requests: it does not replicate, or it reports a leader.
     pub is_serving: bool,
 }
 
@@ -84,7 +85,7 @@ struct Member {
     contradictions: u32,
     /// The last report of the group.
     group: Option<Group>,
-    /// Whether the last report was that the member can serve requests.
+    /// Whether the member could serve requests at its last report.
     is_serving: bool,
 }
 
@@ -93,14 +94,14 @@ impl Member {
         Self { uid, pod, address, is_full: false, contradictions: 0, group: None, is_serving: false }
     }
 
-    /// Processes a response about the group. Returns whether a reconcile must know of it.
+    /// Stores the member's report on its group. Returns whether the leader or the membership changed.
     fn update_group(&mut self, group: Option<Group>) -> bool {
         self.is_serving = group.as_ref().is_none_or(|group| group.leader.is_some());
         let before = std::mem::replace(&mut self.group, group);
         before.as_ref().map(Group::outline) != self.group.as_ref().map(Group::outline)
     }
 
-    /// Returns whether `is_full` changed.
+    /// Counts a response about the volume. Returns whether `is_full` changed.
     fn update_volume(&mut self, is_full: bool) -> bool {
         self.contradictions = if is_full == self.is_full { 0 } else { self.contradictions + 1 };
         let needed = if self.is_full { RESPONSES_FOR_SPACE } else { RESPONSES_FOR_FULL };
@@ -129,8 +130,8 @@ impl MemberPoller {
         (Self { members: Mutex::default(), wake, has_warned: AtomicBool::new(false) }, woken)
     }
 
-    /// What the members report. Pods that have just become ready, and those that replicate their data, are polled
-    /// immediately.
+    /// Returns the reports of a store's members. Pods that have just become ready and pods of a replicated store are
+    /// polled immediately.
     pub async fn reports(&self, store: &KvsStore, pods: &[Pod]) -> Reports {
         let store = ObjectRef::from_obj(store);
         let known = self.members().get(&store).cloned().unwrap_or_default();
@@ -146,7 +147,7 @@ impl MemberPoller {
             }
             match self.poll(&store, &member).await {
                 Some(status) => {
-                    // Several responses in a row change this for a known member.
+                    // For a known member, only `update_volume` changes this value.
                     member.is_full = if is_new { status.read_only } else { member.is_full };
                     member.update_group(status.replication);
                 }
@@ -213,7 +214,7 @@ impl MemberPoller {
                 pod = %format!("{}/{}", store.namespace.as_deref().unwrap_or_default(), member.pod),
                 address = %member.address,
                 error,
-                "a ready member does not respond to the operator, which therefore does not notice a full volume, and can't replace the \
+                "a ready member does not respond at its admin port, so the operator can't detect a full volume or replace the \
                  pods of a store with several members; let the operator's pods reach that port. This is logged once"
             );
         }
@@ -298,7 +299,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_word_of_the_right_stores_status_is_used() {
+    async fn the_status_is_accepted_only_from_the_expected_store() {
         let status = |store: &str, read_only: bool| {
             http("200 OK", &format!("{{\"version\":\"1\",\"store\":{store},\"keys\":7,\"readOnly\":{read_only}}}\n"))
         };
@@ -310,7 +311,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whatever_else_answers_says_nothing() {
+    async fn invalid_responses_are_errors() {
         for answer in [
             http("503 Service Unavailable", "starting\n"),
             http("302 Found", ""),
@@ -327,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn several_responses_in_a_row_change_what_is_known() {
+    fn the_volume_state_changes_only_after_consecutive_responses() {
         let address = SocketAddr::from(([127, 0, 0, 1], 1));
         let mut member = Member::new("u".into(), "orders-0".into(), address);
         let mut update =
@@ -338,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_with_an_address_is_asked_there() {
+    fn a_pod_is_polled_at_its_ip_address() {
         let pod = |ip: Option<&str>| {
             let mut pod = Pod::default();
             pod.status.get_or_insert_default().pod_ip = ip.map(str::to_owned);

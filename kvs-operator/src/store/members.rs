@@ -1,9 +1,12 @@
-//! The members of a store that replicates its data, and how their number changes.
+//! Decides the number of pods and of group members while a store is scaled.
 //!
-//! The members change their group themselves, as soon as their command lists other ones. Invariants:
-//! * a pod starts as a member or alone as its own template says, so no pod ever serves an empty store beside the others;
-//! * there are at least as many pods as the group has members, so that a majority can always answer;
-//! * a group stays a group, even with one member, and does not begin again after the loss of all volumes.
+//! The servers change the membership of their group themselves, when their command has a new list of members.
+//! Invariants:
+//! * A pod's own template decides whether it joins the group or runs alone, so no pod serves an empty store next to the
+//!   group.
+//! * There are at least as many pods as group members, so that a quorum can always respond.
+//! * A replicated store stays replicated, even with one member. It does not restart empty after the loss of all
+//!   volumes.
 
 use k8s_openapi::api::apps::v1::StatefulSetSpec;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -34,7 +37,7 @@ pub fn address(store: &ValidStore, pod: &str) -> String {
     format!("{pod}.{}.{}.svc:{PEER_PORT}", names::peers_service(&store.name), store.namespace)
 }
 
-/// The number of members that the pods of a StatefulSet list; `None` if they don't replicate.
+/// The number of members in the command of a StatefulSet's pods; `None` if the pods don't replicate.
 fn listed(set: &StatefulSetSpec) -> Option<u8> {
     let containers = &set.template.spec.as_ref()?.containers;
     let command = containers.iter().find(|container| container.name == SERVER_CONTAINER)?.command.as_ref()?;
@@ -42,7 +45,7 @@ fn listed(set: &StatefulSetSpec) -> Option<u8> {
     u8::try_from(list.split(',').count()).ok()
 }
 
-/// The next step from the members that a store has to those that its spec asks for.
+/// Sets the numbers of pods and group members for the next step towards `spec.replicas`.
 #[must_use]
 pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
     let set = observed.stateful_set.as_ref();
@@ -52,7 +55,7 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
     // While a rollout is paused, new pods get the old template.
     let is_held = live.is_some() && store.spec.update.rollout == RolloutMode::Paused;
     let (members, group) = match (live, live.and_then(listed), noted) {
-        // The volumes of a deleted store have its group.
+        // The PVCs of a deleted store still contain its group, so start with all of its members.
         (None, _, Some(noted)) => (noted, Some(noted)),
         (Some(live), Some(listed), _) => {
             // All members of a hibernated store must start before they can change their group.
@@ -73,7 +76,8 @@ fn is_restoring(observed: &Observed) -> bool {
     matches!(observed.source, BootstrapSource::Backup(_) | BootstrapSource::Unavailable(_))
 }
 
-/// The PVCs that members of a former store with this name left. Their data must not meet that of this store.
+/// The PVCs left by members of a deleted store with this name. Their data must not be mixed with the data of this
+/// store.
 pub fn former_claims<'a>(store: &str, observed: &'a Observed) -> impl Iterator<Item = &'a PersistentVolumeClaim> {
     let has_group = observed.stateful_set.as_ref().and_then(|set| listed(set.spec.as_ref()?)).is_some();
     let first = names::claim(store, 0);

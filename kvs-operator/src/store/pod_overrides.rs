@@ -111,10 +111,7 @@ fn first_lost(before: &Value, after: &Value, path: &str) -> Option<String> {
     match (before, after) {
         (Value::Object(before), Value::Object(after)) => before.iter().find_map(|(name, field)| {
             let path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
-            match after.get(name) {
-                Some(after) => first_lost(field, after, &path),
-                None => Some(path),
-            }
+            after.get(name).map_or_else(|| Some(path.clone()), |after| first_lost(field, after, &path))
         }),
         (Value::Array(before), Value::Array(after)) => before
             .iter()
@@ -199,17 +196,14 @@ fn is_own_mount(mount: &VolumeMount) -> bool {
 /// Merges a value into another as the CRD documents it: maps are merged, lists with keys are merged by key, and other
 /// lists are replaced.
 fn merge(into: &mut Value, from: Value, name: &str) {
+    let keys = list_keys(name);
     match (into, from) {
         (Value::Object(into), Value::Object(from)) => {
             for (name, value) in from {
                 merge(into.entry(name.clone()).or_insert(Value::Null), value, &name);
             }
         }
-        (Value::Array(into), Value::Array(from)) => {
-            let Some(keys) = list_keys(name) else {
-                *into = from;
-                return;
-            };
+        (Value::Array(into), Value::Array(from)) if !keys.is_empty() => {
             for entry in from {
                 match into.iter_mut().find(|there| keys.iter().all(|key| there.get(key) == entry.get(key))) {
                     Some(there) => merge(there, entry, ""),
@@ -221,16 +215,16 @@ fn merge(into: &mut Value, from: Value, name: &str) {
     }
 }
 
-/// The fields that identify the entries of a pod's list.
-fn list_keys(list: &str) -> Option<&'static [&'static str]> {
+/// The fields that identify the entries of a pod's list; empty for a list without keys.
+fn list_keys(list: &str) -> &'static [&'static str] {
     match list {
-        "containers" | "initContainers" | "volumes" | "env" | "imagePullSecrets" | "resourceClaims" => Some(&["name"]),
-        "hostAliases" => Some(&["ip"]),
-        "volumeDevices" => Some(&["devicePath"]),
-        "volumeMounts" => Some(&["mountPath"]),
-        "ports" => Some(&["containerPort", "protocol"]),
-        "topologySpreadConstraints" => Some(&["topologyKey", "whenUnsatisfiable"]),
-        _ => None,
+        "containers" | "initContainers" | "volumes" | "env" | "imagePullSecrets" | "resourceClaims" => &["name"],
+        "hostAliases" => &["ip"],
+        "volumeDevices" => &["devicePath"],
+        "volumeMounts" => &["mountPath"],
+        "ports" => &["containerPort", "protocol"],
+        "topologySpreadConstraints" => &["topologyKey", "whenUnsatisfiable"],
+        _ => &[],
     }
 }
 
@@ -254,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_laid_over_changes_nothing() {
+    fn empty_overrides_leave_the_template_unchanged() {
         for empty in ["{}", "{spec: {}}", "{metadata: {}}", "{metadata: {labels: {}}, spec: {containers: []}}"] {
             assert_eq!(check(empty).unwrap().apply_to(template()), template(), "{empty}");
         }
@@ -283,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_operator_owns_is_refused_by_its_place() {
+    fn overrides_of_operator_fields_are_rejected_with_their_path() {
         for (yaml, words) in [
             (
                 "{metadata: {labels: {app.kubernetes.io/instance: x}}}",
@@ -342,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_beside_ours_is_free() {
+    fn mount_paths_next_to_the_operators_paths_are_allowed() {
         for path in ["/etc/kvs-more", "/var/lib/kvs2", "/tmp"] {
             let yaml = format!(
                 "{{spec: {{containers: [{{name: kvs-server, volumeMounts: [{{name: x, mountPath: {path}}}]}}]}}}}"

@@ -1,7 +1,7 @@
 //! Chooses the pod that is replaced next, when a store with several pods gets a new pod template.
 //!
-//! Invariants: only one pod is missing at a time, and only while all other members have the data. The leader comes after the
-//! others, so that writes pause only once, for the few milliseconds in which it hands over.
+//! Invariants: only one pod is replaced at a time, and only while all other members have caught up. The leader is
+//! replaced last, so that writes pause only once, for the few milliseconds of the leadership transfer.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -17,7 +17,8 @@ use crate::problem::Effect;
 /// The label with the template's revision, which Kubernetes sets.
 const REVISION: &str = "controller-revision-hash";
 
-/// The pods with an older template than the StatefulSet, if its controller has seen that template.
+/// The pods with an older template than the StatefulSet. Empty until the StatefulSet controller has processed the new
+/// template.
 fn outdated(observed: &Observed) -> Vec<&Pod> {
     let set = observed.stateful_set.as_ref();
     let status =
@@ -32,8 +33,8 @@ fn has_started(pod: &Pod) -> bool {
     containers.any(|container| container.name == SERVER_CONTAINER && container.started == Some(true))
 }
 
-/// The pod to delete, so that Kubernetes creates it with the new template; `None` if none may be deleted at present. With one
-/// pod, Kubernetes does this itself.
+/// The pod to delete, so that Kubernetes creates it with the new template; `None` if no pod may be deleted at present.
+/// If the store has one pod, Kubernetes replaces it.
 #[must_use]
 pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'a Pod> {
     let update = store.spec.update;
@@ -46,22 +47,23 @@ pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'
         return None;
     }
     if observed.group.is_none() && !observed.pods.iter().any(is_ready) {
-        // No client loses anything, and the old template may be the reason.
+        // The store is down, possibly because of the old template. So a restart can't affect any client.
         return outdated.first().copied();
     }
-    // A pod that can't work with the old template.
+    // Replace a failing pod first, because the new template may fix it.
     let is_broken = |pod: &&&Pod| explain(pod, None).is_some_and(|problem| problem.effect != Effect::Waits);
     if let Some(broken) = outdated.iter().find(is_broken) {
         return Some(broken);
     }
     let role = |pod: &Pod| observed.group.as_ref().and_then(|group| group.role(&pod.name_any()));
-    // Members that leave are not ready after their restart, so that clients use the others, which must be up by then.
+    // A member that leaves the group stays unready after its restart. So the remaining members restart first, and serve
+    // the clients afterwards.
     let staying = store.group.unwrap_or(store.members);
     let leaves =
         |pod: &Pod| (staying..store.members).any(|ordinal| pod.name_any() == names::member(&store.name, ordinal));
     let is_quiet = |pod: &Pod| match role(pod) {
         Some(_) => has_started(pod) && (is_ready(pod) || leaves(pod)),
-        // A pod that never found a node must not block the way back.
+        // A pod that was never scheduled must not block scaling down again.
         None => has_started(pod) || leaves(pod),
     };
     let may_stop = match &observed.group {

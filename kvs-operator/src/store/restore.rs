@@ -93,7 +93,7 @@ impl BootstrapSource {
         }
     }
 
-    /// A backup in a directory. The init container verifies it during the restore.
+    /// A backup in a directory. The init container verifies the backup during the restore.
     #[must_use]
     pub fn of_directory(directory: &BackupDirectory, restored: Option<&Restored>) -> Self {
         let BackupDirectory { claim_name, path } = directory.clone();
@@ -120,21 +120,17 @@ impl BootstrapSource {
 
     /// Adds the init container for the restore, as long as it is needed or its removal would restart a pod.
     pub fn add_to(&self, store: &ValidStore, set: &mut StatefulSet, live: Option<&StatefulSet>, pods: &[Pod]) {
-        let (source, is_done) = match self {
-            Self::None | Self::Unavailable(_) => return,
-            Self::Backup(source) => (source, false),
-            Self::Restored(source) => (source, true),
-        };
+        let (Self::Backup(source) | Self::Restored(source)) = self else { return };
         let Some(spec) = &mut set.spec else { return };
         let mut template = spec.template.clone();
         add_container(&mut template, store, source);
-        if !is_done || is_in_use(source, &template, live, pods) {
+        if matches!(self, Self::Backup(_)) || is_in_use(source, &template, live, pods) {
             spec.template = template;
         }
     }
 
-    /// The backup that has been restored. Pods of a former store with this name are ignored, because they restored
-    /// another volume.
+    /// The backup that has been restored. Pods of a deleted store with this name are ignored, because they restored
+    /// into another volume.
     #[must_use]
     pub fn restored(&self, set: Option<&StatefulSet>, pods: &[Pod]) -> Option<Restored> {
         let uid = set.and_then(|set| set.metadata.uid.as_deref());

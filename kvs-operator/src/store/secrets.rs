@@ -1,7 +1,7 @@
 //! `Secrets`: checks the Secrets that a store names.
 //!
 //! Invariants: Secrets are read by name, never listed. Only the result of a check is kept, never the content of a
-//! Secret. The only Secret that the operator creates is that between the members of a store.
+//! Secret. The operator creates only one Secret: the one that the members of a store share.
 //!
 //! A running server reloads a changed Secret, and keeps working if the new content is unusable. A starting server would
 //! fail, so no pod is created or replaced while a Secret is unusable.
@@ -14,7 +14,7 @@ use kvs_protocol::certificate::validity;
 use rustls::client::verify_server_name;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
+use rustls::server::ParsedCertificate;
 use rustls::{RootCertStore, ServerConfig};
 
 use super::validate::{ServerTls, ValidStore};
@@ -101,9 +101,8 @@ impl Secrets {
             found.token = Some(read(&token.name).await?.and_then(|secret| check_token(store, token, secret.as_ref())));
         }
         if let Some(tls) = &store.tls {
-            let secret: Result<Option<Secret>, Problem> = read(&tls.secret).await?;
             let check = |secret: Option<Secret>| check_certificate(store, tls, secret.as_ref(), has_cert_manager);
-            found.certificate = Some(secret.and_then(check));
+            found.certificate = Some(read(&tls.secret).await?.and_then(check));
         }
         Ok(found)
     }
@@ -115,8 +114,8 @@ impl Secrets {
     }
 }
 
-/// Creates the Secret with which the members of a store authenticate, if it does not exist yet. An administrator may change
-/// it.
+/// Creates the Secret with which the members of a store authenticate, if it does not exist yet. An administrator may
+/// change it.
 ///
 /// # Errors
 /// When the API server refuses the Secret or does not respond.
@@ -146,14 +145,11 @@ pub fn check_token(store: &ValidStore, wanted: &SecretKeyRef, secret: Option<&Se
     let SecretKeyRef { name, key } = wanted;
     let secret = secret.ok_or_else(|| missing(name, &store.namespace, &format!("the token under the key {key}")))?;
     let bytes = value(secret, key).ok_or_else(|| no_key(name, key, "put the token there"))?;
-    match std::str::from_utf8(bytes) {
-        Ok(text) if !text.trim().is_empty() => Ok(()),
-        _ => {
-            let message =
-                format!("key {key} of Secret {name} has no text; set it to a token, or to the list of tokens");
-            Err(Problem::blocks("TokenUnusable", message))
-        }
+    if std::str::from_utf8(bytes).is_ok_and(|text| !text.trim().is_empty()) {
+        return Ok(());
     }
+    let message = format!("key {key} of Secret {name} has no text; set it to a token, or to the list of tokens");
+    Err(Problem::blocks("TokenUnusable", message))
 }
 
 /// Checks the Secret with the certificate.
@@ -248,12 +244,10 @@ fn can_serve(chain: Vec<CertificateDer<'static>>, private: PrivateKeyDer<'static
     builder.with_no_client_auth().with_single_cert(chain, private).map(drop)
 }
 
-/// Whether these CA certificates can verify client certificates.
+/// Whether each of these certificates is usable as a CA for client certificates.
 fn can_verify_clients(authorities: Vec<CertificateDer<'static>>) -> bool {
     let mut roots = RootCertStore::empty();
-    let all = authorities.into_iter().all(|authority| roots.add(authority).is_ok());
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    all && WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).build().is_ok()
+    authorities.into_iter().all(|authority| roots.add(authority).is_ok())
 }
 
 /// Whether a certificate is valid for a DNS name.

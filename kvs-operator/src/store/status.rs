@@ -33,7 +33,7 @@ use crate::problem::{Effect, Problem};
 use crate::quantity::{Amount, capacity};
 use crate::runtime::reporter::Event;
 
-/// The input of a status: everything that the reconcile found and did.
+/// The input of a status: the observations and the writes of a reconcile.
 #[derive(Clone, Copy)]
 pub struct StatusInput<'a> {
     /// The store.
@@ -50,7 +50,7 @@ pub struct StatusInput<'a> {
     pub now: Timestamp,
 }
 
-/// The result for the user.
+/// A new status with its events.
 #[derive(Debug)]
 pub struct Report {
     /// The new status.
@@ -242,7 +242,7 @@ fn available(rollout: Rollout, is_serving: bool, ready_summary: String) -> Condi
     if !rollout.is_running {
         return ConditionValue::no("Hibernating", "The members are stopping, because spec.desiredState is Hibernated");
     }
-    // If no member answers the operator, more than half of them must be ready: one of one, or a majority.
+    // If no member responds to the operator's polls, the store counts as available when a majority is ready.
     if rollout.ready > 0 && (is_serving || rollout.ready * 2 > rollout.wanted) {
         ConditionValue::yes("Serving", ready_summary)
     } else {
@@ -275,7 +275,7 @@ fn storage_status(store: &KvsStore, observed: &Observed) -> StorageStatus {
     }
 }
 
-/// The first `count` members, as far as they have a pod or a PVC. Former members leave a PVC behind.
+/// The members that have a pod or a PVC. `count` excludes removed members, whose PVCs still exist.
 fn members(store: &KvsStore, count: u8, observed: &Observed) -> Vec<Member> {
     let name = store.name_any();
     let member = |ordinal: u8| {

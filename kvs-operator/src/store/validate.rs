@@ -36,7 +36,7 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
     let namespace = store.metadata.namespace.clone().unwrap_or_default();
     let mut spec = store.spec.clone();
 
-    // The order of the checks is that of the messages.
+    // The errors are reported in the order of these checks.
     let members = u8::try_from(spec.replicas).ok().filter(|members| [1, 3, 5].contains(members)).unwrap_or_else(|| {
         checks.add("spec.replicas", "must be 1, 3 or 5; an even number survives no more failures");
         1
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_spec_is_a_whole_store() {
+    fn an_empty_spec_is_valid_and_gets_defaults() {
         let valid = validate(&store("{}"), &settings()).unwrap();
         assert_eq!(valid.image, "localhost/aryavarth/kvs-server:0.1.0");
         assert_eq!(valid.image_pull_policy, ImagePullPolicy::IfNotPresent);
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn every_mistake_is_named_at_once() {
+    fn all_errors_are_reported_together() {
         let text = refusals(
             "{replicas: 2, threadPool: {strategy: inline, size: 2}, storage: {size: lots}, resources: {requests: {memory: 2Gi, cpu: -1}, limits: {memory: 1Gi}}}",
         );
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_surprise_is_accepted_with_a_warning() {
+    fn risky_settings_are_accepted_with_a_warning() {
         let warnings = |spec: &str| validate(&store(spec), &settings()).unwrap().warnings.join("; ");
         assert_eq!(warnings("{}"), "");
         assert_eq!(warnings("{image: 'kvs@sha256:00'}"), "");
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn who_may_use_the_store_reaches_the_servers_configuration() {
+    fn auth_and_tls_settings_reach_the_servers_configuration() {
         let open = validate(&store("{}"), &settings()).unwrap();
         assert_eq!((open.config.allow_unauthenticated, &open.config.auth_tokens), (None, &None));
         let token = validate(&store("{auth: {mode: Token, tokenSecretRef: {name: t, key: k}}}"), &settings()).unwrap();
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused_of_access_and_pods_is_named_by_its_field() {
+    fn access_and_pod_errors_name_their_field() {
         let text = refusals(
             "{auth: {mode: Token}, tls: {mode: Server}, service: {port: 0, externalTrafficPolicy: Local, loadBalancerSourceRanges: []}, \
              networkPolicy: {clients: [{}]}, scheduling: {affinity: {nodeAfinity: {}}}, podTemplate: {spec: {hostname: x}}}",

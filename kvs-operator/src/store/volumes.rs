@@ -7,14 +7,12 @@
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use kube::ResourceExt;
+use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
 
 use super::validate::ValidStore;
 use crate::crd::ClaimRetention;
 use crate::names;
-use crate::pod_layout::DATA_VOLUME;
 use crate::problem::Problem;
 use crate::quantity::Amount;
 
@@ -48,7 +46,8 @@ impl VolumeExpansion {
     }
 }
 
-/// The merge patch that notes the number of pods on the PVC of the first member, for a later store with this PVC.
+/// The merge patch that records the number of pods on the first member's PVC. A later store that adopts the PVC reads
+/// it.
 #[must_use]
 pub fn members_patch(store: &ValidStore, claim: &PersistentVolumeClaim) -> Option<Value> {
     let members = store.group.map(|_| store.members.to_string())?;
@@ -65,28 +64,21 @@ pub fn owner_patch(
     pods: &[Pod],
     claim: &PersistentVolumeClaim,
 ) -> Option<Value> {
-    let uid = set.filter(|set| set.metadata.deletion_timestamp.is_none())?.uid()?;
-    let has_pod = member_of(claim).is_some_and(|member| pods.iter().any(|pod| pod.name_any() == member));
+    let set = set.filter(|set| set.metadata.deletion_timestamp.is_none())?.controller_owner_ref(&())?;
+    let has_pod = pod_of(claim, pods).is_some();
     let mut owners = claim.owner_references().to_vec();
-    let is_owned = owners.iter().any(|owner| owner.uid == uid);
+    let is_owned = owners.iter().any(|owner| owner.uid == set.uid);
     let should_be_owned = store.spec.storage.retention_policy.when_deleted == ClaimRetention::Delete;
     if has_pod || is_owned == should_be_owned || claim.metadata.deletion_timestamp.is_some() {
         return None;
     }
     if is_owned {
-        owners.retain(|owner| owner.uid != uid);
+        owners.retain(|owner| owner.uid != set.uid);
     } else if store.is_running() || owners.iter().any(|owner| owner.controller == Some(true)) {
         // Kubernetes sets the reference when the pod starts. It never does so if the PVC has another controller.
         return None;
     } else {
-        owners.push(OwnerReference {
-            api_version: "apps/v1".to_owned(),
-            kind: "StatefulSet".to_owned(),
-            name: store.name.clone(),
-            uid,
-            controller: Some(true),
-            block_owner_deletion: None,
-        });
+        owners.push(set);
     }
     Some(json!({"metadata": {"resourceVersion": claim.resource_version(), "ownerReferences": owners}}))
 }
@@ -95,20 +87,17 @@ pub fn owner_patch(
 #[must_use]
 pub fn deleted(claim: &PersistentVolumeClaim, pods: &[Pod]) -> Option<Problem> {
     claim.metadata.deletion_timestamp.as_ref()?;
-    let (name, member) = (claim.name_any(), member_of(claim)?);
-    let volume = claim.spec.as_ref()?.volume_name.as_deref()?;
-    let is_used = pods.iter().any(|pod| pod.name_any() == member && pod.metadata.deletion_timestamp.is_none());
-    is_used.then(|| {
-        let message = format!(
-            "PVC {name} was deleted, and Kubernetes removes it with its data when pod {member} stops; keep the volume: kubectl patch \
-             persistentvolume {volume} --patch '{{\"spec\":{{\"persistentVolumeReclaimPolicy\":\"Retain\"}}}}'; then bind it to a \
-             new PVC, see docs/operator.md"
-        );
-        Problem::degrades("VolumeClaimDeleted", message)
-    })
+    let pod = pod_of(claim, pods).filter(|pod| pod.metadata.deletion_timestamp.is_none())?;
+    let (name, member, volume) = (claim.name_any(), pod.name_any(), claim.spec.as_ref()?.volume_name.as_deref()?);
+    let message = format!(
+        "PVC {name} was deleted, and Kubernetes removes it with its data when pod {member} stops; keep the volume: kubectl patch \
+         persistentvolume {volume} --patch '{{\"spec\":{{\"persistentVolumeReclaimPolicy\":\"Retain\"}}}}'; then bind it to a \
+         new PVC, see docs/operator.md"
+    );
+    Some(Problem::degrades("VolumeClaimDeleted", message))
 }
 
-/// The member that a PVC belongs to.
-fn member_of(claim: &PersistentVolumeClaim) -> Option<String> {
-    Some(claim.name_any().strip_prefix(DATA_VOLUME)?.strip_prefix('-')?.to_owned())
+/// The pod of the member that a PVC belongs to.
+fn pod_of<'a>(claim: &PersistentVolumeClaim, pods: &'a [Pod]) -> Option<&'a Pod> {
+    pods.iter().find(|pod| names::claim_of_member(&pod.name_any()) == claim.name_any())
 }

@@ -1,7 +1,7 @@
 //! Counts backups and schedules by state, for the metrics.
 //!
-//! Invariants: each object is counted once. A failed backup counts as failed until a newer one of its store is complete
-//! or a user deletes it. A schedule is late if two of its times have passed since its last success.
+//! Invariants: each object is counted once. A failed backup counts as failed until a user deletes it, or until a newer
+//! backup of its store is complete. A schedule is late if two scheduled times have passed since its last success.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,8 +9,8 @@ use std::sync::Arc;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
+use crate::backup::cron::parse_schedule;
 use crate::backup::former;
-use crate::backup::schedule::parse_schedule;
 use crate::crd::{KvsBackup, KvsBackupSchedule};
 
 /// The number of backups for each value of the label `state`. The help of the metric explains the values.
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_backup_is_trouble_until_a_newer_one_of_its_store_is_complete() {
+    fn a_failed_backup_is_superseded_by_a_newer_complete_backup_of_its_store() {
         let mut cluster = Cluster::default();
         let failed = backup("monday", "orders", "Failed", "2026-11-23T02:05:00Z");
         assert_eq!(
@@ -131,16 +131,16 @@ mod tests {
         );
         assert_eq!(cluster.backups(Event::Apply(failed.clone())), [1, 0, 1, 0, 0]);
         let older = backup("sunday", "orders", "Complete", "2026-11-22T02:05:00Z");
-        assert_eq!(cluster.backups(Event::Apply(older)), [1, 1, 1, 0, 0], "an older backup does not replace it");
+        assert_eq!(cluster.backups(Event::Apply(older)), [1, 1, 1, 0, 0], "an older backup is ignored");
         let of_another = backup("carts", "carts", "Complete", "2026-11-24T02:05:00Z");
-        assert_eq!(cluster.backups(Event::Apply(of_another)), [1, 2, 1, 0, 0], "nor does a backup of another store");
+        assert_eq!(cluster.backups(Event::Apply(of_another)), [1, 2, 1, 0, 0], "a backup of another store is ignored");
         let newer = backup("tuesday", "orders", "Complete", "2026-11-24T02:05:00Z");
         assert_eq!(cluster.backups(Event::Apply(newer)), [1, 3, 0, 1, 0]);
         assert_eq!(cluster.backups(Event::Delete(failed)), [1, 3, 0, 0, 0]);
     }
 
     #[test]
-    fn a_scheduled_backup_of_another_store_id_than_the_newest_is_of_a_former_store() {
+    fn a_scheduled_backup_with_an_old_store_id_counts_as_former_store() {
         let mut cluster = Cluster::default();
         let of_day = |day: u8, store_id: &str| {
             let mut backup = backup(&format!("n-{day}"), "orders", "Complete", &format!("2026-11-{day}T02:05:00Z"));
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_schedule_is_late_when_two_of_its_times_have_passed_since_its_last_success() {
+    fn a_schedule_is_late_after_two_missed_backups() {
         let mut cluster = Cluster::default();
         let nightly = |success| Some(Event::Apply(schedule("nightly", "0 2 * * *", false, success)));
         // The schedule was created on the 20th at noon.
@@ -168,8 +168,8 @@ mod tests {
         assert_eq!(cluster.schedules("2026-11-22T02:00:00Z", None), [0, 1, 0, 0]);
         let success = nightly(Some("2026-11-22T02:05:00Z"));
         assert_eq!(cluster.schedules("2026-11-22T02:05:10Z", success), [1, 0, 0, 0]);
-        assert_eq!(cluster.schedules("2026-11-24T01:59:59Z", None), [1, 0, 0, 0], "one night without");
-        assert_eq!(cluster.schedules("2026-11-24T02:00:00Z", None), [0, 1, 0, 0], "two");
+        assert_eq!(cluster.schedules("2026-11-24T01:59:59Z", None), [1, 0, 0, 0], "one missed backup");
+        assert_eq!(cluster.schedules("2026-11-24T02:00:00Z", None), [0, 1, 0, 0], "two missed backups");
         let hourly = Some(Event::Apply(schedule("nightly", "0 * 30 2 *", false, None)));
         assert_eq!(cluster.schedules("2026-11-24T02:00:00Z", hourly), [0, 0, 0, 1], "this date does not exist");
         let asleep = Some(Event::Apply(schedule("nightly", "0 2 * * *", true, None)));

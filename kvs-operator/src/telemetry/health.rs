@@ -4,7 +4,7 @@
 //! once every watch has been synchronized, so that it can work or take over at once. The number and duration of
 //! connections are limited.
 
-use std::convert::Infallible;
+use std::future::ready;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
 use hyper::service::service_fn;
-use hyper::{Method, Request, Response, StatusCode, header};
+use hyper::{Method, Request, Response, StatusCode, header, http};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
@@ -41,43 +41,31 @@ pub async fn serve(listener: TcpListener, is_ready: Arc<AtomicBool>, metrics: Ar
         };
         let (is_ready, metrics) = (Arc::clone(&is_ready), Arc::clone(&metrics));
         tokio::spawn(async move {
-            let service = service_fn(|request| {
-                let response = respond(&request, is_ready.load(Ordering::Relaxed), &metrics);
-                async { Ok::<_, Infallible>(response) }
-            });
+            let service = service_fn(|request| ready(respond(&request, is_ready.load(Ordering::Relaxed), &metrics)));
             let mut builder = hyper::server::conn::http1::Builder::new();
             builder.timer(TokioTimer::new()).header_read_timeout(CONNECTION_LIMIT).keep_alive(false);
             let connection = builder.serve_connection(TokioIo::new(stream), service);
-            // Ignore errors of the connection, which are up to the client.
+            // Ignore errors of the connection, because they affect only this client.
             let _ = tokio::time::timeout(CONNECTION_LIMIT, connection).await;
             drop(slot);
         });
     }
 }
 
-fn respond(request: &Request<Incoming>, is_ready: bool, metrics: &Metrics) -> Response<Full<Bytes>> {
-    if !matches!(*request.method(), Method::GET | Method::HEAD) {
-        return text(StatusCode::METHOD_NOT_ALLOWED, "only GET\n");
-    }
-    match request.uri().path() {
+fn respond(request: &Request<Incoming>, is_ready: bool, metrics: &Metrics) -> http::Result<Response<Full<Bytes>>> {
+    let text = |status, body: &str| (status, "text/plain; charset=utf-8", Vec::from(body));
+    let (status, content_type, body) = match request.uri().path() {
+        _ if !matches!(*request.method(), Method::GET | Method::HEAD) => {
+            text(StatusCode::METHOD_NOT_ALLOWED, "only GET\n")
+        }
         "/livez" => text(StatusCode::OK, "ok\n"),
         "/readyz" if is_ready => text(StatusCode::OK, "ok\n"),
         "/readyz" => text(StatusCode::SERVICE_UNAVAILABLE, "the watches are not synchronized yet\n"),
         "/metrics" => match metrics.text() {
-            Ok(body) => with_type(StatusCode::OK, prometheus::TEXT_FORMAT, body.into()),
-            Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
+            Ok(body) => (StatusCode::OK, prometheus::TEXT_FORMAT, body),
+            Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error}\n")),
         },
         _ => text(StatusCode::NOT_FOUND, "there are /livez, /readyz and /metrics\n"),
-    }
-}
-
-fn text(status: StatusCode, body: impl Into<Bytes>) -> Response<Full<Bytes>> {
-    with_type(status, "text/plain; charset=utf-8", body.into())
-}
-
-fn with_type(status: StatusCode, content_type: &'static str, body: Bytes) -> Response<Full<Bytes>> {
-    let mut response = Response::new(Full::new(body));
-    *response.status_mut() = status;
-    response.headers_mut().insert(header::CONTENT_TYPE, header::HeaderValue::from_static(content_type));
-    response
+    };
+    Response::builder().status(status).header(header::CONTENT_TYPE, content_type).body(body.into())
 }

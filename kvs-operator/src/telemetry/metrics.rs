@@ -28,8 +28,8 @@ use crate::error::Error;
 const REASONS: [&str; 9] =
     ["timeout", "unreachable", "forbidden", "notFound", "conflict", "invalid", "throttled", "server", "other"];
 
-/// The label values of the series that has the value 0 if all stores serve. Prometheus treats an empty label as
-/// missing.
+/// The label values of a placeholder series, which has the value 0 and exists while all stores are available.
+/// Prometheus treats an empty label as missing.
 const NO_STORE: [&str; 2] = ["", ""];
 
 /// The operator's metrics.
@@ -43,7 +43,7 @@ pub struct Metrics {
     /// The number of stores by state, updated for each scrape.
     stores: IntGaugeVec,
     store_not_ready: IntGaugeVec,
-    /// Counts the stores, once this operator is active. Locked during the count of one scrape, without I/O.
+    /// Counts the stores, once their watch has started. Locked during the count of one scrape, without I/O.
     store_collector: OnceLock<Mutex<StoreCollector>>,
     backups: IntGaugeVec,
     schedules: IntGaugeVec,
@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_exported_is_the_catalogue() {
+    fn the_exported_metrics_match_the_catalogue() {
         let metrics = Metrics::new().unwrap();
         let timed_out = Error::TimedOut { action: "writing".into() };
         metrics.count_reconcile(Duration::from_millis(1), Some(&timed_out));

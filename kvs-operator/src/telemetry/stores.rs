@@ -1,4 +1,5 @@
-//! Counts the stores by state, for the metrics. A store without a running pod has no metrics of its own.
+//! Counts the stores by state, for the metrics. The operator must do this, because a store without a running pod
+//! exports no metrics.
 //!
 //! Invariants: each store is counted once. A state that the spec requests does not count as a problem. Each unavailable
 //! store has its own series with the duration of its outage, so that many short outages do not look like a long one.
@@ -58,8 +59,8 @@ impl StoreState {
 /// Counts the stores in a cache, and remembers how long each one has been unavailable.
 pub struct StoreCollector {
     stores: Store<KvsStore>,
-    /// The time at which each unavailable store was first seen so, by namespace, name and uid. There is at most one
-    /// entry for each store.
+    /// The time at which each unavailable store was first counted as unavailable, by namespace, name and uid. There is
+    /// at most one entry for each store.
     not_ready: HashMap<[String; 3], Timestamp>,
 }
 
@@ -127,8 +128,8 @@ mod tests {
     /// The types of the conditions that are True.
     type Conditions<'a> = &'a [&'a str];
 
-    const WELL: [&str; 2] = ["Available", "Ready"];
-    const ROLLS: [&str; 0] = [];
+    const UP: [&str; 2] = ["Available", "Ready"];
+    const DOWN: [&str; 0] = [];
 
     fn store(name: &str, conditions: Conditions<'_>) -> KvsStore {
         store_with("{}", name, conditions)
@@ -156,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_user_asked_for_is_no_trouble_and_what_does_not_answer_is() {
+    fn the_state_follows_from_the_spec_and_the_conditions() {
         for (spec, conditions, expected) in [
             ("{}", vec!["Available", "Ready"], StoreState::Ready),
             ("{}", vec![], StoreState::NotReady),
@@ -172,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn each_store_counts_once_until_it_is_gone() {
+    fn each_store_is_counted_once_until_it_is_deleted() {
         let (reader, mut writer) = reflector::store();
         let mut collector = StoreCollector::new(reader);
         let mut tell = |event| {
@@ -180,13 +181,13 @@ mod tests {
             collector.count(at(0)).states.map(|(_, count)| count)
         };
         assert_eq!(tell(Event::Apply(store("orders", &[]))), [0, 0, 1, 0, 0]);
-        assert_eq!(tell(Event::Apply(store("carts", &WELL))), [1, 0, 1, 0, 0]);
-        assert_eq!(tell(Event::Apply(store("orders", &WELL))), [2, 0, 0, 0, 0]);
-        assert_eq!(tell(Event::Delete(store("orders", &WELL))), [1, 0, 0, 0, 0]);
+        assert_eq!(tell(Event::Apply(store("carts", &UP))), [1, 0, 1, 0, 0]);
+        assert_eq!(tell(Event::Apply(store("orders", &UP))), [2, 0, 0, 0, 0]);
+        assert_eq!(tell(Event::Delete(store("orders", &UP))), [1, 0, 0, 0, 0]);
     }
 
     #[test]
-    fn stores_that_roll_one_after_another_are_not_one_that_stays_down() {
+    fn outages_are_timed_separately_for_each_store() {
         let (reader, mut writer) = reflector::store();
         let mut collector = StoreCollector::new(reader);
         let mut tell = |second, stores: &[(&str, Conditions<'_>)]| {
@@ -196,35 +197,35 @@ mod tests {
             let waiting = collector.count(at(second)).not_ready.into_iter();
             waiting.map(|(time, [_, name])| format!("{name} {}", time.as_secs())).collect::<Vec<_>>()
         };
-        assert_eq!(tell(0, &[("a", &ROLLS), ("b", &WELL)]), ["a 0"]);
+        assert_eq!(tell(0, &[("a", &DOWN), ("b", &UP)]), ["a 0"]);
         assert_eq!(tell(60, &[]), ["a 60"]);
-        assert_eq!(tell(100, &[("a", &WELL), ("b", &ROLLS)]), ["b 0"], "another one");
-        assert_eq!(tell(160, &[("a", &ROLLS), ("b", &WELL)]), ["a 0"], "the first one anew");
-        assert_eq!(tell(300, &[("b", &ROLLS)]), ["a 140", "b 0"], "the one that has been so for longer comes first");
-        assert_eq!(tell(400, &[("a", &WELL), ("b", &WELL)]), [""; 0]);
-        assert_eq!(tell(500, &[("c", &ROLLS)]), ["c 0"], "it is new");
+        assert_eq!(tell(100, &[("a", &UP), ("b", &DOWN)]), ["b 0"], "another store is unavailable");
+        assert_eq!(tell(160, &[("a", &DOWN), ("b", &UP)]), ["a 0"], "a second outage of the first store");
+        assert_eq!(tell(300, &[("b", &DOWN)]), ["a 140", "b 0"], "the longest outage comes first");
+        assert_eq!(tell(400, &[("a", &UP), ("b", &UP)]), [""; 0]);
+        assert_eq!(tell(500, &[("c", &DOWN)]), ["c 0"], "a new store");
         assert_eq!(tell(560, &[]), ["c 60"]);
         assert_eq!(tell(550, &[]), ["c 50"], "the clock was set back");
     }
 
     #[test]
-    fn no_more_are_named_than_may_be() {
+    fn the_number_of_outage_series_is_limited() {
         let (reader, mut writer) = reflector::store();
         let mut collector = StoreCollector::new(reader);
         for number in 0..=MOST_NAMED {
-            writer.apply_watcher_event(&Event::Apply(store(&format!("store-{number}"), &ROLLS)));
+            writer.apply_watcher_event(&Event::Apply(store(&format!("store-{number}"), &DOWN)));
         }
         let StoreCounts { states, not_ready } = collector.count(at(0));
         assert_eq!((states[2].1, not_ready.len()), (MOST_NAMED + 1, MOST_NAMED));
     }
 
     #[test]
-    fn a_store_that_was_ready_between_two_looks_begins_anew() {
+    fn a_recovery_between_two_scrapes_resets_the_outage_time() {
         let (reader, mut writer) = reflector::store();
         let mut collector = StoreCollector::new(reader);
-        writer.apply_watcher_event(&Event::Apply(store("orders", &ROLLS)));
+        writer.apply_watcher_event(&Event::Apply(store("orders", &DOWN)));
         assert_eq!(collector.count(at(1_000)).not_ready[0].0.as_secs(), 0);
-        let mut again = store("orders", &ROLLS);
+        let mut again = store("orders", &DOWN);
         for condition in again.status.iter_mut().flat_map(|status| &mut status.conditions) {
             condition.last_transition_time = Time(at(1_025));
         }

@@ -54,7 +54,7 @@ impl ApiServer {
         (server, Client::new(service, "shop"))
     }
 
-    /// From now on, rejects calls as `refuse` decides.
+    /// Rejects each later call for which `refuse` returns a status code.
     pub(crate) fn refuse(&self, refuse: impl Fn(&Call) -> Option<u16> + Send + Sync + 'static) {
         *self.refuse.lock().unwrap() = Box::new(refuse);
     }

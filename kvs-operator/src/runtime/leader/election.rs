@@ -2,10 +2,11 @@
 //!
 //! Invariants:
 //! * This module is pure: time and responses are parameters.
-//! * A process leads until `RENEW_DEADLINE` after it **sent** its last confirmed write, and no other takes the Lease
-//!   before `LEASE_SECONDS` after it **received** that write or a later one. So two never lead at once.
+//! * A leader stops `RENEW_DEADLINE` after it **sent** its last confirmed write. Another candidate waits the longer
+//!   `LEASE_SECONDS` after it **read** that write. So there are never two leaders.
 //! * The times in the Lease are for users. They are never compared, because clocks of two machines may differ.
-//! * Each write names the resource version that was read, so that the API server accepts one of two candidates.
+//! * Each write contains the resource version that was read, so the API server accepts only one of two concurrent
+//!   writes.
 //! * Only a confirmed write makes a process the leader. A lost response proves nothing.
 //! * Each renewal differs from the previous one, because the API server ignores a write without a change.
 
@@ -35,9 +36,9 @@ const AFTER_CONFLICT: Duration = Duration::from_millis(100);
 pub enum Call {
     /// Read the Lease.
     Read,
-    /// Create it.
+    /// Create the Lease.
     Create(Box<Lease>),
-    /// Replace it, if it still has the version that its metadata names.
+    /// Replace the Lease, if it still has the resource version in the metadata.
     Replace(Box<Lease>),
 }
 
@@ -59,7 +60,7 @@ pub enum Response {
 pub struct Election {
     identity: String,
     known: Known,
-    /// The time at which the last confirmed write that made this process the holder was sent.
+    /// The time at which this process sent its last confirmed write as the holder.
     confirmed: Option<Instant>,
     /// The time of the next call.
     due: Instant,
@@ -96,8 +97,8 @@ impl Election {
         self.due
     }
 
-    /// The time until which this process may act as the leader; `None` if it is not the leader. It must have stopped by
-    /// then.
+    /// The time until which this process may act as the leader; `None` if it is not the leader. All its writes must
+    /// have ended by that time.
     #[must_use]
     pub fn leads_until(&self) -> Option<Instant> {
         self.confirmed.map(|sent| sent + RENEW_DEADLINE)
@@ -144,7 +145,7 @@ impl Election {
         Some(Call::Replace(Box::new(released)))
     }
 
-    /// Processes the result of a call that was sent and answered at these times.
+    /// Processes the result of a call with the times of its request and its response.
     pub fn answered(&mut self, call: &Call, sent: Instant, received: Instant, answer: Response) {
         match answer {
             Response::Found(lease) => {

@@ -11,6 +11,7 @@ use std::time::Instant;
 
 use hyper::{Method, Request};
 use kube::client::Body;
+use tower::layer::layer_fn;
 use tower::{BoxError, Layer, Service};
 
 /// The time until which this process may write.
@@ -21,9 +22,7 @@ pub struct Permit {
 }
 
 /// The error for a write that was not sent, or was cancelled.
-#[derive(Debug, thiserror::Error)]
-#[error("not sent or cancelled: this process is not the leader")]
-pub struct NotLeading;
+const NOT_LEADING: &str = "not sent or cancelled: this process is not the leader";
 
 impl Permit {
     /// Permits writes until this time; `None` forbids them.
@@ -32,38 +31,26 @@ impl Permit {
         *self.until.write().unwrap_or_else(PoisonError::into_inner) = until;
     }
 
-    /// Whether a write may be sent now.
-    #[must_use]
-    pub fn is_valid(&self) -> bool {
-        self.until().is_some_and(|until| Instant::now() < until)
-    }
-
-    fn until(&self) -> Option<Instant> {
-        *self.until.read().unwrap_or_else(PoisonError::into_inner)
+    /// The time at which the permit expires; `None` if no write may be sent at present.
+    fn valid_until(&self) -> Option<Instant> {
+        self.until.read().unwrap_or_else(PoisonError::into_inner).filter(|until| Instant::now() < *until)
     }
 
     /// Waits for a response while writes are permitted. Renewals during the wait extend it.
-    async fn while_valid<T>(&self, answer: impl Future<Output = Result<T, BoxError>>) -> Result<T, BoxError> {
-        let mut answer = pin!(answer);
-        while let Some(until) = self.until().filter(|until| Instant::now() < *until) {
-            if let Ok(answer) = tokio::time::timeout_at(until.into(), &mut answer).await {
-                return answer;
+    async fn while_valid<T>(&self, response: impl Future<Output = Result<T, BoxError>>) -> Result<T, BoxError> {
+        let mut response = pin!(response);
+        while let Some(until) = self.valid_until() {
+            if let Ok(response) = tokio::time::timeout_at(until.into(), &mut response).await {
+                return response;
             }
         }
-        Err(Box::new(NotLeading))
+        Err(NOT_LEADING.into())
     }
 }
 
-/// Adds the gate to a client.
-#[derive(Debug, Clone)]
-pub struct GateLayer(pub Arc<Permit>);
-
-impl<S> Layer<S> for GateLayer {
-    type Service = Gate<S>;
-
-    fn layer(&self, inner: S) -> Gate<S> {
-        Gate { inner, permit: Arc::clone(&self.0) }
-    }
+/// The layer that adds the gate to a client.
+pub fn gate_layer<S>(permit: Arc<Permit>) -> impl Layer<S, Service = Gate<S>> {
+    layer_fn(move |inner| Gate { inner, permit: Arc::clone(&permit) })
 }
 
 /// A client whose writes need a permit.
@@ -91,11 +78,11 @@ where
         if matches!(*request.method(), Method::GET | Method::HEAD) {
             return Box::pin(self.inner.call(request));
         }
-        if !self.permit.is_valid() {
-            return Box::pin(async { Err(Box::new(NotLeading).into()) });
+        if self.permit.valid_until().is_none() {
+            return Box::pin(async { Err(NOT_LEADING.into()) });
         }
-        let (answer, permit) = (self.inner.call(request), Arc::clone(&self.permit));
-        Box::pin(async move { permit.while_valid(answer).await })
+        let (response, permit) = (self.inner.call(request), Arc::clone(&self.permit));
+        Box::pin(async move { permit.while_valid(response).await })
     }
 }
 
@@ -122,12 +109,12 @@ mod tests {
             }
             count
         });
-        let client = ClientBuilder::new(service, "shop").with_layer(&GateLayer(Arc::clone(permit))).build();
+        let client = ClientBuilder::new(service, "shop").with_layer(&gate_layer(Arc::clone(permit))).build();
         (client, requests)
     }
 
     #[tokio::test]
-    async fn a_write_under_way_lives_as_long_as_the_permit_and_its_renewals() {
+    async fn a_pending_write_is_cancelled_unless_the_permit_is_renewed() {
         let permit = Arc::new(Permit::default());
         let short = Duration::from_millis(50);
         permit.set(Some(Instant::now() + short));

@@ -2,8 +2,8 @@
 //! change restarts the pods.
 //!
 //! Invariants: every version of the operator computes the same hash for the same text; otherwise an upgrade would
-//! restart every pod. Settings that the server can reload don't cause a restart. The only one is the log level: if just
-//! the level differs, the live hash is kept.
+//! restart every pod. Settings that the server can reload don't cause a restart. The only such setting is the log
+//! level: if nothing else differs, the live hash is kept.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kvs_protocol::config::{LogConfig, ServerConfig};
@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hashes_are_those_of_the_published_algorithm() {
+    fn hashes_match_the_fnv_test_vectors() {
         assert_eq!(of_text(""), "cbf29ce484222325");
         assert_eq!(of_text("a"), "af63dc4c8601ec8c");
         assert_eq!(of_text("foobar"), "85944171f73967e8");

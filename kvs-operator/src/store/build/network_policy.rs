@@ -17,16 +17,14 @@ use crate::store::validate::ValidStore;
 
 /// The policy, unless the spec disables it.
 pub(super) fn build(store: &ValidStore) -> Option<NetworkPolicy> {
-    let own = names::pod_selector(&store.name);
-    let members = NetworkPolicyPeer { pod_selector: Some(own.clone()), ..NetworkPolicyPeer::default() };
     (store.spec.network_policy.mode == NetworkPolicyMode::Managed).then(|| NetworkPolicy {
         metadata: store.metadata(store.name.clone()),
         spec: Some(NetworkPolicySpec {
-            pod_selector: Some(own),
+            pod_selector: Some(names::pod_selector(&store.name)),
             policy_types: Some(vec!["Ingress".to_owned()]),
             ingress: Some(vec![
                 rule(CLIENT_PORT, clients(store)),
-                rule(PEER_PORT, Some(vec![members])),
+                rule(PEER_PORT, Some(vec![pods(names::pod_selector(&store.name))])),
                 rule(ADMIN_PORT, None),
             ]),
             egress: None,
@@ -39,27 +37,23 @@ pub(super) fn build(store: &ValidStore) -> Option<NetworkPolicy> {
 fn clients(store: &ValidStore) -> Option<Vec<NetworkPolicyPeer>> {
     let listed = store.spec.network_policy.clients.as_deref().unwrap_or_default();
     if !listed.is_empty() {
-        // A KvsBackup names its store, so users need not list the backup pods as clients.
-        return Some(listed.iter().map(peer).chain([backups(store)]).collect());
+        // Backup pods are always allowed, so that users need not list them as clients.
+        let match_labels = Some(names::backup_selector_labels(&store.name));
+        let backups = pods(LabelSelector { match_labels, match_expressions: None });
+        return Some(listed.iter().map(peer).chain([backups]).collect());
     }
-    let namespace = NetworkPolicyPeer { pod_selector: Some(LabelSelector::default()), ..NetworkPolicyPeer::default() };
-    (store.spec.service.service_type == ServiceType::ClusterIp).then(|| vec![namespace])
+    (store.spec.service.service_type == ServiceType::ClusterIp).then(|| vec![pods(LabelSelector::default())])
 }
 
-/// The backup pods of the store in this namespace.
-fn backups(store: &ValidStore) -> NetworkPolicyPeer {
-    let labels = names::backup_selector_labels(&store.name);
-    let selector = LabelSelector { match_labels: Some(labels), match_expressions: None };
+/// The pods of this namespace that match the selector.
+fn pods(selector: LabelSelector) -> NetworkPolicyPeer {
     NetworkPolicyPeer { pod_selector: Some(selector), ..NetworkPolicyPeer::default() }
 }
 
 fn peer(listed: &NetworkPeer) -> NetworkPolicyPeer {
     let NetworkPeer { pod_selector, namespace_selector, ip_block } = listed.clone();
-    NetworkPolicyPeer {
-        pod_selector,
-        namespace_selector,
-        ip_block: ip_block.map(|AddressBlock { cidr, except }| IPBlock { cidr, except }),
-    }
+    let ip_block = ip_block.map(|AddressBlock { cidr, except }| IPBlock { cidr, except });
+    NetworkPolicyPeer { pod_selector, namespace_selector, ip_block }
 }
 
 fn rule(port: u16, from: Option<Vec<NetworkPolicyPeer>>) -> NetworkPolicyIngressRule {

@@ -25,9 +25,9 @@ use crate::store::validate::{ServerTls, ValidStore};
 /// The time from SIGTERM to SIGKILL, in seconds. In this time the server finishes the requests in progress and closes
 /// its log.
 const TERMINATION_GRACE_SECONDS: i64 = 60;
-/// The variable with the name of the pod.
+/// The environment variable with the name of the pod.
 const NAME_VARIABLE: &str = "MEMBER_NAME";
-/// How long nodes may take to send new connections to other members, in seconds.
+/// The time in which all nodes stop routing new connections to a terminating pod, in seconds.
 const UNLISTED_SECONDS: i64 = 3;
 /// The maximum number of failed startup probes. With one probe a second, the server has an hour to read a large log.
 const STARTUP_FAILURES: i32 = 3600;
@@ -72,7 +72,7 @@ fn container(store: &ValidStore) -> Container {
         // With two failures at an interval of two seconds, a store that lost its disk leaves the Service quickly, and a
         // recovered one joins it quickly.
         readiness_probe: Some(probe("/readyz", 2, 2)),
-        // The server may be unresponsive for a minute, because a restart would make a slow disk even slower.
+        // Tolerate a minute without a response, because a restart would add load to a slow disk.
         liveness_probe: Some(probe("/livez", 10, 6)),
         lifecycle: store.group.map(|_| delayed_stop()),
         volume_mounts: Some(volume_mounts(store)),
@@ -80,17 +80,17 @@ fn container(store: &ValidStore) -> Container {
     }
 }
 
-/// The list of members is a part of the command, not of the configuration file: so a pod with an older template never gets a
-/// newer list.
+/// The server's command. The list of members is in the command instead of the configuration file, so that a pod with an
+/// older template never gets a newer list.
 fn command(store: &ValidStore) -> Vec<String> {
     let mut command = vec![SERVER_BINARY.to_owned(), "--config".to_owned(), format!("{CONFIG_MOUNT}/{CONFIG_FILE}")];
     if let Some(count) = store.group {
         command.extend([MEMBERS_FLAG.to_owned(), members::addresses(store, count)]);
-        // Kubernetes inserts the variable. The host name can be that of the node.
+        // Kubernetes expands the variable to the pod's name. The host name is unsuitable, because it can be the node's.
         let own = members::address(store, &format!("$({NAME_VARIABLE})"));
         command.extend(["--replication-self".to_owned(), own]);
         command.extend(["--replication-secret-file".to_owned(), format!("{PEERS_MOUNT}/{PEERS_KEY}")]);
-        // For a store that has one member again, the spec may ask for less, which a group does not support.
+        // A group requires an fsync of each write. After scaling down to one member, the spec may name a weaker policy.
         command.extend(["--sync", "always"].map(str::to_owned));
     }
     command
@@ -103,7 +103,8 @@ fn pod_name() -> EnvVar {
     EnvVar { name: NAME_VARIABLE.to_owned(), value: None, value_from }
 }
 
-/// Tells a server at its start whether its group exists. The value is in the ConfigMap, so that it restarts no pod.
+/// The environment variable that tells a starting server whether its group exists. The value comes from the ConfigMap,
+/// so that its change restarts no pod.
 fn founded(store: &ValidStore) -> EnvVar {
     let (name, key) = (names::config_map(&store.name), FOUNDED_KEY.to_owned());
     let config_map_key_ref = Some(ConfigMapKeySelector { name, key, optional: Some(true) });
@@ -191,7 +192,7 @@ fn spread(store: &ValidStore) -> Option<Vec<TopologySpreadConstraint>> {
         Spread::Required => Some("DoNotSchedule"),
         Spread::Disabled => None,
     };
-    // A group that has one member again keeps the constraint, because a change would restart the pod.
+    // A group that was scaled down to one member keeps the constraint, because a change would restart the pod.
     let has_others = store.members > 1 || store.group.is_some();
     let ours = when_unsatisfiable.filter(|_| has_others).map(|when_unsatisfiable| TopologySpreadConstraint {
         max_skew: 1,

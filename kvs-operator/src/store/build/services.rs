@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kvs_protocol::config::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 
-use crate::crd::{ServiceOptions, ServiceType};
+use crate::crd::{ServiceType, TrafficPolicy};
 use crate::names;
 use crate::pod_layout::{ADMIN_PORT_NAME, CLIENT_PORT_NAME, PEER_PORT_NAME};
 use crate::store::validate::ValidStore;
@@ -15,26 +15,23 @@ use crate::store::validate::ValidStore;
 /// The Service for clients, which routes only to ready members.
 pub(super) fn build_client(store: &ValidStore) -> Service {
     let mut metadata = store.metadata(store.name.clone());
-    let ServiceOptions {
-        service_type,
-        annotations,
-        port: _,
-        internal_traffic_policy,
-        external_traffic_policy,
-        load_balancer_source_ranges,
-    } = &store.spec.service;
-    metadata.annotations = annotations.clone().filter(|annotations| !annotations.is_empty());
-    let outside = *service_type != ServiceType::ClusterIp;
+    let options = &store.spec.service;
+    metadata.annotations = options.annotations.clone().filter(|annotations| !annotations.is_empty());
+    let is_external = options.service_type != ServiceType::ClusterIp;
+    let or_default = |policy: Option<TrafficPolicy>| policy.unwrap_or_default().as_str().to_owned();
     Service {
         metadata,
         spec: Some(ServiceSpec {
-            type_: Some(service_type.as_str().to_owned()),
+            type_: Some(options.service_type.as_str().to_owned()),
             selector: Some(names::selector_labels(&store.name)),
             ports: Some(vec![port(CLIENT_PORT_NAME, store.service_port())]),
             session_affinity: Some("None".to_owned()),
-            internal_traffic_policy: Some(internal_traffic_policy.unwrap_or_default().as_str().to_owned()),
-            external_traffic_policy: outside.then(|| external_traffic_policy.unwrap_or_default().as_str().to_owned()),
-            load_balancer_source_ranges: load_balancer_source_ranges.clone().filter(|ranges| !ranges.is_empty()),
+            internal_traffic_policy: Some(or_default(options.internal_traffic_policy)),
+            external_traffic_policy: is_external.then(|| or_default(options.external_traffic_policy)),
+            load_balancer_source_ranges: options
+                .load_balancer_source_ranges
+                .clone()
+                .filter(|ranges| !ranges.is_empty()),
             ..ServiceSpec::default()
         }),
         status: None,

@@ -51,19 +51,20 @@ pub(super) fn build(store: &ValidStore, config_hash: &str, live: Option<&Statefu
     }
 }
 
-/// While the rollout of a group is paused, the pods keep their template, also if one is recreated. A partition would not do:
-/// after the operator has replaced pods itself, Kubernetes takes an older template for the current one.
+/// The pod template. While the rollout of a group is paused, the live template is kept, so a recreated pod gets it too.
+/// A partition does not work for a group: after the operator has replaced pods itself, the StatefulSet's current
+/// revision is outdated.
 fn template(store: &ValidStore, config_hash: &str, live: Option<&StatefulSet>) -> PodTemplateSpec {
     let is_kept = store.group.is_some() && store.spec.update.rollout == RolloutMode::Paused;
     let kept = live.filter(|_| is_kept).and_then(|set| Some(set.spec.as_ref()?.template.clone()));
     kept.unwrap_or_else(|| pod_template::build(store, config_hash))
 }
 
-/// With one member, Kubernetes performs the rollout. With more, the operator deletes the pods itself, followers first and
-/// the leader last, because Kubernetes does not know their roles.
+/// With one member, Kubernetes performs the rollout. With more, the operator deletes the pods itself, followers first
+/// and the leader last, because Kubernetes has no information about their roles.
 ///
-/// With one member, a rollout is paused by a partition above its ordinal. Then the pod keeps the old template, even if it is
-/// recreated. With `OnDelete`, it would get the new one.
+/// With one member, a rollout is paused by a partition above its ordinal. Then the pod keeps the old template, even if
+/// it is recreated. With `OnDelete`, it would get the new one.
 fn update_strategy(store: &ValidStore) -> StatefulSetUpdateStrategy {
     let UpdateOptions { strategy, rollout } = store.spec.update;
     let is_paused = rollout == RolloutMode::Paused;
@@ -82,6 +83,8 @@ fn update_strategy(store: &ValidStore) -> StatefulSetUpdateStrategy {
 fn claim_template(store: &ValidStore, live: Option<&StatefulSet>) -> PersistentVolumeClaim {
     let live = live.and_then(|live| live.spec.as_ref()?.volume_claim_templates.as_ref()?.first()?.spec.as_ref());
     let live_size = live.and_then(|spec| spec.resources.as_ref()?.requests.as_ref()?.get("storage").cloned());
+    let size = live_size.unwrap_or_else(|| Quantity(store.spec.storage.size.clone()));
+    let requests = Some([("storage".to_owned(), size)].into());
     let class = &store.spec.storage.storage_class_name;
     PersistentVolumeClaim {
         metadata: ObjectMeta {
@@ -91,13 +94,7 @@ fn claim_template(store: &ValidStore, live: Option<&StatefulSet>) -> PersistentV
         },
         spec: Some(PersistentVolumeClaimSpec {
             access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
-            resources: Some(VolumeResourceRequirements {
-                requests: Some(
-                    [("storage".to_owned(), live_size.unwrap_or_else(|| Quantity(store.spec.storage.size.clone())))]
-                        .into(),
-                ),
-                limits: None,
-            }),
+            resources: Some(VolumeResourceRequirements { requests, limits: None }),
             storage_class_name: live.map_or(class, |spec| &spec.storage_class_name).clone(),
             volume_mode: Some("Filesystem".to_owned()),
             ..PersistentVolumeClaimSpec::default()

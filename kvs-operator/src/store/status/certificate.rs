@@ -19,7 +19,7 @@ pub(super) fn problem(store: &ValidStore, certificate: &Certificate, now: Timest
             "see kubectl --namespace {} describe certificate {}, which cert-manager should have renewed",
             store.namespace, store.name
         ),
-        None => "put a valid certificate there; servers take it over without a restart".to_owned(),
+        None => "put a valid certificate there; the servers reload it without a restart".to_owned(),
     };
     let (reason, what) = match certificate.validity(now) {
         Validity::Valid | Validity::ExpiresSoon => return None,
@@ -34,14 +34,14 @@ pub(super) fn condition(store: &ValidStore, secrets: &Secrets, now: Timestamp) -
     let secret = &store.tls.as_ref()?.secret;
     let certificate = match secrets.certificate.as_ref()? {
         Ok(certificate) => certificate,
-        // The operator may not read the Secret, but servers can.
+        // The operator lacks the permission to read the Secret. The servers don't need it.
         Err(problem) if problem.effect == Effect::Degrades => {
             return Some(ConditionValue::unknown(problem.reason, problem.message.clone()));
         }
         Err(problem) => return Some(ConditionValue::because_of(problem)),
     };
-    if let Some(Problem { reason, message, .. }) = problem(store, certificate, now) {
-        return Some(ConditionValue::no(reason, message));
+    if let Some(problem) = problem(store, certificate, now) {
+        return Some(ConditionValue::because_of(&problem));
     }
     let until = format!("the certificate in Secret {secret} is valid until {}", certificate.not_after);
     Some(match certificate.validity(now) {

@@ -25,7 +25,7 @@ pub(super) struct Progress {
 pub(super) enum Stage {
     /// Everything matches the spec.
     Stable,
-    /// Nothing happens, as the spec requires.
+    /// No change is in progress, because the spec or a problem prevents it.
     Idle,
     /// The members are starting, which may need a user's help.
     Starting,
@@ -69,7 +69,7 @@ pub(super) fn decide(members: Progress, is_accepted: bool, fault: Option<&Proble
     let is_blocked = fault.is_some_and(|fault| fault.effect == Effect::Blocks);
     match (fault, growth) {
         _ if matches!(members.stage, Stage::Changing | Stage::Idle) && !is_blocked => members,
-        // A full volume that is being expanded no longer needs a user.
+        // A full volume that is being expanded needs no manual action.
         (_, Some(growth)) if !is_blocked && (fault.is_some() || members.stage == Stage::Stable) => {
             Progress::new(Stage::Changing, "GrowingStorage", growth)
         }
@@ -124,7 +124,7 @@ pub(super) fn of_members(
     // The number of members changes in steps: see members.rs.
     if rollout.wanted > store.spec.replicas {
         let message =
-            format!("The store leaves {} of its members; their volumes stay", rollout.wanted - store.spec.replicas);
+            format!("Removing {} of the members; their volumes are kept", rollout.wanted - store.spec.replicas);
         return Progress::new(Changing, "ChangingMembers", message);
     }
     if rollout.updated < rollout.wanted {

@@ -1,7 +1,5 @@
 //! `Rollout`: the numbers of members by state.
 
-use k8s_openapi::api::core::v1::Pod;
-
 use crate::crd::{DesiredState, KvsStore};
 use crate::diagnosis::is_ready;
 use crate::store::observe::Observed;
@@ -35,26 +33,18 @@ impl Rollout {
             Some(valid) => (if is_running { i32::from(valid.members) } else { 0 }, is_running),
             None => (live.max(i32::from(is_running)), is_running || live > 0),
         };
-        // Before its controller has processed a StatefulSet, its status is empty, even if pods of a former one are
-        // running.
+        // The status of a new StatefulSet is empty until its controller has processed it, even if pods of a deleted
+        // StatefulSet are running.
         let status = set.and_then(|set| set.status.as_ref()).filter(|status| status.observed_generation.is_some());
-        match status {
-            Some(status) => Self {
-                wanted,
-                existing: status.replicas,
-                ready: status.ready_replicas.unwrap_or(0),
-                updated: status.updated_replicas.unwrap_or(0),
-                is_seen: set.is_some_and(|set| set.metadata.generation <= status.observed_generation),
-                is_running,
-            },
-            None => {
-                let count = |is_counted: fn(&Pod) -> bool| {
-                    i32::try_from(observed.pods.iter().filter(|pod| is_counted(pod)).count()).unwrap_or(i32::MAX)
-                };
-                let existing = count(|_| true);
-                Self { wanted, existing, ready: count(is_ready), updated: 0, is_seen: existing == 0, is_running }
-            }
+        if let Some(status) = status {
+            let (ready, updated) = (status.ready_replicas.unwrap_or(0), status.updated_replicas.unwrap_or(0));
+            let is_seen = set.is_some_and(|set| set.metadata.generation <= status.observed_generation);
+            return Self { wanted, existing: status.replicas, ready, updated, is_seen, is_running };
         }
+        let number = |count: usize| i32::try_from(count).unwrap_or(i32::MAX);
+        let existing = number(observed.pods.len());
+        let ready = number(observed.pods.iter().filter(|pod| is_ready(pod)).count());
+        Self { wanted, existing, ready, updated: 0, is_seen: existing == 0, is_running }
     }
 
     /// Whether every member is ready and has the current template.

@@ -52,5 +52,5 @@ pub(super) fn resized(size: &str, claims: &[PersistentVolumeClaim], failure: Opt
 fn waits_for_node(claim: &PersistentVolumeClaim) -> Option<&str> {
     let conditions = claim.status.as_ref()?.conditions.as_ref()?;
     let pending = conditions.iter().find(|condition| condition.type_ == "FileSystemResizePending")?;
-    (pending.status == "True").then_some(pending.message.as_deref().unwrap_or("waits for its pod to end"))
+    (pending.status == "True").then_some(pending.message.as_deref().unwrap_or("waiting for the pod to restart"))
 }

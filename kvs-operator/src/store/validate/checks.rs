@@ -89,12 +89,8 @@ impl Checks {
     }
 
     pub(super) fn tls(&mut self, store: &str, tls: Option<&Tls>) -> Option<ServerTls> {
-        let Tls { mode, secret_name, issuer_ref } = tls?;
-        let is_mutual = match mode {
-            TlsMode::Disabled => return None,
-            TlsMode::Server => false,
-            TlsMode::Mutual => true,
-        };
+        let Tls { mode, secret_name, issuer_ref } = tls.filter(|tls| tls.mode != TlsMode::Disabled)?;
+        let is_mutual = *mode == TlsMode::Mutual;
         match (secret_name.clone(), issuer_ref.clone()) {
             (Some(secret), None) => Some(ServerTls { secret, is_mutual, issuer: None }),
             (None, issuer @ Some(_)) => Some(ServerTls { secret: names::tls_secret(store), is_mutual, issuer }),

@@ -4,7 +4,8 @@ use crate::crd::ImagePullPolicy;
 
 /// A warning for an image whose tag can refer to another version later.
 pub(super) fn warning(image: &str) -> Option<String> {
-    is_floating(image).then(|| format!("image {image} names no version: each start of a pod may run another one"))
+    is_floating(image)
+        .then(|| format!("image {image} names no version, so each start of a pod may run a different version"))
 }
 
 /// Whether an image has neither a digest nor a tag other than `latest`.
@@ -20,8 +21,8 @@ pub fn image_tag(image: &str) -> Option<&str> {
     last.split_once(':').map(|(_, tag)| tag)
 }
 
-/// The API server's default for this image. It is set explicitly, so that the live pod template contains no field that
-/// the operator did not set.
+/// The API server's default pull policy for this image. It is set explicitly, so that the live pod template contains no
+/// field that the operator did not set.
 pub(super) fn default_pull_policy(image: &str) -> ImagePullPolicy {
     if is_floating(image) { ImagePullPolicy::Always } else { ImagePullPolicy::IfNotPresent }
 }
@@ -31,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_pull_policy_follows_the_image_as_kubernetes_has_it() {
+    fn the_default_pull_policy_matches_kubernetes() {
         for (image, tag, policy) in [
             ("kvs", None, ImagePullPolicy::Always),
             ("kvs:latest", Some("latest"), ImagePullPolicy::Always),

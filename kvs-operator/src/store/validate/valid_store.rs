@@ -26,7 +26,7 @@ pub struct ValidStore {
     pub members: u8,
     /// The number of members that replicate the data; `None` if the store never had more than one.
     pub group: Option<u8>,
-    /// Whether the members have formed their group. They must not begin an empty store then.
+    /// Whether the members have formed their group. If so, they must never found a new, empty one.
     pub is_founded: bool,
     /// The server's image: `spec.image` or the operator's default. The existing pods may have an older one.
     pub image: String,

@@ -216,7 +216,7 @@ impl World {
 }
 
 #[test]
-fn never_two_lead_whatever_is_lost_late_or_stopped_and_in_the_end_one_does() {
+fn faults_never_cause_two_leaders_and_one_is_elected_afterwards() {
     for seed in 0..1000 {
         let candidates = 2 + seed % 3;
         let mut world = World::new(seed, candidates);
@@ -236,7 +236,7 @@ fn never_two_lead_whatever_is_lost_late_or_stopped_and_in_the_end_one_does() {
 }
 
 #[test]
-fn of_two_candidates_at_the_same_instant_one_wins() {
+fn exactly_one_of_two_simultaneous_candidates_wins() {
     for seed in 0..10_000 {
         let mut world = World::new(seed, 2);
         world.faults = false;
@@ -264,7 +264,7 @@ fn leader(server: &mut Server, clock: Clock) -> Election {
 }
 
 #[test]
-fn a_lease_that_was_given_back_is_taken_at_the_next_look() {
+fn a_released_lease_is_acquired_at_the_next_poll() {
     let (mut server, clock) = (Server::default(), Clock(Instant::now()));
     let mut one = leader(&mut server, clock);
     let mut two = Election::new("two".into(), clock.at(0));
@@ -275,7 +275,7 @@ fn a_lease_that_was_given_back_is_taken_at_the_next_look() {
     let answer = server.answer(&release);
     one.answered(&release, clock.at(500), clock.at(500), answer);
     assert_eq!((one.leads_until(), one.holder()), (None, None));
-    assert_eq!(one.release(&Clock::day(500, 0)), None, "there is nothing left to give back");
+    assert_eq!(one.release(&Clock::day(500, 0)), None, "the Lease is already released");
     turn(&mut server, &mut two, clock, 1000);
     assert_eq!(two.due(), clock.at(1000), "the Lease is taken at once");
     turn(&mut server, &mut two, clock, 1000);
@@ -285,7 +285,7 @@ fn a_lease_that_was_given_back_is_taken_at_the_next_look() {
 }
 
 #[test]
-fn a_holder_without_a_sign_of_life_is_followed_after_fifteen_seconds_and_not_before() {
+fn an_unrenewed_lease_is_acquired_after_exactly_fifteen_seconds() {
     let (mut server, clock) = (Server::default(), Clock(Instant::now()));
     leader(&mut server, clock);
     let mut two = Election::new("two".into(), clock.at(0));
@@ -300,7 +300,7 @@ fn a_holder_without_a_sign_of_life_is_followed_after_fifteen_seconds_and_not_bef
 }
 
 #[test]
-fn a_renewal_whose_answer_was_lost_is_found_and_confirmed() {
+fn a_leader_recovers_from_a_lost_renewal_response() {
     let (mut server, clock) = (Server::default(), Clock(Instant::now()));
     let mut one = leader(&mut server, clock);
     let renewal = one.call(clock.at(2000), &Clock::day(2000, 0));
@@ -310,7 +310,7 @@ fn a_renewal_whose_answer_was_lost_is_found_and_confirmed() {
     assert!(matches!(turn(&mut server, &mut one, clock, 6000).0, Call::Read));
     assert!(matches!(turn(&mut server, &mut one, clock, 6000), (Call::Replace(_), Response::Found(_))));
     assert_eq!(one.leads_until(), Some(clock.at(16_000)));
-    assert_eq!(server.holders, ["one"], "it was the holder all the time");
+    assert_eq!(server.holders, ["one"], "the holder never changed");
 }
 
 #[test]
@@ -332,19 +332,19 @@ fn a_leader_whose_lease_was_deleted_or_taken_stops_at_once() {
 }
 
 #[test]
-fn a_process_that_starts_again_in_its_place_goes_on_at_once() {
+fn a_restarted_leader_with_the_same_identity_resumes_at_once() {
     let (mut server, clock) = (Server::default(), Clock(Instant::now()));
     leader(&mut server, clock);
     let mut again = Election::new("one".into(), clock.at(1000));
     turn(&mut server, &mut again, clock, 1000);
-    assert_eq!(again.leads_until(), None, "reading confirms nothing");
+    assert_eq!(again.leads_until(), None, "a read does not confirm the leadership");
     turn(&mut server, &mut again, clock, 1000);
     assert_eq!(again.leads_until(), Some(clock.at(11_000)));
     assert_eq!(server.lease.unwrap().spec.unwrap().lease_transitions, Some(0));
 }
 
 #[test]
-fn a_clock_that_stands_still_gives_signs_of_life_all_the_same() {
+fn renewals_change_the_lease_even_if_the_clock_is_frozen() {
     let (mut server, clock) = (Server::default(), Clock(Instant::now()));
     let mut one = leader(&mut server, clock);
     for at in [2000, 4000, 6000] {
