@@ -139,8 +139,8 @@ pub struct KvsStoreSpec {
     #[serde(default)]
     pub thread_pool: ThreadPool,
 
-    /// Number of members with the same data: 1, 3 or 5. A store with three members survives the loss of any one, a store with
-    /// five that of any two.
+    /// Number of members, each with a full copy of the data: 1, 3 or 5. Three members tolerate the loss of one member,
+    /// five members the loss of two.
     #[serde(default = "one_member")]
     #[x_kube(validation = Rule::new("self >= 1").message(
         "replicas must be 1, 3 or 5; to stop a store and keep its data, set desiredState: Hibernated"

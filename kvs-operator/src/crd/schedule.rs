@@ -21,7 +21,7 @@ use super::status::conditions_schema;
     cel,
     status = "KvsBackupScheduleStatus",
     derive = "PartialEq",
-    doc = "Backups of a KvsStore at times that repeat, of which the last few are kept.",
+    doc = "Periodic backups of a KvsStore. The most recent backups are kept.",
     printcolumn(name = "Store", type_ = "string", json_path = ".spec.storeRef.name"),
     printcolumn(name = "Schedule", type_ = "string", json_path = ".spec.schedule"),
     printcolumn(name = "Time Zone", type_ = "string", json_path = ".spec.timeZone"),

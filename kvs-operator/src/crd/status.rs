@@ -128,8 +128,8 @@ pub struct Member {
     /// Whether the pod is ready.
     #[serde(default)]
     pub ready: bool,
-    /// Role in a store with several members: Leader, Follower, or Learner while the member gets the data. The leader orders
-    /// the writes.
+    /// Role in a store with several members: Leader, Follower or Learner. The leader orders the writes. A learner is
+    /// still copying the data and does not vote.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<MemberRole>,
     /// Node of the pod.
@@ -146,11 +146,11 @@ pub struct Member {
 /// Role of a member.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberRole {
-    /// It orders the writes.
+    /// Orders the writes.
     Leader,
-    /// It takes part in decisions.
+    /// Replicates the writes and votes.
     Follower,
-    /// It gets the data.
+    /// Copies the data and does not vote yet.
     Learner,
 }
 
