@@ -13,6 +13,7 @@
 
 pub mod backup;
 pub mod cli;
+mod condition;
 pub mod controllers;
 pub mod crd;
 pub mod diagnosis;
@@ -27,5 +28,5 @@ pub mod selftest;
 pub mod store;
 pub mod telemetry;
 
-/// Former names of [`crd`] and [`telemetry::metrics`].
+/// Aliases of [`crd`] and [`telemetry::metrics`].
 pub use crate::{crd as resource, telemetry::metrics};

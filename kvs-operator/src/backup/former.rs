@@ -2,10 +2,10 @@
 //! storeId.
 //!
 //! Invariant: such a backup may be the only copy of its data, so no schedule counts or removes it. A backup without a
-//! recorded storeId is treated as one of the current store until the Job that would remove it has read the id from the
-//! backup itself.
+//! recorded storeId counts as a backup of the current store. The Job that is to remove it reads the storeId from the
+//! volume, and keeps the backup if the storeId differs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -24,8 +24,8 @@ pub(crate) fn of_former_store<'a>(complete: &[&'a KvsBackup]) -> Vec<&'a KvsBack
     complete.iter().copied().filter(|backup| is_former(backup)).collect()
 }
 
-/// Does the same for all schedules and returns the uids. `complete` can have any order.
-pub(crate) fn of_former_stores(complete: &[&KvsBackup]) -> BTreeSet<Option<String>> {
+/// Counts the backups of former stores over all schedules. `complete` can have any order.
+pub(crate) fn count_of_former_stores(complete: &[&KvsBackup]) -> usize {
     let mut by_schedule: BTreeMap<_, Vec<&KvsBackup>> = BTreeMap::new();
     for backup in complete {
         if let Some(schedule) = backup.labels().get(names::BACKUP_SCHEDULE) {
@@ -36,7 +36,7 @@ pub(crate) fn of_former_stores(complete: &[&KvsBackup]) -> BTreeSet<Option<Strin
         newest_first(&mut backups);
         of_former_store(&backups)
     });
-    former.map(ResourceExt::uid).collect()
+    former.count()
 }
 
 /// Sorts the backups of a schedule, the newest first.
@@ -49,7 +49,7 @@ pub(crate) fn scheduled_at(backup: &KvsBackup) -> Option<Timestamp> {
     backup.annotations().get(names::SCHEDULED_AT)?.parse().ok()
 }
 
-/// Whether `newer` was to remove the data of `old`, and did so.
+/// Whether the Job of `newer` removed the data of `old`.
 pub(crate) fn has_removed(newer: &KvsBackup, old: &KvsBackup) -> bool {
     directory(old).is_some_and(|name| newer.spec.replaces.iter().any(|other| other == name)) && !has_kept(newer, old)
 }

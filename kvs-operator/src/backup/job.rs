@@ -1,8 +1,8 @@
 //! Builds the Job of a backup: one pod that receives the backup from the store and writes it to the volume.
 //!
 //! Invariants: the pod satisfies the Pod Security Standard `restricted`, and has a read-only root file system and no
-//! service account token. The pod of a failed attempt remains, with the cause in its termination message. An attempt
-//! after a success finds the backup and reports it again.
+//! service account token. The pod of a failed attempt remains, with the cause in its termination message. If an attempt
+//! finds that the backup is already complete, it reports that backup again.
 
 use std::collections::BTreeMap;
 
@@ -11,16 +11,14 @@ use k8s_openapi::api::core::v1::{
     Container, EnvVar, PodSpec, PodTemplateSpec, ResourceRequirements, Volume, VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use kube::ResourceExt;
 use kube::api::ObjectMeta;
-use kube::{Resource, ResourceExt};
 
 use crate::crd::KvsBackup;
 use crate::names;
 use crate::pod_layout::{
     AUTH_FILE, AUTH_MOUNT, AUTH_VOLUME, BACKUP_CONTAINER, BACKUP_MOUNT, BACKUP_VOLUME, CA_KEY, CERTIFICATE_KEY,
-    PRIVATE_KEY_KEY, TERMINATION_LOG, TLS_MOUNT, TLS_VOLUME, backup_volume, container_security, mount, mount_read_only,
-    pod_security, secret_volume,
+    PRIVATE_KEY_KEY, TERMINATION_LOG, TLS_MOUNT, TLS_VOLUME, backup_volume, mount, mount_read_only, secret_volume,
 };
 use crate::store::validate::ValidStore;
 
@@ -36,10 +34,6 @@ const TTL_SECONDS: i32 = 24 * 3600;
 const SEARCH_TTL_SECONDS: i32 = 300;
 /// The time limit for the server's next response during a backup, in seconds.
 const SILENCE_SECONDS: u32 = 60;
-/// The resource requests. The client buffers a few megabytes of the stream at a time.
-const REQUESTS: [(&str, &str); 2] = [("cpu", "100m"), ("memory", "64Mi")];
-/// The limit applies only to memory: a CPU limit would slow backups down without any benefit.
-const LIMITS: [(&str, &str); 1] = [("memory", "256Mi")];
 
 /// If set, the client reports a complete backup that an earlier KvsBackup of the same name made, instead of making
 /// another. These options are environment variables, because an older client would reject an unknown flag.
@@ -58,8 +52,8 @@ pub fn name(backup: &KvsBackup) -> String {
     format!("{}-backup", backup.name_any())
 }
 
-/// The backup's directory on its volume. The name contains a part of the uid, so that a later backup of the same name
-/// does not mistake this backup for its own.
+/// The backup's directory on its volume. The name contains a part of the uid, so that a later KvsBackup of the same
+/// name gets another directory.
 #[must_use]
 pub fn path(backup: &KvsBackup) -> String {
     let uid = backup.uid().unwrap_or_default();
@@ -78,7 +72,7 @@ pub fn build(backup: &KvsBackup, store: &ValidStore) -> Job {
 #[must_use]
 pub fn build_search(backup: &KvsBackup, store: &ValidStore) -> Job {
     let mut variables = environment(backup);
-    variables.push(variable(EXISTING_ONLY, "true"));
+    variables.push(enabled(EXISTING_ONLY));
     let mut job = build_with(backup, &ValidStore { token_secret: None, tls: None, ..store.clone() }, variables);
     if let Some(spec) = &mut job.spec {
         (spec.backoff_limit, spec.ttl_seconds_after_finished) = (Some(0), Some(SEARCH_TTL_SECONDS));
@@ -100,7 +94,7 @@ fn build_with(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>) ->
             name: Some(name(backup)),
             namespace: backup.namespace(),
             labels: Some(labels(backup)),
-            owner_references: Some(vec![owner(backup)]),
+            owner_references: Some(vec![names::owner_reference(backup)]),
             ..ObjectMeta::default()
         },
         spec: Some(JobSpec {
@@ -121,48 +115,28 @@ fn build_with(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>) ->
 }
 
 fn pod(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>) -> PodSpec {
+    let amount = |name: &str, amount: &str| (name.to_owned(), Quantity(amount.to_owned()));
+    // The client buffers a few megabytes of the stream at a time.
+    let requests = Some([amount("cpu", "100m"), amount("memory", "64Mi")].into());
+    // A CPU limit would slow backups down without any benefit.
+    let limits = Some([amount("memory", "256Mi")].into());
+    let container = Container {
+        env: Some(variables),
+        resources: Some(ResourceRequirements { requests, limits, claims: None }),
+        volume_mounts: Some(mounts(store)),
+        ..store.base_container(BACKUP_CONTAINER, command(backup, store))
+    };
     PodSpec {
-        automount_service_account_token: Some(false),
-        // Otherwise a Service called `kvs` would set environment variables such as KVS_PORT, which the client reads as
-        // settings.
-        enable_service_links: Some(false),
-        security_context: Some(pod_security()),
-        containers: vec![container(backup, store, variables)],
-        image_pull_secrets: store.spec.image_pull_secrets.clone().filter(|secrets| !secrets.is_empty()),
+        containers: vec![container],
         volumes: Some(volumes(backup, store)),
-        node_selector: store.spec.scheduling.node_selector.clone(),
-        tolerations: store.spec.scheduling.tolerations.clone(),
         // Never restart the container in the same pod, so that each attempt keeps its termination message.
         restart_policy: Some("Never".to_owned()),
-        ..PodSpec::default()
-    }
-}
-
-fn container(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>) -> Container {
-    let amounts = |pairs: &[(&str, &str)]| {
-        pairs.iter().map(|(name, amount)| ((*name).to_owned(), Quantity((*amount).to_owned()))).collect()
-    };
-    Container {
-        name: BACKUP_CONTAINER.to_owned(),
-        image: Some(store.image.clone()),
-        image_pull_policy: Some(store.image_pull_policy.as_str().to_owned()),
-        command: Some(command(backup, store)),
-        env: Some(variables),
-        resources: Some(ResourceRequirements {
-            requests: Some(amounts(&REQUESTS)),
-            limits: Some(amounts(&LIMITS)),
-            claims: None,
-        }),
-        security_context: Some(container_security()),
-        termination_message_path: Some(TERMINATION_LOG.to_owned()),
-        termination_message_policy: Some("File".to_owned()),
-        volume_mounts: Some(mounts(store)),
-        ..Container::default()
+        ..store.base_pod()
     }
 }
 
 fn command(backup: &KvsBackup, store: &ValidStore) -> Vec<String> {
-    let mut words = vec![
+    let mut command = vec![
         CLIENT_BINARY.to_owned(),
         "backup".to_owned(),
         format!("{BACKUP_MOUNT}/{}", path(backup)),
@@ -173,27 +147,27 @@ fn command(backup: &KvsBackup, store: &ValidStore) -> Vec<String> {
         format!("--timeout={SILENCE_SECONDS}"),
         "--output=json".to_owned(),
     ];
-    words.extend(store.token_secret.iter().map(|_| format!("--token-file={AUTH_MOUNT}/{AUTH_FILE}")));
+    command.extend(store.token_secret.iter().map(|_| format!("--token-file={AUTH_MOUNT}/{AUTH_FILE}")));
     if let Some(tls) = &store.tls {
-        words.push(format!("--tls-ca={TLS_MOUNT}/{CA_KEY}"));
-        words.push(format!("--tls-server-name={}", store.host()));
+        command.push(format!("--tls-ca={TLS_MOUNT}/{CA_KEY}"));
+        command.push(format!("--tls-server-name={}", store.host()));
         if tls.is_mutual {
-            words.push(format!("--tls-cert={TLS_MOUNT}/{CERTIFICATE_KEY}"));
-            words.push(format!("--tls-key={TLS_MOUNT}/{PRIVATE_KEY_KEY}"));
+            command.push(format!("--tls-cert={TLS_MOUNT}/{CERTIFICATE_KEY}"));
+            command.push(format!("--tls-key={TLS_MOUNT}/{PRIVATE_KEY_KEY}"));
         }
     }
-    words.extend(backup.spec.replaces.iter().map(|name| format!("--remove={name}")));
-    words
+    command.extend(backup.spec.replaces.iter().map(|name| format!("--remove={name}")));
+    command
 }
 
 fn environment(backup: &KvsBackup) -> Vec<EnvVar> {
     // Schedules of two clusters may share a volume and create backups with the same names.
     let is_scheduled = backup.labels().contains_key(names::BACKUP_SCHEDULE);
-    vec![variable(if is_scheduled { REMOVE_SAME_STORE } else { REPORT_EXISTING }, "true")]
+    vec![enabled(if is_scheduled { REMOVE_SAME_STORE } else { REPORT_EXISTING })]
 }
 
-fn variable(name: &str, value: &str) -> EnvVar {
-    EnvVar { name: name.to_owned(), value: Some(value.to_owned()), value_from: None }
+fn enabled(name: &str) -> EnvVar {
+    EnvVar { name: name.to_owned(), value: Some("true".to_owned()), value_from: None }
 }
 
 fn mounts(store: &ValidStore) -> Vec<VolumeMount> {
@@ -205,9 +179,7 @@ fn mounts(store: &ValidStore) -> Vec<VolumeMount> {
 
 fn volumes(backup: &KvsBackup, store: &ValidStore) -> Vec<Volume> {
     let mut volumes = vec![backup_volume(&backup.spec.target.persistent_volume_claim.claim_name)];
-    volumes.extend(
-        store.token_secret.as_ref().map(|token| secret_volume(AUTH_VOLUME, &token.name, &[(&token.key, AUTH_FILE)])),
-    );
+    volumes.extend(store.token_volume());
     volumes.extend(store.tls.as_ref().map(|tls| {
         let own = [(CERTIFICATE_KEY, CERTIFICATE_KEY), (PRIVATE_KEY_KEY, PRIVATE_KEY_KEY)];
         let own = own.into_iter().filter(|_| tls.is_mutual);
@@ -222,16 +194,4 @@ fn labels(backup: &KvsBackup) -> BTreeMap<String, String> {
     labels.extend(names::backup_selector_labels(&backup.spec.store_ref.name));
     labels.insert(names::BACKUP.to_owned(), backup.name_any());
     labels
-}
-
-/// The owner reference that makes Kubernetes delete the Job with its backup.
-fn owner(backup: &KvsBackup) -> OwnerReference {
-    OwnerReference {
-        api_version: KvsBackup::api_version(&()).into_owned(),
-        kind: KvsBackup::kind(&()).into_owned(),
-        name: backup.name_any(),
-        uid: backup.uid().unwrap_or_default(),
-        controller: Some(true),
-        block_owner_deletion: Some(false),
-    }
 }

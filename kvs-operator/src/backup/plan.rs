@@ -20,15 +20,15 @@ use crate::store::validate::{ValidStore, ValidationError};
 pub struct Observed {
     /// The backup's Job.
     pub job: Option<Job>,
-    /// The result of its pods, if there is one.
-    pub words: Option<Words>,
+    /// The result of the Job's pods, if there is one.
+    pub pod_result: Option<PodResult>,
     /// The prerequisites of a Job. Read only while there is no Job.
-    pub ground: Option<Ground>,
+    pub prerequisites: Option<Prerequisites>,
 }
 
 /// The result of a Job's pods.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Words {
+pub enum PodResult {
     /// The backup is complete.
     Report(Report),
     /// The last attempt failed for this reason.
@@ -39,9 +39,9 @@ pub enum Words {
 
 /// The prerequisites of a Job.
 #[derive(Debug, Default)]
-pub struct Ground {
-    /// The store, with its validation. If the store is missing, this is another one that waits to be restored from the
-    /// backup.
+pub struct Prerequisites {
+    /// The store to back up, with its validation. If that store is unavailable, this may be another store that waits to
+    /// be restored from the backup.
     pub store: Option<(KvsStore, Result<ValidStore, Vec<ValidationError>>)>,
     /// Whether the PVC exists and is not being deleted.
     pub has_claim: bool,
@@ -58,38 +58,29 @@ pub enum Step {
     Wait(Problem),
     /// The backup fails, because waiting would not help.
     Refuse(Problem),
-    /// Create its Job.
+    /// Create the backup's Job.
     Start(Box<Job>),
 }
 
 /// Decides the next step.
 #[must_use]
 pub fn plan(observed: &Observed, backup: &KvsBackup) -> Step {
-    let Observed { job, words: _, ground } = observed;
-    if backup.status.as_ref().is_some_and(|status| status.is_final()) {
-        return Step::Nothing;
+    match (&observed.job, &observed.prerequisites) {
+        _ if backup.is_final() => Step::Nothing,
+        (Some(job), _) if !is_ours(job, backup) => {
+            let message = format!(
+                "Job {} already exists and is not managed by this backup; delete it, or create the backup under another name",
+                job.name_any()
+            );
+            Step::Wait(Problem::waits("NameTaken", message))
+        }
+        (Some(_), _) | (None, None) => Step::Nothing,
+        (None, Some(prerequisites)) => match check(prerequisites, backup) {
+            Ok(job) => Step::Start(Box::new(job)),
+            Err(problem) if problem.effect == Effect::Blocks => Step::Refuse(problem),
+            Err(problem) => Step::Wait(problem),
+        },
     }
-    if let Some(job) = job {
-        return of_job(job, backup);
-    }
-    // The prerequisites were not read, because they are not needed.
-    let Some(ground) = ground else { return Step::Nothing };
-    match check(ground, backup) {
-        Ok(job) => Step::Start(Box::new(job)),
-        Err(problem) if problem.effect == Effect::Blocks => Step::Refuse(problem),
-        Err(problem) => Step::Wait(problem),
-    }
-}
-
-fn of_job(job: &Job, backup: &KvsBackup) -> Step {
-    if is_ours(job, backup) {
-        return Step::Nothing;
-    }
-    let message = format!(
-        "Job {} already exists and is not managed by this backup; delete it, or create the backup under another name",
-        job.name_any()
-    );
-    Step::Wait(Problem::waits("NameTaken", message))
 }
 
 /// Whether a Job belongs to this backup, even if its owner reference was removed.
@@ -113,17 +104,15 @@ pub fn ended(job: &Job) -> Option<Result<(), &str>> {
 }
 
 /// Builds the Job if all prerequisites exist.
-fn check(ground: &Ground, backup: &KvsBackup) -> Result<Job, Problem> {
-    let Ground { store, has_claim, secrets } = ground;
+fn check(prerequisites: &Prerequisites, backup: &KvsBackup) -> Result<Job, Problem> {
+    let Prerequisites { store, has_claim, secrets } = prerequisites;
     let name = &backup.spec.store_ref.name;
     let wait = |reason, message: String| Err(Problem::waits(reason, message));
     let Some((store, validation)) = store else {
-        return wait(
-            "StoreMissing",
-            format!(
-                "KvsStore {name} does not exist in this namespace; create it, or delete this backup. To restore a backup that is on the volume already, name its directory in spec.bootstrap.persistentVolumeClaim of a new store"
-            ),
+        let message = format!(
+            "KvsStore {name} does not exist in this namespace; create it, or delete this backup. To restore a backup that is on the volume already, name its directory in spec.bootstrap.persistentVolumeClaim of a new store"
         );
+        return wait("StoreMissing", message);
     };
     let name = store.name_any();
     if store.spec.engine == EngineName::Sled {
@@ -134,20 +123,17 @@ fn check(ground: &Ground, backup: &KvsBackup) -> Result<Job, Problem> {
     }
     let claim = &backup.spec.target.persistent_volume_claim.claim_name;
     if !has_claim {
-        return wait(
-            "ClaimMissing",
-            format!("PersistentVolumeClaim {claim} does not exist, or is being deleted; create it in this namespace"),
-        );
+        let message =
+            format!("PersistentVolumeClaim {claim} does not exist, or is being deleted; create it in this namespace");
+        return wait("ClaimMissing", message);
     }
     if let (true, Ok(valid)) = (store.awaits(backup), validation) {
         // The store and the backup would wait for each other, so search for an existing backup.
         return Ok(job::build_search(backup, valid));
     }
     if store.spec.desired_state == DesiredState::Hibernated {
-        return wait(
-            "StoreHibernated",
-            format!("KvsStore {name} is hibernated; the backup starts when its desiredState is Running"),
-        );
+        let message = format!("KvsStore {name} is hibernated; the backup starts when its desiredState is Running");
+        return wait("StoreHibernated", message);
     }
     let Ok(valid) = validation else {
         return wait("StoreRefused", format!("the spec of KvsStore {name} is invalid; see its condition SpecAccepted"));
@@ -160,10 +146,9 @@ fn check(ground: &Ground, backup: &KvsBackup) -> Result<Job, Problem> {
         && !certificate.has_ca
     {
         let secret = &tls.secret;
-        return wait(
-            "NoAuthorities",
-            format!("Secret {secret} has no ca.crt, without which the backup's client can't verify the server; add it"),
-        );
+        let message =
+            format!("Secret {secret} has no ca.crt, without which the backup's client can't verify the server; add it");
+        return wait("NoAuthorities", message);
     }
     if !store.is_available() {
         return wait("StoreNotAvailable", format!("KvsStore {name} is not available; see its conditions"));

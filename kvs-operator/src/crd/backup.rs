@@ -1,7 +1,7 @@
 //! `KvsBackup`: one backup of a store on a volume.
 //!
-//! Invariants: a spec never changes, because it says where a backup is; a status that is Complete or Failed never
-//! changes either.
+//! Invariants: the spec is immutable, because it records the location of the backup. A status that is Complete or
+//! Failed never changes.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
@@ -164,5 +164,19 @@ impl KvsBackupStatus {
     #[must_use]
     pub fn is_final(&self) -> bool {
         self.says("Complete") || self.says("Failed")
+    }
+}
+
+impl KvsBackup {
+    /// Whether a condition of the status is True.
+    #[must_use]
+    pub fn has(&self, condition: &str) -> bool {
+        self.status.as_ref().is_some_and(|status| status.says(condition))
+    }
+
+    /// Whether the backup completed or failed.
+    #[must_use]
+    pub fn is_final(&self) -> bool {
+        self.status.as_ref().is_some_and(KvsBackupStatus::is_final)
     }
 }

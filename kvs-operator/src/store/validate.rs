@@ -4,13 +4,10 @@
 //! the rules. Each error names the field and the solution. A [`ValidStore`] needs no further checks.
 
 mod checks;
-mod engine;
 mod image;
 mod server_config;
 mod valid_store;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use kube::Resource;
 use kvs_protocol::names::{EngineName, SyncMode};
 
 pub use checks::ValidationError;
@@ -20,6 +17,7 @@ pub use valid_store::{ServerTls, ValidStore};
 use checks::Checks;
 
 use crate::crd::KvsStore;
+use crate::names;
 
 /// The settings that apply to every store.
 #[derive(Debug, Clone)]
@@ -38,21 +36,21 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
     let namespace = store.metadata.namespace.clone().unwrap_or_default();
     let mut spec = store.spec.clone();
 
-    // The order of the checks is that of the messages.
+    // The errors are reported in the order of these checks.
     let members = u8::try_from(spec.replicas).ok().filter(|members| [1, 3, 5].contains(members)).unwrap_or_else(|| {
         checks.add("spec.replicas", "must be 1, 3 or 5; an even number survives no more failures");
         1
     });
     checks.thread_pool(&spec.thread_pool);
-    let engine = checks.engine(spec.engine, spec.engine_config.as_ref());
-    if members > 1 && engine.name != EngineName::Kvs {
+    let mut config = server_config::build(&mut checks, format!("{namespace}/{name}"), &spec);
+    if members > 1 && spec.engine != EngineName::Kvs {
         checks.add("spec.replicas", "may be above 1 only when engine is kvs");
     }
-    if members > 1 && engine.sync.is_some_and(|sync| sync != SyncMode::Always) {
+    if members > 1 && config.sync.is_some_and(|sync| sync != SyncMode::Always) {
         checks.add("spec.engineConfig.syncPolicy", "must have mode always when replicas is above 1");
     }
     checks.positive("spec.storage.size", &spec.storage.size);
-    if spec.bootstrap.is_some() && engine.name != EngineName::Kvs {
+    if spec.bootstrap.is_some() && spec.engine != EngineName::Kvs {
         checks.add("spec.bootstrap", "may be set only when engine is kvs; sled has no backup");
     }
     checks.resources(spec.resources.as_ref());
@@ -60,6 +58,7 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
     checks.image(&image);
     let token_secret = checks.token(spec.auth.as_ref());
     let tls = checks.tls(&name, spec.tls.as_ref());
+    server_config::add_access(&mut config, token_secret.is_some(), tls.as_ref());
     checks.service(&spec.service);
     let affinity = checks.affinity(spec.scheduling.affinity.as_ref());
     let pod_overrides = checks.pod_overrides(spec.pod_template.as_ref());
@@ -69,21 +68,14 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
     spec.scheduling.node_selector = spec.scheduling.node_selector.filter(|labels| !labels.is_empty());
     spec.scheduling.tolerations = spec.scheduling.tolerations.filter(|tolerations| !tolerations.is_empty());
     checks.finish(ValidStore {
-        owner: owner(store),
+        owner: names::owner_reference(store),
         members,
         group: (members > 1).then_some(members),
         is_founded: false,
-        warnings: [engine.warning(), image::warning(&image)].into_iter().flatten().collect(),
+        warnings: [server_config::durability_warning(&config), image::warning(&image)].into_iter().flatten().collect(),
         image_pull_policy: spec.image_pull_policy.unwrap_or_else(|| image::default_pull_policy(&image)),
         image,
-        config: server_config::build(
-            format!("{namespace}/{name}"),
-            &engine,
-            &spec.thread_pool,
-            token_secret.is_some(),
-            tls.as_ref(),
-            &spec.logging,
-        ),
+        config,
         token_secret,
         tls,
         affinity,
@@ -92,19 +84,6 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
         namespace,
         spec,
     })
-}
-
-/// The owner reference that makes Kubernetes delete an object with its store. It does not block the deletion of the
-/// store, so that the operator needs no permission for finalizers.
-fn owner(store: &KvsStore) -> OwnerReference {
-    OwnerReference {
-        api_version: KvsStore::api_version(&()).into_owned(),
-        kind: KvsStore::kind(&()).into_owned(),
-        name: store.metadata.name.clone().unwrap_or_default(),
-        uid: store.metadata.uid.clone().unwrap_or_default(),
-        controller: Some(true),
-        block_owner_deletion: Some(false),
-    }
 }
 
 #[cfg(test)]
@@ -131,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_spec_is_a_whole_store() {
+    fn an_empty_spec_is_valid_and_gets_defaults() {
         let valid = validate(&store("{}"), &settings()).unwrap();
         assert_eq!(valid.image, "localhost/aryavarth/kvs-server:0.1.0");
         assert_eq!(valid.image_pull_policy, ImagePullPolicy::IfNotPresent);
@@ -141,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn every_mistake_is_named_at_once() {
+    fn all_errors_are_reported_together() {
         let text = refusals(
             "{replicas: 2, threadPool: {strategy: inline, size: 2}, storage: {size: lots}, resources: {requests: {memory: 2Gi, cpu: -1}, limits: {memory: 1Gi}}}",
         );
@@ -179,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_surprise_is_accepted_with_a_warning() {
+    fn risky_settings_are_accepted_with_a_warning() {
         let warnings = |spec: &str| validate(&store(spec), &settings()).unwrap().warnings.join("; ");
         assert_eq!(warnings("{}"), "");
         assert_eq!(warnings("{image: 'kvs@sha256:00'}"), "");
@@ -190,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn who_may_use_the_store_reaches_the_servers_configuration() {
+    fn auth_and_tls_settings_reach_the_servers_configuration() {
         let open = validate(&store("{}"), &settings()).unwrap();
         assert_eq!((open.config.allow_unauthenticated, &open.config.auth_tokens), (None, &None));
         let token = validate(&store("{auth: {mode: Token, tokenSecretRef: {name: t, key: k}}}"), &settings()).unwrap();
@@ -201,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused_of_access_and_pods_is_named_by_its_field() {
+    fn access_and_pod_errors_name_their_field() {
         let text = refusals(
             "{auth: {mode: Token}, tls: {mode: Server}, service: {port: 0, externalTrafficPolicy: Local, loadBalancerSourceRanges: []}, \
              networkPolicy: {clients: [{}]}, scheduling: {affinity: {nodeAfinity: {}}}, podTemplate: {spec: {hostname: x}}}",

@@ -8,7 +8,6 @@ use k8s_openapi::api::core::v1::{
     Lifecycle, LifecycleHandler, ObjectFieldSelector, PodSpec, PodTemplateSpec, Probe, SleepAction,
     TopologySpreadConstraint, Volume, VolumeMount,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::api::ObjectMeta;
 use kvs_protocol::config::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
@@ -16,10 +15,9 @@ use kvs_protocol::config::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 use crate::crd::Spread;
 use crate::names;
 use crate::pod_layout::{
-    ADMIN_PORT_NAME, AUTH_FILE, AUTH_MOUNT, AUTH_VOLUME, CA_KEY, CERTIFICATE_KEY, CLIENT_PORT_NAME, CONFIG_FILE,
-    CONFIG_MOUNT, CONFIG_VOLUME, DATA_MOUNT, DATA_VOLUME, FOUNDED_KEY, PEER_PORT_NAME, PEERS_KEY, PEERS_MOUNT,
-    PEERS_VOLUME, PRIVATE_KEY_KEY, SERVER_BINARY, SERVER_CONTAINER, TERMINATION_LOG, TLS_MOUNT, TLS_VOLUME,
-    container_security, mount, mount_read_only, pod_security, secret_volume,
+    ADMIN_PORT_NAME, AUTH_MOUNT, AUTH_VOLUME, CA_KEY, CERTIFICATE_KEY, CLIENT_PORT_NAME, CONFIG_FILE, CONFIG_MOUNT,
+    CONFIG_VOLUME, DATA_MOUNT, DATA_VOLUME, FOUNDED_KEY, PEER_PORT_NAME, PEERS_KEY, PEERS_MOUNT, PEERS_VOLUME,
+    PRIVATE_KEY_KEY, SERVER_BINARY, SERVER_CONTAINER, TLS_MOUNT, TLS_VOLUME, mount, mount_read_only, secret_volume,
 };
 use crate::store::members::{self, MEMBERS_FLAG};
 use crate::store::validate::{ServerTls, ValidStore};
@@ -27,9 +25,9 @@ use crate::store::validate::{ServerTls, ValidStore};
 /// The time from SIGTERM to SIGKILL, in seconds. In this time the server finishes the requests in progress and closes
 /// its log.
 const TERMINATION_GRACE_SECONDS: i64 = 60;
-/// The variable with the name of the pod.
+/// The environment variable with the name of the pod.
 const NAME_VARIABLE: &str = "MEMBER_NAME";
-/// How long nodes may take to send new connections to other members, in seconds.
+/// The time in which all nodes stop routing new connections to a terminating pod, in seconds.
 const UNLISTED_SECONDS: i64 = 3;
 /// The maximum number of failed startup probes. With one probe a second, the server has an hour to read a large log.
 const STARTUP_FAILURES: i32 = 3600;
@@ -47,16 +45,8 @@ pub(super) fn build(store: &ValidStore, config_hash: &str) -> PodTemplateSpec {
         }),
         spec: Some(PodSpec {
             service_account_name: Some(names::service_account(&store.name)),
-            automount_service_account_token: Some(false),
-            // Otherwise a Service called `kvs` would set environment variables such as KVS_PORT, which the server reads
-            // as settings.
-            enable_service_links: Some(false),
-            security_context: Some(pod_security()),
             containers: vec![container(store)],
-            image_pull_secrets: store.spec.image_pull_secrets.clone().filter(|secrets| !secrets.is_empty()),
             volumes: Some(volumes(store)),
-            node_selector: scheduling.node_selector.clone(),
-            tolerations: scheduling.tolerations.clone(),
             affinity: store.affinity.clone(),
             priority_class_name: scheduling.priority_class_name.clone(),
             topology_spread_constraints: spread(store),
@@ -64,7 +54,7 @@ pub(super) fn build(store: &ValidStore, config_hash: &str) -> PodTemplateSpec {
             restart_policy: Some("Always".to_owned()),
             dns_policy: Some("ClusterFirst".to_owned()),
             scheduler_name: Some("default-scheduler".to_owned()),
-            ..PodSpec::default()
+            ..store.base_pod()
         }),
     };
     store.pod_overrides.apply_to(template)
@@ -72,43 +62,35 @@ pub(super) fn build(store: &ValidStore, config_hash: &str) -> PodTemplateSpec {
 
 fn container(store: &ValidStore) -> Container {
     Container {
-        name: SERVER_CONTAINER.to_owned(),
-        image: Some(store.image.clone()),
-        image_pull_policy: Some(store.image_pull_policy.as_str().to_owned()),
-        command: Some(command(store)),
         env: store.group.map(|_| vec![pod_name(), founded(store)]),
         ports: Some(vec![
             port(CLIENT_PORT_NAME, CLIENT_PORT),
             port(PEER_PORT_NAME, PEER_PORT),
             port(ADMIN_PORT_NAME, ADMIN_PORT),
         ]),
-        resources: Some(store.resources()),
         startup_probe: Some(probe("/livez", 1, STARTUP_FAILURES)),
         // With two failures at an interval of two seconds, a store that lost its disk leaves the Service quickly, and a
         // recovered one joins it quickly.
         readiness_probe: Some(probe("/readyz", 2, 2)),
-        // The server may be unresponsive for a minute, because a restart would make a slow disk even slower.
+        // Tolerate a minute without a response, because a restart would add load to a slow disk.
         liveness_probe: Some(probe("/livez", 10, 6)),
-        lifecycle: store.group.map(|_| stop_late()),
-        security_context: Some(container_security()),
-        termination_message_path: Some(TERMINATION_LOG.to_owned()),
-        termination_message_policy: Some("File".to_owned()),
+        lifecycle: store.group.map(|_| delayed_stop()),
         volume_mounts: Some(volume_mounts(store)),
-        ..Container::default()
+        ..store.base_container(SERVER_CONTAINER, command(store))
     }
 }
 
-/// The list of members is a part of the command, not of the configuration file: so a pod with an older template never gets a
-/// newer list.
+/// The server's command. The list of members is in the command instead of the configuration file, so that a pod with an
+/// older template never gets a newer list.
 fn command(store: &ValidStore) -> Vec<String> {
     let mut command = vec![SERVER_BINARY.to_owned(), "--config".to_owned(), format!("{CONFIG_MOUNT}/{CONFIG_FILE}")];
     if let Some(count) = store.group {
         command.extend([MEMBERS_FLAG.to_owned(), members::addresses(store, count)]);
-        // Kubernetes inserts the variable. The host name can be that of the node.
+        // Kubernetes expands the variable to the pod's name. The host name is unsuitable, because it can be the node's.
         let own = members::address(store, &format!("$({NAME_VARIABLE})"));
         command.extend(["--replication-self".to_owned(), own]);
         command.extend(["--replication-secret-file".to_owned(), format!("{PEERS_MOUNT}/{PEERS_KEY}")]);
-        // For a store that has one member again, the spec may ask for less, which a group does not support.
+        // A group requires an fsync of each write. After scaling down to one member, the spec may name a weaker policy.
         command.extend(["--sync", "always"].map(str::to_owned));
     }
     command
@@ -121,7 +103,8 @@ fn pod_name() -> EnvVar {
     EnvVar { name: NAME_VARIABLE.to_owned(), value: None, value_from }
 }
 
-/// Tells a server at its start whether its group exists. The value is in the ConfigMap, so that it restarts no pod.
+/// The environment variable that tells a starting server whether its group exists. The value comes from the ConfigMap,
+/// so that its change restarts no pod.
 fn founded(store: &ValidStore) -> EnvVar {
     let (name, key) = (names::config_map(&store.name), FOUNDED_KEY.to_owned());
     let config_map_key_ref = Some(ConfigMapKeySelector { name, key, optional: Some(true) });
@@ -130,7 +113,7 @@ fn founded(store: &ValidStore) -> EnvVar {
 }
 
 /// Keeps the server running until every node sends new connections to the other members.
-fn stop_late() -> Lifecycle {
+fn delayed_stop() -> Lifecycle {
     let sleep = SleepAction { seconds: UNLISTED_SECONDS };
     Lifecycle {
         pre_stop: Some(LifecycleHandler { sleep: Some(sleep), ..LifecycleHandler::default() }),
@@ -175,9 +158,7 @@ fn probe(path: &str, period_seconds: i32, failure_threshold: i32) -> Probe {
 /// Mount whole directories, not single files: Kubernetes updates a changed Secret only in directory mounts.
 fn volumes(store: &ValidStore) -> Vec<Volume> {
     let mut volumes = vec![config_volume(store)];
-    volumes.extend(
-        store.token_secret.as_ref().map(|token| secret_volume(AUTH_VOLUME, &token.name, &[(&token.key, AUTH_FILE)])),
-    );
+    volumes.extend(store.token_volume());
     volumes.extend(store.tls.as_ref().map(|ServerTls { secret, is_mutual, issuer: _ }| {
         let own = [(CERTIFICATE_KEY, CERTIFICATE_KEY), (PRIVATE_KEY_KEY, PRIVATE_KEY_KEY)];
         let authorities = is_mutual.then_some((CA_KEY, CA_KEY));
@@ -211,16 +192,13 @@ fn spread(store: &ValidStore) -> Option<Vec<TopologySpreadConstraint>> {
         Spread::Required => Some("DoNotSchedule"),
         Spread::Disabled => None,
     };
-    // A group that has one member again keeps the constraint, because a change would restart the pod.
+    // A group that was scaled down to one member keeps the constraint, because a change would restart the pod.
     let has_others = store.members > 1 || store.group.is_some();
     let ours = when_unsatisfiable.filter(|_| has_others).map(|when_unsatisfiable| TopologySpreadConstraint {
         max_skew: 1,
         topology_key: scheduling.topology_key.clone(),
         when_unsatisfiable: when_unsatisfiable.to_owned(),
-        label_selector: Some(LabelSelector {
-            match_labels: Some(names::selector_labels(&store.name)),
-            match_expressions: None,
-        }),
+        label_selector: Some(names::pod_selector(&store.name)),
         ..TopologySpreadConstraint::default()
     });
     let given = scheduling.topology_spread_constraints.clone().unwrap_or_default();
