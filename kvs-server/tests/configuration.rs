@@ -214,7 +214,7 @@ fn a_fifo_in_place_of_a_file_does_not_block_reloads() {
         std::fs::rename(&path, &aside).unwrap();
         assert!(Command::new("mkfifo").arg(&path).status().unwrap().success());
         server.signal(Signal::HUP);
-        let refusal = format!("{name} has the name of a file and is none; move it away");
+        let refusal = format!("{name} is not a regular file; move it away");
         until("the pipe is refused", || server.log().contains(&refusal).then_some(()));
         std::fs::rename(&aside, &path).unwrap();
         server.signal(Signal::HUP);

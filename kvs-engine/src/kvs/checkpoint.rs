@@ -132,7 +132,7 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
     let mut start = Start { index, whole_bytes, bytes, torn_bytes: file_bytes - bytes, ..Start::empty() };
     let newest = parts.last().expect("the first is there");
     start.known.sequence = newest.sequence;
-    // Also one that only an older part knows, which may be the last that is whole another day.
+    // Include the segments of older parts: after a later crash, one of them may be the last intact part.
     let known = parts.iter().flat_map(|part| &part.segments);
     start.known.highest_segment = known.map(|known| known.id).max().unwrap_or(0);
     // Whether the segment of a slot still exists. This is a vector, because every entry is checked against it.

@@ -54,7 +54,7 @@ impl Core {
         match shown {
             Ok(Some((_, goes_on))) => goes_on,
             Ok(None) => *removed_at <= visible_sequence && show(None),
-            // Who then asks by a get is told.
+            // The caller falls back to a `get`, which reports the error.
             Err(_) => false,
         }
     }

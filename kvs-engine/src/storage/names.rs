@@ -28,7 +28,7 @@ pub(crate) fn length_by_name(storage: &dyn Storage, name: &str, file: &dyn Stora
 
 /// The error for a name that does not belong to a regular file.
 #[derive(Debug, thiserror::Error)]
-#[error("{0} has the name of a file and is none; move it away")]
+#[error("{0} is not a regular file; move it away")]
 struct NoFile(String);
 
 /// Returns an error if the path exists and is not a regular file. Opening a pipe, for example, would block until

@@ -188,7 +188,7 @@ impl Core {
                 (None, _) => shard.entries_from(0).collect(),
                 (Some(_), None) => return Ok(None),
                 (Some(new_from), Some(removed)) => {
-                    // A slot that has got its segment since then is new as a whole.
+                    // If a segment was added after the previous part, all its records are new.
                     let new_from = |place: Location| new_from.get(place.slot() as usize).copied().unwrap_or(0);
                     shard.changes(removed, |place| place.offset() >= new_from(place))
                 }

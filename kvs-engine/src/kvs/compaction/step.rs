@@ -88,7 +88,7 @@ impl Core {
         let segment = self.log.segments.create_output().map_err(|error| self.output_failed("creating", error))?;
         let name = name_of(segment.id);
         let written = self.write_output(&inputs, segment, known, &droppable).and_then(|output| {
-            // What made records dead must be durable before they are gone.
+            // The writes that superseded the dropped records must be durable first.
             self.log.commit.wait_until_synced()?;
             let sealed = (output.sealed.records > 0).then_some((&output.segment, output.sealed));
             self.log.replace(&inputs, sealed)?;
