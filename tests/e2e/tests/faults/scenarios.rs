@@ -194,8 +194,8 @@ impl Baseline {
     /// Repeats the run while something disturbs the operator, and compares the state after each step.
     pub(crate) async fn replay(&self, fixture: &Fixture, on_start: impl Fn()) -> Result<(), Failure> {
         let run = async {
-            let _kubelet = self.run.prepare(fixture).await?;
-            for (step, expected) in self.run.steps.iter().zip(&self.steps) {
+            let _kubelet = self.scenario.prepare(fixture).await?;
+            for (step, expected) in self.scenario.steps.iter().zip(&self.steps) {
                 (step.act)(fixture).await?;
                 wait_for_state(fixture, step.name, expected).await?;
             }
