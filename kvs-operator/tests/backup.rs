@@ -342,12 +342,13 @@ fn several_missed_times_create_one_backup() {
 }
 
 #[test]
-fn a_backup_with_a_completion_time_does_not_block_the_next() {
+fn a_backup_whose_report_is_missing_does_not_block_the_next() {
     let mut lost = of_day(30, "Running");
     let schedule = nightly("keep: {last: 2}");
     let made = |backup: &KvsBackup| schedule::plan(&schedule, std::slice::from_ref(backup), &[], now());
     assert!(made(&lost).create.is_none(), "one at a time");
-    lost.status.as_mut().unwrap().completed_at = Some("2026-11-30T02:00:09Z".into());
+    let observed = Observed { job: Some(job(&lost, ended("Complete"))), pod_result: None, prerequisites: None };
+    lost.status = Some(status::report(&lost, &observed, &Step::Nothing, now()).0);
     let plan = made(&lost);
     assert_eq!(plan.create.unwrap().name_any(), "nightly-202612010200");
     assert!(plan.delete.is_empty(), "a recreated Job finds the data");

@@ -29,6 +29,8 @@ const LONGEST_WITHOUT_POD: SignedDuration = SignedDuration::from_mins(1);
 enum State<'a> {
     /// The backup is running or waiting. The value is the condition Complete.
     InProgress(ConditionValue),
+    /// The Job completed, but its report is lost. The value is the condition Complete.
+    Unreported(ConditionValue),
     /// The backup is on its volume.
     Complete(&'a Report),
     /// The backup failed for this reason, with this message.
@@ -55,6 +57,11 @@ pub fn report(
     let not_failed = ConditionValue::no("NotFailed", "the backup has not failed");
     let (complete, failed) = match state(backup, observed, step, now) {
         State::InProgress(complete) => (complete, not_failed),
+        State::Unreported(complete) => {
+            // The completion time lets the schedule start its next backup.
+            status.completed_at = previous.completed_at.clone().or_else(|| Some(seconds(now)));
+            (complete, not_failed)
+        }
         State::Complete(report) => {
             status.path = Some(report.path(backup));
             status.size_bytes = i64::try_from(report.backup.bytes).ok();
@@ -98,7 +105,7 @@ fn state<'a>(backup: &KvsBackup, observed: &'a Observed, step: &Step, now: Times
             let message = format!(
                 "Job {name} completed, but its pod with the report was deleted; delete the Job: the operator recreates it, and the new Job finds the backup"
             );
-            delayed("ReportMissing", message)
+            State::Unreported(ConditionValue::no("ReportMissing", message).warn())
         }
         (Some(Err(_)), pod_result) if job::is_search(job) => {
             let cause = match pod_result {
