@@ -1,5 +1,5 @@
-//! `BusyKeys`: the keys that have writes in progress. A read of such a key goes through the log, behind these writes,
-//! so a client that pipelines requests reads its own writes.
+//! Tracks which keys have writes in progress. A read of such a key is ordered in the log after these writes, so a
+//! client that pipelines requests reads its own writes.
 
 use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::Arc;
@@ -7,13 +7,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use kvs_engine::Operation;
 
-/// Number of counters, which keys share by their hash. A collision only makes the read of an idle key slower.
+/// The number of counters. Each key is mapped to a counter by its hash. If two keys share a counter, a read may go
+/// through the log unnecessarily, which is slower but correct.
 const COUNTERS: u16 = 4096;
 /// The index of the counter for multi-key operations. While such an operation is in progress, every key is busy.
 const MULTI_KEY: usize = COUNTERS as usize;
 
-/// Added to a counter for each write. The upper half of a counter counts all writes, and the lower half counts the
-/// operations in progress.
+/// The amount that each write adds to a counter. The upper 32 bits of a counter count all writes so far, and the lower
+/// 32 bits count the operations in progress.
 const ONE_WRITE: u64 = (1 << 32) + 1;
 
 /// Counts writes by key. Clones share the counters.

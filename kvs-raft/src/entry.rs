@@ -1,5 +1,6 @@
-//! The format of the Raft log: one line for each entry. A line is `{"term":3,"write":{…}}`, `{"term":3,"members":{…}}`,
-//! or `{"term":3}` for the first entry of a leader. The index of an entry is its sequence in the log, minus one.
+//! Encodes and decodes the entries of the Raft log, as one line of JSON each. A line is `{"term":3,"write":{…}}`,
+//! `{"term":3,"members":{…}}`, or `{"term":3}` for the first entry of a leader. The index of an entry is its sequence
+//! in the log, minus one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -1,4 +1,5 @@
-//! `Frontend`: the entry point through which client threads submit operations to the Raft thread.
+//! Accepts operations from client threads. Each operation is either queued for the Raft thread or, for a read on the
+//! leader, served directly from the local store.
 
 use std::sync::Arc;
 
@@ -22,7 +23,7 @@ pub(crate) struct Frontend {
     pub(crate) leadership: Arc<Leadership>,
     /// Signals the member to stop.
     pub(crate) stop: Notify,
-    /// Counts the unconfirmed reads: each of them holds a clone.
+    /// Each unconfirmed read holds a clone of this `Arc`, so its reference count shows whether any such read exists.
     unconfirmed: Arc<()>,
 }
 

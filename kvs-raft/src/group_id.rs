@@ -1,11 +1,12 @@
-//! `GroupId`: identifies a group, so that members with the data of different groups never form one group.
+//! Defines `GroupId`, which identifies a group. Members compare their ids, so that the data of two different groups is
+//! never mixed.
 
 use serde::{Deserialize, Serialize};
 
 use crate::machine::random;
 
-/// One random number for each founding, separated by spaces. A group that is founded by `recover` appends a number to
-/// the id of the group that it replaces.
+/// The id of a group: a list of random numbers, separated by spaces. A new group has one number. A group that is
+/// founded by `recover` appends a number to the id of the group that it replaces.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GroupId(pub(crate) String);
 

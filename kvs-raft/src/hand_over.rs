@@ -14,8 +14,9 @@ use crate::tasks::{sleep, timeout};
 const SPACE_CHECK: Duration = Duration::from_millis(200);
 /// How long a stopping leader waits for its successor and for the operations in progress.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a former leader stays connected to refuse forwarded operations. Members resend a refused operation to the
-/// new leader, whereas a closed connection would leave the outcome unknown.
+/// How long a former leader keeps its connections open, so that it can refuse forwarded operations. The sender can
+/// safely resend a refused operation to the new leader. If the connection closed instead, the outcome of the operation
+/// would be unknown.
 const LINGER: Duration = Duration::from_millis(100);
 
 /// Transfers leadership whenever this member is the leader and its disk is full. Runs until the member stops.

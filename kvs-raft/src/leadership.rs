@@ -1,4 +1,4 @@
-//! `Leadership`: tracks whether this member is the leader, and so may serve reads from its own store.
+//! Tracks whether this member is the leader, because only the leader may serve reads from its own store.
 //!
 //! A leader has every acknowledged write in its store once it has applied the first entry of its own term. A read
 //! fetches the value first, and then confirms that the member is still the leader of that term. The confirmation proves
@@ -16,7 +16,8 @@ pub(crate) const MAX_LAG_ENTRIES: u64 = 100;
 /// ms.
 const HEARTBEAT_TIMEOUT_MS: u64 = 1000;
 
-/// The leadership of this member and its progress in the log, for client threads.
+/// Whether this member is the leader, and how much of the log it has applied. Client threads read this state without a
+/// lock.
 #[derive(Debug)]
 pub(crate) struct Leadership {
     /// The term in which this member was elected; 0 if it is not the leader.

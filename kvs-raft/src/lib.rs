@@ -1,4 +1,5 @@
-//! Replication: a store whose members keep the same data, so that it survives the loss of any one of them.
+//! Replicates a store across several members with Raft, so that the store survives the loss of a minority of its
+//! members.
 //!
 //! [`ReplicatedStore`] implements the engine interface. Every member accepts every request, and forwards it to the
 //! leader. The leader appends the request to the log of all members. When a majority has fsynced the entry, each member

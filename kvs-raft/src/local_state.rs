@@ -1,4 +1,4 @@
-//! `LocalState`: the member's own state: the file `member.json` with its node id and its vote, and its fatal error.
+//! Stores a member's node id and its Raft vote in the file `member.json`, and holds the member's fatal error in memory.
 //!
 //! Invariant: a vote is durable before it is sent to another member.
 
@@ -30,8 +30,8 @@ pub(crate) struct Metadata {
     vote: Option<StoredVote>,
     /// The last entry that was removed from the log: its term and its index.
     purged: Option<(u64, u64)>,
-    /// Whether the next start must replace the data with a snapshot from the leader. This flag is stored, because a
-    /// start does not read enough data to detect the damage again.
+    /// Whether the next start must replace the data with a snapshot from the leader. The flag is stored on disk,
+    /// because a start reads only part of the data and might not detect the damage again.
     #[serde(default)]
     pub(crate) needs_rebuild: bool,
     /// The group that the member left with `recover`.
@@ -150,7 +150,7 @@ impl LocalState {
     /// Changes the metadata durably.
     ///
     /// # Errors
-    /// I/O errors; the metadata in memory is unchanged.
+    /// I/O errors. After an error, the metadata in memory is unchanged.
     pub(crate) fn change(&self, change: impl FnOnce(&mut Metadata)) -> io::Result<()> {
         let mut metadata = self.lock();
         let mut changed = metadata.clone();

@@ -1,4 +1,4 @@
-//! `RaftLog`: a member's log, in a [`FramedLog`] and, for the newest entries, in memory.
+//! Stores a member's Raft log on disk in a [`FramedLog`], and caches the newest entries in memory.
 //!
 //! Invariant: an entry and a vote are durable before they are reported to openraft.
 
@@ -35,7 +35,7 @@ pub(crate) struct RaftLog {
     recent: Arc<Mutex<Recent>>,
 }
 
-/// The newest entries, without a gap.
+/// The cache of the newest entries. Their indexes are consecutive.
 #[derive(Default)]
 struct Recent {
     entries: VecDeque<Entry>,
@@ -98,7 +98,8 @@ impl RaftLog {
         lines.into_iter().map(|line| entry::decode(line.sequence - 1, &line.payload)).collect()
     }
 
-    /// Ensures that the next line gets the sequence of this index. An empty log can begin at any index.
+    /// Prepares the log so that the next appended line holds the entry with this index. An empty log can begin at any
+    /// index.
     fn begin_at(&self, index: u64) -> io::Result<()> {
         let (first, next) = (self.log.first_sequence(), self.log.last_sequence() + 1);
         if next == index + 1 {
@@ -248,7 +249,8 @@ impl RaftLogStorage<Types> for RaftLog {
     }
 
     async fn purge(&mut self, last: LogId) -> io::Result<()> {
-        // Recorded first, so that a crash leaves no unexplained gap.
+        // Record the purge before deleting the entries. After a crash between the two steps, the next start then finds
+        // that the entries are missing on purpose.
         self.local.change(|metadata| metadata.set_purged(&last))?;
         self.log.purge_before(last.index() + 2).map_err(io_error)
     }

@@ -1,7 +1,9 @@
-//! Log compaction: purges the entries that the store has applied and fsynced.
+//! Compacts the Raft log by purging the entries that the store has applied and fsynced. member that receives a snapshot
+//! needs~ => Keep more entries while a member receives a snapshot, because it needs all entries that follow the
+//! snapshot. Always limit the log to a quarter of the free space, so that the store has space to grow.
 //!
-//! Each compaction purges only the entries up to the previous compaction. A member with a short outage can therefore
-//! catch up from the log.
+//! Each compaction keeps the entries that were appended after the previous compaction. A member with a short outage can
+//! therefore catch up from the log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +15,7 @@ use crate::tasks::sleep;
 
 /// Number of bytes that are appended between two compactions. The log grows to at most twice this size.
 const LOG_BYTES: u64 = 128 * 1024 * 1024;
-/// Replaces `LOG_BYTES` while a member receives a snapshot.
+/// The limit that applies instead of `LOG_BYTES` while a member receives a snapshot.
 const MAX_LOG_BYTES: u64 = 16 * LOG_BYTES;
 /// How often the size of the log is checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -45,7 +47,8 @@ pub(crate) async fn compact_log(node: Arc<Node>) {
     }
 }
 
-/// Purges the entries up to the last snapshot. If there is no snapshot, starts one for the next call.
+/// Purges the entries up to the last snapshot. If there is no snapshot, starts building one, so that the next call can
+/// purge.
 pub(crate) async fn purge_first_entries(node: &Node) -> Result<(), String> {
     let snapshot = node.raft.metrics().borrow_watched().snapshot;
     let done = match snapshot {

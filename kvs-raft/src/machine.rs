@@ -1,4 +1,4 @@
-//! The member's access to its environment: the runtime, the network, random numbers and blocking disk I/O.
+//! Gives a member access to the async runtime, the network, random numbers and blocking disk I/O.
 //!
 //! Unit tests replace this module with `simulation/machine.rs`, so that a seed determines the order of all events.
 

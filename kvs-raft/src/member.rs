@@ -1,4 +1,4 @@
-//! `Member`: opens the files and the listener of a member, before the member joins its group.
+//! Opens the store, the log and the listener of a member, before the member joins its group.
 //!
 //! Invariant: a member without a vote belongs to no group, and its log is deleted at the start. A member therefore
 //! leaves its group with one atomic write of `member.json`.
@@ -99,7 +99,7 @@ async fn open_files(directory: &Path, options: &Options, local: &Arc<LocalState>
 fn store_options(options: &Options, queue: &Arc<Queue>) -> Options {
     let queue = Arc::clone(queue);
     Options {
-        // The Raft log is fsynced, and is replayed if the store loses writes.
+        // The store needs no fsync for each write, because the Raft log is fsynced and is replayed after a crash.
         sync: SyncPolicy::Os,
         remove_expired: Some(Arc::new(move |operation, completion| {
             queue.push(&operation, 0, completion);
@@ -112,9 +112,11 @@ fn store_options(options: &Options, queue: &Arc<Queue>) -> Options {
 fn log_options(options: &Options) -> LogOptions {
     LogOptions {
         segment_bytes: options.segment_bytes,
-        // The longest value fits, even if its JSON text is several times as long.
+        // Allow the largest possible entries, because the JSON text of a value can be several times as long as the
+        // value.
         payload_bytes: HIGHEST_MAX_PAYLOAD_BYTES,
-        // On a full disk, the leader refuses writes that need more space, and removals still go through the log.
+        // Let the log use the reserved disk space, so that clients can still remove keys when the disk is full. The
+        // leader refuses all other writes in that state.
         uses_reserve: true,
         ..LogOptions::default()
     }

@@ -32,7 +32,7 @@ type Hellos = BTreeMap<String, Hello>;
 enum Step {
     /// Adds a learner, which receives the log but does not vote.
     Add(u64, String),
-    /// Makes these the voters, and removes all other voters.
+    /// Makes these members the voters, and removes all other voters.
     Vote(BTreeSet<u64>),
     /// Removes a member that never became a voter.
     Remove(u64),
@@ -94,7 +94,8 @@ async fn change(node: &Node) -> Result<(), String> {
     let members = metrics.membership_config.membership();
     let hellos = request_all_hellos(node, members).await;
     let agreed = check_lists(&node.own.members, members, &hellos);
-    // If the lists differ, the voters' addresses stay unchanged. A member that lost its disk is still replaced.
+    // If the members are configured with different lists, the voters' addresses stay unchanged. A member that lost its
+    // disk is still replaced.
     let addresses = if agreed.is_ok() { node.own.members.clone() } else { voter_addresses(members) };
     let mut wanted = BTreeMap::new();
     for address in &addresses {
@@ -110,7 +111,7 @@ async fn change(node: &Node) -> Result<(), String> {
         take(node, step, members).await.map_err(|error| format!("can't change the members yet: {error}"))?;
     }
     match silent {
-        // Connects again, to report the cause.
+        // Connect to the unresponsive member again, to get the cause for the error message.
         Some(address) => node.request_hello(address).await.map(drop),
         None => agreed,
     }

@@ -1,4 +1,7 @@
-//! `Node`: the Raft node of this member. It runs on its own thread, so that client work never delays a heartbeat.
+//! Configures and starts the openraft node of this member, proposes writes to it, and confirms direct reads. The node
+//! runs on its own thread, so that client work never delays a heartbeat. restored leader that lost~ => A restarted
+//! leader must win a new election. If it resumed its term after losing entries in a power failure, it would reuse their
+//! indexes. retry could return => Fail the read instead of retrying it, because a retry could return
 
 use std::io;
 use std::sync::Arc;
@@ -30,7 +33,8 @@ pub(crate) struct Node {
     pub(crate) raft: Raft<Types, State>,
     pub(crate) frontend: Arc<Frontend>,
     pub(crate) own: Arc<OwnConfig>,
-    /// Counts the forwarded requests in progress: each of them holds a clone.
+    /// Each forwarded request in progress holds a clone of this `Arc`, so its reference count shows whether any such
+    /// request exists.
     pub(crate) forwarded: Arc<()>,
 }
 

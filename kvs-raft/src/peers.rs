@@ -1,4 +1,5 @@
-//! The messages between members: lines of JSON over TCP, each request with one response, in order.
+//! Defines the messages between members, and reads and writes them as lines of JSON over TCP. Each request gets one
+//! response, and the responses are sent in the order of the requests.
 
 pub(crate) mod client;
 pub(crate) mod connection;

@@ -1,4 +1,4 @@
-//! `Queue`: the client operations that wait for the Raft thread, in batches of one log entry each.
+//! Queues client operations for the Raft thread, and groups them into batches. Each batch becomes one log entry.
 //!
 //! Invariant: operations leave the queue in the order of their arrival.
 
@@ -62,7 +62,8 @@ impl PendingBatch {
     }
 }
 
-/// A batch that was proposed or forwarded. The response and the timeout race to take it.
+/// A batch that was proposed or forwarded. Either the response or the timeout takes the batch and completes it,
+/// whichever comes first.
 #[derive(Debug, Clone)]
 pub(crate) struct Ticket(Arc<Mutex<Option<PendingBatch>>>);
 

@@ -1,5 +1,6 @@
-//! Rebuilds a member whose data is damaged, or whose disk has no space for a snapshot beside its outdated store. The
-//! member deletes its files, joins as a new member, and receives a snapshot from the leader.
+//! Rebuilds a member from the leader's data. This is needed if the member's data is damaged, or if its disk can't hold
+//! both a snapshot and the outdated store. The member deletes its files, joins as a new member, and receives a snapshot
+//! from the leader.
 //!
 //! Invariant: data is deleted only while the other members have a leader and a majority. That leader has every
 //! acknowledged write.
@@ -22,7 +23,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// them.
 ///
 /// # Errors
-/// I/O errors; the data is unchanged.
+/// I/O errors. After an error, the data is unchanged.
 pub(crate) async fn discard_if_replaceable(own: &OwnConfig) -> io::Result<bool> {
     let is_replaceable = async {
         while !others_have_majority(own).await {

@@ -1,4 +1,6 @@
-//! `ReplicatedStore`: the implementation of `KvsEngine` for one member of a replicated store.
+//! Implements `KvsEngine` for one member of a replicated store. `ReplicatedStore` starts the Raft thread, submits
+//! operations to it, and serves scans and backups from the local store. store whose members keep the same data: a
+//! handle that is cheap to clone. => A handle to this member of a replicated store. It is cheap to clone.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -96,7 +98,8 @@ impl ReplicatedStore {
         let position: Position = serde_json::from_slice(&position)
             .map_err(|error| Error::io("reading the leader's position", io::Error::from(error)))?;
         let begin = Instant::now();
-        // The read is in the entry after `position`, and that entry may contain earlier writes.
+        // Wait for the entry after `position` too. That entry contains the read, and may also contain writes that were
+        // submitted before the read.
         while self.shared.frontend.leadership.index() <= position.index {
             if begin.elapsed() > CATCH_UP_TIMEOUT {
                 return Err(Error::NoLeader);
@@ -196,7 +199,8 @@ impl KvsEngine for ReplicatedStore {
         self.shared.frontend.store.get().missing_files()
     }
 
-    /// Only reports a fatal error, because every acknowledged write is already durable on a majority.
+    /// Returns the fatal error, if there is one. Nothing needs to be flushed, because every acknowledged write is
+    /// already durable on a majority.
     fn flush(&self) -> Result<()> {
         self.fatal().map_or(Ok(()), Err)
     }

@@ -1,4 +1,5 @@
-//! Runs the tasks of a member, and proposes or forwards the operations of its clients.
+//! Runs the tasks of a member, and proposes or forwards the operations of its clients. All tasks run on the Raft
+//! thread, and end when the member stops.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Runs real members on a simulated machine, with random faults, and checks that their clients get linearizable
 //! results.
 //!
-//! Invariant: one seed gives one history. `KVS_SEED=7 cargo test -p kvs-raft --lib simulation` repeats a failure, and
-//! `KVS_TORTURE=full` runs many more seeds.
+//! Invariant: the same seed always produces the same history. `KVS_SEED=7 cargo test -p kvs-raft --lib simulation`
+//! repeats a failure, and `KVS_TORTURE=full` runs many more seeds.
 
 #[path = "../../kvs-engine/tests/contract/history.rs"]
 #[allow(dead_code, reason = "the engine's tests use the rest")]
@@ -159,8 +159,8 @@ impl History {
                 servers.start(machine).await;
             }
             if below(2) == 0 {
-                // At most one of these faults per round, because two could destroy a majority. The other faults are
-                // injected during the recovery from it.
+                // Inject at most one of these faults per round, because two of them could destroy a majority. The other
+                // faults follow while the group is still recovering.
                 servers.settle().await;
                 let faults = [Fault::OtherList, Fault::LostDisk, Fault::Damage];
                 self.cause(servers, faults[below(if servers.listed.get() > 1 { 3 } else { 1 })]).await;

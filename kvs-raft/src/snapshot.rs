@@ -1,4 +1,5 @@
-//! `Snapshot`: a copy of the store, for a member that lacks entries that were purged from the log.
+//! Builds snapshots. A snapshot is a copy of the store for a member that needs entries which were already purged from
+//! the log.
 //!
 //! The store is copied only when a member needs the snapshot. The copy may therefore be newer than the metadata of the
 //! snapshot. The receiver skips the entries that the copy already contains.

@@ -1,4 +1,4 @@
-//! `State`: applies committed entries to the store.
+//! Implements the Raft state machine, which applies committed entries to the store.
 //!
 //! Invariants:
 //! * an entry and its position are written atomically, so no entry is applied twice or skipped;
@@ -57,8 +57,8 @@ struct StoredMembers {
 pub(crate) struct State {
     store: Arc<CurrentStore>,
     position: Option<Position>,
-    /// The last entry that openraft passed to this state machine, and the membership at that entry. `position` is ahead
-    /// of this entry after a snapshot whose data was newer than its metadata.
+    /// The last entry that openraft passed to this state machine, and the membership at that entry. After a snapshot is
+    /// installed, `position` can be ahead of this entry, because the data of a snapshot can be newer than its metadata.
     meta: SnapshotMetaOf<Types>,
     leadership: Arc<Leadership>,
 }
@@ -137,7 +137,8 @@ impl State {
             }
         };
         self.position = Some(position);
-        // Otherwise a member whose clock is behind would give new keys an expiry that has passed for the group.
+        // Advance the local clock to the group's time. Otherwise a member with a slow clock could give a new key an
+        // expiry time that has already passed for the group.
         self.store.options.clock.advance_to(position.at);
         self.leadership.applied(term, index);
         // The last result belongs to the write of `POSITION`.

@@ -1,4 +1,4 @@
-//! `Status`: one member's view of its group.
+//! Builds `Status`, which describes the group as one member sees it. This module only reads the metrics of openraft.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `CurrentStore`: a member's store, which a snapshot of another member can replace.
+//! Opens a member's store, and replaces it when the member receives a snapshot from the leader.
 //!
 //! Invariant: the old store stays until the new one is complete on the disk.
 
@@ -81,7 +81,7 @@ impl CurrentStore {
     /// Replaces the store by a received one.
     ///
     /// # Errors
-    /// As [`KvStore::open_with`]; the old store stays.
+    /// As [`KvStore::open_with`]. After an error, the member keeps the old store.
     pub(crate) fn replace(&self, received: TemporaryDirectory) -> Result<()> {
         let directory = received.path().to_owned();
         let failed = |error| Error::io(format!("replacing the store by {}", directory.display()), error);
@@ -92,7 +92,8 @@ impl CurrentStore {
         self.local.change(|metadata| (metadata.store, metadata.needs_rebuild) = (name, false)).map_err(failed)?;
         received.keep();
         let old = self.current.swap(Arc::new(store));
-        // An error is harmless, because the old store is deleted. The next start removes any remaining files.
+        // Ignore an error from closing, because the old store is deleted next. The next start removes any remaining
+        // files.
         let _ = old.close();
         let removed = match before {
             None => KvStore::remove_from(&self.data),

@@ -1,4 +1,5 @@
-//! Tasks and timers of the runtime that openraft uses.
+//! Spawns tasks and provides timers on the runtime that openraft uses, so that the simulation can control them in
+//! tests.
 
 use std::io;
 use std::time::Duration;

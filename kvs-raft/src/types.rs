@@ -1,4 +1,4 @@
-//! The type configuration of openraft, and the payload of log entries.
+//! Defines the types with which openraft is configured, and the payload of log entries.
 
 use std::fmt;
 use std::io;
@@ -100,7 +100,7 @@ impl<'a> Deserialize<'a> for Proposal {
     }
 }
 
-/// The results of a batch, for the member that proposed it. They never leave the process.
+/// The results of a batch, for the member that proposed it. The results are never serialized.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Results {
     #[serde(skip)]

@@ -1,5 +1,5 @@
-//! `WireResult`: the serializable result of an operation, which the leader sends to the member that forwarded the
-//! operation.
+//! Converts the result of an operation to and from `WireResult`. The leader sends this serializable form to the member
+//! that forwarded the operation.
 
 use std::collections::HashSet;
 use std::sync::{Mutex, PoisonError};

@@ -1,4 +1,4 @@
-//! `Peer`: the connection over which openraft sends messages to another member.
+//! Sends the messages of openraft to another member: appends, votes, snapshots and leadership transfers.
 //!
 //! Invariants: the node id is checked on connecting, because another node may have taken over the address. Every
 //! failure is reported as "unreachable", so that openraft backs off before it retries.
@@ -183,7 +183,8 @@ struct Flow<'a> {
     /// `None` after an error, and while a request is being written.
     connection: Option<Connection>,
     back: &'a mut Option<Connection>,
-    /// For each append without a response: the id of the preceding entry, and the id of the last entry.
+    /// One item for each append that waits for its response. An item has the id of the preceding entry, and the id of
+    /// the last entry.
     sent: VecDeque<(Option<LogId>, Option<LogId>)>,
 }
 
@@ -241,8 +242,9 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    /// Fails this member if `recover` has replaced its group. Each election connects to all voters, so returning former
-    /// members detect the new group before they can serve as a second store.
+    /// Stops this member with a fatal error if `recover` has replaced its group. A member connects to all voters in
+    /// each election. A returning member of the old group therefore detects the new group before it can serve outdated
+    /// data.
     fn fail_if_replaced(&self, address: &str, hello: &Hello) {
         if hello.group.as_ref().zip(self.store.group()).is_some_and(|(theirs, ours)| theirs.replaces(&ours)) {
             let cause =

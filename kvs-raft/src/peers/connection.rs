@@ -1,4 +1,5 @@
-//! `Connection`: an authenticated connection to another member, after the `Hello` exchange.
+//! Opens an authenticated connection to another member, and exchanges requests and responses over it. Each connection
+//! starts with a `Hello` request, which checks the protocol version.
 
 use std::io;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! `Forwarder`: forwards the operations of this member's clients to the leader.
+//! Forwards the operations of this member's clients to the leader, and completes them with the leader's responses.
 //!
 //! Invariant: a batch whose response is lost is sent again only if it is read-only.
 
@@ -20,7 +20,7 @@ use crate::queue::{PendingBatch, Queue, Ticket};
 use crate::status::Metrics;
 use crate::tasks::{Task, sleep, timeout};
 
-/// [`Request::Submit`](super::Request::Submit), without a copy of the operations.
+/// Serializes like [`Request::Submit`](super::Request::Submit), but borrows the operations instead of copying them.
 #[derive(Serialize)]
 struct Submit<'a> {
     submit: &'a [Box<RawValue>],
@@ -101,7 +101,7 @@ impl Forwarder {
         let is_usable =
             |link: &Link| link.leader == leader && !link.sent.lock().unwrap_or_else(PoisonError::into_inner).is_broken;
         if self.link.as_ref().is_some_and(|link| link.leader != leader && link.is_awaited()) {
-            // The former leader still responds to the batches in progress.
+            // Wait until the former leader has responded to the batches in progress, so that the batches stay in order.
             return Err(batch);
         }
         if !self.link.as_ref().is_some_and(is_usable) {

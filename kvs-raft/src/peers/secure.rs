@@ -1,8 +1,8 @@
-//! `Link`: a connection between two members, encrypted if they share a secret.
+//! Encrypts and authenticates the connections between members, if the members are configured with a shared secret.
 //!
 //! Each connection uses TLS 1.3 with self-signed certificates. Each end then proves that it has a secret: it sends an
 //! HMAC of keying material that is exported from this TLS session (channel binding). A man in the middle can therefore
-//! neither read nor respond, and no certificate has to be issued, distributed or renewed.
+//! neither read the traffic nor impersonate a member, and no certificate has to be issued, distributed or renewed.
 
 use std::io;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use rustls::{ClientConfig, DigitallySignedStruct, ServerConfig, SignatureScheme}
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-/// The shortest secret, in bytes.
+/// The minimum length of a secret, in bytes.
 const MIN_SECRET_BYTES: usize = 32;
 /// The exporter label for the keying material of the TLS session.
 const LABEL: &[u8] = b"EXPORTER-aryavarth-kvs-members";
@@ -89,7 +89,8 @@ impl Security {
         let mut stream = shared.acceptor.accept(stream).await?;
         let keying_material =
             stream.get_ref().1.export_keying_material([0; PROOF_BYTES], LABEL, None).map_err(failed)?;
-        // The client is checked first, so that an attacker gets no proof for guessing the secret offline.
+        // Verify the client's proof before sending the server's proof. Otherwise an attacker could use the server's
+        // proof to guess the secret offline.
         shared.check(&mut stream, b"client", &keying_material).await?;
         stream.write_all(shared.proof(b"server", &keying_material).as_ref()).await?;
         stream.flush().await?;

@@ -82,7 +82,8 @@ async fn serve(stream: Stream, node: &Arc<Node>) -> io::Result<()> {
         let (answer, continues) = match request {
             Request::Submit(operations) => match submit(&operations, node) {
                 Ok(answer) => (answer, true),
-                // The other member resends this batch and all later batches in order, so no later request may run.
+                // Stop reading from this connection. The other member resends this batch and all later batches, so none
+                // of the later batches may run here.
                 Err(cause) => (Box::pin(std::future::ready(Response::Refused(cause))) as ResponseFuture, false),
             },
             request => (begin(request, node), true),

@@ -1,4 +1,5 @@
-//! `Servers`: five simulated machines with one member each. The first `listed` machines form the group.
+//! Starts, stops and damages the members of a simulation, on five machines with one member each. The first `listed`
+//! machines form the group.
 
 use std::cell::{Cell, RefCell};
 use std::fs;
@@ -141,7 +142,7 @@ impl Servers {
         let server = self.running.borrow_mut()[machine].take()?;
         assert_eq!(server.node.own.local.failure(), None, "machine {machine}");
         server.process.kill();
-        // The runtime drops the tasks meanwhile.
+        // Yield, so that the runtime can drop the aborted tasks.
         sleep(Duration::from_micros(1)).await;
         before_closing(&server);
         server.node.frontend.store.get().close().and(server.node.frontend.log.close()).unwrap();
