@@ -1,4 +1,5 @@
-//! The command line: `kvs-operator run | crd | selftest`.
+//! Defines the command line of the operator: the commands `run`, `crd` and `selftest`, and their flags. `run.rs`
+//! executes the commands.
 
 use std::net::SocketAddr;
 
@@ -34,7 +35,7 @@ pub enum Command {
     Selftest(SelftestArguments),
 }
 
-/// `kvs-operator run`.
+/// The arguments of `kvs-operator run`.
 #[derive(Debug, clap::Args)]
 pub struct RunArguments {
     /// Server image for stores without spec.image; existing ones get it at their next restart
@@ -63,7 +64,7 @@ pub struct RunArguments {
     pub pod_uid: Option<String>,
 }
 
-/// `kvs-operator selftest`.
+/// The arguments of `kvs-operator selftest`.
 #[derive(Debug, clap::Args)]
 pub struct SelftestArguments {
     /// The namespace for the test store; by default that of the kubeconfig or of the pod

@@ -1,7 +1,8 @@
 //! Builds the conditions of stores, backups and schedules, and the events for their changes.
 //!
-//! Invariants: `lastTransitionTime` changes only with the status; otherwise each reconcile would write. An event is
-//! created only for a change. A previous condition is only compared with the new one; its message is never parsed.
+//! Invariants: `lastTransitionTime` changes only when the condition's status changes; otherwise each reconcile would
+//! write to the API server. An event is created only for a change. A previous condition is only compared with the new
+//! one; its message is never parsed.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
@@ -12,7 +13,7 @@ use crate::runtime::reporter::Event;
 /// The maximum length of a condition's message in the API server, in characters.
 const MESSAGE_LIMIT: usize = 32_768;
 
-/// The change of a condition that creates an event.
+/// Selects which changes of a condition create an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Trigger {
     /// The status or the reason changed, or the condition is new.

@@ -1,4 +1,5 @@
-//! Connects the watches to the reconcilers.
+//! Starts the watches and the three controllers for stores, backups and schedules. At its start, the leader also
+//! relabels the PVCs of deleted stores.
 //!
 //! Invariant: no reconcile starts before every watch is synchronized and this process is the leader.
 

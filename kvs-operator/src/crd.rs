@@ -1,8 +1,9 @@
-//! The custom resources: `KvsStore` here, `KvsBackup` in `crd/backup.rs` and `KvsBackupSchedule` in `crd/schedule.rs`.
-//! `kvs-operator crd` generates the CRDs from these types.
+//! Defines the custom resource `KvsStore`. `KvsBackup` is in `crd/backup.rs`, and `KvsBackupSchedule` is in
+//! `crd/schedule.rs`. `kvs-operator crd` generates the CRDs from these types. list with the key `name`~ => The schema
+//! of `imagePullSecrets`. The list is keyed by `name`, so that two field managers can each add an item.
 //!
-//! Invariants: every field is used; every default satisfies the validation rules of its object; the message of a rule
-//! says what to do.
+//! Invariants: the operator uses every field. Every default satisfies the validation rules of its object. The message
+//! of each rule tells the user what to do.
 
 #![allow(unreachable_pub, reason = "the schema derive makes private copies of public types and lints them")]
 
@@ -237,7 +238,7 @@ pub enum ImagePullPolicy {
 }
 
 impl ImagePullPolicy {
-    /// The value in a PodSpec.
+    /// The name of this policy in a PodSpec.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

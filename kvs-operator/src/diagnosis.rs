@@ -1,4 +1,4 @@
-//! Diagnoses why a pod is not ready.
+//! Diagnoses why a pod is not ready, from the status of the pod and of its PVC. This module performs no I/O.
 //!
 //! Invariants: the text of a diagnosis does not change while a pod keeps restarting, because each change would cause a
 //! write and an event. A ready pod has no problem, even if it had one before.
@@ -24,9 +24,9 @@ pub const IMAGE_PULL_FAILED: &str = "ImagePullFailed";
 /// The reason for a pod that is not ready although it has no problem.
 pub const WAITING_FOR_MEMBERS: &str = "WaitingForMembers";
 
-/// The number of restarts from which a container counts as crash-looping.
+/// A container counts as crash-looping once it has restarted this many times.
 const LOOP_RESTARTS: i32 = 2;
-/// The longest delay between the restart of a container and a busy node's report that the pod is not ready.
+/// A busy node may take this long after the restart of a container to report that the pod is not ready.
 const REPORT_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// Diagnoses a pod; `None` if it is ready, starting or stopping normally. `claim` is the PVC of its data.
@@ -99,7 +99,7 @@ fn of_scheduling(pod: &Pod) -> Option<Problem> {
         return Some(Problem::waits("SchedulingGated", message));
     }
     let message = message_of(pod, "PodScheduled", "Unschedulable")?;
-    // The scheduler also reports this during the seconds until a PVC is bound.
+    // The scheduler also reports Unschedulable for a few seconds while a PVC waits to be bound, which is normal.
     let waits_for_claim = message.contains("unbound immediate PersistentVolumeClaims");
     (!waits_for_claim)
         .then(|| Problem::degrades("Unschedulable", format!("{name}: no node can run the pod: {message}")))
@@ -135,8 +135,8 @@ fn of_containers(pod: &Pod) -> Option<Problem> {
 fn of_container(pod: &str, status: &ContainerStatus) -> Option<(&'static str, String)> {
     let ContainerStatus { name, image, .. } = status;
     let is_server = name == SERVER_CONTAINER;
-    // For these containers, the store's spec determines the image, and the termination message has the cause of an
-    // exit.
+    // The operator defines these containers. Their image comes from the store's spec, and they write the cause of an
+    // exit to their termination message.
     let is_ours = is_server || name == RESTORE_CONTAINER || name == BACKUP_CONTAINER;
     let subject = if is_server { "the server".to_owned() } else { format!("container {name}") };
     let end = last_exit(status);
@@ -160,7 +160,7 @@ fn of_container(pod: &str, status: &ContainerStatus) -> Option<(&'static str, St
         Some("CreateContainerConfigError" | "CreateContainerError" | "RunContainerError") => {
             Some(("ContainerNotStarted", format!("the node can't start {subject}; see kubectl describe pod {pod}")))
         }
-        // Between two crashes the container is running for a while.
+        // A crash-looping container runs for a while between two crashes, so check the restart count too.
         waiting if waiting == Some("CrashLoopBackOff") || (end.is_some() && status.restart_count >= LOOP_RESTARTS) => {
             let option = if is_server { String::new() } else { format!(" --container {name}") };
             let advice = format!("see kubectl logs --previous {pod}{option}");
@@ -170,7 +170,7 @@ fn of_container(pod: &str, status: &ContainerStatus) -> Option<(&'static str, St
     }
 }
 
-/// The reason for a server's termination message.
+/// Maps the termination message of a server to the reason of a condition.
 fn reason_of(message: &TerminationMessage) -> &'static str {
     if message.is_about_space() {
         return VOLUME_FULL;

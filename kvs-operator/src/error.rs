@@ -1,4 +1,6 @@
-//! `Error`: a failed call to the API server.
+//! Defines `Error`, which describes a failed call to the API server, and classifies such failures. `with_timeout`
+//! applies the time limit to a call. restart of the API server causes fewer failures than this. => The number is high
+//! enough that a restart of the API server is not reported.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -42,7 +44,7 @@ impl Error {
     /// Whether the call will fail until a user changes something: the store, a quota or a permission.
     #[must_use]
     pub fn is_refusal(&self) -> bool {
-        // "Not found" and "conflict" resolve with the next observation, "too many requests" with time.
+        // 404 and 409 resolve when the next reconcile reads the objects again. 408 and 429 resolve after a delay.
         self.status_code().is_some_and(|code| (400..500).contains(&code) && !matches!(code, 404 | 408 | 409 | 429))
     }
 
@@ -64,8 +66,8 @@ impl Error {
         matches!(self, Self::Api { .. }) && matches!(self.status_code(), None | Some(409 | 429 | 500..))
     }
 
-    /// Whether the status must report this failure, after `failures_before` consecutive failures: a rejection at once,
-    /// an API server failure only after some retries, a conflict never.
+    /// Whether the status must report this failure. `failures_before` is the number of consecutive earlier failures. A
+    /// rejection is reported at once, and a failure of the API server after some retries. A conflict is never reported.
     #[must_use]
     pub fn is_reportable(&self, failures_before: u32) -> bool {
         let is_server_failure = matches!(self, Self::TimedOut { .. }) || self.status_code() >= Some(500);

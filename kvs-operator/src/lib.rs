@@ -1,5 +1,6 @@
-//! The operator of Aryavarth KVS: for each `KvsStore` a StatefulSet, two Services, a ConfigMap, a ServiceAccount and a
-//! NetworkPolicy, and optional objects that the spec enables and whose kinds the cluster has.
+//! The Kubernetes operator of Aryavarth KVS. For each `KvsStore`, it manages a StatefulSet, two Services, a ConfigMap,
+//! a ServiceAccount and a NetworkPolicy. It also manages optional objects if the spec enables them and the cluster
+//! supports their kinds.
 //!
 //! | module | contents |
 //! |---|---|

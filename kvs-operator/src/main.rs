@@ -10,7 +10,8 @@ use kvs_protocol::version::set_commit;
 #[tokio::main(worker_threads = 2)]
 async fn main() -> ExitCode {
     set_commit(option_env!("KVS_COMMIT"));
-    // Do this before any connection: with two providers available, rustls panics unless one of them is chosen.
+    // Install the crypto provider before the first connection. If two providers are available, rustls panics unless one
+    // of them is chosen.
     rustls::crypto::ring::default_provider().install_default().expect("no provider is installed before main");
     match run::run(Cli::parse()).await {
         Ok(()) => ExitCode::SUCCESS,

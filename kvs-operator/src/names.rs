@@ -1,4 +1,4 @@
-//! The names, labels and annotations of a store's objects.
+//! Defines the names, labels and annotations of a store's objects.
 //!
 //! Invariants: selector labels never change, because the selector of a StatefulSet is immutable. Every object has the
 //! label [`MANAGED_BY`], because the operator's watches select it.
@@ -18,11 +18,11 @@ pub const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 /// The label that names an object's store. If an object has this label and no owner, Argo CD treats it as a part of the
 /// application of that name, and prunes it.
 pub const INSTANCE: &str = "app.kubernetes.io/instance";
-/// Replaces [`INSTANCE`] on objects that must outlive their store: PVCs, and KvsBackups of a schedule.
+/// The label that replaces [`INSTANCE`] on objects that must outlive their store: PVCs, and KvsBackups of a schedule.
 pub const STORE: &str = "kvs.aryavarth.io/store";
 /// The annotation with a hash of the manifest that the operator last applied.
 pub const APPLIED_HASH: &str = "kvs.aryavarth.io/applied-hash";
-/// The annotation of a StatefulSet with a hash of its pod template and the other reasons for a restart of its pods.
+/// The annotation of a StatefulSet with a hash of everything that restarts its pods, including the pod template.
 pub const TEMPLATE_HASH: &str = "kvs.aryavarth.io/template-hash";
 /// The annotation with the number of pods of a replicated store. It is set on the StatefulSet and on the first member's
 /// PVC.
@@ -113,8 +113,8 @@ pub fn claim_of_member(pod: &str) -> String {
 }
 
 /// The merge patch that replaces [`INSTANCE`] by [`STORE`], for an object that the operator created and that has no
-/// owner. Returns `None` for other objects, and for an object that has both labels: a GitOps tool restored the old
-/// label there, and would do so after each patch.
+/// owner. Returns `None` for other objects. Also returns `None` if the object has both labels, because then a GitOps
+/// tool has restored the old label and would restore it again after each patch.
 #[must_use]
 pub fn lasting_patch(labels: &BTreeMap<String, String>) -> Option<Value> {
     let store = labels.get(INSTANCE).filter(|_| !labels.contains_key(STORE))?;

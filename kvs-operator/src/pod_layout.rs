@@ -1,4 +1,4 @@
-//! The layout of the operator's pods: paths, ports, volumes, and the security settings that all of them share.
+//! Defines the paths, ports, volumes and security settings that all pods created by the operator share.
 //!
 //! Caution: a change of a value here changes the pod template of every store, so the upgrade of the operator restarts
 //! all pods.
@@ -32,7 +32,7 @@ pub const PEERS_MOUNT: &str = "/etc/kvs-peers";
 pub const PEERS_VOLUME: &str = "kvs-peers";
 /// The key in the Secret that the members share, and the name of its file.
 pub const PEERS_KEY: &str = "key";
-/// The key that the ConfigMap has once the members have formed their group.
+/// The operator adds this key to the ConfigMap when the members have formed their group.
 pub const FOUNDED_KEY: &str = "founded";
 /// The volume of the data, and the prefix of its PVCs.
 pub const DATA_VOLUME: &str = "data";
@@ -71,7 +71,7 @@ pub const CA_KEY: &str = "ca.crt";
 
 /// The user id and group id of all images of this project.
 const USER_ID: i64 = 65532;
-/// The mode of files from a Secret, 0440: readable for the pod's group, to which the server belongs.
+/// The mode of files from a Secret, 0440. The server can read them because it runs in the pod's group.
 const SECRET_FILE_MODE: i32 = 0o440;
 
 /// The security settings of each pod.
@@ -100,8 +100,8 @@ pub fn container_security() -> SecurityContext {
     }
 }
 
-/// Keys of a Secret as files. Mount the whole volume, because Kubernetes does not update files that are mounted
-/// individually.
+/// Builds a volume that exposes keys of a Secret as files. Mount the whole volume, because Kubernetes does not update
+/// files that are mounted individually.
 #[must_use]
 pub fn secret_volume(name: &str, secret: &str, items: &[(&str, &str)]) -> Volume {
     let item = |(key, path): &(&str, &str)| KeyToPath { key: (*key).to_owned(), path: (*path).to_owned(), mode: None };

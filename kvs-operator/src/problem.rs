@@ -1,11 +1,12 @@
-//! `Problem`: a reason why a store or a backup does not match its spec.
+//! Defines `Problem`, which describes why a store or a backup does not match its spec. The status modules turn problems
+//! into conditions and events.
 
 /// A reason why a store or a backup does not match its spec.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
     /// The reason for a condition, as a code for programs.
     pub reason: &'static str,
-    /// The description of the problem, its place and its solution.
+    /// The message for the user, which says what is wrong, where, and how to fix it.
     pub message: String,
     /// The effect on the store or backup.
     pub effect: Effect,

@@ -11,7 +11,8 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 const NANOS: i128 = 1_000_000_000;
 /// The maximum value, 2^63 - 1, in billionths.
 const MOST_NANOS: i128 = i64::MAX as i128 * NANOS;
-/// The largest exponent of ten that makes a difference: with it, a single billionth exceeds the maximum value.
+/// Larger exponents of ten are clamped to this one, because one billionth times 10^28 already exceeds the maximum
+/// value.
 const LARGEST_EXPONENT: i32 = 28;
 
 /// The text is not a valid quantity.
@@ -71,7 +72,7 @@ impl Amount {
     }
 }
 
-/// The value of a suffix in billionths, as a fraction.
+/// Returns the value of a suffix in billionths, as a numerator and a denominator.
 fn unit_nanos(suffix: &str) -> Option<(i128, i128)> {
     let index_in = |suffixes: &[&str]| (0_u32..).zip(suffixes).find(|(_, one)| **one == suffix).map(|(index, _)| index);
     if let Some(index) = index_in(&["n", "u", "m", "", "k", "M", "G", "T", "P", "E"]) {

@@ -1,4 +1,5 @@
-//! Runs the subcommands.
+//! Runs the commands of `kvs-operator`. For `run`, it connects to the API server, opens the admin port, joins the
+//! leader election and starts the controllers.
 //!
 //! Invariants: an error is one line on stderr, with exit code 1. On SIGTERM, `run` releases the Lease and exits with
 //! code 0 within `SHUTDOWN_LIMIT`. If the Lease is lost, `run` exits with code 1 at once.
@@ -36,7 +37,7 @@ const SHUTDOWN_LIMIT: Duration = Duration::from_millis(1500);
 /// The time limit for connecting to the API server.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// The time limit for the next bytes of a response. A watch may be silent until the API server ends it after 5 minutes.
-/// The initial list of a watch has no other time limit.
+/// This is also the only time limit for the initial list of a watch.
 const SILENCE_LIMIT: Duration = Duration::from_mins(6);
 
 /// The reason why the program exits with an error.
@@ -92,7 +93,7 @@ async fn run_operator(mut arguments: RunArguments) -> Result<(), Error> {
     // The Helm chart passes an empty value for "all namespaces".
     arguments.watch_namespace.take_if(|namespace| namespace.is_empty());
     let permit = Arc::new(Permit::default());
-    // The client for the Lease is not fenced, because writing the Lease is what permits other writes.
+    // The client for the Lease bypasses the write fence, because a process must write the Lease to become the leader.
     let (free_client, client) = (client().await?, gated_client(&permit).await?);
     let metrics = Arc::new(Metrics::new().map_err(|error| Error::Start(error.into()))?);
     let is_ready = Arc::new(AtomicBool::new(false));

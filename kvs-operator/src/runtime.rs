@@ -1,4 +1,5 @@
-//! The infrastructure of the reconcilers: calls to the API server, watches, back-off and leader election.
+//! Provides the infrastructure that all reconcilers share: calls to the API server, watches, back-off and leader
+//! election.
 
 pub mod backoff;
 pub mod cluster;

@@ -1,8 +1,8 @@
-//! `kvs-operator selftest`: creates a store, waits until it is Ready, and deletes it with its data. `helm test` runs
-//! it.
+//! Implements `kvs-operator selftest`, which creates a store, waits until it is Ready, and deletes it with its data.
+//! `helm test` runs this command.
 //!
 //! Invariants: the test changes only its own store, and deletes it even after a failure. If the store does not become
-//! Ready, the last line has the cause from the conditions.
+//! Ready, the last line of the output gives the cause from the store's conditions.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};

@@ -1,5 +1,5 @@
-//! The reconcile of a `KvsStore`: validates the spec, reads the existing objects, applies the manifests and writes the
-//! status.
+//! Reconciles a `KvsStore`: validates the spec, reads the existing objects, applies the manifests, and writes the
+//! status and the events. It changes only objects that belong to the store.
 
 pub mod apply;
 pub mod build;
@@ -124,7 +124,7 @@ fn next_reconcile(observed: &Observed, outcome: &Outcome, is_changing: bool) -> 
         // No watch reports changes of objects without the operator's label.
         30
     } else if has_secrets {
-        // The status contains the expiry of the certificate.
+        // Read the Secrets again, because the status shows when the certificate expires.
         120
     } else {
         3600

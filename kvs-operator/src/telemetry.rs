@@ -1,4 +1,4 @@
-//! The operator's metrics and health checks.
+//! Provides the operator's metrics and health checks. These modules read the caches and never call the API server.
 
 pub mod backups;
 pub mod health;

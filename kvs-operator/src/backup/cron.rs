@@ -1,4 +1,5 @@
-//! `Cron`: parses the five fields of a schedule and computes its times.
+//! Parses the five fields of a cron schedule and computes the scheduled times. This module performs no I/O. schedule.
+//! Each field~ => A parsed schedule. In each field, bit `n` is set if the number `n` matches.
 //!
 //! ```text
 //! minute  hour  day of the month  month           day of the week
@@ -8,8 +9,8 @@
 //! A field is `*`, a number or a range `a-b`, each with an optional step `/n`, or a comma-separated list of these. If
 //! both fields for days are restricted, a day needs to match only one of them, as in other cron implementations.
 //!
-//! Invariants: a time that daylight saving skips in spring moves to the next existing time. An hour that repeats in
-//! autumn counts once. A search ends even if the schedule has no times.
+//! Invariants: if the change to daylight saving time skips a scheduled time, the backup runs at the next time that
+//! exists. An hour that repeats in autumn counts once. A search ends even if the schedule has no times.
 
 use std::ops::RangeInclusive;
 
@@ -19,8 +20,7 @@ use k8s_openapi::jiff::{Timestamp, ToSpan as _};
 
 use crate::crd::KvsBackupScheduleSpec;
 
-/// The maximum number of days that a search covers: over eight years, which include each day of each month and each
-/// leap day.
+/// The maximum number of days that a search covers. Every date occurs within this period, including 29 February.
 const MOST_DAYS: usize = 8 * 366 + 366;
 
 const MONTHS: [&str; 12] = ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
@@ -33,7 +33,7 @@ pub struct Cron {
     hours: u64,
     days: u64,
     months: u64,
-    /// Sunday is 0.
+    /// The days of the week; bit 0 is Sunday.
     weekdays: u64,
     /// Whether both fields for days are restricted, so that matching one of them is enough.
     either_day: bool,
@@ -43,7 +43,7 @@ impl Cron {
     /// Reads the five fields.
     ///
     /// # Errors
-    /// The invalid field, with its valid values.
+    /// A message that names the invalid field and lists its valid values.
     pub fn parse(text: &str) -> Result<Self, String> {
         let fields: Vec<&str> = text.split_whitespace().collect();
         let [minute, hour, day, month, weekday] = fields[..] else {

@@ -1,9 +1,9 @@
-//! Finds backups of a former store: the store with this name was lost, replaced or restored, and now has another
-//! storeId.
+//! Finds the backups of a former store. A backup belongs to a former store if the store of that name was lost, replaced
+//! or restored afterwards, and therefore has another storeId.
 //!
 //! Invariant: such a backup may be the only copy of its data, so no schedule counts or removes it. A backup without a
-//! recorded storeId counts as a backup of the current store. The Job that is to remove it reads the storeId from the
-//! volume, and keeps the backup if the storeId differs.
+//! recorded storeId counts as a backup of the current store. Before a Job removes a backup, it reads the storeId from
+//! the volume, and keeps the backup if the storeId differs.
 
 use std::collections::BTreeMap;
 

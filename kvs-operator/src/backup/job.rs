@@ -35,10 +35,11 @@ const SEARCH_TTL_SECONDS: i32 = 300;
 /// The time limit for the server's next response during a backup, in seconds.
 const SILENCE_SECONDS: u32 = 60;
 
-/// If set, the client reports a complete backup that an earlier KvsBackup of the same name made, instead of making
-/// another. These options are environment variables, because an older client would reject an unknown flag.
+/// If this environment variable is set and an earlier KvsBackup of the same name left a complete backup, the client
+/// reports that backup and makes no new one. This option and the next two are not flags, because an older client would
+/// reject an unknown flag.
 const REPORT_EXISTING: &str = "KVS_BACKUP_REPORT_EXISTING";
-/// If set, the client does not make a backup if none exists.
+/// If this environment variable is set, the client only searches for an existing backup and never makes a new one.
 const EXISTING_ONLY: &str = "KVS_BACKUP_EXISTING_ONLY";
 /// If set, the client does not remove backups with another storeId.
 const REMOVE_SAME_STORE: &str = "KVS_BACKUP_REMOVE_SAME_STORE";
@@ -67,8 +68,9 @@ pub fn build(backup: &KvsBackup, store: &ValidStore) -> Job {
     build_with(backup, store, environment(backup))
 }
 
-/// Builds a Job that only searches for a backup made by an earlier KvsBackup of this name. `store` waits to be restored
-/// from it. If the Job finds nothing, Kubernetes deletes it soon, and the next Job searches again or makes a backup.
+/// Builds a Job that only searches for a backup made by an earlier KvsBackup of this name. `store` is the store that
+/// waits to be restored from that backup. If the Job finds nothing, Kubernetes deletes it soon, and the next Job
+/// searches again or makes a backup.
 #[must_use]
 pub fn build_search(backup: &KvsBackup, store: &ValidStore) -> Job {
     let mut variables = environment(backup);
@@ -161,7 +163,8 @@ fn command(backup: &KvsBackup, store: &ValidStore) -> Vec<String> {
 }
 
 fn environment(backup: &KvsBackup) -> Vec<EnvVar> {
-    // Schedules of two clusters may share a volume and create backups with the same names.
+    // Schedules of two clusters may share a volume and use the same backup names. A scheduled backup therefore never
+    // adopts an existing backup, and removes only backups of its own store.
     let is_scheduled = backup.labels().contains_key(names::BACKUP_SCHEDULE);
     vec![enabled(if is_scheduled { REMOVE_SAME_STORE } else { REPORT_EXISTING })]
 }

@@ -1,4 +1,5 @@
-//! Reads the state of a backup: its Job and the reports of its pods or, before it has a Job, the prerequisites of one.
+//! Reads the state of a backup from the API server, and writes nothing. If the backup has a Job, it reads the Job and
+//! the reports of its pods. Otherwise it reads the objects that a new Job needs.
 
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, PersistentVolumeClaim, Pod};
@@ -18,7 +19,7 @@ use crate::runtime::cluster::Cluster;
 use crate::store::secrets::Secrets;
 use crate::store::validate::{Settings, validate};
 
-/// The time for which a store must be missing before its backup is searched for on the volume.
+/// How long a backup waits for its missing store before the operator searches the volume for an existing backup.
 const STORE_MISSING: SignedDuration = SignedDuration::from_mins(1);
 
 /// Reads the input of the plan. `stores` is the cache of all stores.
@@ -90,8 +91,8 @@ fn awaiting(stores: &Store<KvsStore>, backup: &KvsBackup) -> Option<KvsStore> {
     store.filter(|_| Timestamp::now().duration_since(created) >= STORE_MISSING).map(|store| KvsStore::clone(&store))
 }
 
-/// Evaluates the pods of a Job. A report takes precedence over the last failure, and a failure over the reason why the
-/// newest pod can't start.
+/// Returns the result of a Job's pods. The result is the report if a pod wrote one, otherwise the last failure, and
+/// otherwise the reason why a pod can't start.
 fn result_of(pods: &[Pod]) -> Option<PodResult> {
     let mut exits: Vec<_> = pods.iter().filter_map(termination).collect();
     exits.sort_by_key(|end| end.finished_at.as_ref().map(|time| time.0));
@@ -109,7 +110,7 @@ fn termination(pod: &Pod) -> Option<&ContainerStateTerminated> {
     status.state.as_ref()?.terminated.as_ref()
 }
 
-/// The client's error message or, if it left none, how its container exited.
+/// Returns the client's error message. If the client wrote no message, describes how its container exited.
 fn cause_of(end: &ContainerStateTerminated) -> String {
     let message = end.message.as_deref().and_then(|line| serde_json::from_str::<Value>(line).ok());
     let message = message.and_then(|message| message["error"]["message"].as_str().map(str::to_owned));

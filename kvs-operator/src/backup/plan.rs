@@ -40,8 +40,8 @@ pub enum PodResult {
 /// The prerequisites of a Job.
 #[derive(Debug, Default)]
 pub struct Prerequisites {
-    /// The store to back up, with its validation. If that store is unavailable, this may be another store that waits to
-    /// be restored from the backup.
+    /// The store to back up, and the result of validating its spec. If that store is unavailable, this may be another
+    /// store that waits to be restored from the backup.
     pub store: Option<(KvsStore, Result<ValidStore, Vec<ValidationError>>)>,
     /// Whether the PVC exists and is not being deleted.
     pub has_claim: bool,
@@ -52,7 +52,7 @@ pub struct Prerequisites {
 /// The next step.
 #[derive(Debug)]
 pub enum Step {
-    /// Nothing: the backup has ended, or its Job is still running.
+    /// Do nothing, because the backup has ended, or its Job is still running.
     Nothing,
     /// Check again later.
     Wait(Problem),

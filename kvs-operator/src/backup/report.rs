@@ -1,6 +1,6 @@
 //! Parses the report of `kvs-client backup`, which is in the termination message of its pod.
 //!
-//! Invariant: a report of an older client, which has fewer fields, can be read.
+//! Invariant: the parser also accepts the report of an older client, which has fewer fields.
 
 use k8s_openapi::jiff::Timestamp;
 use kvs_protocol::backup_record::BackupReport;

@@ -23,16 +23,17 @@ use crate::crd::{KvsBackup, KvsBackupSchedule, KvsBackupScheduleStatus, KvsBacku
 use crate::names;
 use crate::runtime::reporter::Event;
 
-/// The maximum length of `spec.replaces`. If more backups must be replaced, later backups replace them.
+/// The maximum length of `spec.replaces`. If more old backups than this are due for removal, the following backups
+/// remove the rest.
 const MOST_REPLACED: usize = 32;
 
 /// The condition that shows that a schedule keeps backups of a former store.
 const STORE_REPLACED: &str = "StoreReplaced";
 
-/// The actions at this time.
+/// The actions that one reconcile of a schedule must perform.
 #[derive(Debug)]
 pub struct Plan {
-    /// The backup that is due.
+    /// The backup to create, if one is due.
     pub create: Option<Box<KvsBackup>>,
     /// Superseded backups to delete, by name and uid. Their data was removed, or they never had any.
     pub delete: Vec<(String, String)>,
@@ -65,8 +66,8 @@ pub fn plan(schedule: &KvsBackupSchedule, backups: &[KvsBackup], stores: &[Arc<K
     if let (Ok((cron, zone)), None, false) = (&parsed, active, spec.suspend)
         && let Some(due) = cron.latest(last_schedule_time.unwrap_or(created), now, zone)
     {
-        // Two kinds of backups are not replaced or counted: those that a store waits to be restored from, and those of
-        // a former store.
+        // The retention limit neither counts nor removes a backup that a store still needs for its restore, or a backup
+        // of a former store.
         let is_free = |backup: &&KvsBackup| {
             !stores.iter().any(|store| store.awaits(backup)) && !former.iter().any(|kept| std::ptr::eq(*kept, *backup))
         };
@@ -121,7 +122,8 @@ fn store_replaced(former: &[&KvsBackup]) -> ConditionValue {
     ConditionValue::yes("OtherStoreId", &message).with_event(Trigger::Changed, Event::warning(STORE_REPLACED, message))
 }
 
-/// Builds the backup for a scheduled time. It replaces the complete backups beyond the number to keep.
+/// Builds the backup for a scheduled time. The new backup replaces the oldest complete backups, so that `keep.last`
+/// backups remain.
 fn backup(schedule: &KvsBackupSchedule, complete: &[&KvsBackup], due: Timestamp) -> KvsBackup {
     let KvsBackupSchedule { spec, .. } = schedule;
     let name = schedule.name_any();
@@ -147,7 +149,8 @@ fn backup(schedule: &KvsBackupSchedule, complete: &[&KvsBackup], due: Timestamp)
     backup
 }
 
-/// Backups whose data was removed by a complete one, and failed backups older than the newest complete one.
+/// Returns the backups to delete: each backup whose data a newer backup has removed, and each failed backup that is
+/// older than the newest complete backup.
 fn superseded(backups: &[&KvsBackup], complete: &[&KvsBackup]) -> Vec<(String, String)> {
     let newest = complete.first().and_then(|backup| scheduled_at(backup));
     let is_superseded = |backup: &&&KvsBackup| {

@@ -21,8 +21,8 @@ use crate::runtime::reporter::Event;
 /// limit, because a schedule has only one waiting backup at a time.
 const LONGEST_WAIT: SignedDuration = SignedDuration::from_hours(24);
 
-/// The time after which a Job without a pod is reported. Kubernetes normally creates the pod in less than a second, and
-/// retries until the Job's deadline.
+/// If a Job has no pod after this time, the status reports a problem. Kubernetes normally creates the pod in less than
+/// a second, and retries until the Job's deadline.
 const LONGEST_WITHOUT_POD: SignedDuration = SignedDuration::from_mins(1);
 
 /// The state of a backup.
@@ -50,7 +50,7 @@ pub fn report(
         return (previous, None);
     }
     let mut status = KvsBackupStatus { completed_at: None, ..previous.clone() };
-    // While the backup waits because of a conflicting Job, that Job is not its own.
+    // If the backup waits although a Job exists, the Job belongs to another owner, so its start time is ignored.
     if let Some(job) = observed.job.as_ref().filter(|job| !matches!(step, Step::Wait(_)) && !job::is_search(job)) {
         status.started_at = status.started_at.or(job.creation_timestamp().map(|time| time.0.to_string()));
     }

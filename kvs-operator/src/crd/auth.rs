@@ -1,4 +1,4 @@
-//! `spec.auth`: authentication of clients.
+//! Defines `spec.auth`, which configures how clients authenticate. The doc comments become descriptions in the CRD.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -27,7 +27,7 @@ pub enum AuthMode {
     /// No authentication, unless spec.tls.mode is Mutual.
     #[default]
     None,
-    /// With a token.
+    /// Clients authenticate with a token.
     Token,
 }
 

@@ -1,4 +1,4 @@
-//! `KvsBackup`: one backup of a store on a volume.
+//! Defines the custom resource `KvsBackup`, which describes one backup of a store on a volume.
 //!
 //! Invariants: the spec is immutable, because it records the location of the backup. A status that is Complete or
 //! Failed never changes.
@@ -122,7 +122,7 @@ pub struct KvsBackupStatus {
     #[schemars(extend("format" = "date-time"))]
     pub started_at: Option<String>,
 
-    /// When the backup completed or failed.
+    /// When the backup completed or failed. Also set when the Job completed without a report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub completed_at: Option<String>,

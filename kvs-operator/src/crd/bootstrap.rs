@@ -1,4 +1,5 @@
-//! `spec.bootstrap`: the initial data of a new store.
+//! Defines `spec.bootstrap`, which names the backup that a new store is restored from. The doc comments become
+//! descriptions in the CRD.
 
 use kube::{KubeSchema, ResourceExt};
 use schemars::JsonSchema;

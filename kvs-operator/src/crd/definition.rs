@@ -1,7 +1,7 @@
-//! The CRDs as YAML.
+//! Generates the CRDs as YAML from the Rust types.
 //!
-//! Invariants: nothing is nullable; the output is deterministic; the status has no defaults, because the API server
-//! would add them to the writes of other field managers.
+//! Invariants: no field is nullable, and the output is deterministic. The status has no defaults, because the API
+//! server would add the defaults to the writes of other field managers.
 
 use kube::CustomResourceExt;
 use serde_json::Value;

@@ -1,4 +1,5 @@
-//! `spec.disruption`: availability of the store while nodes are drained.
+//! Defines `spec.disruption`, which controls whether the store stays available while nodes are drained. The doc
+//! comments become descriptions in the CRD.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -16,9 +17,9 @@ pub struct Disruption {
 /// Whether the operator creates a PodDisruptionBudget.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DisruptionBudget {
-    /// For stores with several members.
+    /// The operator creates a PodDisruptionBudget if the store has several members.
     #[default]
     Managed,
-    /// No.
+    /// The operator creates no PodDisruptionBudget.
     Disabled,
 }

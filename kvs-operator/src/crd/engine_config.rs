@@ -1,4 +1,5 @@
-//! `spec.engineConfig`: when writes are durable and when the log is compacted.
+//! Defines `spec.engineConfig`, which sets when writes are durable and when the log is compacted. The doc comments
+//! become descriptions in the CRD.
 
 use kube::KubeSchema;
 use kvs_protocol::names::SyncMode;
@@ -41,7 +42,8 @@ pub struct SyncPolicy {
     #[serde(default)]
     pub mode: SyncMode,
 
-    /// Time between two fsyncs, 1 to 60000. A power failure can lose the acknowledged writes of this time.
+    /// Time between two fsyncs, 1 to 60000. A power failure can lose the writes that were acknowledged after the last
+    /// fsync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 60_000))]
     pub interval_milliseconds: Option<i32>,

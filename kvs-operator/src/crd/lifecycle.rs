@@ -1,4 +1,5 @@
-//! `spec.reconcilePolicy` and `spec.desiredState`: whether the operator acts, and whether the store runs.
+//! Defines `spec.reconcilePolicy`, which pauses the operator for one store, and `spec.desiredState`, which hibernates a
+//! store. The doc comments become descriptions in the CRD.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,5 @@
-//! `spec.logging`: what the server writes to its log.
+//! Defines `spec.logging`, which sets the level and the format of the server's log. The doc comments become
+//! descriptions in the CRD.
 
 use kvs_protocol::names::LogFormat;
 use schemars::JsonSchema;
@@ -38,7 +39,7 @@ impl LogLevel {
     /// Every level.
     pub const ALL: [Self; 5] = [Self::Error, Self::Warn, Self::Info, Self::Debug, Self::Trace];
 
-    /// The value in the server's configuration.
+    /// The name of this level in the server's configuration.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

@@ -1,4 +1,5 @@
-//! `spec.monitoring`: how Prometheus finds the store.
+//! Defines `spec.monitoring`, which configures the PodMonitor through which Prometheus finds the store. The doc
+//! comments become descriptions in the CRD.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +10,8 @@ use serde::{Deserialize, Serialize};
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Monitoring {
-    /// Auto: create a PodMonitor if the cluster has this kind. Enabled: the same, with a warning if the kind is
-    /// missing. Disabled: no PodMonitor.
+    /// Auto: create a PodMonitor if the cluster has this kind. Enabled: create a PodMonitor, and warn if the cluster
+    /// does not have this kind. Disabled: no PodMonitor.
     #[serde(default)]
     pub pod_monitor: PodMonitorMode,
 
@@ -23,11 +24,11 @@ pub struct Monitoring {
 /// Whether the operator creates a PodMonitor.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PodMonitorMode {
-    /// If the cluster has the kind.
+    /// The operator creates a PodMonitor if the cluster has this kind.
     #[default]
     Auto,
-    /// Yes, with a warning if the kind is missing.
+    /// The operator creates a PodMonitor, and warns if the cluster does not have this kind.
     Enabled,
-    /// No.
+    /// The operator creates no PodMonitor.
     Disabled,
 }

@@ -1,4 +1,5 @@
-//! `spec.networkPolicy`: which clients can connect to the store's pods.
+//! Defines `spec.networkPolicy`, which restricts the clients that can connect to the store's pods. The doc comments
+//! become descriptions in the CRD.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::KubeSchema;
@@ -23,10 +24,10 @@ pub struct NetworkPolicyOptions {
 /// Whether the operator creates a NetworkPolicy.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NetworkPolicyMode {
-    /// Yes.
+    /// The operator creates a NetworkPolicy.
     #[default]
     Managed,
-    /// No.
+    /// The operator creates no NetworkPolicy.
     Disabled,
 }
 

@@ -1,4 +1,5 @@
-//! `spec.podTemplate`: a user's overrides for the pod template.
+//! Defines `spec.podTemplate`, which holds a user's overrides for the pod template. `store/pod_overrides.rs` validates
+//! and applies them.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +9,10 @@ use serde_json::Value;
 
 use super::scheduling::any_object_schema;
 
-/// Overrides for the pod template, merged as in a strategic merge patch: maps are merged, lists with a key (containers,
-/// volumes, ports, env) by their key, other lists are replaced. Fields that the operator sets (its labels and
-/// annotations, the server's command, image, ports and KVS_ environment variables, the names of its volumes and
-/// containers) can't be overridden.
+/// Overrides for the pod template, applied like a strategic merge patch. Maps are merged. Lists with a key (containers,
+/// volumes, ports, env) are merged by that key, and other lists are replaced. You can't override the fields that the
+/// operator sets: its labels and annotations, the server's command, image, ports and KVS_ environment variables, and
+/// the names of its volumes and containers.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct PodTemplateOverlay {

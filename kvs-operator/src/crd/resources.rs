@@ -1,4 +1,5 @@
-//! `spec.resources`: CPU and memory of the server's container.
+//! Defines `spec.resources`, which sets the CPU and memory of the server's container. The doc comments become
+//! descriptions in the CRD.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! `KvsBackupSchedule`: periodic backups of a store.
+//! Defines the custom resource `KvsBackupSchedule`, which backs up a store periodically. The doc comments become
+//! descriptions in the CRD.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};

@@ -1,4 +1,5 @@
-//! `spec.scheduling`: on which nodes the members run.
+//! Defines `spec.scheduling`, which selects the nodes on which the members run. The doc comments become descriptions in
+//! the CRD.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ pub struct Scheduling {
     #[serde(default)]
     pub spread: Spread,
 
-    /// Node label that separates the members.
+    /// Node label across whose values the members are spread.
     #[serde(default = "hostname")]
     #[schemars(length(min = 1, max = 317))]
     pub topology_key: String,
@@ -38,7 +39,7 @@ pub struct Scheduling {
     pub affinity: Option<Value>,
 
     /// Additional topology spread constraints of the pods. A constraint with the same topologyKey and whenUnsatisfiable
-    /// replaces the one of `spread`.
+    /// replaces the constraint that `spread` creates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "constraints_schema")]
     pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
@@ -66,12 +67,12 @@ impl Default for Scheduling {
 /// Whether several members run on different nodes.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Spread {
-    /// If possible.
+    /// The members run on different nodes if possible.
     #[default]
     Preferred,
-    /// Always. A pod without a suitable node stays Pending.
+    /// The members always run on different nodes. A pod without a suitable node stays Pending.
     Required,
-    /// No.
+    /// Several members may run on the same node.
     Disabled,
 }
 
@@ -80,7 +81,8 @@ fn hostname() -> String {
     "kubernetes.io/hostname".to_owned()
 }
 
-/// An object with any fields. The full schema of such an object would be larger than the rest of the CRD.
+/// A schema that accepts any object. It is used for Kubernetes types whose full schema would be larger than the rest of
+/// the CRD.
 pub(super) fn any_object_schema(_generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
 }

@@ -1,4 +1,5 @@
-//! `spec.service`: the Service that clients use.
+//! Defines `spec.service`, which configures the Service that clients connect to. The doc comments become descriptions
+//! in the CRD.
 
 use std::collections::BTreeMap;
 
@@ -44,18 +45,18 @@ pub struct ServiceOptions {
     pub load_balancer_source_ranges: Option<Vec<String>>,
 }
 
-/// Cluster: to every member. Local: only to members on the same node. Defaults to Cluster.
+/// Cluster: route traffic to every member. Local: route traffic only to members on the same node. Defaults to Cluster.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TrafficPolicy {
-    /// To every member.
+    /// The Service routes traffic to every member.
     #[default]
     Cluster,
-    /// Only to members on the same node.
+    /// The Service routes traffic only to members on the same node.
     Local,
 }
 
 impl TrafficPolicy {
-    /// The value in a Service.
+    /// The name of this value in the spec of a Service.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -79,7 +80,7 @@ pub enum ServiceType {
 }
 
 impl ServiceType {
-    /// The value in a Service.
+    /// The name of this value in the spec of a Service.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

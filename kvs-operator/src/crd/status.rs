@@ -1,4 +1,4 @@
-//! `status` of a `KvsStore`.
+//! Defines the `status` of a `KvsStore`. `store/status.rs` computes its content.
 //!
 //! Invariants: the status of an idle store never changes, so numbers that change often are metrics instead. Each
 //! condition records the generation of the spec that it refers to.
@@ -154,7 +154,7 @@ pub enum MemberRole {
     Learner,
 }
 
-/// The conditions of the API conventions, keyed by type.
+/// The schema of a list of standard Kubernetes conditions, keyed by their type.
 pub(super) fn conditions_schema(_generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "array",
@@ -191,16 +191,16 @@ pub enum ConditionType {
     SpecAccepted,
     /// Every volume has the size that the spec asks for.
     StorageResized,
-    /// The spec is valid and may surprise the user.
+    /// The spec is valid, but has a setting that may be unintended.
     ConfigurationWarning,
-    /// The operator only keeps the status current, because the spec asks for it.
+    /// The operator only updates the status, because `reconcilePolicy` is Paused.
     Paused,
-    /// The certificate can be served and is valid. Only with TLS.
+    /// The server can load the certificate, and the certificate is valid. Only a store with TLS has this condition.
     TlsReady,
 }
 
 impl ConditionType {
-    /// The type in the status.
+    /// The name of this condition type in the status.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

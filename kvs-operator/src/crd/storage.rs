@@ -1,4 +1,4 @@
-//! `spec.storage`: the volume that keeps the data.
+//! Defines `spec.storage`, which configures the volume of each member. The doc comments become descriptions in the CRD.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -28,7 +28,7 @@ pub struct Storage {
     #[schemars(length(min = 1, max = 253))]
     pub storage_class_name: Option<String>,
 
-    /// What happens to the PVC.
+    /// Whether the PVC is kept after the store is deleted.
     #[serde(default)]
     pub retention_policy: RetentionPolicy,
 }
@@ -44,12 +44,12 @@ fn default_size() -> String {
     "1Gi".to_owned()
 }
 
-/// What happens to the PVC.
+/// Whether the PVC is kept after the store is deleted.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct RetentionPolicy {
-    /// When the store is deleted. Retain: the PVC stays, and a new store with the same name uses its data. Delete: the
-    /// PVC and its data are deleted.
+    /// What happens to the PVC when the store is deleted. Retain: the PVC stays, and a new store with the same name
+    /// uses its data. Delete: the PVC and its data are deleted.
     #[serde(default)]
     pub when_deleted: ClaimRetention,
 }
@@ -65,7 +65,7 @@ pub enum ClaimRetention {
 }
 
 impl ClaimRetention {
-    /// The value in a StatefulSet.
+    /// The name of this policy in a StatefulSet.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

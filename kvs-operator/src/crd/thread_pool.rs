@@ -1,4 +1,5 @@
-//! `spec.threadPool`: how the server runs requests.
+//! Defines `spec.threadPool`, which selects the thread pool that runs the server's requests. The doc comments become
+//! descriptions in the CRD.
 
 use kube::KubeSchema;
 use kvs_protocol::names::PoolStrategy;

@@ -1,4 +1,5 @@
-//! `spec.tls`: whether clients use TLS, and where the certificate comes from.
+//! Defines `spec.tls`, which enables TLS for clients and names the source of the certificate. The doc comments become
+//! descriptions in the CRD.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -58,15 +59,15 @@ pub struct IssuerRef {
 /// Kind of an issuer.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum IssuerKind {
-    /// In the namespace of the store.
+    /// An issuer in the namespace of the store.
     #[default]
     Issuer,
-    /// Cluster-wide.
+    /// An issuer for the whole cluster.
     ClusterIssuer,
 }
 
 impl IssuerKind {
-    /// The value in a Certificate.
+    /// The name of this kind in a Certificate.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

@@ -1,4 +1,5 @@
-//! `spec.update`: when pods are replaced after a change.
+//! Defines `spec.update`, which controls when pods are replaced after a change. The doc comments become descriptions in
+//! the CRD.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -19,7 +20,7 @@ pub struct UpdateOptions {
 /// Update strategy of the pods.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum UpdateStrategy {
-    /// One pod after the other.
+    /// The pods are replaced one after the other.
     #[default]
     LeaderLast,
     /// A pod is replaced when you delete it.
@@ -32,6 +33,6 @@ pub enum RolloutMode {
     /// Changes are rolled out.
     #[default]
     Active,
-    /// Changes wait.
+    /// Changes are not rolled out until the mode is Active again.
     Paused,
 }

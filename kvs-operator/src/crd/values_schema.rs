@@ -1,8 +1,8 @@
 //! Generates the schema for the values of the chart kvs-store from the spec of `KvsStore`.
 //!
-//! Invariants: an unknown field is refused wherever the CRD lists the fields; the values `global` and `enabled` are
-//! accepted, so that another chart can depend on this one; the schema accepts every spec that the API server and the
-//! operator accept.
+//! Invariants: the schema rejects an unknown field in every object whose fields the CRD lists. It accepts the values
+//! `global` and `enabled`, so that another chart can depend on this chart. It accepts every spec that the API server
+//! and the operator accept.
 
 use serde_json::{Map, Value, json};
 
@@ -56,13 +56,13 @@ pub fn store_values_schema() -> String {
     let Value::Object(mut properties) = spec else { panic!("a spec has fields") };
     for (name, property) in &mut properties {
         plain(&format!("spec/{name}"), property);
-        // The chart omits empty fields, so an empty field may lack required parts. The API server checks all other
-        // fields.
+        // The chart does not render an empty field, so the schema must accept a field without its required properties.
+        // The API server checks the fields that the chart renders.
         if let Some(property) = property.as_object_mut() {
             property.remove("required");
         }
     }
-    // This comes from a validation rule of the CRD, which a plain schema can't express.
+    // The CRD restricts `replicas` with a CEL rule, which JSON Schema does not support, so list the values here.
     properties["replicas"]["enum"] = json!([1, 3, 5]);
     let own = [
         ("global", shape("global")),

@@ -1,4 +1,4 @@
-//! Exponential back-off with jitter for objects whose reconcile failed.
+//! Computes the delay before a failed reconcile is retried, with exponential back-off and jitter.
 //!
 //! Invariants: an object that keeps failing is retried once in five minutes, and does not delay others. A change of the
 //! object triggers a reconcile at once.
@@ -13,17 +13,17 @@ use kube::{Resource, ResourceExt};
 use crate::error::Error;
 use crate::telemetry::metrics::Metrics;
 
-/// The first delay.
+/// The delay after the first failure.
 const FIRST: Duration = Duration::from_secs(1);
 /// The first delay after a conflict. It is short, because the next attempt reads the other program's change.
 const FIRST_AFTER_CONFLICT: Duration = Duration::from_millis(50);
 /// The maximum delay.
 const LONGEST: Duration = Duration::from_secs(300);
 
-/// Kind, namespace and name.
+/// Identifies an object by its kind, namespace and name.
 type Key = (String, String, String);
 
-/// The failures of each object.
+/// Counts the consecutive failures of each object.
 pub struct Backoff {
     /// The number of consecutive failures of each object. Never locked across an await.
     failures: Mutex<HashMap<Key, u32>>,

@@ -1,4 +1,4 @@
-//! `Cluster`: calls to the API server.
+//! Reads and writes objects in the API server on behalf of the reconcilers.
 //!
 //! Invariants: each call has a time limit. Each write is counted, except for dry runs. Reads and applies are retried
 //! after a transient failure. A reconcile makes about 20 calls, and without these retries one failure would repeat all
@@ -39,7 +39,7 @@ impl<K: Object + Resource<DynamicType = (), Scope = NamespaceResourceScope>> Nam
 pub enum Mode {
     /// Store the object.
     Write,
-    /// Only return the result.
+    /// Return the resulting object without storing it.
     DryRun,
 }
 
@@ -54,7 +54,7 @@ pub struct Cluster {
     pub pod_name: Option<String>,
 }
 
-/// The objects of one kind in one namespace.
+/// A client for the objects of one kind in one namespace.
 pub struct Objects<K> {
     api: Api<K>,
     kind: String,
@@ -63,13 +63,13 @@ pub struct Objects<K> {
 }
 
 impl Cluster {
-    /// Objects that have a Rust type.
+    /// Returns a client for the objects of a kind that has a Rust type.
     #[must_use]
     pub fn objects<K: Namespaced>(&self, namespace: &str) -> Objects<K> {
         self.with_api(Api::namespaced(self.client.clone(), namespace), &K::kind(&()), namespace)
     }
 
-    /// Objects of any kind, without a Rust type.
+    /// Returns a client for the objects of any kind, as untyped JSON.
     #[must_use]
     pub fn objects_of(&self, kind: &ApiResource, namespace: &str) -> Objects<DynamicObject> {
         self.with_api(Api::namespaced_with(self.client.clone(), namespace, kind), &kind.kind, namespace)
@@ -130,7 +130,7 @@ impl<K: Object> Objects<K> {
     /// # Errors
     /// When the API server refuses the object or does not respond.
     pub async fn apply(&self, name: &str, object: &(impl Serialize + Debug), mode: Mode) -> Result<K, Error> {
-        // Strict validation: an unknown field is a bug of the operator.
+        // Use strict validation, because an unknown field would be a bug in the operator.
         let mut parameters = PatchParams::apply(names::OPERATOR).force().validation_strict();
         parameters.dry_run = mode == Mode::DryRun;
         let body = Patch::Apply(object);

@@ -1,7 +1,9 @@
-//! Leader election: only the operator that holds the Lease reconciles. The others stand by and write nothing.
+//! Runs the leader election by reading and writing a Lease. Only the operator that holds the Lease reconciles. The
+//! other operators stand by and write nothing.
 //!
 //! Invariants: if a leader can't renew its Lease in time, its process exits. A leader that is stopped releases the
-//! Lease after its last write. [`election`] makes the decisions, and [`gate`] blocks the writes of a former leader.
+//! Lease after its last write. [`election`] makes the decisions, and [`write_fence`] blocks the writes of a former
+//! leader.
 
 pub mod election;
 pub mod gate;
@@ -27,8 +29,8 @@ use gate::Permit;
 
 /// The time limit of a call. Three attempts fit between a leader's last confirmed renewal and its deadline.
 const CALL_LIMIT: Duration = Duration::from_secs(2);
-/// The maximum number of calls for releasing the Lease: after a lost response, the Lease must be read again before the
-/// write.
+/// The maximum number of calls for releasing the Lease. One call is not always enough, because the Lease must be read
+/// again after a lost response.
 const RELEASE_CALLS: usize = 3;
 
 /// The Lease and the identity of this process.
@@ -60,7 +62,8 @@ pub struct Term {
 }
 
 impl Candidate {
-    /// Creates a candidate that has not read the Lease yet. It sets `permit` while it is the leader.
+    /// Creates a candidate that has not read the Lease yet. While the candidate is the leader, it extends
+    /// `write_deadline` after each renewal.
     #[must_use]
     pub fn new(client: Client, options: Options, permit: Arc<Permit>, metrics: Arc<Metrics>) -> Self {
         let election = Election::new(options.identity.clone(), Instant::now());
@@ -192,8 +195,9 @@ impl Term {
     }
 }
 
-/// The identity of a process. In a pod it is derived from the pod: a container that restarts in the same pod can take
-/// over its Lease at once, because its predecessor is certainly dead. Outside of a pod it is random.
+/// Returns the identity of this process in the election. Outside of a pod, the identity is random. In a pod, it is the
+/// pod's name and uid. A restarted container can then take over the Lease at once, which is safe because the previous
+/// container has exited.
 #[must_use]
 pub fn identity(pod_name: Option<&str>, pod_uid: Option<&str>) -> String {
     match (pod_name, pod_uid) {

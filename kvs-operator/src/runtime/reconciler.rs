@@ -1,4 +1,4 @@
-//! `Runner`: runs the reconciles of one kind.
+//! Runs the reconciles for all objects of one kind, and schedules the retries.
 //!
 //! Invariants: no reconcile starts before this process is the leader. Each reconcile reads its object from the API
 //! server, not from a cache. An object whose reconcile fails is retried with exponential back-off, and does not delay
@@ -19,10 +19,11 @@ use super::cluster::{Cluster, Namespaced};
 use super::reporter::subject;
 use crate::error::Error;
 
-/// Changes within this time trigger one reconcile: a StatefulSet and its pod often change together.
+/// Several changes within this time trigger only one reconcile, because a StatefulSet and its pod often change
+/// together.
 const DEBOUNCE: Duration = Duration::from_millis(20);
 
-/// The reconcile of a kind.
+/// Reconciles the objects of one kind.
 pub trait Reconcile<K>: Send + Sync + 'static {
     /// Makes the cluster match the object. `failures` is the number of its consecutive failed reconciles.
     ///

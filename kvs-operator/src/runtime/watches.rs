@@ -1,4 +1,5 @@
-//! The watches: caches of the operator's custom resources, and the streams that trigger reconciles.
+//! Watches the API server, to fill the caches of the custom resources and to trigger reconciles. This module never
+//! writes to the API server.
 //!
 //! Invariants: each watch has its own back-off. No error of a watch enters a controller's queue, because that would
 //! pause all other watches. A watch that restarts triggers a reconcile of every owner, because objects may have been
@@ -18,8 +19,8 @@ use super::cluster::Namespaced;
 use crate::names;
 use crate::telemetry::metrics::Metrics;
 
-/// The page size of lists. A response includes the managed fields, which the caches drop. They take more memory than
-/// all caches together: 80 MiB for 500 objects.
+/// The number of objects in one page of a list. Pages are small because each response includes `managedFields`, which
+/// take 80 MiB for 500 objects. That is more than all caches together, because the caches drop these fields.
 const PAGE: u32 = 50;
 
 /// Creates the watches.
@@ -99,8 +100,8 @@ impl Watches {
     {
         let (metrics, kind) = (Arc::clone(&self.metrics), kind.to_owned());
         metrics.expect_watch(&kind);
-        // Each attempt starts with the event Init. Delay that event until the API server has responded; otherwise it
-        // would reset the back-off.
+        // kube emits the event Init before each attempt to list. Hold that event back until the API server has
+        // responded, because it would otherwise reset the back-off.
         let mut has_begun = false;
         let events = events.flat_map(move |event| {
             let is_init = matches!(event, Ok(watcher::Event::Init));
@@ -163,8 +164,8 @@ fn code(error: &watcher::Error) -> Option<u16> {
     }
 }
 
-/// Counts and logs an error of a watch, with advice. Two cases are not logged as errors: a kind of another project that
-/// is not installed, and an expired resource version.
+/// Counts and logs an error of a watch, with advice. An expired resource version and a missing optional CRD, such as
+/// PodMonitor, are normal and are logged at debug level.
 fn report(metrics: &Metrics, kind: &str, error: &watcher::Error) {
     let code = code(error);
     let is_own = kind.starts_with("Kvs");

@@ -1,10 +1,13 @@
-//! Makes the objects of a store match their manifests, by server-side apply.
+//! Makes the objects of a store match their manifests, by server-side apply. repair fails if the object changes after
+//! it was read. => The write that reverts such a change fails if the object has changed again after the operator read
+//! it.
 //!
 //! Invariants:
 //! * For an object that matches its manifest, a reconcile makes only a dry run and no write, so that it does not
 //!   trigger the next reconcile.
-//! * Fields that another field manager applied are kept. A change by an update (`kubectl edit`, `kubectl patch`) is
-//!   reverted if it affects a field of the manifest, or if the API server rejects the manifest because of it.
+//! * Fields that another field manager set by server-side apply are kept. A change made with `kubectl edit` or `kubectl
+//!   patch` is reverted in two cases: it affects a field of the manifest, or it makes the API server reject the
+//!   manifest.
 //! * A repair fails if the object changes after it was read. Otherwise, if a user changed a port in the meantime, the
 //!   apply could add a second port instead of reverting the change.
 //! * An object that does not belong to the store is never changed.
@@ -39,7 +42,7 @@ pub struct Outcome {
     pub changes: Vec<Change>,
     /// Names that are taken by other objects.
     pub conflicts: Vec<NameConflict>,
-    /// The reason why the apply stopped early, or the rejection of an object.
+    /// The error that stopped the apply, or the first error with which the API server rejected an object.
     pub failure: Option<Error>,
     /// The reason why a volume can't be expanded.
     pub growth_failure: Option<Error>,
@@ -76,9 +79,9 @@ pub enum Change {
 pub enum How {
     /// The object did not exist.
     Created,
-    /// Its manifest changed.
+    /// The object was updated, because its manifest changed.
     Updated,
-    /// Another program or user had changed the object.
+    /// The operator reverted a change that another program or user had made.
     Restored,
     /// The object was deleted, because the store no longer needs it.
     Removed,
@@ -132,7 +135,7 @@ pub async fn apply(cluster: &Cluster, store: &ValidStore, observed: &mut Observe
     applier.outcome
 }
 
-/// One apply of a store.
+/// The state of one call of [`apply`].
 struct Applier<'a> {
     cluster: &'a Cluster,
     store: &'a ValidStore,
@@ -260,7 +263,8 @@ impl Applier<'_> {
         match objects.apply(&manifest.name, &manifest.body, mode).await {
             Err(error) if error.is_invalid() => {
                 if take_over(&objects, live).await?.is_none() {
-                    // This changes nothing, but causes a conflict if the object changed after it was read.
+                    // This empty patch changes nothing, but fails with a conflict if the object changed after it was
+                    // read.
                     let version = json!({"metadata": {"resourceVersion": live.resource_version()}});
                     objects.merge(&manifest.name, &version).await?;
                     return Err(error);
@@ -381,9 +385,9 @@ fn content(object: &DynamicObject) -> Value {
     content
 }
 
-/// Makes the operator the manager of all fields that other managers set by updates, so that the next apply removes the
-/// fields that are not in the manifest. Metadata is excluded, because a rollout restart sets an annotation there.
-/// Returns the updated object, or `None` if there was no such field.
+/// Makes the operator the field manager of all fields that others set with an update, such as `kubectl edit`. The next
+/// apply then removes each of these fields that is not in the manifest. Metadata is excluded, because a rollout restart
+/// sets an annotation there. Returns the updated object, or `None` if there was no such field.
 async fn take_over(objects: &Objects<DynamicObject>, live: &DynamicObject) -> Result<Option<DynamicObject>, Error> {
     let is_update = |entry: &ManagedFieldsEntry| {
         entry.operation.as_deref() == Some("Update") && entry.subresource.as_deref().unwrap_or_default().is_empty()

@@ -1,8 +1,9 @@
 //! Builds the manifests of a store's objects.
 //!
-//! Invariants: this module is pure. It copies from the live objects only the immutable claim template and three values
-//! whose change would restart the pods: configuration hash, server image and restart time. A manual change of a field
-//! is reverted only if the manifest sets the field. So a manifest spells out each default that the store depends on.
+//! Invariants: this module is pure. From the live objects, it copies only the immutable claim template and three values
+//! whose change would restart the pods: the configuration hash, the server image and the restart time. A manifest sets
+//! each default that the store depends on explicitly, because an apply reverts manual changes only in fields that the
+//! manifest sets.
 
 mod addons;
 mod config_hash;
@@ -36,11 +37,11 @@ use crate::pod_layout::{CONFIG_FILE, FOUNDED_KEY};
 pub enum ManagedKind {
     /// The service account of the server.
     ServiceAccount,
-    /// The addresses for clients and members.
+    /// The Service for clients, or the headless Service for members.
     Service,
-    /// The clients that can reach the pods.
+    /// Restricts which clients can reach the pods.
     NetworkPolicy,
-    /// The minimum number of members that remain during a node drain.
+    /// Keeps a majority of the members running during a node drain.
     PodDisruptionBudget,
     /// The request to cert-manager for the store's certificate.
     Certificate,
@@ -48,7 +49,7 @@ pub enum ManagedKind {
     PodMonitor,
     /// The server's configuration.
     ConfigMap,
-    /// The members.
+    /// Runs the pods of the members.
     StatefulSet,
 }
 
@@ -90,7 +91,7 @@ pub struct Manifest {
     pub kind: ManagedKind,
     /// Its name.
     pub name: String,
-    /// Its content. The annotation [`names::APPLIED_HASH`] is a hash of the rest.
+    /// The object as JSON. Its annotation [`names::APPLIED_HASH`] is a hash of all other fields.
     pub body: Value,
 }
 
@@ -104,7 +105,7 @@ impl Manifest {
     }
 
     /// Adds the annotation that `kubectl rollout restart` set on the live pod template. If an apply removed it, the
-    /// pods would restart. It is not part of the hash.
+    /// pods would restart. The annotation is not part of the manifest's hash.
     pub fn keep_restart(&mut self, live: &DynamicObject) {
         if let Some(restarted_at) = live.data["spec"]["template"]["metadata"]["annotations"].get(RESTARTED_AT) {
             self.body["spec"]["template"]["metadata"]["annotations"][RESTARTED_AT] = restarted_at.clone();

@@ -1,4 +1,5 @@
-//! `Group`: the leader's report on the members of a replicated store.
+//! Parses and evaluates the report on the Raft group that each member of a replicated store serves at `/status`. This
+//! module performs no I/O.
 
 use kube::ResourceExt;
 use serde::Deserialize;
@@ -59,8 +60,8 @@ impl Group {
     /// Whether the group has a leader, and every member responds, is a voter and has caught up.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        // Readiness and lag are not enough: a pod on a lost node stays ready for a while, and has no lag if the store
-        // is idle.
+        // Check that every member responds. A pod on a lost node stays ready for a while, and it does not lag if the
+        // store receives no writes.
         let all_respond = self.spare_members >= Some(self.members.len().saturating_sub(1) / 2);
         self.leader.is_some() && all_respond && self.members.iter().all(GroupMember::has_caught_up)
     }

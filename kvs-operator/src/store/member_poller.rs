@@ -1,5 +1,6 @@
-//! `MemberPoller`: polls the ready members for two facts that Kubernetes lacks: whether a volume is full, and which
-//! member is the leader.
+//! Polls the admin port of each ready member, to find out whether its volume is full and which member is the leader.
+//! The Kubernetes API provides neither fact. server sends about 500, and 150 for each member. => A typical response has
+//! 500 bytes, plus 150 bytes for each member.
 //!
 //! Invariants:
 //! * A poll is a GET of `/status` at the pod's address, and sends no credentials.
@@ -34,10 +35,11 @@ use crate::diagnosis::is_ready;
 
 /// The interval between polls of a member.
 const INTERVAL: Duration = Duration::from_secs(15);
-/// The number of consecutive responses after which a volume counts as full: a compaction may be about to free space.
+/// A volume counts as full after this many consecutive responses report it. One response is not enough, because a
+/// compaction may be about to free space.
 const RESPONSES_FOR_FULL: u32 = 2;
-/// The number of consecutive responses after which a volume no longer counts as full: the freed space may be used again
-/// at once.
+/// A full volume counts as usable again after this many consecutive responses report free space. One response is not
+/// enough, because the freed space may fill up again at once.
 const RESPONSES_FOR_SPACE: u32 = 4;
 /// The maximum number of concurrent polls.
 const CONCURRENT_POLLS: usize = 16;
@@ -70,7 +72,8 @@ pub struct Reports {
     pub full_volumes: Vec<String>,
     /// The leader's report of the group; `None` if the store does not replicate its data, or if there is no leader.
     pub group: Option<Group>,
-    /// Whether a member can serve requests: it does not replicate, or it reports a leader.
+    /// Whether at least one member can serve requests. A member of a replicated store can serve only if it reports a
+    /// leader.
     pub is_serving: bool,
 }
 
@@ -259,7 +262,7 @@ async fn status(address: SocketAddr, store: &str) -> Result<ServerStatus, Failed
     };
     let status: ServerStatus = serde_json::from_slice(&body)?;
     match &status.store {
-        // Kubernetes reuses addresses, and the cache may be outdated.
+        // The address may belong to a pod of another store by now, because Kubernetes reuses pod addresses.
         Some(other) if other != store => Err(format!("it belongs to the store {other}").into()),
         _ => Ok(status),
     }

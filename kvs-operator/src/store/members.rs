@@ -1,12 +1,14 @@
-//! Decides the number of pods and of group members while a store is scaled.
+//! Decides the number of pods and of group members while a store is scaled. pod's own template decides~ => Each pod's
+//! template determines whether the pod joins the group or runs alone. A new pod therefore never serves its own empty
+//! store while the group exists.
 //!
 //! The servers change the membership of their group themselves, when their command has a new list of members.
 //! Invariants:
 //! * A pod's own template decides whether it joins the group or runs alone, so no pod serves an empty store next to the
 //!   group.
 //! * There are at least as many pods as group members, so that a quorum can always respond.
-//! * A replicated store stays replicated, even with one member. It does not restart empty after the loss of all
-//!   volumes.
+//! * A replicated store stays replicated, even with one member. If all its volumes are lost, it fails instead of
+//!   starting without data.
 
 use k8s_openapi::api::apps::v1::StatefulSetSpec;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;

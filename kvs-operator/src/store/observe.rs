@@ -1,4 +1,4 @@
-//! `Observed`: the existing objects of a store at the start of a reconcile.
+//! Reads the existing objects of a store at the start of a reconcile. This module never writes to the API server.
 //!
 //! Invariant: all objects are read from the API server, not from a cache, so that no reconcile acts on a state from
 //! before the last write.
@@ -20,12 +20,12 @@ use crate::error::Error;
 use crate::names;
 use crate::runtime::cluster::Cluster;
 
-/// The optional kinds of other projects that the cluster has.
+/// Records which optional CRDs of other projects are installed in the cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct KnownKinds {
-    /// Certificate of cert-manager.
+    /// Whether the CRD Certificate of cert-manager is installed.
     pub certificates: bool,
-    /// PodMonitor of the Prometheus operator.
+    /// Whether the CRD PodMonitor of the Prometheus operator is installed.
     pub pod_monitors: bool,
 }
 
@@ -56,7 +56,7 @@ pub struct Observed {
 pub struct Observer {
     /// Access to the API server.
     pub cluster: Cluster,
-    /// Detects full volumes.
+    /// Polls the members for full volumes and for the state of their group.
     pub poller: Arc<MemberPoller>,
     /// Whether the cluster has the kind Certificate.
     pub certificates: watch::Receiver<Option<bool>>,

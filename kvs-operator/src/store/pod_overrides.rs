@@ -1,4 +1,4 @@
-//! `PodOverrides`: the validated additions of a user to the pod template.
+//! Validates the overrides in `spec.podTemplate`, and merges them into the pod template.
 //!
 //! Invariants: overrides can't change fields that the operator sets, so they can't break a server. Unknown fields are
 //! an error, because ignoring them would hide a typing error.

@@ -1,4 +1,7 @@
-//! Chooses the pod that is replaced next, when a store with several pods gets a new pod template.
+//! Chooses the pod that is replaced next, when a store with several pods gets a new pod template. member that leaves
+//! the group stays~ => When a store is scaled down, a member that leaves the group stays unready after its restart. The
+//! remaining members therefore restart first, so that they can serve the clients while the others leave. pod that was
+//! never scheduled~ => If a scale-up added a pod that was never scheduled, that pod must not block scaling back down.
 //!
 //! Invariants: only one pod is replaced at a time, and only while all other members have caught up. The leader is
 //! replaced last, so that writes pause only once, for the few milliseconds of the leadership transfer.
@@ -47,7 +50,7 @@ pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'
         return None;
     }
     if observed.group.is_none() && !observed.pods.iter().any(is_ready) {
-        // The store is down, possibly because of the old template. So a restart can't affect any client.
+        // No pod is ready, so a restart can't affect any client. The old template may even be the cause of the outage.
         return outdated.first().copied();
     }
     // Replace a failing pod first, because the new template may fix it.

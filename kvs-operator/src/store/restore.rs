@@ -1,4 +1,6 @@
-//! `BootstrapSource`: the backup from which a new store is restored, and whether the restore is complete.
+//! Finds the backup from which a new store is restored, adds the init container that restores it, and detects when the
+//! restore is complete. backup that can't be restored yet. => The backup can't be restored yet because of this problem.
+//! backup in a directory. => Determines the source for a store whose `spec.bootstrap` names a directory.
 //!
 //! Invariants:
 //! * A store with `spec.bootstrap` never gets a pod that would start without the backup.
@@ -25,12 +27,12 @@ use crate::runtime::cluster::Cluster;
 /// The initial data of a store.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum BootstrapSource {
-    /// No backup: the volume is empty, or has data already.
+    /// The store has no `spec.bootstrap`, so it starts with the current content of its volume.
     #[default]
     None,
-    /// This complete backup, which has not been restored yet.
+    /// The backup is complete, and has not been restored yet.
     Backup(Restored),
-    /// This backup, which has been restored.
+    /// The backup has been restored.
     Restored(Restored),
     /// A backup that can't be restored yet.
     Unavailable(Problem),
@@ -58,7 +60,7 @@ impl BootstrapSource {
         }
     }
 
-    /// The backup of a KvsBackup, unless it has been restored already.
+    /// Determines the source for a store whose `spec.bootstrap` names a KvsBackup.
     #[must_use]
     pub fn of_backup(name: &str, restored: Option<&Restored>, backup: Option<&KvsBackup>) -> Self {
         if let Some(restored) = restored.filter(|restored| restored.backup == name) {
@@ -118,7 +120,8 @@ impl BootstrapSource {
         if let Self::Unavailable(problem) = self { Some(problem) } else { None }
     }
 
-    /// Adds the init container for the restore, as long as it is needed or its removal would restart a pod.
+    /// Adds the init container that restores the backup. After the restore, the container stays in the template for as
+    /// long as its removal would restart a pod.
     pub fn add_to(&self, store: &ValidStore, set: &mut StatefulSet, live: Option<&StatefulSet>, pods: &[Pod]) {
         let (Self::Backup(source) | Self::Restored(source)) = self else { return };
         let Some(spec) = &mut set.spec else { return };

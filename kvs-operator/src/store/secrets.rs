@@ -1,4 +1,5 @@
-//! `Secrets`: checks the Secrets that a store names.
+//! Checks the token and the certificate in the Secrets that a store names, and creates the Secret that its members
+//! share.
 //!
 //! Invariants: Secrets are read by name, never listed. Only the result of a check is kept, never the content of a
 //! Secret. The operator creates only one Secret: the one that the members of a store share.
@@ -25,15 +26,15 @@ use crate::pod_layout::{CA_KEY, CERTIFICATE_KEY, PEERS_KEY, PRIVATE_KEY_KEY};
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
 
-/// The time before its expiry at which a certificate should be renewed, in seconds: two weeks.
+/// A certificate should be renewed when it expires in less than this many seconds (two weeks).
 const RENEWAL_MARGIN_S: i64 = 14 * 24 * 3600;
 
 /// The results of the checks; `None` for Secrets that the store does not use.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Secrets {
-    /// The token.
+    /// The result of checking the token.
     pub token: Option<Result<(), Problem>>,
-    /// The certificate.
+    /// The result of checking the certificate.
     pub certificate: Option<Result<Certificate, Problem>>,
 }
 
@@ -87,7 +88,7 @@ impl Secrets {
     pub async fn read(cluster: &Cluster, store: &ValidStore, has_cert_manager: bool) -> Result<Self, Error> {
         let secrets = cluster.objects::<Secret>(&store.namespace);
         let read = async |name: &str| match secrets.get(name).await {
-            // The kubelet mounts the Secret into the pods, so they work without the operator's permission.
+            // The pods work even if the operator may not read the Secret, because the kubelet mounts it for them.
             Err(error) if error.is_refusal() => Ok(Err(Problem::degrades(
                 "SecretForbidden",
                 format!(

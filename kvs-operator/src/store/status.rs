@@ -119,8 +119,9 @@ pub fn report(input: &StatusInput<'_>) -> Report {
     if let Some(tls_ready) = valid.and_then(|valid| certificate::condition(valid, &observed.secrets, now)) {
         conditions.set(ConditionType::TlsReady.as_str(), tls_ready);
     }
-    // If another event reports the cause, the end of Ready gets no event of its own. A node may report the exit of a
-    // server after the pod stopped being ready, so the exit gets an event when it appears in the message.
+    // When Ready becomes False, it gets an event only if no other event reports the cause. A node may report a server's
+    // exit some time after the pod became unready. In that case the message of Ready changes later, and this change
+    // gets an event too.
     let needs_event = conditions.events.is_empty() && !progress.has_event && !is_ready;
     let has_exit =
         cause.is_some_and(|cause| cause.reason == WAITING_FOR_MEMBERS) && ready.reason == WAITING_FOR_MEMBERS;
@@ -181,7 +182,7 @@ fn fault(input: &StatusInput<'_>, own: &Observed, cause: Option<&Problem>) -> Op
         .or_else(|| blocking.copied().or(source).cloned())
         .or_else(|| cause.filter(|cause| cause.effect != Effect::Waits).cloned())
         .or_else(|| full_volume(own))
-        // Running servers are not affected by these problems.
+        // The last two problems are the least urgent, because running servers keep working despite them.
         .or_else(unusable)
         .or_else(old_certificate)
 }

@@ -1,8 +1,9 @@
-//! Changes the PVCs of a store: their size, their owner, and an old label.
+//! Computes the patches that change the size, the owner and the annotations of a store's PVCs. `apply.rs` sends the
+//! patches.
 //!
 //! Invariants: a PVC only grows, and only after it has a volume, because the API server rejects an earlier change.
-//! Kubernetes deletes a PVC with its store if the StatefulSet owns the PVC. But it sets or removes this owner reference
-//! only while the member has a pod, so the operator does this for a hibernated store. Other owner references are kept.
+//! Kubernetes deletes a PVC with its store if the StatefulSet owns the PVC. Kubernetes updates this owner reference
+//! only while the member has a pod, so the operator updates it for a hibernated store. Other owner references are kept.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -21,9 +22,9 @@ use crate::quantity::Amount;
 pub struct VolumeExpansion {
     /// The PVC.
     pub claim: String,
-    /// The current request.
+    /// The size that the PVC currently requests.
     pub from: Quantity,
-    /// The new request.
+    /// The size that the spec requires.
     pub to: Quantity,
 }
 

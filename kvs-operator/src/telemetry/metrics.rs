@@ -1,4 +1,4 @@
-//! The operator's metrics.
+//! Registers the operator's Prometheus metrics, updates them, and renders them for a scrape.
 //!
 //! Invariants: no metric has a series for each store, except for a limited number of unavailable stores. Each write to
 //! the API server is counted. The registered metrics are those of the [`catalogue`].
@@ -28,8 +28,8 @@ use crate::error::Error;
 const REASONS: [&str; 9] =
     ["timeout", "unreachable", "forbidden", "notFound", "conflict", "invalid", "throttled", "server", "other"];
 
-/// The label values of a placeholder series, which has the value 0 and exists while all stores are available.
-/// Prometheus treats an empty label as missing.
+/// The label values of a placeholder series. While all stores are available, the metric has only this series, with the
+/// value 0. Prometheus treats an empty label as missing.
 const NO_STORE: [&str; 2] = ["", ""];
 
 /// The operator's metrics.
@@ -43,7 +43,7 @@ pub struct Metrics {
     /// The number of stores by state, updated for each scrape.
     stores: IntGaugeVec,
     store_not_ready: IntGaugeVec,
-    /// Counts the stores, once their watch has started. Locked during the count of one scrape, without I/O.
+    /// Counts the stores; set when their watch starts. Each scrape holds the lock, and performs no I/O meanwhile.
     store_collector: OnceLock<Mutex<StoreCollector>>,
     backups: IntGaugeVec,
     schedules: IntGaugeVec,

@@ -1,5 +1,6 @@
 //! Counts the stores by state, for the metrics. The operator must do this, because a store without a running pod
-//! exports no metrics.
+//! exports no metrics. state that the spec requests does not count as a problem. => A store that a user has paused or
+//! hibernated does not count as a problem.
 //!
 //! Invariants: each store is counted once. A state that the spec requests does not count as a problem. Each unavailable
 //! store has its own series with the duration of its outage, so that many short outages do not look like a long one.
@@ -95,8 +96,9 @@ impl StoreCollector {
             let (namespace, name) = (store.namespace().unwrap_or_default(), store.name_any());
             let key = [namespace.clone(), name.clone(), store.uid().unwrap_or_default()];
             let seen = self.not_ready.get(&key).copied().unwrap_or(now);
-            // The outage starts at the later of two times: the transition of Available, because the store may have
-            // recovered between two counts, and the first count as unavailable, because hibernation is not an outage.
+            // The outage starts at the later of two times. The first is the last transition of Available, which covers
+            // a store that recovered between two scrapes. The second is the first scrape that found the store
+            // unavailable, which excludes the time that it was hibernated.
             let conditions = store.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
             let available = find_condition(conditions, ConditionType::Available);
             let since = available.map_or(seen, |available| available.last_transition_time.0.max(seen));

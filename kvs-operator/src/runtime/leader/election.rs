@@ -1,10 +1,12 @@
-//! `Election`: decides whether this process is the leader, from the responses of the API server and the local clock.
+//! Decides whether this process is the leader, based on the responses of the API server and the local clock. lost
+//! response proves nothing. => A write whose response was lost does not count.
 //!
 //! Invariants:
 //! * This module is pure: time and responses are parameters.
 //! * A leader stops `RENEW_DEADLINE` after it **sent** its last confirmed write. Another candidate waits the longer
 //!   `LEASE_SECONDS` after it **read** that write. So there are never two leaders.
-//! * The times in the Lease are for users. They are never compared, because clocks of two machines may differ.
+//! * The timestamps in the Lease only inform users. The election never relies on them, because clocks of two machines
+//!   may differ.
 //! * Each write contains the resource version that was read, so the API server accepts only one of two concurrent
 //!   writes.
 //! * Only a confirmed write makes a process the leader. A lost response proves nothing.
@@ -17,12 +19,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::ObjectMeta;
 
-// The first three times are those of Kubernetes' own components. A dead leader is replaced within 17 s, and a network
-// outage of less than 10 s has no effect.
+// The next three durations are the defaults of Kubernetes' own components. A dead leader is replaced within 17 s, and a
+// network outage of less than 10 s has no effect.
 
-/// The time after the last observed renewal at which other candidates may take the Lease, in seconds.
+/// Other candidates may take the Lease if they observe no renewal for this many seconds.
 const LEASE_SECONDS: u16 = 15;
-/// The time after its last confirmed renewal for which a leader may act.
+/// A leader may act for this long after its last confirmed renewal.
 const RENEW_DEADLINE: Duration = Duration::from_secs(10);
 /// The interval between renewals, and between attempts of a failed call.
 const RETRY: Duration = Duration::from_secs(2);
@@ -51,7 +53,7 @@ pub enum Response {
     Absent,
     /// The write failed, because the Lease has changed or exists already.
     Conflict,
-    /// No response, or one that does not show whether the call took effect.
+    /// No response arrived, or the response does not show whether the call took effect.
     Lost,
 }
 
@@ -69,7 +71,7 @@ pub struct Election {
 /// The known state of the Lease.
 #[derive(Debug)]
 enum Known {
-    /// Unknown.
+    /// The state of the Lease is unknown, so it must be read.
     Nothing,
     /// The Lease did not exist.
     Absent,
@@ -145,15 +147,17 @@ impl Election {
         Some(Call::Replace(Box::new(released)))
     }
 
-    /// Processes the result of a call with the times of its request and its response.
+    /// Updates the state with the result of a call. `sent` is the time of the request, and `received` the time of the
+    /// response.
     pub fn answered(&mut self, call: &Call, sent: Instant, received: Instant, answer: Response) {
         match answer {
             Response::Found(lease) => {
                 let is_ours = holder(&lease) == Some(self.identity.as_str());
                 match call {
                     Call::Create(_) | Call::Replace(_) if is_ours => self.confirmed = Some(sent),
-                    // The Lease names this process as its holder, because of a write whose response was lost, or from
-                    // before a restart. The next write confirms it.
+                    // A read shows this process as the holder in two cases: the response to its write was lost, or the
+                    // process held the Lease before it restarted. A read does not start or extend the leadership; only
+                    // the next successful write does.
                     Call::Read if is_ours => {}
                     _ => self.confirmed = None,
                 }
@@ -241,7 +245,7 @@ impl Election {
     }
 }
 
-/// The time after which a holder counts as dead: the duration in the Lease, but at least [`LEASE_SECONDS`].
+/// How long a holder may go without a renewal. This is the duration in the Lease, but at least [`LEASE_SECONDS`].
 fn expiry(lease: &Lease) -> Duration {
     let seconds = lease.spec.as_ref().and_then(|spec| spec.lease_duration_seconds).unwrap_or(0);
     Duration::from_secs(u64::try_from(seconds).unwrap_or(0).max(LEASE_SECONDS.into()))
@@ -252,7 +256,7 @@ fn holder(lease: &Lease) -> Option<&str> {
     lease.spec.as_ref()?.holder_identity.as_deref().filter(|holder| !holder.is_empty())
 }
 
-/// The time of day. If it equals the previous value, it is increased by a microsecond.
+/// Returns `clock`, plus one microsecond if it equals `before`, so that each renewal changes the Lease.
 fn different(clock: &MicroTime, before: Option<&MicroTime>) -> MicroTime {
     // A Lease stores times with a precision of microseconds.
     if before.is_none_or(|before| before.0.as_microsecond() != clock.0.as_microsecond()) {

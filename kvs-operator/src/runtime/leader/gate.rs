@@ -1,8 +1,10 @@
-//! `Gate`: a write fence. A process can write to the API server only while it is the leader.
+//! Blocks writes to the API server unless this process is the leader. `WriteFence` wraps the HTTP client of the
+//! reconcilers. client whose writes need a permit. => An HTTP client that sends writes only before the
+//! [`WriteDeadline`].
 //!
-//! Invariants: every write passes the gate. So a process that was suspended for a minute writes nothing when it
-//! resumes, even before it detects the new leader. When the permit expires, a write in progress is cancelled. Reads
-//! always pass.
+//! Invariants: every write of a reconciler goes through the fence. A process that was suspended for a minute therefore
+//! writes nothing when it resumes, even before it detects the new leader. When the deadline passes, a write in progress
+//! is cancelled. Reads are never blocked.
 
 use std::pin::{Pin, pin};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -31,12 +33,12 @@ impl Permit {
         *self.until.write().unwrap_or_else(PoisonError::into_inner) = until;
     }
 
-    /// The time at which the permit expires; `None` if no write may be sent at present.
+    /// The deadline; `None` if no write may be sent at present.
     fn valid_until(&self) -> Option<Instant> {
         self.until.read().unwrap_or_else(PoisonError::into_inner).filter(|until| Instant::now() < *until)
     }
 
-    /// Waits for a response while writes are permitted. Renewals during the wait extend it.
+    /// Waits for a response while writes are permitted. Each renewal of the Lease extends the wait.
     async fn while_valid<T>(&self, response: impl Future<Output = Result<T, BoxError>>) -> Result<T, BoxError> {
         let mut response = pin!(response);
         while let Some(until) = self.valid_until() {
@@ -48,7 +50,7 @@ impl Permit {
     }
 }
 
-/// The layer that adds the gate to a client.
+/// The layer that adds the write fence to a client.
 pub fn gate_layer<S>(permit: Arc<Permit>) -> impl Layer<S, Service = Gate<S>> {
     layer_fn(move |inner| Gate { inner, permit: Arc::clone(&permit) })
 }
@@ -97,7 +99,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns a client with a gate, and a task with the number of requests that passed it.
+    /// Returns a fenced client, and a task that counts the requests that reach the mock API server.
     fn gated(permit: &Arc<Permit>) -> (Client, tokio::task::JoinHandle<usize>) {
         let (service, mut server) = tower_test::mock::pair::<Request<Body>, http::Response<Body>>();
         let requests = tokio::spawn(async move {
@@ -142,8 +144,7 @@ mod tests {
         assert!(refused.contains("this process is not the leader"), "{refused}");
         permit.set(Some(Instant::now() + Duration::from_secs(60)));
         write().await.unwrap();
-        // This is the state after the process was suspended for a minute: the permit was not revoked, but it has
-        // expired.
+        // This is the state after the process was suspended for a minute: the deadline is still set, but it has passed.
         permit.set(Instant::now().checked_sub(Duration::from_millis(1)));
         assert!(write().await.is_err());
         maps.get("a").await.unwrap();

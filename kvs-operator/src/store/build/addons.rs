@@ -1,5 +1,5 @@
 //! Builds the optional objects: a PodDisruptionBudget, a Certificate for cert-manager, and a PodMonitor for the
-//! Prometheus operator.
+//! Prometheus operator. This module is pure.
 
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -11,8 +11,9 @@ use crate::pod_layout::ADMIN_PORT_NAME;
 use crate::store::observe::KnownKinds;
 use crate::store::validate::{ServerTls, ValidStore};
 
-/// Lets a node drain evict a pod only while more than half of the members remain. A single member gets no budget, which
-/// would block the drain of its node for ever. A member that is not ready never blocks a drain.
+/// Builds the PodDisruptionBudget, which lets a node drain evict a pod only if a majority of the members remains. A
+/// single member gets no budget, because the budget would block the drain of its node for ever. A member that is not
+/// ready never blocks a drain.
 pub(super) fn disruption_budget(store: &ValidStore) -> Option<PodDisruptionBudget> {
     let is_wanted = store.spec.disruption.budget == DisruptionBudget::Managed && store.members > 1;
     is_wanted.then(|| PodDisruptionBudget {

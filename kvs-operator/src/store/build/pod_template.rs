@@ -1,4 +1,5 @@
-//! Builds the pod template of a member: one container, one volume and no permissions.
+//! Builds the pod template of a member. The pod runs the server on its data volume, and has no access to the Kubernetes
+//! API.
 //!
 //! Invariants: the pod satisfies the Pod Security Standard `restricted` and has a read-only root file system. The
 //! template changes only if the pod must restart, because any change restarts the pod.
@@ -27,7 +28,7 @@ use crate::store::validate::{ServerTls, ValidStore};
 const TERMINATION_GRACE_SECONDS: i64 = 60;
 /// The environment variable with the name of the pod.
 const NAME_VARIABLE: &str = "MEMBER_NAME";
-/// The time in which all nodes stop routing new connections to a terminating pod, in seconds.
+/// How long a terminating pod keeps serving, in seconds, so that all nodes can stop routing new connections to it.
 const UNLISTED_SECONDS: i64 = 3;
 /// The maximum number of failed startup probes. With one probe a second, the server has an hour to read a large log.
 const STARTUP_FAILURES: i32 = 3600;
@@ -69,8 +70,8 @@ fn container(store: &ValidStore) -> Container {
             port(ADMIN_PORT_NAME, ADMIN_PORT),
         ]),
         startup_probe: Some(probe("/livez", 1, STARTUP_FAILURES)),
-        // With two failures at an interval of two seconds, a store that lost its disk leaves the Service quickly, and a
-        // recovered one joins it quickly.
+        // Probe every two seconds, and fail after two errors. A member that lost its disk then leaves the Service
+        // quickly, and rejoins it soon after it recovers.
         readiness_probe: Some(probe("/readyz", 2, 2)),
         // Tolerate a minute without a response, because a restart would add load to a slow disk.
         liveness_probe: Some(probe("/livez", 10, 6)),
@@ -86,7 +87,8 @@ fn command(store: &ValidStore) -> Vec<String> {
     let mut command = vec![SERVER_BINARY.to_owned(), "--config".to_owned(), format!("{CONFIG_MOUNT}/{CONFIG_FILE}")];
     if let Some(count) = store.group {
         command.extend([MEMBERS_FLAG.to_owned(), members::addresses(store, count)]);
-        // Kubernetes expands the variable to the pod's name. The host name is unsuitable, because it can be the node's.
+        // Kubernetes expands the variable to the pod's name. The host name can't be used, because a pod on the host
+        // network has the host name of its node.
         let own = members::address(store, &format!("$({NAME_VARIABLE})"));
         command.extend(["--replication-self".to_owned(), own]);
         command.extend(["--replication-secret-file".to_owned(), format!("{PEERS_MOUNT}/{PEERS_KEY}")]);
@@ -96,7 +98,7 @@ fn command(store: &ValidStore) -> Vec<String> {
     command
 }
 
-/// The name of the pod, for the command.
+/// The environment variable with the pod's name, which the server's command refers to.
 fn pod_name() -> EnvVar {
     let field_ref = ObjectFieldSelector { api_version: Some("v1".to_owned()), field_path: "metadata.name".to_owned() };
     let value_from = Some(EnvVarSource { field_ref: Some(field_ref), ..EnvVarSource::default() });
@@ -104,7 +106,7 @@ fn pod_name() -> EnvVar {
 }
 
 /// The environment variable that tells a starting server whether its group exists. The value comes from the ConfigMap,
-/// so that its change restarts no pod.
+/// so that it can change without a restart of the pods.
 fn founded(store: &ValidStore) -> EnvVar {
     let (name, key) = (names::config_map(&store.name), FOUNDED_KEY.to_owned());
     let config_map_key_ref = Some(ConfigMapKeySelector { name, key, optional: Some(true) });
@@ -155,7 +157,8 @@ fn probe(path: &str, period_seconds: i32, failure_threshold: i32) -> Probe {
     }
 }
 
-/// Mount whole directories, not single files: Kubernetes updates a changed Secret only in directory mounts.
+/// Builds the pod's volumes. Each is mounted as a whole directory, because Kubernetes updates a changed Secret only in
+/// directory mounts.
 fn volumes(store: &ValidStore) -> Vec<Volume> {
     let mut volumes = vec![config_volume(store)];
     volumes.extend(store.token_volume());

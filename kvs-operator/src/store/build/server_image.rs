@@ -1,8 +1,8 @@
 //! Chooses the server image of a store without `spec.image`, so that an upgrade of the operator restarts no pod.
 //!
 //! Invariants: such a store keeps the image of its pods until they restart for another reason. Then it gets the
-//! operator's default image. The annotation [`names::TEMPLATE_HASH`] of the StatefulSet shows whether the pods restart
-//! for another reason. A StatefulSet of version 0.1.0 has no such annotation, and keeps its image at the first apply.
+//! operator's default image. A change of the StatefulSet's annotation [`names::TEMPLATE_HASH`] indicates such a
+//! restart. A StatefulSet of version 0.1.0 has no such annotation, and keeps its image at the first apply.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 

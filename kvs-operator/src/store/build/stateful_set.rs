@@ -44,16 +44,16 @@ pub(super) fn build(store: &ValidStore, config_hash: &str, live: Option<&Statefu
             }),
             revision_history_limit: Some(REVISION_HISTORY_LIMIT),
             min_ready_seconds: None,
-            // With another start ordinal, the members would get new, empty volumes.
+            // Set the first ordinal explicitly, because with any other value the members would get new, empty volumes.
             ordinals: Some(StatefulSetOrdinals { start: Some(0) }),
         }),
         status: None,
     }
 }
 
-/// The pod template. While the rollout of a group is paused, the live template is kept, so a recreated pod gets it too.
-/// A partition does not work for a group: after the operator has replaced pods itself, the StatefulSet's current
-/// revision is outdated.
+/// Builds the pod template. While the rollout of a replicated store is paused, the live template is kept, so that a
+/// recreated pod also gets the old template. A StatefulSet partition can't do this, because the StatefulSet's
+/// `currentRevision` is outdated after the operator has replaced pods itself.
 fn template(store: &ValidStore, config_hash: &str, live: Option<&StatefulSet>) -> PodTemplateSpec {
     let is_kept = store.group.is_some() && store.spec.update.rollout == RolloutMode::Paused;
     let kept = live.filter(|_| is_kept).and_then(|set| Some(set.spec.as_ref()?.template.clone()));
@@ -63,8 +63,9 @@ fn template(store: &ValidStore, config_hash: &str, live: Option<&StatefulSet>) -
 /// With one member, Kubernetes performs the rollout. With more, the operator deletes the pods itself, followers first
 /// and the leader last, because Kubernetes has no information about their roles.
 ///
-/// With one member, a rollout is paused by a partition above its ordinal. Then the pod keeps the old template, even if
-/// it is recreated. With `OnDelete`, it would get the new one.
+/// To pause the rollout of a single member, the operator sets the StatefulSet's partition above the pod's ordinal. The
+/// pod then keeps the old template even if it is recreated. With `OnDelete`, a recreated pod would get the new
+/// template.
 fn update_strategy(store: &ValidStore) -> StatefulSetUpdateStrategy {
     let UpdateOptions { strategy, rollout } = store.spec.update;
     let is_paused = rollout == RolloutMode::Paused;

@@ -1,4 +1,4 @@
-//! Builds the events for the operator's changes.
+//! Builds the events that report which objects a reconcile created, updated or deleted. This module is pure.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;

@@ -1,4 +1,6 @@
-//! Builds the condition Progressing, which describes what the operator or Kubernetes is doing.
+//! Builds the condition Progressing, which describes what the operator or Kubernetes is doing. This module is pure.
+//! change is in progress, which may resolve an existing problem. => A change is in progress. It is reported even if the
+//! store has a problem, because the change may fix the problem.
 
 use kube::ResourceExt;
 
@@ -27,7 +29,7 @@ pub(super) enum Stage {
     Stable,
     /// No change is in progress, because the spec or a problem prevents it.
     Idle,
-    /// The members are starting, which may need a user's help.
+    /// The pods exist, but not all of them are ready yet.
     Starting,
     /// A change is in progress, which may resolve an existing problem.
     Changing,

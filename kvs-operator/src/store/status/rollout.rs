@@ -1,4 +1,4 @@
-//! `Rollout`: the numbers of members by state.
+//! Counts the desired, existing, ready and updated members of a store for its status. This module is pure.
 
 use crate::crd::{DesiredState, KvsStore};
 use crate::diagnosis::is_ready;

@@ -1,4 +1,5 @@
-//! Builds the condition StorageResized: whether every volume has at least the size in the spec.
+//! Builds the condition StorageResized, which reports whether every volume has at least the size in the spec. This
+//! module is pure.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;

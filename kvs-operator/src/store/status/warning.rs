@@ -1,4 +1,5 @@
-//! Builds the condition ConfigurationWarning, which reports settings that are valid but possibly unintended.
+//! Builds the condition ConfigurationWarning, which reports settings that are valid but possibly unintended. This
+//! module is pure.
 
 use crate::condition::ConditionValue;
 use crate::crd::{PodMonitorMode, ServiceType};
@@ -40,8 +41,8 @@ pub(super) fn find(
     }
 }
 
-/// Detects a Service that clients outside of the cluster can reach without authentication. Source ranges don't help,
-/// because they do not authenticate clients.
+/// Detects a Service that clients outside of the cluster can reach without authentication. `loadBalancerSourceRanges`
+/// does not suppress the warning, because it does not authenticate clients.
 fn open_to_network(store: &ValidStore) -> Option<(&'static str, String)> {
     let is_authenticated = store.token_secret.is_some() || store.tls.as_ref().is_some_and(|tls| tls.is_mutual);
     let service_type = store.spec.service.service_type;

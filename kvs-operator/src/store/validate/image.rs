@@ -1,4 +1,4 @@
-//! Derives settings from the tag of the server's image.
+//! Derives the default pull policy and a warning from the tag of the server's image. This module is pure.
 
 use crate::crd::ImagePullPolicy;
 

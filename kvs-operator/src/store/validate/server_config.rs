@@ -1,4 +1,5 @@
-//! Builds the configuration file of a member's server from the spec, and checks the settings of the engine.
+//! Builds the configuration file of a member's server from the spec, and checks the settings of the engine. This module
+//! is pure.
 
 use std::ops::RangeInclusive;
 use std::path::PathBuf;

@@ -1,4 +1,5 @@
-//! `ValidStore`: a store with a valid spec.
+//! Defines `ValidStore`, which holds a validated spec and the values derived from it. The modules that build manifests
+//! take it as their input.
 
 use k8s_openapi::api::core::v1::{Affinity, Container, PodSpec, ResourceRequirements, Volume};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;

@@ -1,5 +1,5 @@
-//! The catalogue of the operator's metrics. The registration, docs/metrics.md, the dashboards and the alert rules are
-//! generated from this list or checked against it.
+//! Declares the name, type and help text of each metric of the operator. The registration, docs/metrics.md, the
+//! dashboards and the alert rules are generated from this list or checked against it.
 //!
 //! Invariants: all metrics pass [`Metric::check`]. No metric has a series for each store, except for a limited number
 //! of unavailable stores.
@@ -21,7 +21,7 @@ const fn metric(
 /// The buckets for reconciles: 1 ms to 16 s, which is slightly more than the time limit of one API call.
 const DURATION: Kind = Kind::Histogram { first: 0.001, factor: 4.0, count: 8 };
 
-/// Declares the metrics and the list of all.
+/// Declares a constant for each metric, and the list `ALL` of these constants.
 macro_rules! catalogue {
     ($($name:ident = $metric:expr;)+) => {
         $(pub(crate) const $name: Metric = $metric;)+

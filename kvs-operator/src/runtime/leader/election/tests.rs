@@ -88,7 +88,7 @@ struct PendingCall {
 struct Candidate {
     election: Election,
     skew_seconds: i64,
-    /// The time of day does not advance.
+    /// Whether the wall clock of this candidate is frozen.
     is_frozen: bool,
     /// The process is suspended until this time.
     paused_until: u64,
@@ -103,7 +103,7 @@ struct World {
     random: Random,
     server: Server,
     candidates: Vec<Candidate>,
-    /// Calls whose sender gave up, but which still take effect.
+    /// Calls that timed out for their sender, but that the API server still executes.
     stray: Vec<(u64, Call)>,
     now: u64,
     faults: bool,
@@ -254,7 +254,7 @@ fn turn(server: &mut Server, election: &mut Election, clock: Clock, at: u64) -> 
     (call, answer)
 }
 
-/// The leader of a new Lease, which it confirmed at time 0.
+/// Returns a candidate that created the Lease and became the leader at time 0.
 fn leader(server: &mut Server, clock: Clock) -> Election {
     let mut election = Election::new("one".into(), clock.at(0));
     assert!(matches!(turn(server, &mut election, clock, 0), (Call::Read, Response::Absent)));
