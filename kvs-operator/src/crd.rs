@@ -1,6 +1,5 @@
 //! Defines the custom resource `KvsStore`. `KvsBackup` is in `crd/backup.rs`, and `KvsBackupSchedule` is in
-//! `crd/schedule.rs`. `kvs-operator crd` generates the CRDs from these types. list with the key `name`~ => The schema
-//! of `imagePullSecrets`. The list is keyed by `name`, so that two field managers can each add an item.
+//! `crd/schedule.rs`. `kvs-operator crd` generates the CRDs from these types.
 //!
 //! Invariants: the operator uses every field. Every default satisfies the validation rules of its object. The message
 //! of each rule tells the user what to do.
@@ -254,7 +253,7 @@ const fn one_member() -> i32 {
     1
 }
 
-/// A list with the key `name`, so that two field managers can each add an item.
+/// The schema of `imagePullSecrets`. The list is keyed by `name`, so that two field managers can each add an item.
 fn image_pull_secrets_schema(_generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "array",

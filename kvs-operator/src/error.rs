@@ -1,6 +1,5 @@
 //! Defines `Error`, which describes a failed call to the API server, and classifies such failures. `with_timeout`
-//! applies the time limit to a call. restart of the API server causes fewer failures than this. => The number is high
-//! enough that a restart of the API server is not reported.
+//! applies the time limit to a call.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -15,8 +14,8 @@ const NOT_MERGED: &str = "failed to create typed patch object";
 /// The maximum length of a response in a message, in characters. A rejected value can have any length.
 const MESSAGE_LIMIT: usize = 2_000;
 
-/// The number of consecutive failures after which the status reports a failure that may be temporary. A restart of the
-/// API server causes fewer failures than this.
+/// The number of consecutive failures after which the status reports a failure that may be temporary. The number is
+/// high enough that a restart of the API server is not reported.
 const FAILURES_BEFORE_REPORT: u32 = 3;
 
 /// Why a reconcile could not finish.
@@ -135,7 +134,7 @@ fn describe(error: &kube::Error) -> String {
 /// If the API server returns an error or does not respond. The error names the operation.
 pub async fn with_timeout<T>(action: String, call: impl Future<Output = kube::Result<T>>) -> Result<T, Error> {
     match tokio::time::timeout(CALL_LIMIT, call).await {
-        Ok(Ok(answer)) => Ok(answer),
+        Ok(Ok(response)) => Ok(response),
         Ok(Err(source)) => Err(Error::Api { action, source: Box::new(source) }),
         Err(_elapsed) => Err(Error::TimedOut { action }),
     }
@@ -145,11 +144,11 @@ pub async fn with_timeout<T>(action: String, call: impl Future<Output = kube::Re
 mod tests {
     use super::*;
 
-    fn answered(code: u16) -> Error {
-        said(code, &format!("try {code}"))
+    fn with_status(code: u16) -> Error {
+        with_message(code, &format!("try {code}"))
     }
 
-    fn said(code: u16, message: &str) -> Error {
+    fn with_message(code: u16, message: &str) -> Error {
         let status = serde_json::from_value(serde_json::json!({"status": "Failure", "message": message, "code": code}));
         Error::Api { action: "applying".into(), source: Box::new(kube::Error::Api(Box::new(status.unwrap()))) }
     }
@@ -157,16 +156,16 @@ mod tests {
     #[test]
     fn rejections_are_reported_at_once_server_errors_after_retries_and_conflicts_never() {
         let news = |error: Error| [0, 1, 2, 9].map(|before| error.is_reportable(before));
-        assert_eq!(news(answered(403)), [true; 4]);
-        for passing in [answered(500), answered(503), Error::TimedOut { action: "applying".into() }] {
+        assert_eq!(news(with_status(403)), [true; 4]);
+        for passing in [with_status(500), with_status(503), Error::TimedOut { action: "applying".into() }] {
             assert_eq!(news(passing), [false, false, true, true]);
         }
-        assert_eq!((news(answered(409)), news(answered(429))), ([false; 4], [false; 4]));
+        assert_eq!((news(with_status(409)), news(with_status(429))), ([false; 4], [false; 4]));
     }
 
     #[test]
     fn an_unmergeable_body_counts_as_invalid_despite_status_500() {
-        let twice = said(
+        let twice = with_message(
             500,
             "failed to create typed patch object (shop/orders; apps/v1, Kind=StatefulSet): \
              .spec.template.spec.containers[name=\"kvs-server\"].env: duplicate entries for key [name=\"A\"]",
@@ -181,8 +180,8 @@ mod tests {
         let refused = |causes: &[(&str, &str)]| {
             let causes: Vec<_> =
                 causes.iter().map(|(field, message)| serde_json::json!({"field": field, "message": message})).collect();
-            let answer = serde_json::json!({"message": "in any order", "code": 422, "details": {"causes": causes}});
-            let source = kube::Error::Api(serde_json::from_value(answer).unwrap());
+            let response = serde_json::json!({"message": "in any order", "code": 422, "details": {"causes": causes}});
+            let source = kube::Error::Api(serde_json::from_value(response).unwrap());
             Error::Api { action: "applying".into(), source: Box::new(source) }.stable_message()
         };
         let (one, other) = (("spec.a", "Invalid value"), ("spec.b", "Required value"));
@@ -196,7 +195,7 @@ mod tests {
 
     #[test]
     fn different_server_errors_give_the_same_message() {
-        assert_eq!(answered(500).stable_message(), answered(503).stable_message());
-        assert!(answered(403).stable_message().ends_with("try 403"), "a rejection keeps its reason");
+        assert_eq!(with_status(500).stable_message(), with_status(503).stable_message());
+        assert!(with_status(403).stable_message().ends_with("try 403"), "a rejection keeps its reason");
     }
 }

@@ -23,7 +23,7 @@ use tracing_subscriber::EnvFilter;
 use crate::cli::{Cli, Command, RunArguments};
 use crate::controllers;
 use crate::crd::{definitions_yaml, store_values_schema};
-use crate::runtime::leader::gate::{Permit, gate_layer};
+use crate::runtime::leader::write_fence::{WriteDeadline, fence_layer};
 use crate::runtime::leader::{self, Candidate};
 use crate::selftest;
 use crate::telemetry::health;
@@ -92,9 +92,9 @@ async fn run_operator(mut arguments: RunArguments) -> Result<(), Error> {
     start_log();
     // The Helm chart passes an empty value for "all namespaces".
     arguments.watch_namespace.take_if(|namespace| namespace.is_empty());
-    let permit = Arc::new(Permit::default());
+    let write_deadline = Arc::new(WriteDeadline::default());
     // The client for the Lease bypasses the write fence, because a process must write the Lease to become the leader.
-    let (free_client, client) = (client().await?, gated_client(&permit).await?);
+    let (lease_client, client) = (client().await?, fenced_client(&write_deadline).await?);
     let metrics = Arc::new(Metrics::new().map_err(|error| Error::Start(error.into()))?);
     let is_ready = Arc::new(AtomicBool::new(false));
     let admin_port = |source| Error::AdminPort { address: arguments.admin_addr, source };
@@ -112,11 +112,11 @@ async fn run_operator(mut arguments: RunArguments) -> Result<(), Error> {
     let stop = stop_signal()?.boxed().shared();
     let namespace = arguments.lease_namespace.take().filter(|namespace| !namespace.is_empty());
     let lease = leader::Options {
-        namespace: namespace.unwrap_or_else(|| free_client.default_namespace().to_owned()),
+        namespace: namespace.unwrap_or_else(|| lease_client.default_namespace().to_owned()),
         name: arguments.lease_name.clone(),
         identity: leader::identity(arguments.pod_name.as_deref(), arguments.pod_uid.as_deref()),
     };
-    let candidate = Candidate::new(free_client, lease, permit, Arc::clone(&metrics));
+    let candidate = Candidate::new(lease_client, lease, write_deadline, Arc::clone(&metrics));
     let (leads, is_leading) = watch::channel(false);
     let controllers = pin!(controllers::run(client, arguments, metrics, is_ready, is_leading, stop.clone()));
     let result = work(candidate, leads, controllers, stop).await;
@@ -176,9 +176,9 @@ async fn client() -> Result<Client, Error> {
 }
 
 /// Creates a client that sends writes only while this process is the leader.
-async fn gated_client(permit: &Arc<Permit>) -> Result<Client, Error> {
+async fn fenced_client(write_deadline: &Arc<WriteDeadline>) -> Result<Client, Error> {
     let builder = ClientBuilder::try_from(configuration().await?).map_err(|error| Error::NoCluster(error.into()))?;
-    Ok(builder.with_layer(&gate_layer(Arc::clone(permit))).build())
+    Ok(builder.with_layer(&fence_layer(Arc::clone(write_deadline))).build())
 }
 
 /// The configuration for the connection to the cluster.

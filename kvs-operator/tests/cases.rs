@@ -113,9 +113,9 @@ fn backup_and_schedule_cases_are_accepted_or_rejected_as_expected() {
 
 #[test]
 fn every_example_is_valid() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/examples");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/examples");
     let (mut stores, mut others) = (0, 0);
-    for entry in fs::read_dir(folder).unwrap() {
+    for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         let text = fs::read_to_string(&path).unwrap();
         for document in serde_yaml::Deserializer::from_str(&text) {

@@ -34,8 +34,8 @@ fn file_name(manifest: &Manifest) -> &'static str {
 }
 
 /// The golden files of a case. A file without a corresponding object is an error.
-fn files(folder: &Path) -> Vec<String> {
-    let names = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name().to_string_lossy().into_owned());
+fn files(directory: &Path) -> Vec<String> {
+    let names = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name().to_string_lossy().into_owned());
     let mut files: Vec<String> = names.filter(|name| name != "store.yaml").collect();
     files.sort();
     files
@@ -53,18 +53,18 @@ fn manifests_match_their_golden_files() {
     let mut differences = Vec::new();
     let mut cases = 0;
     for entry in fs::read_dir(golden()).unwrap() {
-        let folder = entry.unwrap().path();
-        let case = folder.file_name().unwrap().to_string_lossy().into_owned();
-        let store = support::store(&fs::read_to_string(folder.join("store.yaml")).unwrap());
+        let directory = entry.unwrap().path();
+        let case = directory.file_name().unwrap().to_string_lossy().into_owned();
+        let store = support::store(&fs::read_to_string(directory.join("store.yaml")).unwrap());
         let valid = support::valid(&store);
         let manifests = build(&valid, &Observed { kinds: kinds(&case), ..Observed::default() });
         let mut made: Vec<String> = manifests.iter().map(|manifest| file_name(manifest).to_owned()).collect();
         made.sort();
         assert!(made.len() >= 5, "{case}: a new store needs every object");
-        assert!(fix || made == files(&folder), "{case}: makes {made:?}");
+        assert!(fix || made == files(&directory), "{case}: makes {made:?}");
         assert_eq!(manifests.last().unwrap().kind, ManagedKind::StatefulSet, "{case}: the pods come last");
         for manifest in &manifests {
-            let file = folder.join(file_name(manifest));
+            let file = directory.join(file_name(manifest));
             let text = serde_yaml::to_string(&manifest.body).unwrap();
             if fix {
                 fs::write(&file, &text).unwrap();

@@ -15,9 +15,9 @@ use kvs_operator::store::observe::Observed;
 use kvs_operator::store::validate::{Settings, validate};
 
 /// The entries of a directory in the repository, sorted.
-fn entries(folder: &str) -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(folder);
-    let mut entries: Vec<PathBuf> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+fn entries(directory: &str) -> Vec<PathBuf> {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(directory);
+    let mut entries: Vec<PathBuf> = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect();
     entries.sort();
     entries
 }
@@ -29,27 +29,27 @@ fn stores() -> Vec<PathBuf> {
     stores
 }
 
-fn text(folder: &Path, file: &str) -> String {
-    fs::read_to_string(folder.join(file)).unwrap()
+fn text(directory: &Path, file: &str) -> String {
+    fs::read_to_string(directory.join(file)).unwrap()
 }
 
 #[test]
 fn pod_templates_match_those_of_the_previous_operator() {
     // Each version has another default image.
     let settings = Settings { server_image: "localhost/aryavarth/kvs-server:next".into() };
-    for folder in stores() {
-        let store = support::store(&text(&folder, "store.yaml"));
+    for directory in stores() {
+        let store = support::store(&text(&directory, "store.yaml"));
         let mut valid = validate(&store, &settings).unwrap();
         // One of the stores has more members than the current version allows.
-        valid.members = if folder.ends_with("three-members") { 3 } else { 1 };
-        let before: StatefulSet = serde_yaml::from_str(&text(&folder, "stateful-set.yaml")).unwrap();
+        valid.members = if directory.ends_with("three-members") { 3 } else { 1 };
+        let before: StatefulSet = serde_yaml::from_str(&text(&directory, "stateful-set.yaml")).unwrap();
         let template = |set: &StatefulSet| serde_yaml::to_string(&set.spec.as_ref().unwrap().template).unwrap();
-        let restarts = format!("{}: every pod restarts; see the comment at the top of this file", folder.display());
+        let restarts = format!("{}: every pod restarts; see the comment at the top of this file", directory.display());
         let observed = Observed { stateful_set: Some(before.clone()), ..Observed::default() };
         let upgraded = support::stateful_set(&valid, &observed);
         assert_eq!(template(&upgraded), template(&before), "{restarts}");
         let claims =
             |set: &StatefulSet| serde_yaml::to_string(&set.spec.as_ref().unwrap().volume_claim_templates).unwrap();
-        assert_eq!(claims(&upgraded), claims(&before), "{}: the API server refuses this change", folder.display());
+        assert_eq!(claims(&upgraded), claims(&before), "{}: the API server refuses this change", directory.display());
     }
 }

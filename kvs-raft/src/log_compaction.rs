@@ -1,6 +1,4 @@
-//! Compacts the Raft log by purging the entries that the store has applied and fsynced. member that receives a snapshot
-//! needs~ => Keep more entries while a member receives a snapshot, because it needs all entries that follow the
-//! snapshot. Always limit the log to a quarter of the free space, so that the store has space to grow.
+//! Compacts the Raft log by purging the entries that the store has applied and fsynced.
 //!
 //! Each compaction keeps the entries that were appended after the previous compaction. A member with a short outage can
 //! therefore catch up from the log.
@@ -22,26 +20,26 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Compacts the log periodically. Runs until the member stops.
 pub(crate) async fn compact_log(node: Arc<Node>) {
-    let (earlier_bytes, mut shortened_at) = (node.frontend.log.stats().disk_bytes, 0);
+    let (earlier_bytes, mut compacted_at) = (node.frontend.log.stats().disk_bytes, 0);
     loop {
         sleep(CHECK_INTERVAL).await;
         let appended = earlier_bytes + node.frontend.log.stats().appended_bytes;
-        // A member that receives a snapshot needs the entries after it. On a small disk, space for the store has
-        // priority.
+        // Keep more entries while a member receives a snapshot, because it needs all entries that follow the snapshot.
+        // Always limit the log to a quarter of the free space, so that the store has space to grow.
         let limit = if member_needs_snapshot(&node) { MAX_LOG_BYTES } else { LOG_BYTES };
         let limit = limit.min(node.own.local.free_bytes() / 4).max(1);
-        if appended - shortened_at < limit {
+        if appended - compacted_at < limit {
             continue;
         }
-        shortened_at = appended;
+        compacted_at = appended;
         let previous = node.raft.metrics().borrow_watched().snapshot;
-        let shortened = async {
+        let compacted = async {
             if let Some(previous) = previous {
                 node.raft.trigger().purge_log(previous.index()).await?;
             }
             node.raft.trigger().snapshot().await
         };
-        if let Err(error) = shortened.await {
+        if let Err(error) = compacted.await {
             tracing::warn!(%error, "can't shorten the log");
         }
     }

@@ -1,7 +1,5 @@
 //! Configures and starts the openraft node of this member, proposes writes to it, and confirms direct reads. The node
-//! runs on its own thread, so that client work never delays a heartbeat. restored leader that lost~ => A restarted
-//! leader must win a new election. If it resumed its term after losing entries in a power failure, it would reuse their
-//! indexes. retry could return => Fail the read instead of retrying it, because a retry could return
+//! runs on its own thread, so that client work never delays a heartbeat.
 
 use std::io;
 use std::sync::Arc;
@@ -80,7 +78,8 @@ fn config() -> Config {
         max_in_snapshot_log_to_keep: u64::MAX,
         broadcast_submitted_on_append: Some(true),
         enable_pre_vote: Some(true),
-        // A restored leader that lost entries in a power failure would reuse their indexes.
+        // A restarted leader must win a new election. If it resumed its term after losing entries in a power failure,
+        // it would reuse their indexes.
         enable_leader_restore: Some(false),
         // Without this probe, a member that only some members can reach could block every election.
         quorum_loss_probe_interval: Some(1_000),
@@ -207,7 +206,8 @@ impl Node {
                 } else if self.frontend.queue.busy.writes_so_far(&key) == writes {
                     self.frontend.queue.push(&Operation::Get { key }, 0, completion);
                 } else {
-                    // A retry could return the value of a write that the client sent after this read.
+                    // Fail the read instead of retrying it, because a retry could return the value of a write that the
+                    // client sent after this read.
                     completion.complete(Err(Error::NoLeader));
                 }
                 drop(unconfirmed);

@@ -1,6 +1,5 @@
 //! Implements `KvsEngine` for one member of a replicated store. `ReplicatedStore` starts the Raft thread, submits
-//! operations to it, and serves scans and backups from the local store. store whose members keep the same data: a
-//! handle that is cheap to clone. => A handle to this member of a replicated store. It is cheap to clone.
+//! operations to it, and serves scans and backups from the local store.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -26,7 +25,7 @@ use crate::status::{Metrics, Status};
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 const CATCH_UP_CHECK: Duration = Duration::from_micros(200);
 
-/// A store whose members keep the same data: a handle that is cheap to clone.
+/// A handle to this member of a replicated store. It is cheap to clone.
 #[derive(Clone)]
 pub struct ReplicatedStore {
     shared: Arc<Shared>,

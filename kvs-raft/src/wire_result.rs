@@ -51,15 +51,15 @@ impl From<Result<Outcome>> for WireResult {
 }
 
 impl From<WireResult> for Result<Outcome> {
-    fn from(answer: WireResult) -> Self {
-        match answer {
+    fn from(result: WireResult) -> Self {
+        match result {
             WireResult::Done => Ok(Outcome::Done),
             WireResult::Missing => Ok(Outcome::Value(None)),
             WireResult::Value(value) => Ok(Outcome::Value(Some(value))),
             WireResult::Stored(stored) => Ok(Outcome::Stored(stored)),
             WireResult::Number(number) => Ok(Outcome::Number(number)),
             WireResult::ExpiresAt(time) => Ok(Outcome::ExpiresAt(time)),
-            WireResult::All(answers) => Ok(Outcome::All(answers.into_iter().map(Self::from).collect())),
+            WireResult::All(results) => Ok(Outcome::All(results.into_iter().map(Self::from).collect())),
             WireResult::KeyNotFound => Err(Error::KeyNotFound),
             WireResult::WrongValue(reason) => Err(Error::WrongValue { reason: intern(reason) }),
             WireResult::TooLarge { what, bytes, limit_bytes } => {

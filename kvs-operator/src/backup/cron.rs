@@ -1,5 +1,4 @@
-//! Parses the five fields of a cron schedule and computes the scheduled times. This module performs no I/O. schedule.
-//! Each field~ => A parsed schedule. In each field, bit `n` is set if the number `n` matches.
+//! Parses the five fields of a cron schedule and computes the scheduled times. This module performs no I/O.
 //!
 //! ```text
 //! minute  hour  day of the month  month           day of the week
@@ -26,7 +25,7 @@ const MOST_DAYS: usize = 8 * 366 + 366;
 const MONTHS: [&str; 12] = ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
 const WEEKDAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 
-/// A schedule. Each field is a bit set of numbers.
+/// A parsed schedule. In each field, bit `n` is set if the number `n` matches.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cron {
     minutes: u64,

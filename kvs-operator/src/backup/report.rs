@@ -29,10 +29,10 @@ impl Report {
     /// The backup's directory on the volume. An earlier KvsBackup of the same name may have made it.
     #[must_use]
     pub fn path(&self, backup: &KvsBackup) -> String {
-        let folder = backup.spec.folder();
-        let name = self.backup.folder.strip_prefix(&format!("{BACKUP_MOUNT}/{folder}/"));
+        let directory = backup.spec.folder();
+        let name = self.backup.folder.strip_prefix(&format!("{BACKUP_MOUNT}/{directory}/"));
         match name.filter(|name| !name.is_empty() && !name.contains('/') && *name != "..") {
-            Some(name) => format!("{folder}/{name}"),
+            Some(name) => format!("{directory}/{name}"),
             None => job::path(backup),
         }
     }

@@ -6,7 +6,7 @@
 //! leader.
 
 pub mod election;
-pub mod gate;
+pub mod write_fence;
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use crate::names;
 use crate::telemetry::metrics::Metrics;
 
 use election::{Call, Election, Response};
-use gate::Permit;
+use write_fence::WriteDeadline;
 
 /// The time limit of a call. Three attempts fit between a leader's last confirmed renewal and its deadline.
 const CALL_LIMIT: Duration = Duration::from_secs(2);
@@ -49,7 +49,7 @@ pub struct Candidate {
     leases: Api<Lease>,
     options: Options,
     election: Election,
-    permit: Arc<Permit>,
+    write_deadline: Arc<WriteDeadline>,
     metrics: Arc<Metrics>,
     /// The last logged reason for not being the leader, so that each reason is logged once.
     last_logged: String,
@@ -65,10 +65,10 @@ impl Candidate {
     /// Creates a candidate that has not read the Lease yet. While the candidate is the leader, it extends
     /// `write_deadline` after each renewal.
     #[must_use]
-    pub fn new(client: Client, options: Options, permit: Arc<Permit>, metrics: Arc<Metrics>) -> Self {
+    pub fn new(client: Client, options: Options, write_deadline: Arc<WriteDeadline>, metrics: Arc<Metrics>) -> Self {
         let election = Election::new(options.identity.clone(), Instant::now());
         let leases = Api::namespaced(client, &options.namespace);
-        Self { leases, options, election, permit, metrics, last_logged: String::new() }
+        Self { leases, options, election, write_deadline, metrics, last_logged: String::new() }
     }
 
     /// Waits until this process is the leader.
@@ -100,7 +100,7 @@ impl Candidate {
 
     /// Releases the Lease if this process holds it. If that fails, the Lease expires.
     pub async fn release(mut self) {
-        self.permit.set(None);
+        self.write_deadline.set(None);
         for _ in 0..RELEASE_CALLS {
             let Some(call) = self.election.release(&time_of_day()) else { break };
             self.send(call).await;
@@ -119,7 +119,7 @@ impl Candidate {
                 () = self.step() => {}
             }
         }
-        self.permit.set(None);
+        self.write_deadline.set(None);
         self.metrics.leader.set(0);
     }
 
@@ -129,7 +129,7 @@ impl Candidate {
         let call = self.election.call(Instant::now(), &time_of_day());
         self.send(call).await;
         let until = self.election.leads_until();
-        self.permit.set(until);
+        self.write_deadline.set(until);
         self.metrics.leader.set(i64::from(until.is_some()));
     }
 
@@ -148,7 +148,7 @@ impl Candidate {
                 Call::Replace(lease) => self.leases.replace(name, &parameters, lease).await,
             }
         };
-        let (answer, failure) = match timeout(CALL_LIMIT, request).await {
+        let (response, failure) = match timeout(CALL_LIMIT, request).await {
             Ok(Ok(lease)) => (Response::Found(Box::new(lease)), None),
             Ok(Err(kube::Error::Api(status))) if status.code == 404 && !matches!(call, Call::Create(_)) => {
                 (Response::Absent, None)
@@ -160,7 +160,7 @@ impl Candidate {
         if let Some(failure) = failure {
             self.log_once(format!("can't read or write the Lease: {failure}"));
         }
-        self.election.answered(&call, sent, Instant::now(), answer);
+        self.election.answered(&call, sent, Instant::now(), response);
     }
 
     /// Logs a message unless it repeats the last one.

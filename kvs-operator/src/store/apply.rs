@@ -1,6 +1,4 @@
-//! Makes the objects of a store match their manifests, by server-side apply. repair fails if the object changes after
-//! it was read. => The write that reverts such a change fails if the object has changed again after the operator read
-//! it.
+//! Makes the objects of a store match their manifests, by server-side apply.
 //!
 //! Invariants:
 //! * For an object that matches its manifest, a reconcile makes only a dry run and no write, so that it does not
@@ -8,8 +6,8 @@
 //! * Fields that another field manager set by server-side apply are kept. A change made with `kubectl edit` or `kubectl
 //!   patch` is reverted in two cases: it affects a field of the manifest, or it makes the API server reject the
 //!   manifest.
-//! * A repair fails if the object changes after it was read. Otherwise, if a user changed a port in the meantime, the
-//!   apply could add a second port instead of reverting the change.
+//! * The write that reverts such a change fails if the object has changed again after the operator read it. Otherwise,
+//!   if a user changed a port in the meantime, the apply could add a second port instead of reverting the change.
 //! * An object that does not belong to the store is never changed.
 //! * Pods are created and replaced only if their Secrets are usable. The configuration changes only if the API server
 //!   accepts the corresponding pod template, because a pod reads the configuration whenever it starts.
@@ -45,7 +43,7 @@ pub struct Outcome {
     /// The error that stopped the apply, or the first error with which the API server rejected an object.
     pub failure: Option<Error>,
     /// The reason why a volume can't be expanded.
-    pub growth_failure: Option<Error>,
+    pub expansion_failure: Option<Error>,
 }
 
 impl Outcome {
@@ -91,7 +89,7 @@ impl fmt::Display for Change {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Object { kind, name, .. } => write!(formatter, "{kind} {name}"),
-            Self::Expansion(growth) => write!(formatter, "PersistentVolumeClaim {}", growth.claim),
+            Self::Expansion(expansion) => write!(formatter, "PersistentVolumeClaim {}", expansion.claim),
             Self::Restart(pod) => write!(formatter, "Pod {pod}"),
         }
     }
@@ -316,13 +314,13 @@ impl Applier<'_> {
             if let Some(patch) = volumes::members_patch(self.store, claim) {
                 *claim = objects.merge(&name, &patch).await?;
             }
-            let Some(growth) = VolumeExpansion::find(self.store, claim) else { continue };
-            match objects.merge(&name, &growth.patch()).await {
-                Ok(grown) => {
-                    *claim = grown;
-                    self.outcome.changes.push(Change::Expansion(growth));
+            let Some(expansion) = VolumeExpansion::find(self.store, claim) else { continue };
+            match objects.merge(&name, &expansion.patch()).await {
+                Ok(expanded) => {
+                    *claim = expanded;
+                    self.outcome.changes.push(Change::Expansion(expansion));
                 }
-                Err(error) => _ = self.outcome.growth_failure.get_or_insert(error),
+                Err(error) => _ = self.outcome.expansion_failure.get_or_insert(error),
             }
         }
         Ok(())

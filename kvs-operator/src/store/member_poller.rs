@@ -1,6 +1,5 @@
 //! Polls the admin port of each ready member, to find out whether its volume is full and which member is the leader.
-//! The Kubernetes API provides neither fact. server sends about 500, and 150 for each member. => A typical response has
-//! 500 bytes, plus 150 bytes for each member.
+//! The Kubernetes API provides neither fact.
 //!
 //! Invariants:
 //! * A poll is a GET of `/status` at the pod's address, and sends no credentials.
@@ -47,7 +46,7 @@ const CONCURRENT_POLLS: usize = 16;
 const CONNECT_LIMIT: Duration = Duration::from_millis(300);
 /// The time limit for a whole response.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(2);
-/// The maximum size of a response, in bytes. A server sends about 500, and 150 for each member.
+/// The maximum size of a response, in bytes. A typical response has 500 bytes, plus 150 bytes for each member.
 const RESPONSE_LIMIT_BYTES: usize = 16 * 1024;
 /// The capacity of the queue of stores that wait for a reconcile. If the queue is full, polling pauses.
 const WAKE_QUEUE: usize = 16;
@@ -276,7 +275,7 @@ mod tests {
     use super::*;
 
     /// Polls a fake server that sends this response.
-    async fn polled(answer: String) -> Result<bool, String> {
+    async fn polled(response: String) -> Result<bool, String> {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
         let served = tokio::spawn(async move {
@@ -286,7 +285,7 @@ mod tests {
                 head.push(stream.read_u8().await.unwrap());
             }
             // Ignore the error: the client closes the connection as soon as it has read enough.
-            let _ = stream.write_all(answer.as_bytes()).await;
+            let _ = stream.write_all(response.as_bytes()).await;
             String::from_utf8(head).unwrap()
         });
         let result = status(address, "shop/orders").await;
@@ -315,7 +314,7 @@ mod tests {
 
     #[tokio::test]
     async fn invalid_responses_are_errors() {
-        for answer in [
+        for response in [
             http("503 Service Unavailable", "starting\n"),
             http("302 Found", ""),
             http("200 OK", "ok\n"),
@@ -326,7 +325,7 @@ mod tests {
             "SSH-2.0-OpenSSH\r\n".to_owned(),
             String::new(),
         ] {
-            assert!(polled(answer.clone()).await.is_err(), "{answer:?}");
+            assert!(polled(response.clone()).await.is_err(), "{response:?}");
         }
     }
 

@@ -1,11 +1,9 @@
-//! Decides the number of pods and of group members while a store is scaled. pod's own template decides~ => Each pod's
-//! template determines whether the pod joins the group or runs alone. A new pod therefore never serves its own empty
-//! store while the group exists.
+//! Decides the number of pods and of group members while a store is scaled.
 //!
 //! The servers change the membership of their group themselves, when their command has a new list of members.
 //! Invariants:
-//! * A pod's own template decides whether it joins the group or runs alone, so no pod serves an empty store next to the
-//!   group.
+//! * Each pod's template determines whether the pod joins the group or runs alone. A new pod therefore never serves its
+//!   own empty store while the group exists.
 //! * There are at least as many pods as group members, so that a quorum can always respond.
 //! * A replicated store stays replicated, even with one member. If all its volumes are lost, it fails instead of
 //!   starting without data.

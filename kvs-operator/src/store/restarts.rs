@@ -1,7 +1,4 @@
-//! Chooses the pod that is replaced next, when a store with several pods gets a new pod template. member that leaves
-//! the group stays~ => When a store is scaled down, a member that leaves the group stays unready after its restart. The
-//! remaining members therefore restart first, so that they can serve the clients while the others leave. pod that was
-//! never scheduled~ => If a scale-up added a pod that was never scheduled, that pod must not block scaling back down.
+//! Chooses the pod that is replaced next, when a store with several pods gets a new pod template.
 //!
 //! Invariants: only one pod is replaced at a time, and only while all other members have caught up. The leader is
 //! replaced last, so that writes pause only once, for the few milliseconds of the leadership transfer.
@@ -59,14 +56,14 @@ pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'
         return Some(broken);
     }
     let role = |pod: &Pod| observed.group.as_ref().and_then(|group| group.role(&pod.name_any()));
-    // A member that leaves the group stays unready after its restart. So the remaining members restart first, and serve
-    // the clients afterwards.
+    // When a store is scaled down, a member that leaves the group stays unready after its restart. The remaining
+    // members therefore restart first, so that they can serve the clients while the others leave.
     let staying = store.group.unwrap_or(store.members);
     let leaves =
         |pod: &Pod| (staying..store.members).any(|ordinal| pod.name_any() == names::member(&store.name, ordinal));
     let is_quiet = |pod: &Pod| match role(pod) {
         Some(_) => has_started(pod) && (is_ready(pod) || leaves(pod)),
-        // A pod that was never scheduled must not block scaling down again.
+        // If a scale-up added a pod that was never scheduled, that pod must not block scaling back down.
         None => has_started(pod) || leaves(pod),
     };
     let may_stop = match &observed.group {

@@ -1,6 +1,5 @@
 //! Finds the backup from which a new store is restored, adds the init container that restores it, and detects when the
-//! restore is complete. backup that can't be restored yet. => The backup can't be restored yet because of this problem.
-//! backup in a directory. => Determines the source for a store whose `spec.bootstrap` names a directory.
+//! restore is complete.
 //!
 //! Invariants:
 //! * A store with `spec.bootstrap` never gets a pod that would start without the backup.
@@ -34,7 +33,7 @@ pub enum BootstrapSource {
     Backup(Restored),
     /// The backup has been restored.
     Restored(Restored),
-    /// A backup that can't be restored yet.
+    /// The backup can't be restored yet because of this problem.
     Unavailable(Problem),
 }
 
@@ -95,7 +94,8 @@ impl BootstrapSource {
         }
     }
 
-    /// A backup in a directory. The init container verifies the backup during the restore.
+    /// Determines the source for a store whose `spec.bootstrap` names a directory. The init container verifies the
+    /// backup during the restore.
     #[must_use]
     pub fn of_directory(directory: &BackupDirectory, restored: Option<&Restored>) -> Self {
         let BackupDirectory { claim_name, path } = directory.clone();

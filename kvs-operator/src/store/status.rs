@@ -80,18 +80,18 @@ pub fn report(input: &StatusInput<'_>) -> Report {
     let cause = own.pods.iter().find_map(|pod| explain(pod, claim_of(pod, &own.claims)));
     let fault = fault(input, own, cause.as_ref());
     let accepted = accepted(validation, outcome);
-    let (resized, is_growing) = match valid {
-        Some(valid) => storage::resized(&valid.spec.storage.size, &observed.claims, outcome.growth_failure.as_ref()),
+    let (resized, is_expanding) = match valid {
+        Some(valid) => storage::resized(&valid.spec.storage.size, &observed.claims, outcome.expansion_failure.as_ref()),
         None => (needs_correction(), false),
     };
     let ready_summary = describe_ready(rollout, cause.as_ref());
     let work = progress::of_members(store, observed, rollout, &held, cause.as_ref(), &ready_summary);
     let is_ready = accepted.is_true() && fault.is_none() && work.stage == Stage::Stable && !is_former_leaving;
-    let growth = is_growing.then_some(resized.message.as_str());
+    let expansion = is_expanding.then_some(resized.message.as_str());
     let progress = if is_former_leaving {
         progress::former_leaving(store)
     } else {
-        progress::decide(work, accepted.is_true(), fault.as_ref(), growth)
+        progress::decide(work, accepted.is_true(), fault.as_ref(), expansion)
     };
     let ready = match &fault {
         _ if is_ready => {

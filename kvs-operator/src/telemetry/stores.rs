@@ -1,9 +1,9 @@
 //! Counts the stores by state, for the metrics. The operator must do this, because a store without a running pod
-//! exports no metrics. state that the spec requests does not count as a problem. => A store that a user has paused or
-//! hibernated does not count as a problem.
+//! exports no metrics.
 //!
-//! Invariants: each store is counted once. A state that the spec requests does not count as a problem. Each unavailable
-//! store has its own series with the duration of its outage, so that many short outages do not look like a long one.
+//! Invariants: each store is counted once. A store that a user has paused or hibernated does not count as a problem.
+//! Each unavailable store has its own series with the duration of its outage, so that many short outages do not look
+//! like a long one.
 
 use std::collections::HashMap;
 use std::time::Duration;

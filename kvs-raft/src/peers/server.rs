@@ -55,11 +55,11 @@ pub(crate) async fn accept(mut listener: Listener, node: Arc<Node>) {
 async fn serve(stream: Stream, node: &Arc<Node>) -> io::Result<()> {
     let stream = timeout(HANDSHAKE_TIMEOUT, node.own.security.accept(stream)).await??;
     let (reader, writer) = split(stream);
-    let (sender, mut answers) = mpsc::channel::<ResponseFuture>(REQUESTS_IN_FLIGHT);
+    let (sender, mut responses) = mpsc::channel::<ResponseFuture>(REQUESTS_IN_FLIGHT);
     spawn(async move {
         let mut writer = writer;
-        while let Some(answer) = answers.recv().await {
-            if write_line(&mut writer, &answer.await).await.is_err() {
+        while let Some(response) = responses.recv().await {
+            if write_line(&mut writer, &response.await).await.is_err() {
                 return;
             }
         }
@@ -79,16 +79,16 @@ async fn serve(stream: Stream, node: &Arc<Node>) -> io::Result<()> {
             }
             continue;
         }
-        let (answer, continues) = match request {
+        let (response, continues) = match request {
             Request::Submit(operations) => match submit(&operations, node) {
-                Ok(answer) => (answer, true),
+                Ok(response) => (response, true),
                 // Stop reading from this connection. The other member resends this batch and all later batches, so none
                 // of the later batches may run here.
                 Err(cause) => (Box::pin(std::future::ready(Response::Refused(cause))) as ResponseFuture, false),
             },
             request => (begin(request, node), true),
         };
-        if sender.send(answer).await.is_err() || !continues {
+        if sender.send(response).await.is_err() || !continues {
             break;
         }
     }
@@ -100,18 +100,18 @@ fn begin(request: Request, node: &Arc<Node>) -> ResponseFuture {
     let refused = |error: &dyn std::fmt::Display| Response::Refused(error.to_string());
     let (raft, frontend) = (node.raft.clone(), Arc::clone(&node.frontend));
     // Spawning starts the request without waiting for earlier responses. Tasks start in the order of spawning.
-    let spawned = |answer: ResponseFuture| -> ResponseFuture {
-        let task = spawn(answer);
+    let spawned = |response: ResponseFuture| -> ResponseFuture {
+        let task = spawn(response);
         Box::pin(async move { task.await.unwrap_or_else(|error| Response::Refused(error.to_string())) })
     };
     match request {
         Request::Hello { version } => {
-            let answer = if version == VERSION {
+            let response = if version == VERSION {
                 Response::Hello(node.hello())
             } else {
                 Response::Refused(format!("this member speaks version {VERSION} of the protocol, not {version}"))
             };
-            Box::pin(std::future::ready(answer))
+            Box::pin(std::future::ready(response))
         }
         Request::Append(request) => spawned(Box::pin(async move {
             let committed = request.leader_commit.map_or(0, |last| last.index());
@@ -143,20 +143,20 @@ fn submit(texts: &[Box<RawValue>], node: &Node) -> Result<ResponseFuture, String
     }
     let operations: Result<Vec<Operation>, _> = texts.iter().map(|text| serde_json::from_str(text.get())).collect();
     let operations = operations.map_err(|error| error.to_string())?;
-    let (sender, answered) = oneshot::channel();
+    let (sender, receiver) = oneshot::channel();
     let missing = operations.len();
     let collected = Collected { results: vec![WireResult::OutcomeUnknown; missing], missing, sender: Some(sender) };
-    let answers = Arc::new(ResultCollector(Mutex::new(collected)));
+    let collector = Arc::new(ResultCollector(Mutex::new(collected)));
     for (number, operation) in (0..).zip(operations) {
-        node.frontend.enqueue(operation, Completion::new(Arc::clone(&answers) as Arc<dyn Complete>, number));
+        node.frontend.enqueue(operation, Completion::new(Arc::clone(&collector) as Arc<dyn Complete>, number));
     }
     node.frontend.queue.kick();
     node.frontend.store.get().kick();
     let forwarded = Arc::clone(&node.forwarded);
     Ok(Box::pin(async move {
-        let answers = answered.await.unwrap_or_else(|_| vec![WireResult::OutcomeUnknown; missing]);
+        let results = receiver.await.unwrap_or_else(|_| vec![WireResult::OutcomeUnknown; missing]);
         drop(forwarded);
-        Response::Submit(answers)
+        Response::Submit(results)
     }))
 }
 
@@ -171,8 +171,8 @@ struct Collected {
 
 impl Complete for ResultCollector {
     fn complete(&self, token: u64, result: kvs_engine::Result<Outcome>) {
-        let mut answers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Collected { results, missing, sender } = &mut *answers;
+        let mut collected = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Collected { results, missing, sender } = &mut *collected;
         let index = usize::try_from(token).expect("the token is an index into the results");
         results[index] = result.into();
         *missing -= 1;

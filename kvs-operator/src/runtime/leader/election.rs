@@ -1,5 +1,4 @@
-//! Decides whether this process is the leader, based on the responses of the API server and the local clock. lost
-//! response proves nothing. => A write whose response was lost does not count.
+//! Decides whether this process is the leader, based on the responses of the API server and the local clock.
 //!
 //! Invariants:
 //! * This module is pure: time and responses are parameters.
@@ -9,7 +8,7 @@
 //!   may differ.
 //! * Each write contains the resource version that was read, so the API server accepts only one of two concurrent
 //!   writes.
-//! * Only a confirmed write makes a process the leader. A lost response proves nothing.
+//! * Only a confirmed write makes a process the leader. A write whose response was lost does not count.
 //! * Each renewal differs from the previous one, because the API server ignores a write without a change.
 
 use std::time::{Duration, Instant};
@@ -149,8 +148,8 @@ impl Election {
 
     /// Updates the state with the result of a call. `sent` is the time of the request, and `received` the time of the
     /// response.
-    pub fn answered(&mut self, call: &Call, sent: Instant, received: Instant, answer: Response) {
-        match answer {
+    pub fn answered(&mut self, call: &Call, sent: Instant, received: Instant, response: Response) {
+        match response {
             Response::Found(lease) => {
                 let is_ours = holder(&lease) == Some(self.identity.as_str());
                 match call {

@@ -1,6 +1,4 @@
 //! Builds the condition Progressing, which describes what the operator or Kubernetes is doing. This module is pure.
-//! change is in progress, which may resolve an existing problem. => A change is in progress. It is reported even if the
-//! store has a problem, because the change may fix the problem.
 
 use kube::ResourceExt;
 
@@ -31,7 +29,7 @@ pub(super) enum Stage {
     Idle,
     /// The pods exist, but not all of them are ready yet.
     Starting,
-    /// A change is in progress, which may resolve an existing problem.
+    /// A change is in progress. It is reported even if the store has a problem, because the change may fix the problem.
     Changing,
 }
 
@@ -62,18 +60,18 @@ pub(super) fn former_leaving(store: &KvsStore) -> Progress {
     Progress::new(Stage::Changing, "FormerStoreLeaving", message)
 }
 
-/// Builds the condition. `growth` is set while a volume is being expanded.
-pub(super) fn decide(members: Progress, is_accepted: bool, fault: Option<&Problem>, growth: Option<&str>) -> Progress {
+/// Builds the condition. `expansion` is set while a volume is being expanded.
+pub(super) fn decide(members: Progress, is_accepted: bool, fault: Option<&Problem>, expansion: Option<&str>) -> Progress {
     let stopped = |message: String| Progress::new(Stage::Idle, "Stopped", message);
     if !is_accepted {
         return stopped("Correct the spec first".to_owned());
     }
     let is_blocked = fault.is_some_and(|fault| fault.effect == Effect::Blocks);
-    match (fault, growth) {
+    match (fault, expansion) {
         _ if matches!(members.stage, Stage::Changing | Stage::Idle) && !is_blocked => members,
         // A full volume that is being expanded needs no manual action.
-        (_, Some(growth)) if !is_blocked && (fault.is_some() || members.stage == Stage::Stable) => {
-            Progress::new(Stage::Changing, "GrowingStorage", growth)
+        (_, Some(expansion)) if !is_blocked && (fault.is_some() || members.stage == Stage::Stable) => {
+            Progress::new(Stage::Changing, "GrowingStorage", expansion)
         }
         (Some(fault), _) => stopped(format!("Manual action required: {}", fault.reason)),
         (None, _) => members,

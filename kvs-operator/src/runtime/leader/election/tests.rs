@@ -28,7 +28,7 @@ struct Server {
 }
 
 impl Server {
-    fn answer(&mut self, call: &Call) -> Response {
+    fn response(&mut self, call: &Call) -> Response {
         let found =
             |lease: &Option<Lease>| lease.clone().map_or(Response::Absent, |lease| Response::Found(Box::new(lease)));
         match (call, &self.lease) {
@@ -79,7 +79,7 @@ struct PendingCall {
     /// The time at which the call takes effect; `None` if the request was lost or has taken effect.
     commit: Option<u64>,
     /// The response on its way back; `None` before the call has taken effect.
-    answer: Option<Response>,
+    response: Option<Response>,
     /// The time at which the caller receives the response or gives up.
     received: u64,
     is_lost: bool,
@@ -155,7 +155,7 @@ impl World {
             let index = self.stray.iter().position(|(at, _)| *at == first).unwrap();
             let (_, call) = self.stray.swap_remove(index);
             self.now = self.now.max(first);
-            self.server.answer(&call);
+            self.server.response(&call);
             return;
         }
         self.now = self.now.max(at);
@@ -166,13 +166,13 @@ impl World {
             None => self.send(number),
             Some(mut pending) if pending.commit.is_some() => {
                 pending.commit = None;
-                pending.answer = Some(self.server.answer(&pending.call));
+                pending.response = Some(self.server.response(&pending.call));
                 self.candidates[number].pending = Some(pending);
             }
             Some(pending) => {
-                let answer = pending.answer.filter(|_| !pending.is_lost).unwrap_or(Response::Lost);
+                let response = pending.response.filter(|_| !pending.is_lost).unwrap_or(Response::Lost);
                 let (sent, now) = (self.clock.at(pending.sent), self.clock.at(self.now));
-                self.candidates[number].election.answered(&pending.call, sent, now, answer);
+                self.candidates[number].election.answered(&pending.call, sent, now, response);
             }
         }
     }
@@ -187,7 +187,7 @@ impl World {
             call,
             sent: self.now,
             commit: Some(self.now + there),
-            answer: None,
+            response: None,
             received: self.now + there + back,
             is_lost: false,
         };
@@ -249,9 +249,9 @@ fn exactly_one_of_two_simultaneous_candidates_wins() {
 /// Makes the next call of a candidate, without faults.
 fn turn(server: &mut Server, election: &mut Election, clock: Clock, at: u64) -> (Call, Response) {
     let call = election.call(clock.at(at), &Clock::day(at, 0));
-    let answer = server.answer(&call);
-    election.answered(&call, clock.at(at), clock.at(at), answer.clone());
-    (call, answer)
+    let response = server.response(&call);
+    election.answered(&call, clock.at(at), clock.at(at), response.clone());
+    (call, response)
 }
 
 /// Returns a candidate that created the Lease and became the leader at time 0.
@@ -272,8 +272,8 @@ fn a_released_lease_is_acquired_at_the_next_poll() {
     assert_eq!(two.due(), clock.at(1000), "the Lease is read once a second");
 
     let release = one.release(&Clock::day(500, 0)).unwrap();
-    let answer = server.answer(&release);
-    one.answered(&release, clock.at(500), clock.at(500), answer);
+    let response = server.response(&release);
+    one.answered(&release, clock.at(500), clock.at(500), response);
     assert_eq!((one.leads_until(), one.holder()), (None, None));
     assert_eq!(one.release(&Clock::day(500, 0)), None, "the Lease is already released");
     turn(&mut server, &mut two, clock, 1000);
@@ -304,7 +304,7 @@ fn a_leader_recovers_from_a_lost_renewal_response() {
     let (mut server, clock) = (Server::default(), Clock(Instant::now()));
     let mut one = leader(&mut server, clock);
     let renewal = one.call(clock.at(2000), &Clock::day(2000, 0));
-    server.answer(&renewal);
+    server.response(&renewal);
     one.answered(&renewal, clock.at(2000), clock.at(4000), Response::Lost);
     assert_eq!(one.leads_until(), Some(clock.at(10_000)), "an unconfirmed write does not count");
     assert!(matches!(turn(&mut server, &mut one, clock, 6000).0, Call::Read));
@@ -350,8 +350,8 @@ fn renewals_change_the_lease_even_if_the_clock_is_frozen() {
     for at in [2000, 4000, 6000] {
         let before = server.version;
         let call = one.call(clock.at(at), &Clock::day(0, 0));
-        let answer = server.answer(&call);
-        one.answered(&call, clock.at(at), clock.at(at), answer);
+        let response = server.response(&call);
+        one.answered(&call, clock.at(at), clock.at(at), response);
         assert_eq!(server.version, before + 1, "the renewal at {at} ms changed nothing");
     }
 }

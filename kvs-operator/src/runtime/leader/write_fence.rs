@@ -1,6 +1,5 @@
 //! Blocks writes to the API server unless this process is the leader. `WriteFence` wraps the HTTP client of the
-//! reconcilers. client whose writes need a permit. => An HTTP client that sends writes only before the
-//! [`WriteDeadline`].
+//! reconcilers.
 //!
 //! Invariants: every write of a reconciler goes through the fence. A process that was suspended for a minute therefore
 //! writes nothing when it resumes, even before it detects the new leader. When the deadline passes, a write in progress
@@ -18,7 +17,7 @@ use tower::{BoxError, Layer, Service};
 
 /// The time until which this process may write.
 #[derive(Debug, Default)]
-pub struct Permit {
+pub struct WriteDeadline {
     /// Locked only to read or set the value, never across an await.
     until: RwLock<Option<Instant>>,
 }
@@ -26,7 +25,7 @@ pub struct Permit {
 /// The error for a write that was not sent, or was cancelled.
 const NOT_LEADING: &str = "not sent or cancelled: this process is not the leader";
 
-impl Permit {
+impl WriteDeadline {
     /// Permits writes until this time; `None` forbids them.
     pub fn set(&self, until: Option<Instant>) {
         // The lock guards a single value, so it is consistent after a panic in another thread.
@@ -51,18 +50,18 @@ impl Permit {
 }
 
 /// The layer that adds the write fence to a client.
-pub fn gate_layer<S>(permit: Arc<Permit>) -> impl Layer<S, Service = Gate<S>> {
-    layer_fn(move |inner| Gate { inner, permit: Arc::clone(&permit) })
+pub fn fence_layer<S>(write_deadline: Arc<WriteDeadline>) -> impl Layer<S, Service = WriteFence<S>> {
+    layer_fn(move |inner| WriteFence { inner, write_deadline: Arc::clone(&write_deadline) })
 }
 
-/// A client whose writes need a permit.
+/// An HTTP client that sends writes only before the [`WriteDeadline`].
 #[derive(Debug, Clone)]
-pub struct Gate<S> {
+pub struct WriteFence<S> {
     inner: S,
-    permit: Arc<Permit>,
+    write_deadline: Arc<WriteDeadline>,
 }
 
-impl<S> Service<Request<Body>> for Gate<S>
+impl<S> Service<Request<Body>> for WriteFence<S>
 where
     S: Service<Request<Body>, Error = BoxError>,
     S::Response: Send + 'static,
@@ -80,11 +79,11 @@ where
         if matches!(*request.method(), Method::GET | Method::HEAD) {
             return Box::pin(self.inner.call(request));
         }
-        if self.permit.valid_until().is_none() {
+        if self.write_deadline.valid_until().is_none() {
             return Box::pin(async { Err(NOT_LEADING.into()) });
         }
-        let (response, permit) = (self.inner.call(request), Arc::clone(&self.permit));
-        Box::pin(async move { permit.while_valid(response).await })
+        let (response, write_deadline) = (self.inner.call(request), Arc::clone(&self.write_deadline));
+        Box::pin(async move { write_deadline.while_valid(response).await })
     }
 }
 
@@ -100,7 +99,7 @@ mod tests {
     use super::*;
 
     /// Returns a fenced client, and a task that counts the requests that reach the mock API server.
-    fn gated(permit: &Arc<Permit>) -> (Client, tokio::task::JoinHandle<usize>) {
+    fn fenced(write_deadline: &Arc<WriteDeadline>) -> (Client, tokio::task::JoinHandle<usize>) {
         let (service, mut server) = tower_test::mock::pair::<Request<Body>, http::Response<Body>>();
         let requests = tokio::spawn(async move {
             let mut count = 0;
@@ -111,30 +110,30 @@ mod tests {
             }
             count
         });
-        let client = ClientBuilder::new(service, "shop").with_layer(&gate_layer(Arc::clone(permit))).build();
+        let client = ClientBuilder::new(service, "shop").with_layer(&fence_layer(Arc::clone(write_deadline))).build();
         (client, requests)
     }
 
     #[tokio::test]
-    async fn a_pending_write_is_cancelled_unless_the_permit_is_renewed() {
-        let permit = Arc::new(Permit::default());
+    async fn a_pending_write_is_cancelled_unless_the_deadline_is_extended() {
+        let write_deadline = Arc::new(WriteDeadline::default());
         let short = Duration::from_millis(50);
-        permit.set(Some(Instant::now() + short));
+        write_deadline.set(Some(Instant::now() + short));
         let silence = std::future::pending::<Result<(), BoxError>>();
-        assert!(permit.while_valid(silence).await.is_err(), "the wait ends");
-        permit.set(Some(Instant::now() + short));
+        assert!(write_deadline.while_valid(silence).await.is_err(), "the wait ends");
+        write_deadline.set(Some(Instant::now() + short));
         let slow = async {
-            permit.set(Some(Instant::now() + 20 * short));
+            write_deadline.set(Some(Instant::now() + 20 * short));
             tokio::time::sleep(2 * short).await;
             Ok(7)
         };
-        assert_eq!(permit.while_valid(slow).await.unwrap(), 7);
+        assert_eq!(write_deadline.while_valid(slow).await.unwrap(), 7);
     }
 
     #[tokio::test]
-    async fn without_a_permit_only_reads_are_sent() {
-        let permit = Arc::new(Permit::default());
-        let (client, requests) = gated(&permit);
+    async fn without_leadership_only_reads_are_sent() {
+        let write_deadline = Arc::new(WriteDeadline::default());
+        let (client, requests) = fenced(&write_deadline);
         let maps = Api::<ConfigMap>::namespaced(client, "shop");
         let patch = Patch::Merge(serde_json::json!({}));
         let write = async || maps.patch("a", &PatchParams::default(), &patch).await;
@@ -142,10 +141,10 @@ mod tests {
         maps.get("a").await.unwrap();
         let refused = write().await.unwrap_err().to_string();
         assert!(refused.contains("this process is not the leader"), "{refused}");
-        permit.set(Some(Instant::now() + Duration::from_secs(60)));
+        write_deadline.set(Some(Instant::now() + Duration::from_secs(60)));
         write().await.unwrap();
         // This is the state after the process was suspended for a minute: the deadline is still set, but it has passed.
-        permit.set(Instant::now().checked_sub(Duration::from_millis(1)));
+        write_deadline.set(Instant::now().checked_sub(Duration::from_millis(1)));
         assert!(write().await.is_err());
         maps.get("a").await.unwrap();
         drop(maps);
