@@ -25,13 +25,22 @@ pub struct Cli {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Run the operator until SIGTERM
+    #[command(
+        after_help = "Examples:\n  kvs-operator run\n  kvs-operator run --watch-namespace shop --admin-addr 127.0.0.1:9090"
+    )]
     Run(RunArguments),
     /// Print the CRDs of KvsStore, KvsBackup and KvsBackupSchedule as YAML
+    #[command(
+        after_help = "Examples:\n  kvs-operator crd > crds.yaml\n  kvs-operator crd | kubectl apply --server-side -f -"
+    )]
     Crd,
     /// Print the JSON schema for the values of the chart kvs-store, which is generated from the CRD
     #[command(hide = true)]
     StoreValuesSchema,
     /// Test the operator: create a store, wait until it is Ready, and delete it with its data
+    #[command(
+        after_help = "Examples:\n  kvs-operator selftest\n  kvs-operator selftest --namespace shop --storage-class fast --timeout-seconds 300"
+    )]
     Selftest(SelftestArguments),
 }
 
@@ -79,4 +88,27 @@ pub struct SelftestArguments {
     /// The StorageClass of the volume; by default that of the cluster
     #[arg(long)]
     pub storage_class: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+
+    #[test]
+    fn each_visible_command_has_two_examples_that_parse() {
+        for command in Cli::command().get_subcommands().filter(|command| !command.is_hide_set()) {
+            let name = command.get_name();
+            let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+            let examples: Vec<&str> = help.lines().skip(1).collect();
+            assert_eq!(examples.len(), 2, "{name}");
+            for example in examples {
+                // The shell handles a pipe or a redirection, and everything after it.
+                let words = example.split_whitespace().take_while(|word| !matches!(*word, "|" | ">"));
+                let matches = Cli::command().try_get_matches_from(words).expect(example);
+                assert_eq!(matches.subcommand_name(), Some(name), "{example}");
+            }
+        }
+    }
 }
