@@ -14,7 +14,7 @@ use kube::ResourceExt;
 use kvs_protocol::termination::{TerminationCause, TerminationMessage};
 
 use crate::pod_layout::{BACKUP_CONTAINER, RESTORE_CONTAINER, SERVER_CONTAINER};
-use crate::problem::Problem;
+use crate::problem::{PodFailure, Problem};
 use crate::quantity::capacity;
 
 /// The reason for a full volume.
@@ -128,11 +128,11 @@ fn of_containers(pod: &Pod) -> Option<Problem> {
     let (server, others): (Vec<_>, Vec<_>) =
         status.container_statuses.iter().flatten().partition(|status| status.name == SERVER_CONTAINER);
     let mut waiting = init.chain(server).chain(others).filter(|status| !status.ready);
-    let (reason, problem) = waiting.find_map(|status| of_container(&pod.name_any(), status))?;
-    Some(Problem::degrades(reason, format!("{}: {problem}", pod.name_any())))
+    waiting.find_map(|status| of_container(&pod.name_any(), status))
 }
 
-fn of_container(pod: &str, status: &ContainerStatus) -> Option<(&'static str, String)> {
+fn of_container(pod: &str, status: &ContainerStatus) -> Option<Problem> {
+    let degrades = |reason, text: String| Problem::degrades(reason, format!("{pod}: {text}"));
     let ContainerStatus { name, image, .. } = status;
     let is_server = name == SERVER_CONTAINER;
     // The operator defines these containers. Their image comes from the store's spec, and they write the cause of an
@@ -143,11 +143,11 @@ fn of_container(pod: &str, status: &ContainerStatus) -> Option<(&'static str, St
     if let Some(end) = end {
         let message = end.message.as_deref().filter(|_| is_ours).and_then(TerminationMessage::parse);
         if let Some(message) = message {
-            return Some((reason_of(&message), message.text));
+            return Some(degrades(reason_of(&message), message.text));
         }
         if end.reason.as_deref() == Some("OOMKilled") {
             let limit = if is_ours { "spec.resources.limits.memory" } else { "it" };
-            return Some(("OutOfMemory", format!("{subject} was killed at its memory limit; raise {limit}")));
+            return Some(degrades("OutOfMemory", format!("{subject} was killed at its memory limit; raise {limit}")));
         }
     }
     match status.state.as_ref().and_then(|state| state.waiting.as_ref()?.reason.as_deref()) {
@@ -155,16 +155,17 @@ fn of_container(pod: &str, status: &ContainerStatus) -> Option<(&'static str, St
             let owner = if is_server { String::new() } else { format!(" of {subject}") };
             let field = if is_ours { "spec.image" } else { "its name" };
             let problem = format!("the node can't pull image {image}{owner}; check {field} and the pull secrets");
-            Some((IMAGE_PULL_FAILED, problem))
+            Some(Problem { pod_failure: Some(PodFailure::ImagePull), ..degrades(IMAGE_PULL_FAILED, problem) })
         }
-        Some("CreateContainerConfigError" | "CreateContainerError" | "RunContainerError") => {
-            Some(("ContainerNotStarted", format!("the node can't start {subject}; see kubectl describe pod {pod}")))
-        }
+        Some("CreateContainerConfigError" | "CreateContainerError" | "RunContainerError") => Some(degrades(
+            "ContainerNotStarted",
+            format!("the node can't start {subject}; see kubectl describe pod {pod}"),
+        )),
         // A crash-looping container runs for a while between two crashes, so check the restart count too.
         waiting if waiting == Some("CrashLoopBackOff") || (end.is_some() && status.restart_count >= LOOP_RESTARTS) => {
             let option = if is_server { String::new() } else { format!(" --container {name}") };
             let advice = format!("see kubectl logs --previous {pod}{option}");
-            Some(("CrashLoop", format!("{subject} keeps crashing without reporting a reason; {advice}")))
+            Some(degrades("CrashLoop", format!("{subject} keeps crashing without reporting a reason; {advice}")))
         }
         _ => None,
     }
@@ -201,7 +202,7 @@ fn last_exit_of_server(pod: &Pod) -> Option<Problem> {
     let reason = reason.as_ref().filter(|reason| *reason != "Error");
     let reason = reason.map_or_else(String::new, |reason| format!(" ({reason})"));
     let message = format!("the server of {} ended {end}{reason}", pod.name_any());
-    Some(Problem::waits(WAITING_FOR_MEMBERS, message))
+    Some(Problem { pod_failure: Some(PodFailure::ServerExit), ..Problem::waits(WAITING_FOR_MEMBERS, message) })
 }
 
 /// Whether the current server process has been ready. The field `started` does not show this, because /livez succeeds

@@ -10,6 +10,17 @@ pub struct Problem {
     pub message: String,
     /// The effect on the store or backup.
     pub effect: Effect,
+    /// Set if other modules treat this problem specially, so that they need not compare `reason`.
+    pub pod_failure: Option<PodFailure>,
+}
+
+/// A failure of a pod that changes a decision of the operator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PodFailure {
+    /// The node can't pull the image of a container.
+    ImagePull,
+    /// The server has exited, but is not crash-looping.
+    ServerExit,
 }
 
 /// The effect of a problem.
@@ -27,18 +38,18 @@ impl Problem {
     /// A problem that resolves itself.
     #[must_use]
     pub fn waits(reason: &'static str, message: impl Into<String>) -> Self {
-        Self { reason, message: message.into(), effect: Effect::Waits }
+        Self { reason, message: message.into(), effect: Effect::Waits, pod_failure: None }
     }
 
     /// A problem that blocks changes until a user resolves it.
     #[must_use]
     pub fn blocks(reason: &'static str, message: impl Into<String>) -> Self {
-        Self { reason, message: message.into(), effect: Effect::Blocks }
+        Self { reason, message: message.into(), effect: Effect::Blocks, pod_failure: None }
     }
 
     /// A problem that a user must resolve but that blocks nothing else.
     #[must_use]
     pub fn degrades(reason: &'static str, message: impl Into<String>) -> Self {
-        Self { reason, message: message.into(), effect: Effect::Degrades }
+        Self { reason, message: message.into(), effect: Effect::Degrades, pod_failure: None }
     }
 }

@@ -13,7 +13,8 @@ fn server(state: &str) -> Pod {
 }
 
 fn degrades(reason: &'static str, message: &str) -> Option<Problem> {
-    Some(Problem::degrades(reason, message))
+    let pod_failure = (reason == IMAGE_PULL_FAILED).then_some(PodFailure::ImagePull);
+    Some(Problem { pod_failure, ..Problem::degrades(reason, message) })
 }
 
 /// The reason and the effect of a pod's problem.

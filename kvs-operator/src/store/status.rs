@@ -27,9 +27,9 @@ use super::validate::{ValidStore, ValidationError, image_tag};
 use super::volumes;
 use crate::condition::{ConditionValue, Conditions, Trigger};
 use crate::crd::{ConditionType, Endpoints, KvsStore, KvsStoreStatus, Member, StorageStatus};
-use crate::diagnosis::{VOLUME_FULL, WAITING_FOR_MEMBERS, explain, is_ready};
+use crate::diagnosis::{VOLUME_FULL, explain, is_ready};
 use crate::names;
-use crate::problem::{Effect, Problem};
+use crate::problem::{Effect, PodFailure, Problem};
 use crate::quantity::{Amount, capacity};
 use crate::runtime::reporter::Event;
 
@@ -123,8 +123,8 @@ pub fn report(input: &StatusInput<'_>) -> Report {
     // exit some time after the pod became unready. In that case the message of Ready changes later, and this change
     // gets an event too.
     let needs_event = conditions.events.is_empty() && !progress.has_event && !is_ready;
-    let has_exit =
-        cause.is_some_and(|cause| cause.reason == WAITING_FOR_MEMBERS) && ready.reason == WAITING_FOR_MEMBERS;
+    let has_exit = cause.is_some_and(|cause| cause.pod_failure == Some(PodFailure::ServerExit))
+        && progress.stage == Stage::Starting;
     let trigger = if has_exit { Trigger::FlippedOrNewMessage } else { Trigger::Flipped };
     conditions.set(ConditionType::Ready.as_str(), if needs_event { ready.inform(trigger) } else { ready });
     let Conditions { list: mut conditions, events, .. } = conditions;

@@ -7,9 +7,10 @@
 use k8s_openapi::api::apps::v1::StatefulSet;
 
 use super::config_hash;
-use crate::diagnosis::{IMAGE_PULL_FAILED, explain};
+use crate::diagnosis::explain;
 use crate::names;
 use crate::pod_layout::SERVER_CONTAINER;
+use crate::problem::PodFailure;
 use crate::store::observe::Observed;
 use crate::store::validate::ValidStore;
 
@@ -47,8 +48,10 @@ pub fn server_image(set: &StatefulSet) -> Option<&str> {
 fn image_to_keep<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'a str> {
     let live = observed.stateful_set.as_ref()?;
     let is_hibernated = live.spec.as_ref()?.replicas == Some(0);
-    let is_missing =
-        observed.pods.iter().any(|pod| explain(pod, None).is_some_and(|problem| problem.reason == IMAGE_PULL_FAILED));
+    let is_missing = observed
+        .pods
+        .iter()
+        .any(|pod| explain(pod, None).and_then(|problem| problem.pod_failure) == Some(PodFailure::ImagePull));
     if store.spec.image.is_some() || is_hibernated || is_missing { None } else { server_image(live) }
 }
 

@@ -61,7 +61,12 @@ pub(super) fn former_leaving(store: &KvsStore) -> Progress {
 }
 
 /// Builds the condition. `expansion` is set while a volume is being expanded.
-pub(super) fn decide(members: Progress, is_accepted: bool, fault: Option<&Problem>, expansion: Option<&str>) -> Progress {
+pub(super) fn decide(
+    members: Progress,
+    is_accepted: bool,
+    fault: Option<&Problem>,
+    expansion: Option<&str>,
+) -> Progress {
     let stopped = |message: String| Progress::new(Stage::Idle, "Stopped", message);
     if !is_accepted {
         return stopped("Correct the spec first".to_owned());
