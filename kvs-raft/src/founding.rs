@@ -23,7 +23,9 @@ pub(crate) async fn found(node: &Node) -> Result<(), String> {
         if hello.has_group {
             // The leader of that group will add this member, unless the group has lost its majority.
             if node.hello().has_data {
-                return Err(format!("{address} belongs to another group; if that is lost, empty its data directory"));
+                return Err(format!(
+                    "{address} belongs to another group; if that group is lost, empty its data directory"
+                ));
             }
             return Ok(());
         }

@@ -29,7 +29,7 @@ pub(crate) async fn when_full(node: Arc<Node>) {
         let Some(next) = successor(&node).await else { continue };
         tracing::warn!(next, "the disk is full, and another member takes over");
         if let Err(error) = node.transfer_leader(next).await {
-            tracing::warn!(%error, "can't hand over yet");
+            tracing::warn!(%error, "can't transfer the leadership yet");
         }
     }
 }

@@ -133,7 +133,9 @@ impl LocalState {
             return;
         }
         match self.change(|metadata| metadata.needs_rebuild = true) {
-            Ok(()) => tracing::error!("this member needs a new copy of the store; it gets one after a restart"),
+            Ok(()) => {
+                tracing::error!("this member needs a new copy of the store; it receives the copy after a restart")
+            }
             Err(error) => tracing::error!(%error, "can't record that this member needs a new copy of the store"),
         }
     }

@@ -157,7 +157,7 @@ async fn take(node: &Node, step: Step, members: &Membership) -> Result<(), Strin
         // a snapshot to new members.
         Step::Add(..) if !has_purged => purge_first_entries(node).await,
         Step::Add(member, address) => {
-            tracing::info!(member, address, "a new member gets the data");
+            tracing::info!(member, address, "adding a new member as a learner");
             let added = node.raft.add_learner(member, BasicNode::new(address), false).await;
             added.map(drop).map_err(|error| error.to_string())
         }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 #[derive(KubeSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!has(self.externalTrafficPolicy) || has(self.type) && self.type != 'ClusterIP'").message(
-    "service.externalTrafficPolicy needs service.type NodePort or LoadBalancer: nothing comes from outside to a ClusterIP"
+    "service.externalTrafficPolicy needs service.type NodePort or LoadBalancer, because a ClusterIP Service receives no external traffic"
 ))]
 #[x_kube(validation = Rule::new("!has(self.loadBalancerSourceRanges) || has(self.type) && self.type == 'LoadBalancer'").message(
     "service.loadBalancerSourceRanges needs service.type LoadBalancer"

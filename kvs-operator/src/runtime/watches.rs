@@ -177,7 +177,7 @@ fn report(metrics: &Metrics, kind: &str, error: &watcher::Error) {
     match code {
         Some(404) => tracing::error!(
             kind,
-            "the cluster does not know this kind; install the CRDs: kubectl apply --server-side -f deploy/crds.yaml, or helm \
+            "the cluster has no CRD for this kind; install the CRDs: kubectl apply --server-side -f deploy/crds.yaml, or helm \
              with crds.enabled=true"
         ),
         Some(403) => {

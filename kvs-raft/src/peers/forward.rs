@@ -147,7 +147,7 @@ impl Forwarder {
             }
         };
         if hello.node != leader {
-            return Err(io::Error::other(format!("{address} is another member")));
+            return Err(io::Error::other(format!("the member at {address} is not the expected leader")));
         }
         let (reader, writer) = connection.split();
         let sent =

@@ -109,7 +109,7 @@ fn begin(request: Request, node: &Arc<Node>) -> ResponseFuture {
             let response = if version == VERSION {
                 Response::Hello(node.hello())
             } else {
-                Response::Refused(format!("this member speaks version {VERSION} of the protocol, not {version}"))
+                Response::Refused(format!("this member supports version {VERSION} of the protocol, not {version}"))
             };
             Box::pin(std::future::ready(response))
         }
@@ -139,7 +139,7 @@ fn begin(request: Request, node: &Arc<Node>) -> ResponseFuture {
 /// Submits forwarded operations like those of local clients. On an error, no operation was submitted.
 fn submit(texts: &[Box<RawValue>], node: &Node) -> Result<ResponseFuture, String> {
     if !node.frontend.accepts_operations() {
-        return Err("this member does not lead".to_owned());
+        return Err("this member is not the leader".to_owned());
     }
     let operations: Result<Vec<Operation>, _> = texts.iter().map(|text| serde_json::from_str(text.get())).collect();
     let operations = operations.map_err(|error| error.to_string())?;

@@ -23,7 +23,7 @@ pub struct WriteDeadline {
 }
 
 /// The error for a write that was not sent, or was cancelled.
-const NOT_LEADING: &str = "not sent or cancelled: this process is not the leader";
+const NOT_LEADING: &str = "the write was blocked or cancelled, because this process is not the leader";
 
 impl WriteDeadline {
     /// Permits writes until this time; `None` forbids them.
