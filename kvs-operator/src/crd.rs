@@ -1,8 +1,8 @@
-//! The custom resources: `KvsStore` here, `KvsBackup` in `crd/backup.rs` and `KvsBackupSchedule` in `crd/schedule.rs`.
-//! `kvs-operator crd` generates the CRDs from these types.
+//! Defines the custom resource `KvsStore`. `KvsBackup` is in `crd/backup.rs`, and `KvsBackupSchedule` is in
+//! `crd/schedule.rs`. `kvs-operator crd` generates the CRDs from these types.
 //!
-//! Invariants: every field is used; every default satisfies the validation rules of its object; the message of a rule
-//! says what to do.
+//! Invariants: the operator uses every field. Every default satisfies the validation rules of its object. The message
+//! of each rule tells the user what to do.
 
 #![allow(unreachable_pub, reason = "the schema derive makes private copies of public types and lints them")]
 
@@ -237,7 +237,7 @@ pub enum ImagePullPolicy {
 }
 
 impl ImagePullPolicy {
-    /// The value in a PodSpec.
+    /// The name of this policy in a PodSpec.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -253,7 +253,7 @@ const fn one_member() -> i32 {
     1
 }
 
-/// A list with the key `name`, so that two field managers can each add an item.
+/// The schema of `imagePullSecrets`. The list is keyed by `name`, so that two field managers can each add an item.
 fn image_pull_secrets_schema(_generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "array",

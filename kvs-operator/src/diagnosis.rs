@@ -1,4 +1,4 @@
-//! Diagnoses why a pod is not ready.
+//! Diagnoses why a pod is not ready, from the status of the pod and of its PVC. This module performs no I/O.
 //!
 //! Invariants: the text of a diagnosis does not change while a pod keeps restarting, because each change would cause a
 //! write and an event. A ready pod has no problem, even if it had one before.
@@ -14,7 +14,7 @@ use kube::ResourceExt;
 use kvs_protocol::termination::{TerminationCause, TerminationMessage};
 
 use crate::pod_layout::{BACKUP_CONTAINER, RESTORE_CONTAINER, SERVER_CONTAINER};
-use crate::problem::Problem;
+use crate::problem::{PodFailure, Problem};
 use crate::quantity::capacity;
 
 /// The reason for a full volume.
@@ -24,9 +24,9 @@ pub const IMAGE_PULL_FAILED: &str = "ImagePullFailed";
 /// The reason for a pod that is not ready although it has no problem.
 pub const WAITING_FOR_MEMBERS: &str = "WaitingForMembers";
 
-/// The number of restarts from which a container counts as crash-looping.
+/// A container counts as crash-looping once it has restarted this many times.
 const LOOP_RESTARTS: i32 = 2;
-/// The longest delay between the restart of a container and a busy node's report that the pod is not ready.
+/// A busy node may take this long after the restart of a container to report that the pod is not ready.
 const REPORT_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// Diagnoses a pod; `None` if it is ready, starting or stopping normally. `claim` is the PVC of its data.
@@ -99,7 +99,7 @@ fn of_scheduling(pod: &Pod) -> Option<Problem> {
         return Some(Problem::waits("SchedulingGated", message));
     }
     let message = message_of(pod, "PodScheduled", "Unschedulable")?;
-    // The scheduler also reports this during the seconds until a PVC is bound.
+    // The scheduler also reports Unschedulable for a few seconds while a PVC waits to be bound, which is normal.
     let waits_for_claim = message.contains("unbound immediate PersistentVolumeClaims");
     (!waits_for_claim)
         .then(|| Problem::degrades("Unschedulable", format!("{name}: no node can run the pod: {message}")))
@@ -128,26 +128,26 @@ fn of_containers(pod: &Pod) -> Option<Problem> {
     let (server, others): (Vec<_>, Vec<_>) =
         status.container_statuses.iter().flatten().partition(|status| status.name == SERVER_CONTAINER);
     let mut waiting = init.chain(server).chain(others).filter(|status| !status.ready);
-    let (reason, problem) = waiting.find_map(|status| of_container(&pod.name_any(), status))?;
-    Some(Problem::degrades(reason, format!("{}: {problem}", pod.name_any())))
+    waiting.find_map(|status| of_container(&pod.name_any(), status))
 }
 
-fn of_container(pod: &str, status: &ContainerStatus) -> Option<(&'static str, String)> {
+fn of_container(pod: &str, status: &ContainerStatus) -> Option<Problem> {
+    let degrades = |reason, text: String| Problem::degrades(reason, format!("{pod}: {text}"));
     let ContainerStatus { name, image, .. } = status;
     let is_server = name == SERVER_CONTAINER;
-    // For these containers, the store's spec determines the image, and the termination message has the cause of an
-    // exit.
+    // The operator defines these containers. Their image comes from the store's spec, and they write the cause of an
+    // exit to their termination message.
     let is_ours = is_server || name == RESTORE_CONTAINER || name == BACKUP_CONTAINER;
     let subject = if is_server { "the server".to_owned() } else { format!("container {name}") };
     let end = last_exit(status);
     if let Some(end) = end {
         let message = end.message.as_deref().filter(|_| is_ours).and_then(TerminationMessage::parse);
         if let Some(message) = message {
-            return Some((reason_of(&message), message.text));
+            return Some(degrades(reason_of(&message), message.text));
         }
         if end.reason.as_deref() == Some("OOMKilled") {
             let limit = if is_ours { "spec.resources.limits.memory" } else { "it" };
-            return Some(("OutOfMemory", format!("{subject} was killed at its memory limit; raise {limit}")));
+            return Some(degrades("OutOfMemory", format!("{subject} was killed at its memory limit; raise {limit}")));
         }
     }
     match status.state.as_ref().and_then(|state| state.waiting.as_ref()?.reason.as_deref()) {
@@ -155,22 +155,23 @@ fn of_container(pod: &str, status: &ContainerStatus) -> Option<(&'static str, St
             let owner = if is_server { String::new() } else { format!(" of {subject}") };
             let field = if is_ours { "spec.image" } else { "its name" };
             let problem = format!("the node can't pull image {image}{owner}; check {field} and the pull secrets");
-            Some((IMAGE_PULL_FAILED, problem))
+            Some(Problem { pod_failure: Some(PodFailure::ImagePull), ..degrades(IMAGE_PULL_FAILED, problem) })
         }
-        Some("CreateContainerConfigError" | "CreateContainerError" | "RunContainerError") => {
-            Some(("ContainerNotStarted", format!("the node can't start {subject}; see kubectl describe pod {pod}")))
-        }
-        // Between two crashes the container is running for a while.
+        Some("CreateContainerConfigError" | "CreateContainerError" | "RunContainerError") => Some(degrades(
+            "ContainerNotStarted",
+            format!("the node can't start {subject}; see kubectl describe pod {pod}"),
+        )),
+        // A crash-looping container runs for a while between two crashes, so check the restart count too.
         waiting if waiting == Some("CrashLoopBackOff") || (end.is_some() && status.restart_count >= LOOP_RESTARTS) => {
             let option = if is_server { String::new() } else { format!(" --container {name}") };
             let advice = format!("see kubectl logs --previous {pod}{option}");
-            Some(("CrashLoop", format!("{subject} keeps crashing without reporting a reason; {advice}")))
+            Some(degrades("CrashLoop", format!("{subject} keeps crashing without reporting a reason; {advice}")))
         }
         _ => None,
     }
 }
 
-/// The reason for a server's termination message.
+/// Maps the termination message of a server to the reason of a condition.
 fn reason_of(message: &TerminationMessage) -> &'static str {
     if message.is_about_space() {
         return VOLUME_FULL;
@@ -201,7 +202,7 @@ fn last_exit_of_server(pod: &Pod) -> Option<Problem> {
     let reason = reason.as_ref().filter(|reason| *reason != "Error");
     let reason = reason.map_or_else(String::new, |reason| format!(" ({reason})"));
     let message = format!("the server of {} ended {end}{reason}", pod.name_any());
-    Some(Problem::waits(WAITING_FOR_MEMBERS, message))
+    Some(Problem { pod_failure: Some(PodFailure::ServerExit), ..Problem::waits(WAITING_FOR_MEMBERS, message) })
 }
 
 /// Whether the current server process has been ready. The field `started` does not show this, because /livez succeeds

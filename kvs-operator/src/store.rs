@@ -1,5 +1,5 @@
-//! The reconcile of a `KvsStore`: validates the spec, reads the existing objects, applies the manifests and writes the
-//! status.
+//! Reconciles a `KvsStore`: validates the spec, reads the existing objects, applies the manifests, and writes the
+//! status and the events. It changes only objects that belong to the store.
 
 pub mod apply;
 pub mod build;
@@ -78,7 +78,7 @@ impl Reconcile<KvsStore> for StoreReconciler {
         let has_several = |valid: &ValidStore| valid.group.is_some() || valid.spec.replicas > 1;
         let is_changing = validation.as_ref().is_ok_and(has_several) && !report.status.is_stable();
         let next = next_reconcile(&observed, &outcome, is_changing);
-        if let Some(error) = outcome.failure.or(outcome.growth_failure) {
+        if let Some(error) = outcome.failure.or(outcome.expansion_failure) {
             return Err(error);
         }
         let name = format!("{}/{}", store.namespace().unwrap_or_default(), store.name_any());
@@ -124,7 +124,7 @@ fn next_reconcile(observed: &Observed, outcome: &Outcome, is_changing: bool) -> 
         // No watch reports changes of objects without the operator's label.
         30
     } else if has_secrets {
-        // The status contains the expiry of the certificate.
+        // Read the Secrets again, because the status shows when the certificate expires.
         120
     } else {
         3600

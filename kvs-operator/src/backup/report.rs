@@ -1,6 +1,6 @@
 //! Parses the report of `kvs-client backup`, which is in the termination message of its pod.
 //!
-//! Invariant: a report of an older client, which has fewer fields, can be read.
+//! Invariant: the parser also accepts the report of an older client, which has fewer fields.
 
 use k8s_openapi::jiff::Timestamp;
 use kvs_protocol::backup_record::BackupReport;
@@ -29,10 +29,10 @@ impl Report {
     /// The backup's directory on the volume. An earlier KvsBackup of the same name may have made it.
     #[must_use]
     pub fn path(&self, backup: &KvsBackup) -> String {
-        let folder = backup.spec.folder();
-        let name = self.backup.folder.strip_prefix(&format!("{BACKUP_MOUNT}/{folder}/"));
+        let directory = backup.spec.folder();
+        let name = self.backup.folder.strip_prefix(&format!("{BACKUP_MOUNT}/{directory}/"));
         match name.filter(|name| !name.is_empty() && !name.contains('/') && *name != "..") {
-            Some(name) => format!("{folder}/{name}"),
+            Some(name) => format!("{directory}/{name}"),
             None => job::path(backup),
         }
     }

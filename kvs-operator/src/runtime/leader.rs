@@ -1,10 +1,12 @@
-//! Leader election: only the operator that holds the Lease reconciles. The others stand by and write nothing.
+//! Runs the leader election by reading and writing a Lease. Only the operator that holds the Lease reconciles. The
+//! other operators stand by and write nothing.
 //!
 //! Invariants: if a leader can't renew its Lease in time, its process exits. A leader that is stopped releases the
-//! Lease after its last write. [`election`] makes the decisions, and [`gate`] blocks the writes of a former leader.
+//! Lease after its last write. [`election`] makes the decisions, and [`write_fence`] blocks the writes of a former
+//! leader.
 
 pub mod election;
-pub mod gate;
+pub mod write_fence;
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -23,12 +25,12 @@ use crate::names;
 use crate::telemetry::metrics::Metrics;
 
 use election::{Call, Election, Response};
-use gate::Permit;
+use write_fence::WriteDeadline;
 
 /// The time limit of a call. Three attempts fit between a leader's last confirmed renewal and its deadline.
 const CALL_LIMIT: Duration = Duration::from_secs(2);
-/// The maximum number of calls for releasing the Lease: after a lost response, the Lease must be read again before the
-/// write.
+/// The maximum number of calls for releasing the Lease. One call is not always enough, because the Lease must be read
+/// again after a lost response.
 const RELEASE_CALLS: usize = 3;
 
 /// The Lease and the identity of this process.
@@ -47,7 +49,7 @@ pub struct Candidate {
     leases: Api<Lease>,
     options: Options,
     election: Election,
-    permit: Arc<Permit>,
+    write_deadline: Arc<WriteDeadline>,
     metrics: Arc<Metrics>,
     /// The last logged reason for not being the leader, so that each reason is logged once.
     last_logged: String,
@@ -60,12 +62,13 @@ pub struct Term {
 }
 
 impl Candidate {
-    /// Creates a candidate that has not read the Lease yet. It sets `permit` while it is the leader.
+    /// Creates a candidate that has not read the Lease yet. While the candidate is the leader, it extends
+    /// `write_deadline` after each renewal.
     #[must_use]
-    pub fn new(client: Client, options: Options, permit: Arc<Permit>, metrics: Arc<Metrics>) -> Self {
+    pub fn new(client: Client, options: Options, write_deadline: Arc<WriteDeadline>, metrics: Arc<Metrics>) -> Self {
         let election = Election::new(options.identity.clone(), Instant::now());
         let leases = Api::namespaced(client, &options.namespace);
-        Self { leases, options, election, permit, metrics, last_logged: String::new() }
+        Self { leases, options, election, write_deadline, metrics, last_logged: String::new() }
     }
 
     /// Waits until this process is the leader.
@@ -97,7 +100,7 @@ impl Candidate {
 
     /// Releases the Lease if this process holds it. If that fails, the Lease expires.
     pub async fn release(mut self) {
-        self.permit.set(None);
+        self.write_deadline.set(None);
         for _ in 0..RELEASE_CALLS {
             let Some(call) = self.election.release(&time_of_day()) else { break };
             self.send(call).await;
@@ -116,7 +119,7 @@ impl Candidate {
                 () = self.step() => {}
             }
         }
-        self.permit.set(None);
+        self.write_deadline.set(None);
         self.metrics.leader.set(0);
     }
 
@@ -126,7 +129,7 @@ impl Candidate {
         let call = self.election.call(Instant::now(), &time_of_day());
         self.send(call).await;
         let until = self.election.leads_until();
-        self.permit.set(until);
+        self.write_deadline.set(until);
         self.metrics.leader.set(i64::from(until.is_some()));
     }
 
@@ -145,7 +148,7 @@ impl Candidate {
                 Call::Replace(lease) => self.leases.replace(name, &parameters, lease).await,
             }
         };
-        let (answer, failure) = match timeout(CALL_LIMIT, request).await {
+        let (response, failure) = match timeout(CALL_LIMIT, request).await {
             Ok(Ok(lease)) => (Response::Found(Box::new(lease)), None),
             Ok(Err(kube::Error::Api(status))) if status.code == 404 && !matches!(call, Call::Create(_)) => {
                 (Response::Absent, None)
@@ -157,7 +160,7 @@ impl Candidate {
         if let Some(failure) = failure {
             self.log_once(format!("can't read or write the Lease: {failure}"));
         }
-        self.election.answered(&call, sent, Instant::now(), answer);
+        self.election.answered(&call, sent, Instant::now(), response);
     }
 
     /// Logs a message unless it repeats the last one.
@@ -192,8 +195,9 @@ impl Term {
     }
 }
 
-/// The identity of a process. In a pod it is derived from the pod: a container that restarts in the same pod can take
-/// over its Lease at once, because its predecessor is certainly dead. Outside of a pod it is random.
+/// Returns the identity of this process in the election. Outside of a pod, the identity is random. In a pod, it is the
+/// pod's name and uid. A restarted container can then take over the Lease at once, which is safe because the previous
+/// container has exited.
 #[must_use]
 pub fn identity(pod_name: Option<&str>, pod_uid: Option<&str>) -> String {
     match (pod_name, pod_uid) {

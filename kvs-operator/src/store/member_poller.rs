@@ -1,5 +1,5 @@
-//! `MemberPoller`: polls the ready members for two facts that Kubernetes lacks: whether a volume is full, and which
-//! member is the leader.
+//! Polls the admin port of each ready member, to find out whether its volume is full and which member is the leader.
+//! The Kubernetes API provides neither fact.
 //!
 //! Invariants:
 //! * A poll is a GET of `/status` at the pod's address, and sends no credentials.
@@ -34,10 +34,11 @@ use crate::diagnosis::is_ready;
 
 /// The interval between polls of a member.
 const INTERVAL: Duration = Duration::from_secs(15);
-/// The number of consecutive responses after which a volume counts as full: a compaction may be about to free space.
+/// A volume counts as full after this many consecutive responses report it. One response is not enough, because a
+/// compaction may be about to free space.
 const RESPONSES_FOR_FULL: u32 = 2;
-/// The number of consecutive responses after which a volume no longer counts as full: the freed space may be used again
-/// at once.
+/// A full volume counts as usable again after this many consecutive responses report free space. One response is not
+/// enough, because the freed space may fill up again at once.
 const RESPONSES_FOR_SPACE: u32 = 4;
 /// The maximum number of concurrent polls.
 const CONCURRENT_POLLS: usize = 16;
@@ -45,7 +46,7 @@ const CONCURRENT_POLLS: usize = 16;
 const CONNECT_LIMIT: Duration = Duration::from_millis(300);
 /// The time limit for a whole response.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(2);
-/// The maximum size of a response, in bytes. A server sends about 500, and 150 for each member.
+/// The maximum size of a response, in bytes. A typical response has 500 bytes, plus 150 bytes for each member.
 const RESPONSE_LIMIT_BYTES: usize = 16 * 1024;
 /// The capacity of the queue of stores that wait for a reconcile. If the queue is full, polling pauses.
 const WAKE_QUEUE: usize = 16;
@@ -70,7 +71,8 @@ pub struct Reports {
     pub full_volumes: Vec<String>,
     /// The leader's report of the group; `None` if the store does not replicate its data, or if there is no leader.
     pub group: Option<Group>,
-    /// Whether a member can serve requests: it does not replicate, or it reports a leader.
+    /// Whether at least one member can serve requests. A member of a replicated store can serve only if it reports a
+    /// leader.
     pub is_serving: bool,
 }
 
@@ -259,7 +261,7 @@ async fn status(address: SocketAddr, store: &str) -> Result<ServerStatus, Failed
     };
     let status: ServerStatus = serde_json::from_slice(&body)?;
     match &status.store {
-        // Kubernetes reuses addresses, and the cache may be outdated.
+        // The address may belong to a pod of another store by now, because Kubernetes reuses pod addresses.
         Some(other) if other != store => Err(format!("it belongs to the store {other}").into()),
         _ => Ok(status),
     }
@@ -273,7 +275,7 @@ mod tests {
     use super::*;
 
     /// Polls a fake server that sends this response.
-    async fn polled(answer: String) -> Result<bool, String> {
+    async fn polled(response: String) -> Result<bool, String> {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
         let served = tokio::spawn(async move {
@@ -283,7 +285,7 @@ mod tests {
                 head.push(stream.read_u8().await.unwrap());
             }
             // Ignore the error: the client closes the connection as soon as it has read enough.
-            let _ = stream.write_all(answer.as_bytes()).await;
+            let _ = stream.write_all(response.as_bytes()).await;
             String::from_utf8(head).unwrap()
         });
         let result = status(address, "shop/orders").await;
@@ -312,7 +314,7 @@ mod tests {
 
     #[tokio::test]
     async fn invalid_responses_are_errors() {
-        for answer in [
+        for response in [
             http("503 Service Unavailable", "starting\n"),
             http("302 Found", ""),
             http("200 OK", "ok\n"),
@@ -323,7 +325,7 @@ mod tests {
             "SSH-2.0-OpenSSH\r\n".to_owned(),
             String::new(),
         ] {
-            assert!(polled(answer.clone()).await.is_err(), "{answer:?}");
+            assert!(polled(response.clone()).await.is_err(), "{response:?}");
         }
     }
 

@@ -47,7 +47,7 @@ pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'
         return None;
     }
     if observed.group.is_none() && !observed.pods.iter().any(is_ready) {
-        // The store is down, possibly because of the old template. So a restart can't affect any client.
+        // No pod is ready, so a restart can't affect any client. The old template may even be the cause of the outage.
         return outdated.first().copied();
     }
     // Replace a failing pod first, because the new template may fix it.
@@ -56,14 +56,14 @@ pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'
         return Some(broken);
     }
     let role = |pod: &Pod| observed.group.as_ref().and_then(|group| group.role(&pod.name_any()));
-    // A member that leaves the group stays unready after its restart. So the remaining members restart first, and serve
-    // the clients afterwards.
+    // When a store is scaled down, a member that leaves the group stays unready after its restart. The remaining
+    // members therefore restart first, so that they can serve the clients while the others leave.
     let staying = store.group.unwrap_or(store.members);
     let leaves =
         |pod: &Pod| (staying..store.members).any(|ordinal| pod.name_any() == names::member(&store.name, ordinal));
     let is_quiet = |pod: &Pod| match role(pod) {
         Some(_) => has_started(pod) && (is_ready(pod) || leaves(pod)),
-        // A pod that was never scheduled must not block scaling down again.
+        // If a scale-up added a pod that was never scheduled, that pod must not block scaling back down.
         None => has_started(pod) || leaves(pod),
     };
     let may_stop = match &observed.group {

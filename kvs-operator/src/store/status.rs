@@ -27,9 +27,9 @@ use super::validate::{ValidStore, ValidationError, image_tag};
 use super::volumes;
 use crate::condition::{ConditionValue, Conditions, Trigger};
 use crate::crd::{ConditionType, Endpoints, KvsStore, KvsStoreStatus, Member, StorageStatus};
-use crate::diagnosis::{VOLUME_FULL, WAITING_FOR_MEMBERS, explain, is_ready};
+use crate::diagnosis::{VOLUME_FULL, explain, is_ready};
 use crate::names;
-use crate::problem::{Effect, Problem};
+use crate::problem::{Effect, PodFailure, Problem};
 use crate::quantity::{Amount, capacity};
 use crate::runtime::reporter::Event;
 
@@ -80,18 +80,18 @@ pub fn report(input: &StatusInput<'_>) -> Report {
     let cause = own.pods.iter().find_map(|pod| explain(pod, claim_of(pod, &own.claims)));
     let fault = fault(input, own, cause.as_ref());
     let accepted = accepted(validation, outcome);
-    let (resized, is_growing) = match valid {
-        Some(valid) => storage::resized(&valid.spec.storage.size, &observed.claims, outcome.growth_failure.as_ref()),
+    let (resized, is_expanding) = match valid {
+        Some(valid) => storage::resized(&valid.spec.storage.size, &observed.claims, outcome.expansion_failure.as_ref()),
         None => (needs_correction(), false),
     };
     let ready_summary = describe_ready(rollout, cause.as_ref());
     let work = progress::of_members(store, observed, rollout, &held, cause.as_ref(), &ready_summary);
     let is_ready = accepted.is_true() && fault.is_none() && work.stage == Stage::Stable && !is_former_leaving;
-    let growth = is_growing.then_some(resized.message.as_str());
+    let expansion = is_expanding.then_some(resized.message.as_str());
     let progress = if is_former_leaving {
         progress::former_leaving(store)
     } else {
-        progress::decide(work, accepted.is_true(), fault.as_ref(), growth)
+        progress::decide(work, accepted.is_true(), fault.as_ref(), expansion)
     };
     let ready = match &fault {
         _ if is_ready => {
@@ -119,11 +119,12 @@ pub fn report(input: &StatusInput<'_>) -> Report {
     if let Some(tls_ready) = valid.and_then(|valid| certificate::condition(valid, &observed.secrets, now)) {
         conditions.set(ConditionType::TlsReady.as_str(), tls_ready);
     }
-    // If another event reports the cause, the end of Ready gets no event of its own. A node may report the exit of a
-    // server after the pod stopped being ready, so the exit gets an event when it appears in the message.
+    // When Ready becomes False, it gets an event only if no other event reports the cause. A node may report a server's
+    // exit some time after the pod became unready. In that case the message of Ready changes later, and this change
+    // gets an event too.
     let needs_event = conditions.events.is_empty() && !progress.has_event && !is_ready;
-    let has_exit =
-        cause.is_some_and(|cause| cause.reason == WAITING_FOR_MEMBERS) && ready.reason == WAITING_FOR_MEMBERS;
+    let has_exit = cause.is_some_and(|cause| cause.pod_failure == Some(PodFailure::ServerExit))
+        && progress.stage == Stage::Starting;
     let trigger = if has_exit { Trigger::FlippedOrNewMessage } else { Trigger::Flipped };
     conditions.set(ConditionType::Ready.as_str(), if needs_event { ready.inform(trigger) } else { ready });
     let Conditions { list: mut conditions, events, .. } = conditions;
@@ -181,7 +182,7 @@ fn fault(input: &StatusInput<'_>, own: &Observed, cause: Option<&Problem>) -> Op
         .or_else(|| blocking.copied().or(source).cloned())
         .or_else(|| cause.filter(|cause| cause.effect != Effect::Waits).cloned())
         .or_else(|| full_volume(own))
-        // Running servers are not affected by these problems.
+        // The last two problems are the least urgent, because running servers keep working despite them.
         .or_else(unusable)
         .or_else(old_certificate)
 }

@@ -1,15 +1,16 @@
 //! Chooses the server image of a store without `spec.image`, so that an upgrade of the operator restarts no pod.
 //!
 //! Invariants: such a store keeps the image of its pods until they restart for another reason. Then it gets the
-//! operator's default image. The annotation [`names::TEMPLATE_HASH`] of the StatefulSet shows whether the pods restart
-//! for another reason. A StatefulSet of version 0.1.0 has no such annotation, and keeps its image at the first apply.
+//! operator's default image. A change of the StatefulSet's annotation [`names::TEMPLATE_HASH`] indicates such a
+//! restart. A StatefulSet of version 0.1.0 has no such annotation, and keeps its image at the first apply.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 
 use super::config_hash;
-use crate::diagnosis::{IMAGE_PULL_FAILED, explain};
+use crate::diagnosis::explain;
 use crate::names;
 use crate::pod_layout::SERVER_CONTAINER;
+use crate::problem::PodFailure;
 use crate::store::observe::Observed;
 use crate::store::validate::ValidStore;
 
@@ -47,8 +48,10 @@ pub fn server_image(set: &StatefulSet) -> Option<&str> {
 fn image_to_keep<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'a str> {
     let live = observed.stateful_set.as_ref()?;
     let is_hibernated = live.spec.as_ref()?.replicas == Some(0);
-    let is_missing =
-        observed.pods.iter().any(|pod| explain(pod, None).is_some_and(|problem| problem.reason == IMAGE_PULL_FAILED));
+    let is_missing = observed
+        .pods
+        .iter()
+        .any(|pod| explain(pod, None).and_then(|problem| problem.pod_failure) == Some(PodFailure::ImagePull));
     if store.spec.image.is_some() || is_hibernated || is_missing { None } else { server_image(live) }
 }
 
