@@ -26,8 +26,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::AbortHandle;
 
 use crate::connection::close_reason::CloseReason;
-use crate::data_folder::identity::Identity;
-use crate::data_folder::volume::{MISSING, Volume};
+use crate::data_dir::identity::Identity;
+use crate::data_dir::volume::{MISSING, Volume};
 use crate::error::ServerError;
 use crate::limits::{ADMIN_DEADLINE, ADMIN_HEAD_BYTES, MAX_ADMIN_CONNECTIONS};
 use crate::metrics::{Figures, Labels, Metrics};

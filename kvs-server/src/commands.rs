@@ -6,7 +6,7 @@
 mod backup;
 mod batch;
 mod config;
-mod folder;
+mod data_dir;
 mod inspect;
 #[cfg(feature = "replication")]
 mod recover;
@@ -82,11 +82,11 @@ impl Verb {
             #[cfg(feature = "replication")]
             Self::Recover(command) => command.run(out),
             Self::Dump(command) => command.run(out),
-            Self::Scan(command) => command.folder.clone().open(command, out),
+            Self::Scan(command) => command.data_dir.clone().open(command, out),
             Self::Batch(command) => command.run(out),
-            Self::Stats(command) => command.folder.clone().open(command, out),
+            Self::Stats(command) => command.data_dir.clone().open(command, out),
             Self::Config(command) => command.run(out),
-            Self::Flush(command) => command.folder.clone().open(command, out),
+            Self::Flush(command) => command.data_dir.clone().open(command, out),
         }
     }
 }

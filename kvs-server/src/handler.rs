@@ -27,7 +27,7 @@ use crate::pool::{Pool as _, PoolError, PoolOptions, SharedQueuePool};
 use crate::responses::ResponseQueue;
 use crate::responses::reply::Reply;
 use crate::store::Store;
-use crate::watching::slowlog::SlowLog;
+use crate::diagnostics::slowlog::SlowLog;
 
 use backup_stream::Backups;
 use clear_lock::ClearLock;

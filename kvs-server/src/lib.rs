@@ -4,8 +4,8 @@
 //! `connection` decodes requests and passes them to the [`pool`], `handler` converts each one to an operation of the
 //! engine, `responses` keeps the replies in order, and `connection` writes them.
 //!
-//! `server` starts and stops everything, and `settings` has its configuration. `data_folder` manages the server's own
-//! files in the data directory. `metrics`, `admin` and `watching` provide the metrics, the health checks and the
+//! `server` starts and stops everything, and `settings` has its configuration. `data_dir` manages the server's own
+//! files in the data directory. `metrics`, `admin` and `diagnostics` provide the metrics, the health checks and the
 //! request logs. `commands` work on a directory that no server has open.
 //!
 //! * [`run`] runs a whole server; [`Server`] takes an engine that is already open.
@@ -20,7 +20,7 @@ mod admin;
 mod command_line;
 mod commands;
 mod connection;
-mod data_folder;
+mod data_dir;
 mod digest;
 mod error;
 #[cfg(fuzzing)]
@@ -40,12 +40,12 @@ mod settings;
 mod socket;
 mod store;
 mod tls;
-mod watching;
+mod diagnostics;
 
 pub use command_line::{CommandLine, one_line};
 pub use commands::{Verb, Verdict};
-pub use data_folder::DataFolder;
-pub use data_folder::identity::{IDENTITY_NAME, Identity};
+pub use data_dir::DataFolder;
+pub use data_dir::identity::{IDENTITY_NAME, Identity};
 pub use error::{EXIT_DAMAGED, EXIT_USAGE, ServerError};
 pub use logging::{WrittenLog, for_commands as verb_logging, last_word, start as start_logging};
 pub use metrics::{catalogue, registered_metrics};

@@ -28,7 +28,7 @@ pub(crate) use connections::Connections;
 
 /// The checks between accepting a client and serving it.
 #[derive(Clone)]
-pub(crate) struct Gate {
+pub(crate) struct ClientChecks {
     pub(crate) tls: Option<Arc<Tls>>,
     pub(crate) access: Arc<Access>,
 }
@@ -36,7 +36,7 @@ pub(crate) struct Gate {
 /// Accepts clients until the server shuts down.
 pub(crate) async fn accept_clients(
     listener: TcpListener,
-    gate: Gate,
+    checks: ClientChecks,
     shared: Arc<Shared>,
     connections: Arc<Connections>,
     stop: Stop,
@@ -63,7 +63,7 @@ pub(crate) async fn accept_clients(
             close_reason: CloseReason::Error,
             _slot: slot,
         };
-        let task = tokio::spawn(client.serve(stream, responses, gate.clone(), stop.clone()));
+        let task = tokio::spawn(client.serve(stream, responses, checks.clone(), stop.clone()));
         connections.set_task(number, task.abort_handle());
     }
 }
@@ -91,14 +91,14 @@ struct Accepted {
 }
 
 impl Accepted {
-    async fn serve(mut self, stream: TcpStream, responses: Arc<ResponseQueue>, gate: Gate, stop: Stop) {
-        self.close_reason = match gate.tls {
+    async fn serve(mut self, stream: TcpStream, responses: Arc<ResponseQueue>, checks: ClientChecks, stop: Stop) {
+        self.close_reason = match checks.tls {
             None => {
-                let client = Client::new(self.number, Arc::clone(&self.shared), Session::new(gate.access, None));
+                let client = Client::new(self.number, Arc::clone(&self.shared), Session::new(checks.access, None));
                 Connection::new(Transport::new(stream, |stream| Some(stream)), client, responses).serve().await
             }
             // Boxed, because the state of a handshake is large, and clients without TLS would need memory for it too.
-            Some(tls) => Box::pin(self.serve_securely(stream, responses, &tls, gate.access, &stop)).await,
+            Some(tls) => Box::pin(self.serve_securely(stream, responses, &tls, checks.access, &stop)).await,
         };
     }
 

@@ -23,7 +23,7 @@ use prometheus::{Gauge, Histogram, IntCounter, IntCounterVec, IntGauge, TextEnco
 use serde_json::Value;
 
 use crate::connection::close_reason::CloseReason;
-use crate::data_folder::volume::DiskSpace;
+use crate::data_dir::volume::DiskSpace;
 use crate::limits::MAX_ADMIN_CONNECTIONS;
 use crate::logging::lost_lines;
 use crate::pool::PoolFigures;

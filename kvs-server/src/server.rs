@@ -27,9 +27,9 @@ use crate::access::{Access, Credentials};
 #[cfg(feature = "replication")]
 use crate::admin::Replication;
 use crate::admin::{Admin, AdminState};
-use crate::data_folder::DataFolder;
-use crate::data_folder::identity::Identity;
-use crate::data_folder::last_failure::LastFailure;
+use crate::data_dir::DataFolder;
+use crate::data_dir::identity::Identity;
+use crate::data_dir::last_failure::LastFailure;
 use crate::error::ServerError;
 use crate::handler::write_coalescer::WriteCoalescer;
 use crate::metrics::{Labels, Metrics};
@@ -56,13 +56,13 @@ pub struct Server(Bound);
 /// # Errors
 /// Every [`ServerError`].
 pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), ServerError> {
-    let folder = DataFolder::choose(&settings)?;
-    let mut server = Server::bind(settings, folder.engine, &folder.path)?;
+    let data_dir = DataFolder::choose(&settings)?;
+    let mut server = Server::bind(settings, data_dir.engine, &data_dir.path)?;
     server.listen_to_signals(source, stop)?;
     let options = server.0.settings.engine_options(server.observer());
     let began = Instant::now();
-    let path = folder.path.clone();
-    match folder.engine {
+    let path = data_dir.path.clone();
+    match data_dir.engine {
         #[cfg(feature = "replication")]
         EngineName::Kvs if let Some(settings) = server.0.settings.replication.clone() => {
             let secrets = settings.secrets()?;
@@ -81,7 +81,7 @@ pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), Server
             };
             // Never fails, because this is the only place that sets it.
             let _ = server.0.state.replication.set(Box::new(source));
-            server.open(engine, began, &folder, stop)
+            server.open(engine, began, &data_dir, stop)
         }
         #[cfg(not(feature = "replication"))]
         EngineName::Kvs if server.0.settings.replication.is_some() => {
@@ -91,13 +91,13 @@ pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), Server
             let opened = open_unless_stopped(&server.0.runtime, stop, move || KvStore::open_with(path, options))?;
             let Some(engine) = opened else { return Ok(()) };
             engine.leave_group()?;
-            server.open(engine, began, &folder, stop)
+            server.open(engine, began, &data_dir, stop)
         }
         #[cfg(feature = "sled")]
         EngineName::Sled => {
             let open = move || kvs_engine::SledEngine::open_with(path, options);
             let opened = open_unless_stopped(&server.0.runtime, stop, open)?;
-            opened.map_or(Ok(()), |engine| server.open(engine, began, &folder, stop))
+            opened.map_or(Ok(()), |engine| server.open(engine, began, &data_dir, stop))
         }
         #[cfg(not(feature = "sled"))]
         EngineName::Sled => {
@@ -207,15 +207,15 @@ impl Server {
         self,
         engine: E,
         began: Instant,
-        folder: &DataFolder,
+        data_dir: &DataFolder,
         stop: &Stop,
     ) -> Result<(), ServerError> {
         self.0.state.metrics.engine.opened(began.elapsed());
-        if let Some(failure) = LastFailure::read(&folder.path) {
+        if let Some(failure) = LastFailure::read(&data_dir.path) {
             tracing::warn!(at_s = failure.at_s, error = failure.cause, "the engine of an earlier server failed");
             self.0.state.metrics.set_last_failure(failure.at_s);
         }
-        let identity = Identity::establish(&folder.path, folder.engine, self.0.settings.store.as_deref())?;
+        let identity = Identity::establish(&data_dir.path, data_dir.engine, self.0.settings.store.as_deref())?;
         // Never fails, because this is the only place that sets it.
         let _ = self.0.state.identity.set(identity);
         self.serve(engine, stop)

@@ -124,7 +124,7 @@ impl Settings {
         {
             return Err(ServerError::Configuration(format!("store '{store}' is not of the form NAMESPACE/NAME")));
         }
-        if settings.data_dir.as_ref().is_some_and(|folder| folder.as_os_str().is_empty()) {
+        if settings.data_dir.as_ref().is_some_and(|directory| directory.as_os_str().is_empty()) {
             return Err(ServerError::Configuration("data-dir is empty; set it to a directory".to_owned()));
         }
         // Port 0 selects a different port at each start.

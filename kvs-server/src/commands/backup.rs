@@ -6,16 +6,16 @@ use std::path::PathBuf;
 use clap::Args;
 use kvs_engine::{KvStore, KvsEngine as _, Options};
 
-use super::folder::{Folder, open_error, require_kvs};
+use super::data_dir::{DataDirArguments, open_error, require_kvs};
 use super::result::{Verdict, print_error, print_json};
-use crate::data_folder::identity::IDENTITY_NAME;
+use crate::data_dir::identity::IDENTITY_NAME;
 use crate::error::ServerError;
 
 /// See [`Verb::Backup`](super::Verb::Backup).
 #[derive(Debug, Args)]
 pub struct Backup {
     #[command(flatten)]
-    folder: Folder,
+    data_dir: DataDirArguments,
 
     /// The directory of the backup, which must be empty or missing. On file systems with reflinks, the backup shares
     /// its blocks with the store
@@ -34,8 +34,8 @@ pub struct Backup {
 
 impl Backup {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        let folder = require_kvs(self.folder.choose_store()?, "backup")?;
-        let opened = KvStore::open_to_read(&folder, Options::default());
+        let data_dir = require_kvs(self.data_dir.choose_store()?, "backup")?;
+        let opened = KvStore::open_to_read(&data_dir, Options::default());
         let store = opened.map_err(|error| open_error(error, Some("backup")))?;
         let make = if self.link { KvStore::backup_linked } else { KvStore::backup };
         let backup = make(&store, &self.to, &[IDENTITY_NAME])?;

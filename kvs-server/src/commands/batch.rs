@@ -6,7 +6,7 @@ use clap::Args;
 use kvs_engine::{KvsEngine, Outcome};
 use kvs_protocol::BatchInput;
 
-use super::folder::{Folder, StoreCommand};
+use super::data_dir::{DataDirArguments, StoreCommand};
 use super::result::{Verdict, print_error};
 use crate::error::ServerError;
 use crate::handler::operations::batch;
@@ -15,14 +15,14 @@ use crate::handler::operations::batch;
 #[derive(Debug, Args)]
 pub struct Batch {
     #[command(flatten)]
-    folder: Folder,
+    data_dir: DataDirArguments,
 }
 
 impl Batch {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         // All input is read before the store is opened, so that an invalid line changes nothing.
         let input = read(io::stdin().lock())?;
-        self.folder.open(Apply(input), out)
+        self.data_dir.open(Apply(input), out)
     }
 }
 

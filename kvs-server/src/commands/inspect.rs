@@ -5,7 +5,7 @@ use std::io::Write;
 use clap::Args;
 use kvs_engine::{KvsEngine, dump};
 
-use super::folder::{Folder, StoreCommand, require_kvs};
+use super::data_dir::{DataDirArguments, StoreCommand, require_kvs};
 use super::result::{Verdict, print_error, print_json};
 use crate::error::ServerError;
 
@@ -13,7 +13,7 @@ use crate::error::ServerError;
 #[derive(Debug, Args)]
 pub struct Dump {
     #[command(flatten)]
-    folder: Folder,
+    data_dir: DataDirArguments,
 
     /// Print only the keys that begin with this prefix
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
@@ -27,13 +27,13 @@ pub struct Dump {
 impl Dump {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         if self.salvage {
-            let plan = kvs_engine::repair::plan(require_kvs(self.folder.choose()?, "repair")?)?;
+            let plan = kvs_engine::repair::plan(require_kvs(self.data_dir.choose()?, "repair")?)?;
             plan.entries(|entry| {
                 out.write_all(&dump::line_of(&entry)).map_err(|error| kvs_engine::Error::io("writing the dump", error))
             })?;
             return Ok(if plan.is_sound() { Verdict::Sound } else { Verdict::Damaged });
         }
-        self.folder.clone().open(self, out)
+        self.data_dir.clone().open(self, out)
     }
 }
 
@@ -50,7 +50,7 @@ impl StoreCommand for Dump {
 #[derive(Debug, Args)]
 pub struct Scan {
     #[command(flatten)]
-    pub(super) folder: Folder,
+    pub(super) data_dir: DataDirArguments,
 
     /// Print only the keys that begin with this prefix
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
@@ -82,7 +82,7 @@ impl StoreCommand for Scan {
 #[derive(Debug, Args)]
 pub struct Stats {
     #[command(flatten)]
-    pub(super) folder: Folder,
+    pub(super) data_dir: DataDirArguments,
 
     /// Print the statistics as one JSON object
     #[arg(long)]
@@ -109,7 +109,7 @@ impl StoreCommand for Stats {
 #[derive(Debug, Args)]
 pub struct Flush {
     #[command(flatten)]
-    pub(super) folder: Folder,
+    pub(super) data_dir: DataDirArguments,
 }
 
 impl StoreCommand for Flush {

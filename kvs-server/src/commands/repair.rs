@@ -7,16 +7,16 @@ use clap::Args;
 use kvs_engine::repair::{Loss, Plan, Repaired, Then};
 use kvs_protocol::termination::TERMINATION_MESSAGE_LIMIT_BYTES;
 
-use super::folder::{Folder, require_kvs};
+use super::data_dir::{DataDirArguments, require_kvs};
 use super::result::{Verdict, print_error, print_json};
-use crate::data_folder::replaced::replace;
+use crate::data_dir::replaced::replace;
 use crate::error::ServerError;
 
 /// See [`Verb::Repair`](super::Verb::Repair).
 #[derive(Debug, Args)]
 pub struct Repair {
     #[command(flatten)]
-    folder: Folder,
+    data_dir: DataDirArguments,
 
     /// Only report which data would be saved and lost; this is the default without --to and --replace
     #[arg(long)]
@@ -84,14 +84,14 @@ impl Repair {
     }
 
     fn repair(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        let folder = require_kvs(self.folder.choose()?, "repair")?;
-        let plan = kvs_engine::repair::plan(&folder)?;
+        let data_dir = require_kvs(self.data_dir.choose()?, "repair")?;
+        let plan = kvs_engine::repair::plan(&data_dir)?;
         let repaired = match &self.to {
             Some(to) => Some(plan.save_into(to)?),
-            None if self.replace => replace(&folder, &plan)?,
+            None if self.replace => replace(&data_dir, &plan)?,
             None => None,
         };
-        let to = self.to.as_deref().or_else(|| self.replace.then_some(folder.as_path()));
+        let to = self.to.as_deref().or_else(|| self.replace.then_some(data_dir.as_path()));
         let Plan { saved_keys, records, without_manifest, ref losses, further_damage: losses_left_out, .. } = plan;
         let repaired = repaired.as_ref();
         let answer = Answer { saved_keys, records, without_manifest, losses, repaired, losses_left_out };

@@ -7,16 +7,16 @@ use clap::Args;
 use kvs_protocol::backup_record::is_sha256;
 use serde_json::json;
 
-use super::folder::{Folder, require_kvs};
+use super::data_dir::{DataDirArguments, require_kvs};
 use super::result::{Verdict, print_error, print_json};
-use crate::data_folder::restored::{RestoreRequest, Restored};
+use crate::data_dir::restored::{RestoreRequest, Restored};
 use crate::error::ServerError;
 
 /// See [`Verb::Restore`](super::Verb::Restore).
 #[derive(Debug, Args)]
 pub struct Restore {
     #[command(flatten)]
-    folder: Folder,
+    data_dir: DataDirArguments,
 
     /// The directory that `backup` created
     #[arg(long, value_name = "DIR")]
@@ -51,10 +51,10 @@ impl Restore {
     }
 
     fn restore(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        let Self { folder, from, sha256, store, termination_log: _, json } = self;
-        let folder = require_kvs(folder.choose_or_new()?, "restore")?;
-        let order = RestoreRequest { from: &from, to: &folder, sha256: sha256.as_deref(), store: store.as_deref() };
-        let name = folder.display();
+        let Self { data_dir, from, sha256, store, termination_log: _, json } = self;
+        let data_dir = require_kvs(data_dir.choose_or_new()?, "restore")?;
+        let order = RestoreRequest { from: &from, to: &data_dir, sha256: sha256.as_deref(), store: store.as_deref() };
+        let name = data_dir.display();
         match order.run()? {
             Restored::Now(restored) if json => print_json(out, &restored)?,
             Restored::Before if json => print_json(out, &json!({"restoredBefore": true}))?,

@@ -7,7 +7,7 @@ use kvs_engine::KvsEngine;
 use kvs_engine::verify::Report;
 use kvs_protocol::names::EngineName;
 
-use super::folder::{Folder, StoreCommand};
+use super::data_dir::{DataDirArguments, StoreCommand};
 use super::result::{Verdict, print_error, print_json};
 use crate::error::ServerError;
 
@@ -15,7 +15,7 @@ use crate::error::ServerError;
 #[derive(Debug, Args)]
 pub struct Verify {
     #[command(flatten)]
-    folder: Folder,
+    data_dir: DataDirArguments,
 
     /// Print the report as one JSON object
     #[arg(long)]
@@ -24,11 +24,11 @@ pub struct Verify {
 
 impl Verify {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        let folder = self.folder.clone().choose()?;
-        if folder.engine == EngineName::Sled {
-            return self.folder.open(ReadAll, out);
+        let data_dir = self.data_dir.clone().choose()?;
+        if data_dir.engine == EngineName::Sled {
+            return self.data_dir.open(ReadAll, out);
         }
-        let report = kvs_engine::verify::verify(&folder.path)?;
+        let report = kvs_engine::verify::verify(&data_dir.path)?;
         if self.json {
             #[derive(serde::Serialize)]
             struct Verified<'a> {

@@ -10,8 +10,8 @@ use crate::access::Session;
 use crate::limits::Limits;
 use crate::responses::pending::{PendingRequest, Times};
 use crate::server::shared::Shared;
-use crate::watching::failed_requests::RequestName;
-use crate::watching::slowlog::SlowRequest;
+use crate::diagnostics::failed_requests::RequestName;
+use crate::diagnostics::slowlog::SlowRequest;
 
 /// The data that all parts of one connection share.
 pub(crate) struct Client {

@@ -17,7 +17,7 @@ use kvs_protocol::{BackupEnd, BackupPart, ErrorCode, WireError};
 use tokio::sync::mpsc::{Sender, channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::data_folder::identity::IDENTITY_NAME;
+use crate::data_dir::identity::IDENTITY_NAME;
 use crate::limits::{MAX_BACKUPS, STREAM_PARTS};
 use crate::operation::wire_error;
 use crate::responses::reply::BackupParts;

@@ -7,7 +7,7 @@ use kvs_protocol::{Answer, ErrorCode, RequestId, Verb, WireError};
 
 use super::reply::Reply;
 use crate::operation::OperationName;
-use crate::watching::slowlog::Parts;
+use crate::diagnostics::slowlog::Parts;
 
 /// A request without a response.
 pub(crate) struct PendingRequest {

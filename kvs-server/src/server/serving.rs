@@ -21,15 +21,15 @@ use super::shared::Shared;
 use super::stop::{Stop, Urgency};
 use crate::access::Access;
 use crate::admin::{Admin, AdminState};
-use crate::data_folder::last_failure::LastFailure;
-use crate::data_folder::volume::{MISSING, Volume};
-use crate::data_folder::watched::WatchedFolder;
+use crate::data_dir::last_failure::LastFailure;
+use crate::data_dir::volume::{MISSING, Volume};
+use crate::data_dir::watched::WatchedDataDir;
 use crate::error::ServerError;
 use crate::handler::Handler;
 use crate::handler::server_info::ServerInfo;
 use crate::handler::write_coalescer::WriteCoalescer;
 use crate::limits::{FATAL_CHECK, FATAL_DRAIN_DEADLINE, RUNTIME_END_DEADLINE};
-use crate::listener::{Connections, Gate, accept_clients};
+use crate::listener::{Connections, ClientChecks, accept_clients};
 use crate::metrics::Figures;
 use crate::pool::{ChosenPool, PoolOptions};
 use crate::responses::commit_groups::CommitGroups;
@@ -38,7 +38,7 @@ use crate::settings::files::WatchedFiles;
 use crate::settings::reload::{Reloader, Source};
 use crate::store::Store;
 use crate::tls::Tls;
-use crate::watching::scheduler_delay;
+use crate::diagnostics::scheduler_delay;
 
 /// The state of a server before its engine is open.
 pub(super) struct Bound {
@@ -88,8 +88,8 @@ impl Serving {
         log_start(&server);
 
         let Bound { settings, runtime, listener, state, access, tls, tokens, source, hangup, admin, .. } = server;
-        let gate = Gate { tls: tls.as_ref().map(|(tls, _)| Arc::clone(tls)), access: Arc::clone(&access) };
-        let clients = accept_clients(listener, gate, Arc::clone(&shared), Arc::clone(&connections), stop.clone());
+        let checks = ClientChecks { tls: tls.as_ref().map(|(tls, _)| Arc::clone(tls)), access: Arc::clone(&access) };
+        let clients = accept_clients(listener, checks, Arc::clone(&shared), Arc::clone(&connections), stop.clone());
         let accepting = runtime.spawn(clients);
         let reloader = Reloader {
             source,
@@ -239,8 +239,8 @@ fn log_start(server: &Bound) {
 fn publish_figures(state: &AdminState, shared: &Arc<Shared>, store: &Arc<dyn Store>, connections: &Arc<Connections>) {
     let (shared, store, connections) = (Arc::downgrade(shared), Arc::downgrade(store), Arc::downgrade(connections));
     let (identity, engine) = (state.identity.get().cloned(), state.labels.engine);
-    let mut folder = WatchedFolder::new(state.data_dir.clone(), identity, store.clone(), engine, state.addr);
-    let volume = Volume::watch(move || folder.query());
+    let mut data_dir = WatchedDataDir::new(state.data_dir.clone(), identity, store.clone(), engine, state.addr);
+    let volume = Volume::watch(move || data_dir.query());
     // Never fails, because this is the only place that sets it.
     let _ = state.volume.set(Arc::clone(&volume));
     let source = move || {

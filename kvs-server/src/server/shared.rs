@@ -13,8 +13,8 @@ use crate::metrics::Metrics;
 use crate::pool::ChosenPool;
 use crate::responses::ResponseQueue;
 use crate::responses::commit_groups::CommitGroups;
-use crate::watching::failed_requests::FailedRequests;
-use crate::watching::unsupported::UnsupportedCommands;
+use crate::diagnostics::failed_requests::FailedRequests;
+use crate::diagnostics::unsupported::UnsupportedCommands;
 
 /// The state that every connection uses.
 pub(crate) struct Shared {

@@ -107,17 +107,17 @@ impl RestoreRequest<'_> {
         let is_of_this_backup = |note: Option<Note>| note.is_some_and(|note| note.backup == id);
         // `rm DATA/*` leaves the hidden scratch directory behind. Resuming from it without a manifest would give an
         // empty store.
-        let has_manifest = || [self.to, scratch.as_path()].iter().any(|folder| folder.join(LAST_NAMES[0]).exists());
+        let has_manifest = || [self.to, scratch.as_path()].iter().any(|directory| directory.join(LAST_NAMES[0]).exists());
         if target_exists && note(&scratch).is_ok_and(is_of_this_backup) && has_manifest() {
             // The last run was interrupted while it moved files.
-            let _lock = lock_folder(self.to)?;
+            let _lock = lock_directory(self.to)?;
             self.move_out(&scratch)?;
             return Ok(Restored::Before);
         }
         self.check_target()?;
         self.verify_checksums()?;
         // Prevents a server from creating an empty store there meanwhile.
-        let _lock = if target_exists { Some(lock_folder(self.to)?) } else { None };
+        let _lock = if target_exists { Some(lock_directory(self.to)?) } else { None };
         clear(&scratch)?;
         if target_exists {
             // A run before the data directory existed may have left `DATA.restoring`, which can be as large as the
@@ -234,7 +234,7 @@ impl RestoreRequest<'_> {
         names.sort_by_key(|name| LAST_NAMES.iter().position(|last| name == last));
         for name in &names {
             if LAST_NAMES.iter().any(|last| name == last) {
-                File::open(self.to).and_then(|folder| folder.sync_all()).map_err(&failed)?;
+                File::open(self.to).and_then(|directory| directory.sync_all()).map_err(&failed)?;
             }
             fs::rename(scratch.join(name), self.to.join(name)).map_err(&failed)?;
         }
@@ -243,15 +243,15 @@ impl RestoreRequest<'_> {
 }
 
 /// Locks a directory that is being filled, so that no server opens it.
-fn lock_folder(folder: &Path) -> Result<Box<dyn Send + Sync>, ServerError> {
-    let lock = RealStorage::existing(folder).and_then(|storage| storage.lock());
-    let lock = lock.map_err(failed("cannot lock", folder))?;
-    lock.ok_or_else(|| kvs_engine::Error::Locked { folder: folder.to_owned() }.into())
+fn lock_directory(directory: &Path) -> Result<Box<dyn Send + Sync>, ServerError> {
+    let lock = RealStorage::existing(directory).and_then(|storage| storage.lock());
+    let lock = lock.map_err(failed("cannot lock", directory))?;
+    lock.ok_or_else(|| kvs_engine::Error::Locked { folder: directory.to_owned() }.into())
 }
 
 /// The note of a data directory, if it was restored from a backup.
-fn note(folder: &Path) -> Result<Option<Note>, ServerError> {
-    let path = folder.join(NOTE_NAME);
+fn note(directory: &Path) -> Result<Option<Note>, ServerError> {
+    let path = directory.join(NOTE_NAME);
     let failed = failed("cannot read", &path);
     let Some(text) = small_file::read(&path, MAX_NOTE_BYTES).map_err(&failed)? else { return Ok(None) };
     let invalid = |cause: String| failed(io::Error::new(io::ErrorKind::InvalidData, cause));
@@ -263,9 +263,9 @@ fn note(folder: &Path) -> Result<Option<Note>, ServerError> {
 }
 
 /// Records durably that a directory is complete. All other files in it are already durable.
-fn write_note(folder: &Path, note: &Note) -> io::Result<()> {
-    write_file(&folder.join(NOTE_NAME), format!("{}\n", serde_json::to_string(note)?).as_bytes())?.sync_all()?;
-    File::open(folder)?.sync_all()
+fn write_note(directory: &Path, note: &Note) -> io::Result<()> {
+    write_file(&directory.join(NOTE_NAME), format!("{}\n", serde_json::to_string(note)?).as_bytes())?.sync_all()?;
+    File::open(directory)?.sync_all()
 }
 
 /// Removes the remains of an interrupted restore, unless that restore is still running.
@@ -299,15 +299,15 @@ fn sha256_of(path: &Path) -> io::Result<String> {
 }
 
 /// The path of a directory with a suffix added to its name.
-pub(crate) fn with_suffix(folder: &Path, suffix: &str) -> PathBuf {
+pub(crate) fn with_suffix(directory: &Path, suffix: &str) -> PathBuf {
     // Without a trailing slash.
-    let mut name: OsString = folder.components().as_path().as_os_str().to_owned();
+    let mut name: OsString = directory.components().as_path().as_os_str().to_owned();
     name.push(suffix);
     PathBuf::from(name)
 }
 
 /// Makes the name of a directory durable, by an fsync of its parent.
-pub(crate) fn sync_parent(folder: &Path) -> io::Result<()> {
-    let parent = folder.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+pub(crate) fn sync_parent(directory: &Path) -> io::Result<()> {
+    let parent = directory.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     File::open(parent)?.sync_all()
 }

@@ -28,9 +28,9 @@ use crate::error::ServerError;
 /// # Errors
 /// [`ServerError::Configuration`] if the damaged data of an earlier repair is still there, or if the directory can't be
 /// replaced; and the errors of [`Plan::save_into`].
-pub(crate) fn replace(folder: &Path, plan: &Plan) -> Result<Option<Repaired>, ServerError> {
-    let (scratch, damaged) = (with_suffix(folder, ".repairing"), with_suffix(folder, ".damaged"));
-    let failed = |error: io::Error| ServerError::io(format!("cannot repair {}", folder.display()), error);
+pub(crate) fn replace(directory: &Path, plan: &Plan) -> Result<Option<Repaired>, ServerError> {
+    let (scratch, damaged) = (with_suffix(directory, ".repairing"), with_suffix(directory, ".damaged"));
+    let failed = |error: io::Error| ServerError::io(format!("cannot repair {}", directory.display()), error);
     if damaged.exists() && (!plan.is_sound() || scratch.exists()) {
         let cause = format!("{} holds the damaged data of an earlier repair; move it away first", damaged.display());
         return Err(ServerError::Configuration(cause));
@@ -38,40 +38,40 @@ pub(crate) fn replace(folder: &Path, plan: &Plan) -> Result<Option<Repaired>, Se
     if plan.is_sound() {
         // An earlier run was interrupted after the swap, so the scratch directory holds the damaged data.
         if scratch.exists() {
-            fs::rename(&scratch, &damaged).and_then(|()| sync_parent(folder)).map_err(failed)?;
+            fs::rename(&scratch, &damaged).and_then(|()| sync_parent(directory)).map_err(failed)?;
         }
         return Ok(None);
     }
-    if is_mounted(folder) {
+    if is_mounted(directory) {
         let cause = format!(
             "{} is the root of a volume and can't be replaced; save into another directory with --to, and use that one",
-            folder.display()
+            directory.display()
         );
         return Err(ServerError::Configuration(cause));
     }
     if_exists(fs::remove_dir_all(&scratch)).map_err(failed)?;
     // The parent directory may belong to another user.
-    let permissions = fs::metadata(folder).map_err(failed)?.permissions();
-    create_directory(&scratch, folder).and_then(|made| made.set_permissions(permissions)).map_err(failed)?;
+    let permissions = fs::metadata(directory).map_err(failed)?.permissions();
+    create_directory(&scratch, directory).and_then(|made| made.set_permissions(permissions)).map_err(failed)?;
     // The volume must hold both directories, so the space of the ballast file may be needed.
     plan.release_ballast();
     let repaired = plan.save_into(&scratch)?;
     for note in [IDENTITY_NAME, NOTE_NAME] {
-        if let Some(bytes) = small_file::read(&folder.join(note), u64::MAX).map_err(failed)? {
+        if let Some(bytes) = small_file::read(&directory.join(note), u64::MAX).map_err(failed)? {
             write_file(&scratch.join(note), &bytes).and_then(|file| file.sync_all()).map_err(failed)?;
         }
     }
-    File::open(&scratch).and_then(|folder| folder.sync_all()).map_err(failed)?;
-    renameat_with(CWD, &scratch, CWD, folder, RenameFlags::EXCHANGE).map_err(|error| failed(error.into()))?;
-    sync_parent(folder).map_err(failed)?;
-    fs::rename(&scratch, &damaged).and_then(|()| sync_parent(folder)).map_err(failed)?;
+    File::open(&scratch).and_then(|directory| directory.sync_all()).map_err(failed)?;
+    renameat_with(CWD, &scratch, CWD, directory, RenameFlags::EXCHANGE).map_err(|error| failed(error.into()))?;
+    sync_parent(directory).map_err(failed)?;
+    fs::rename(&scratch, &damaged).and_then(|()| sync_parent(directory)).map_err(failed)?;
     Ok(Some(repaired))
 }
 
 /// Whether a directory is a mount point.
-fn is_mounted(folder: &Path) -> bool {
+fn is_mounted(directory: &Path) -> bool {
     let device = |path: &Path| fs::metadata(path).map(|found| found.dev()).ok();
-    device(folder) != device(&folder.join(".."))
+    device(directory) != device(&directory.join(".."))
 }
 
 #[cfg(test)]
@@ -80,8 +80,8 @@ mod tests {
 
     #[test]
     fn mount_points_are_detected() {
-        let folder = tempfile::tempdir().unwrap();
-        let within = folder.path().join("folder");
+        let directory = tempfile::tempdir().unwrap();
+        let within = directory.path().join("directory");
         fs::create_dir(&within).unwrap();
         assert!(is_mounted(Path::new("/proc")) && !is_mounted(&within));
     }

@@ -57,8 +57,8 @@ impl Identity {
     ///
     /// # Errors
     /// [`ServerError::Io`] if the file is damaged; [`ServerError::Engine`] if it can't be read or has another version.
-    pub fn read(folder: &Path) -> Result<Option<Self>, ServerError> {
-        let path = folder.join(IDENTITY_NAME);
+    pub fn read(directory: &Path) -> Result<Option<Self>, ServerError> {
+        let path = directory.join(IDENTITY_NAME);
         // If the directory belongs to another user, this file is the first that fails. The engine's error has advice
         // for that case.
         let unreadable = |error| kvs_engine::Error::io(format!("cannot read {}", path.display()), error);
@@ -84,10 +84,10 @@ impl Identity {
     ///
     /// # Errors
     /// [`ServerError::ForeignVolume`].
-    pub fn check_store(&self, folder: &Path, wanted: Option<&str>) -> Result<(), ServerError> {
+    pub fn check_store(&self, directory: &Path, wanted: Option<&str>) -> Result<(), ServerError> {
         match (&self.store, wanted) {
             (Some(found), Some(wanted)) if found != wanted => Err(ServerError::ForeignVolume {
-                folder: folder.to_owned(),
+                folder: directory.to_owned(),
                 found: found.clone(),
                 wanted: wanted.to_owned(),
             }),
@@ -100,15 +100,15 @@ impl Identity {
     ///
     /// # Errors
     /// [`ServerError::Io`] and [`ServerError::ForeignVolume`].
-    pub fn establish(folder: &Path, engine: EngineName, store: Option<&str>) -> Result<Self, ServerError> {
-        let found = Self::read(folder)?;
+    pub fn establish(directory: &Path, engine: EngineName, store: Option<&str>) -> Result<Self, ServerError> {
+        let found = Self::read(directory)?;
         if let Some(identity) = &found {
-            identity.check_store(folder, store)?;
+            identity.check_store(directory, store)?;
             if identity.store.is_some() || store.is_none() {
                 return Ok(identity.clone());
             }
         }
-        let failed = failed("cannot write", &folder.join(IDENTITY_NAME));
+        let failed = failed("cannot write", &directory.join(IDENTITY_NAME));
         let identity = match found {
             Some(identity) => Self { store: store.map(str::to_owned), ..identity },
             None => Self {
@@ -119,7 +119,7 @@ impl Identity {
                 node_id: random_id().map_err(&failed)?,
             },
         };
-        identity.write(folder).map_err(failed)?;
+        identity.write(directory).map_err(failed)?;
         Ok(identity)
     }
 
@@ -127,11 +127,11 @@ impl Identity {
     ///
     /// # Errors
     /// Every error of the file system.
-    pub(super) fn write(&self, folder: &Path) -> io::Result<()> {
-        let new = folder.join(NEW_IDENTITY_NAME);
+    pub(super) fn write(&self, directory: &Path) -> io::Result<()> {
+        let new = directory.join(NEW_IDENTITY_NAME);
         write_file(&new, format!("{}\n", serde_json::to_string(self)?).as_bytes())?.sync_all()?;
-        fs::rename(&new, folder.join(IDENTITY_NAME))?;
-        File::open(folder)?.sync_all()
+        fs::rename(&new, directory.join(IDENTITY_NAME))?;
+        File::open(directory)?.sync_all()
     }
 }
 
@@ -149,37 +149,37 @@ mod tests {
 
     #[test]
     fn ids_never_change_and_the_store_name_is_set_once() {
-        let folder = tempfile::tempdir().unwrap();
-        assert_eq!(Identity::read(folder.path()).unwrap(), None);
-        let first = Identity::establish(folder.path(), EngineName::Kvs, None).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        assert_eq!(Identity::read(directory.path()).unwrap(), None);
+        let first = Identity::establish(directory.path(), EngineName::Kvs, None).unwrap();
         assert_eq!((first.store.as_deref(), first.store_id.len()), (None, 32));
         assert_ne!(first.store_id, first.node_id);
 
-        let named = Identity::establish(folder.path(), EngineName::Kvs, Some("default/a")).unwrap();
+        let named = Identity::establish(directory.path(), EngineName::Kvs, Some("default/a")).unwrap();
         assert_eq!(named, Identity { store: Some("default/a".into()), ..first });
-        assert_eq!(Identity::establish(folder.path(), EngineName::Kvs, None).unwrap(), named);
-        assert_eq!(Identity::read(folder.path()).unwrap(), Some(named));
+        assert_eq!(Identity::establish(directory.path(), EngineName::Kvs, None).unwrap(), named);
+        assert_eq!(Identity::read(directory.path()).unwrap(), Some(named));
 
-        let error = Identity::establish(folder.path(), EngineName::Kvs, Some("default/b")).unwrap_err();
+        let error = Identity::establish(directory.path(), EngineName::Kvs, Some("default/b")).unwrap_err();
         assert!(error.to_string().contains("belongs to the store default/a, not to default/b"), "{error}");
     }
 
     #[test]
     fn damaged_identity_file_is_an_error() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         for text in [&b""[..], b"{}", b"\xff\0", br#"{"version":1,"engine":"kvs","storeId":"a"}"#] {
-            fs::write(folder.path().join(IDENTITY_NAME), text).unwrap();
-            let error = Identity::read(folder.path()).unwrap_err();
+            fs::write(directory.path().join(IDENTITY_NAME), text).unwrap();
+            let error = Identity::read(directory.path()).unwrap_err();
             assert!(error.exit_code() == EXIT_DAMAGED && error.to_string().contains("move it away"), "{error}");
         }
     }
 
     #[test]
     fn newer_version_is_not_reported_as_damage() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         for fields in [r#""members":[]"#, r#""engine":"kvs","storeId":"a","nodeId":"b""#] {
-            fs::write(folder.path().join(IDENTITY_NAME), format!("{{\"version\":2,{fields}}}")).unwrap();
-            let error = Identity::read(folder.path()).unwrap_err();
+            fs::write(directory.path().join(IDENTITY_NAME), format!("{{\"version\":2,{fields}}}")).unwrap();
+            let error = Identity::read(directory.path()).unwrap_err();
             let says_what_to_do = error.to_string().ends_with("use the program that wrote it");
             assert!(error.exit_code() != EXIT_DAMAGED && says_what_to_do, "{fields}: {error}");
         }

@@ -1,4 +1,4 @@
-//! `Folder`: the data directory that a command works on, and how it is opened.
+//! `DataDirArguments`: the data directory that a command works on, and how it is opened.
 
 use std::io::{ErrorKind, Write};
 use std::path::PathBuf;
@@ -10,13 +10,13 @@ use kvs_protocol::config::ServerConfig;
 use kvs_protocol::names::EngineName;
 
 use super::result::Verdict;
-use crate::data_folder::DataFolder;
+use crate::data_dir::DataFolder;
 use crate::error::ServerError;
 use crate::settings::Settings;
 
 /// The data directory that a command works on.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct Folder {
+pub(crate) struct DataDirArguments {
     /// The data directory [default: ./kvs or ./sled, whichever exists]
     #[arg(long, value_name = "DIR", env = "KVS_DATA_DIR", hide_env_values = true)]
     data_dir: Option<PathBuf>,
@@ -27,34 +27,34 @@ pub(crate) struct Folder {
 }
 
 /// Returns the path of a data directory, or an error if its engine is not `kvs`.
-pub(super) fn require_kvs(folder: DataFolder, verb: &str) -> Result<PathBuf, ServerError> {
-    match folder.engine {
-        EngineName::Kvs => Ok(folder.path),
+pub(super) fn require_kvs(data_dir: DataFolder, verb: &str) -> Result<PathBuf, ServerError> {
+    match data_dir.engine {
+        EngineName::Kvs => Ok(data_dir.path),
         EngineName::Sled => Err(ServerError::Configuration(format!(
             "{} contains data of the sled engine, which does not support {verb}; use dump, and import the output into a store of the kvs engine",
-            folder.path.display()
+            data_dir.path.display()
         ))),
     }
 }
 
-impl Folder {
+impl DataDirArguments {
     /// The data directory and its engine, selected as by the server. The directory must exist.
     pub(crate) fn choose(self) -> Result<DataFolder, ServerError> {
-        let folder = self.choose_or_new()?;
-        if folder.path.is_dir() {
-            return Ok(folder);
+        let data_dir = self.choose_or_new()?;
+        if data_dir.path.is_dir() {
+            return Ok(data_dir);
         }
-        let cause = format!("{} is not a directory; set the data directory with --data-dir", folder.path.display());
+        let cause = format!("{} is not a directory; set the data directory with --data-dir", data_dir.path.display());
         Err(ServerError::Configuration(cause))
     }
 
     /// Like [`choose`](Self::choose), but the directory must contain a store.
     pub(crate) fn choose_store(self) -> Result<DataFolder, ServerError> {
-        let folder = self.choose()?;
-        if folder.holds_data()? {
-            return Ok(folder);
+        let data_dir = self.choose()?;
+        if data_dir.holds_data()? {
+            return Ok(data_dir);
         }
-        let cause = format!("{} contains no store; set the data directory with --data-dir", folder.path.display());
+        let cause = format!("{} contains no store; set the data directory with --data-dir", data_dir.path.display());
         Err(ServerError::Configuration(cause))
     }
 
@@ -66,30 +66,30 @@ impl Folder {
 
     /// Opens the store for a command.
     pub(crate) fn open<S: StoreCommand>(self, command: S, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        let folder = self.choose_store()?;
-        if S::WRITES && folder.is_backup() {
+        let data_dir = self.choose_store()?;
+        if S::WRITES && data_dir.is_backup() {
             let cause = format!(
                 "{} is a backup, which must not be changed; `restore` it into another directory first",
-                folder.path.display()
+                data_dir.path.display()
             );
             return Err(ServerError::Configuration(cause));
         }
         // The server's settings are unknown here, so commands allow the largest values and never compact.
         let limits = Limits { value_bytes: HIGHEST_MAX_VALUE_BYTES, ..Limits::default() };
         let options = Options { limits, compaction_threshold_bytes: u64::MAX, ..Options::default() };
-        match folder.engine {
+        match data_dir.engine {
             EngineName::Kvs => {
                 let open = if S::WRITES { KvStore::open_with } else { KvStore::open_to_read };
                 let failed = if S::WRITES { open_to_write_error } else { open_error };
                 run_and_close(
                     command,
                     out,
-                    open(&folder.path, options).map_err(|error| failed(error, S::CLIENT_COMMAND))?,
+                    open(&data_dir.path, options).map_err(|error| failed(error, S::CLIENT_COMMAND))?,
                 )
             }
             #[cfg(feature = "sled")]
             EngineName::Sled => {
-                let opened = kvs_engine::SledEngine::open_with(&folder.path, options);
+                let opened = kvs_engine::SledEngine::open_with(&data_dir.path, options);
                 run_and_close(command, out, opened.map_err(|error| open_error(error, S::CLIENT_COMMAND))?)
             }
             #[cfg(not(feature = "sled"))]

@@ -34,17 +34,17 @@ pub(crate) struct LastFailure {
 
 impl LastFailure {
     /// Reads the failure that is recorded in a directory.
-    pub(crate) fn read(folder: &Path) -> Option<Self> {
-        serde_json::from_slice(&small_file::read(&folder.join(NAME), MAX_BYTES).ok()??).ok()
+    pub(crate) fn read(directory: &Path) -> Option<Self> {
+        serde_json::from_slice(&small_file::read(&directory.join(NAME), MAX_BYTES).ok()??).ok()
     }
 
     /// Records a failure at the current time. Skips the fsync, because the disk itself has often failed, and the next
     /// process can read the file from the page cache.
-    pub(crate) fn write(folder: &Path, cause: &str) {
+    pub(crate) fn write(directory: &Path, cause: &str) {
         let at_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let failure = Self { at_s, cause: cause[..cause.floor_char_boundary(MAX_CAUSE_BYTES)].to_owned() };
         let text = serde_json::to_vec(&failure).expect("numbers and text always have a JSON form");
-        if let Err(error) = write_file(&folder.join(NAME), &text) {
+        if let Err(error) = write_file(&directory.join(NAME), &text) {
             tracing::warn!(%error, "cannot record the failure in the data directory");
         }
     }
@@ -58,16 +58,16 @@ mod tests {
 
     #[test]
     fn invalid_or_oversized_file_is_ignored() {
-        let folder = tempfile::tempdir().unwrap();
-        assert_eq!(LastFailure::read(folder.path()), None);
-        fs::write(folder.path().join(NAME), "{\"atS\":").unwrap();
-        assert_eq!(LastFailure::read(folder.path()), None);
-        LastFailure::write(folder.path(), &"ü".repeat(MAX_CAUSE_BYTES));
-        let failure = LastFailure::read(folder.path()).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        assert_eq!(LastFailure::read(directory.path()), None);
+        fs::write(directory.path().join(NAME), "{\"atS\":").unwrap();
+        assert_eq!(LastFailure::read(directory.path()), None);
+        LastFailure::write(directory.path(), &"ü".repeat(MAX_CAUSE_BYTES));
+        let failure = LastFailure::read(directory.path()).unwrap();
         assert!(failure.at_s > 1_700_000_000 && failure.cause.len() <= MAX_CAUSE_BYTES);
-        LastFailure::write(&folder.path().join("nowhere"), "the write fails without a panic");
-        let text = fs::read_to_string(folder.path().join(NAME)).unwrap();
-        fs::write(folder.path().join(NAME), " ".repeat(64 * 1024) + &text).unwrap();
-        assert_eq!(LastFailure::read(folder.path()), None, "a file beyond the limit is ignored");
+        LastFailure::write(&directory.path().join("nowhere"), "the write fails without a panic");
+        let text = fs::read_to_string(directory.path().join(NAME)).unwrap();
+        fs::write(directory.path().join(NAME), " ".repeat(64 * 1024) + &text).unwrap();
+        assert_eq!(LastFailure::read(directory.path()), None, "a file beyond the limit is ignored");
     }
 }

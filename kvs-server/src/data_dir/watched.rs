@@ -1,4 +1,4 @@
-//! `WatchedFolder`: checks the data directory of a running server, and logs when files in it become missing.
+//! `WatchedDataDir`: checks the data directory of a running server, and logs when files in it become missing.
 //!
 //! Invariant: files that the engine itself removes are never reported; see
 //! [`KvsEngine::missing_files`](kvs_engine::KvsEngine).
@@ -19,7 +19,7 @@ use crate::error::EXIT_DAMAGED;
 use crate::store::Store;
 
 /// The data directory of a running server.
-pub(crate) struct WatchedFolder {
+pub(crate) struct WatchedDataDir {
     path: PathBuf,
     /// The open directory. The handle prevents the reuse of its inode number, and stays valid if the directory is
     /// moved.
@@ -34,7 +34,7 @@ pub(crate) struct WatchedFolder {
     missing: Vec<PathBuf>,
 }
 
-impl WatchedFolder {
+impl WatchedDataDir {
     /// The directory of a server that listens at `addr`.
     pub(crate) fn new(
         path: PathBuf,
@@ -91,12 +91,12 @@ impl WatchedFolder {
 
 /// Whether the identity file still has this identity. If it is the only missing file, rewrites it: otherwise the next
 /// start would give the existing data a new identity.
-fn is_in_place(identity: &Identity, folder: &Path, has_all_data: bool) -> bool {
-    match Identity::read(folder) {
+fn is_in_place(identity: &Identity, directory: &Path, has_all_data: bool) -> bool {
+    match Identity::read(directory) {
         Ok(None) if has_all_data => {
-            let written = identity.write(folder);
+            let written = identity.write(directory);
             if written.is_ok() {
-                let file = folder.join(IDENTITY_NAME);
+                let file = directory.join(IDENTITY_NAME);
                 tracing::warn!(file = %file.display(), "another program removed {}; the server has recreated it", file.display());
             }
             written.is_ok()

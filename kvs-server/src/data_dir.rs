@@ -43,23 +43,23 @@ impl DataFolder {
     /// [`ServerError::WrongEngine`], [`ServerError::ForeignVolume`], [`ServerError::Configuration`] if data of two
     /// engines exists and the settings name neither, and [`ServerError::Io`].
     pub fn choose(settings: &Settings) -> Result<Self, ServerError> {
-        let folder = match &settings.data_dir {
+        let directory = match &settings.data_dir {
             Some(path) => Self::named(path.clone(), settings.engine)?,
-            None => Self::in_folder(Path::new("."), settings.engine)?,
+            None => Self::in_parent(Path::new("."), settings.engine)?,
         };
         // A member that runs alone could lack the newest writes of its group, and the group would not get its new
         // writes.
-        if settings.replication.is_none() && folder.path.join(MEMBER_FILE).exists() {
+        if settings.replication.is_none() && directory.path.join(MEMBER_FILE).exists() {
             return Err(ServerError::Configuration(format!(
                 "{} belongs to a member of a replicated store; start it with --replication-members, and \
                  send requests to the running store",
-                folder.path.display()
+                directory.path.display()
             )));
         }
-        if let Some(identity) = Identity::read(&folder.path)? {
-            identity.check_store(&folder.path, settings.store.as_deref())?;
+        if let Some(identity) = Identity::read(&directory.path)? {
+            identity.check_store(&directory.path, settings.store.as_deref())?;
         }
-        Ok(folder)
+        Ok(directory)
     }
 
     /// Whether the directory contains data.
@@ -88,7 +88,7 @@ impl DataFolder {
     }
 
     /// Uses `./kvs` or `./sled` in the current directory, if no data directory is configured.
-    fn in_folder(parent: &Path, wanted: Option<EngineName>) -> Result<Self, ServerError> {
+    fn in_parent(parent: &Path, wanted: Option<EngineName>) -> Result<Self, ServerError> {
         let mut holding = Vec::new();
         for engine in EngineName::ALL {
             let path = parent.join(engine.as_str());
@@ -106,8 +106,8 @@ impl DataFolder {
             }
             (Some(wanted), []) => wanted,
             (Some(wanted), held) if held.iter().any(|(engine, _)| *engine == wanted) => wanted,
-            (Some(wanted), [(found, folder), ..]) => {
-                return Err(ServerError::WrongEngine { folder: folder.clone(), found: *found, wanted });
+            (Some(wanted), [(found, directory), ..]) => {
+                return Err(ServerError::WrongEngine { folder: directory.clone(), found: *found, wanted });
             }
         };
         Self::named(parent.join(engine.as_str()), Some(engine))
@@ -115,15 +115,15 @@ impl DataFolder {
 }
 
 /// The engine whose data is in a directory, if there is any.
-fn engine_of(folder: &Path) -> Result<Option<EngineName>, ServerError> {
-    if let Some(identity) = Identity::read(folder)? {
+fn engine_of(directory: &Path) -> Result<Option<EngineName>, ServerError> {
+    if let Some(identity) = Identity::read(directory)? {
         return Ok(Some(identity.engine));
     }
     // A directory that was written without the server has no identity, so the engine is recognized by its files.
-    if KvStore::is_in(folder) {
+    if KvStore::is_in(directory) {
         return Ok(Some(EngineName::Kvs));
     }
-    if folder.join("conf").exists() && folder.join("db").exists() {
+    if directory.join("conf").exists() && directory.join("db").exists() {
         return Ok(Some(EngineName::Sled));
     }
     Ok(None)
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     fn choose(parent: &Path, wanted: Option<EngineName>) -> Result<EngineName, String> {
-        DataFolder::in_folder(parent, wanted).map(|folder| folder.engine).map_err(|error| error.to_string())
+        DataFolder::in_parent(parent, wanted).map(|directory| directory.engine).map_err(|error| error.to_string())
     }
 
     fn put_kvs(parent: &Path) {
@@ -152,17 +152,17 @@ mod tests {
 
     #[test]
     fn fifo_in_place_of_a_file_does_not_block() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let pipes = ["identity.json", "identity.json.new", "last-failure.json"];
-        let made = std::process::Command::new("mkfifo").args(pipes).current_dir(folder.path()).status().unwrap();
+        let made = std::process::Command::new("mkfifo").args(pipes).current_dir(directory.path()).status().unwrap();
         assert!(made.success());
-        let error = Identity::read(folder.path()).unwrap_err().to_string();
+        let error = Identity::read(directory.path()).unwrap_err().to_string();
         assert!(error.contains("identity.json") && error.contains("move it away"), "{error}");
-        fs::remove_file(folder.path().join("identity.json")).unwrap();
-        let error = Identity::establish(folder.path(), EngineName::Kvs, None).unwrap_err().to_string();
+        fs::remove_file(directory.path().join("identity.json")).unwrap();
+        let error = Identity::establish(directory.path(), EngineName::Kvs, None).unwrap_err().to_string();
         assert!(error.contains("move it away"), "{error}");
-        last_failure::LastFailure::write(folder.path(), "the write fails without blocking");
-        assert_eq!(last_failure::LastFailure::read(folder.path()), None);
+        last_failure::LastFailure::write(directory.path(), "the write fails without blocking");
+        assert_eq!(last_failure::LastFailure::read(directory.path()), None);
     }
 
     #[test]
@@ -197,9 +197,9 @@ mod tests {
     fn configured_directory_uses_the_engine_that_wrote_it() {
         let here = tempfile::tempdir().unwrap();
         put_sled(here.path());
-        let folder = here.path().join("sled");
-        assert_eq!(DataFolder::named(folder.clone(), None).unwrap().engine, EngineName::Sled);
-        let refusal = DataFolder::named(folder, Some(EngineName::Kvs)).unwrap_err();
+        let directory = here.path().join("sled");
+        assert_eq!(DataFolder::named(directory.clone(), None).unwrap().engine, EngineName::Sled);
+        let refusal = DataFolder::named(directory, Some(EngineName::Kvs)).unwrap_err();
         assert!(matches!(refusal, ServerError::WrongEngine { found: EngineName::Sled, .. }), "{refusal}");
     }
 }
