@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::clients::{Client, work_during};
 use crate::group::{MEMBERS, Members};
-use crate::support::{is_full, say, until};
+use crate::support::{say, until};
 
 /// Enough for everything that the clients write.
 const DISK_MIB: u64 = 256;
