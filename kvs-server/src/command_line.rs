@@ -1,4 +1,4 @@
-//! `CommandLine`: the arguments of this process.
+//! Parses the command line and the environment variables of this process into a `CommandLine`.
 //!
 //! Invariants: empty environment variables are ignored; an error message has one line.
 
@@ -18,6 +18,9 @@ use crate::settings::arguments::Arguments;
 /// reloads the configuration, SIGTERM shuts the server down gracefully.
 #[derive(Debug, Parser)]
 #[command(name = "kvs-server", version = long_version(), max_term_width = 110, args_conflicts_with_subcommands = true)]
+#[command(
+    after_help = "Examples:\n  kvs-server --data-dir kvs\n  kvs-server --config kvs.yaml --admin-addr 127.0.0.1:9090"
+)]
 pub struct CommandLine {
     /// The command to run instead of the server.
     #[command(subcommand)]
@@ -32,7 +35,7 @@ impl CommandLine {
     /// Parses the arguments and environment variables of this process.
     ///
     /// # Errors
-    /// clap's error, for [`one_line`]. A request for help or the version is also an error.
+    /// Returns clap's error, which [`one_line`] can shorten. A request for help or the version is also an error.
     pub fn read() -> Result<Self, clap::Error> {
         Self::from_arg_matches_mut(&mut Self::matches()?).map_err(|error| error.format(&mut Self::command()))
     }
@@ -61,7 +64,8 @@ fn without_empty_variables(command: Command) -> Command {
 /// from an environment variable, the line names the variable instead of the flag.
 #[must_use]
 pub fn one_line(error: &clap::Error, arguments: impl IntoIterator<Item = OsString>) -> String {
-    // Otherwise clap prints the whole help of `config`, the only command with subcommands.
+    // If the subcommand of `config` is missing, clap's message is the whole help text, so a short message replaces it.
+    // No other command has subcommands.
     if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
         let command = CommandLine::command();
         let below = command.find_subcommand("config").into_iter().flat_map(|config| config.get_subcommands());
@@ -83,4 +87,34 @@ pub fn one_line(error: &clap::Error, arguments: impl IntoIterator<Item = OsStrin
         }
     }
     format!("{message}; see kvs-server --help")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Checks the examples of `command` and of all its subcommands. `path` has the subcommand names that select
+    /// `command`.
+    fn check_examples(command: &Command, path: &[&str]) {
+        let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+        let examples: Vec<&str> = help.strip_prefix("Examples:\n").unwrap_or_default().lines().collect();
+        assert_eq!(examples.len(), 2, "`{}` needs two examples", command.get_name());
+        for example in examples {
+            // The shell handles redirections and further commands, so the program does not receive these words.
+            let words: Vec<&str> =
+                example.split_whitespace().take_while(|word| !matches!(*word, "<" | ">" | "|" | "&&")).collect();
+            assert!(words[0] == "kvs-server" && words[1..].starts_with(path), "{example}: belongs to another command");
+            if let Err(error) = CommandLine::try_parse_from(words) {
+                panic!("{example}: {error}");
+            }
+        }
+        for subcommand in command.get_subcommands() {
+            check_examples(subcommand, &[path, &[subcommand.get_name()]].concat());
+        }
+    }
+
+    #[test]
+    fn every_command_has_two_examples_that_parse() {
+        check_examples(&CommandLine::command(), &[]);
+    }
 }

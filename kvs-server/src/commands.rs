@@ -1,4 +1,5 @@
-//! The commands of `kvs-server` for the data of a store that no server has open.
+//! Defines and runs the commands of `kvs-server`, such as `verify` and `backup`, which work on a store that no server
+//! has open.
 //!
 //! Invariants: without a command the program serves; a command never changes a directory that a server has open,
 //! because the engine's lock prevents it; standard output contains only the result, so it can be piped.
@@ -30,41 +31,70 @@ pub enum Verb {
     ///
     /// Prints one line for each problem, with its solution. Exit code 0: intact, 65: damaged, 74: the disk can't be
     /// read.
+    #[command(
+        after_help = "Examples:\n  kvs-server verify --data-dir kvs\n  kvs-server verify --data-dir /backups/monday --json"
+    )]
     Verify(verify::Verify),
     /// Report which data of a damaged store can be saved; with --to, save it into a new directory
     ///
     /// Never changes the damaged data; --replace renames its directory. Each key gets the value of its newest intact
     /// record. If a newer record is damaged, an older value or a removed key can come back, and the report lists these
     /// keys. Exit code 0: no data is lost, 65: data is lost.
+    #[command(
+        after_help = "Examples:\n  kvs-server repair --data-dir kvs\n  kvs-server repair --data-dir kvs --to saved"
+    )]
     Repair(repair::Repair),
     /// Back up a store into a directory that can be verified, restored, or opened as a store
+    #[command(
+        after_help = "Examples:\n  kvs-server backup --data-dir kvs --to /backups/monday\n  kvs-server backup --to snapshot --link"
+    )]
     Backup(backup::Backup),
     /// Create a store from a backup, after checking every byte of the backup
     ///
     /// The data directory must be empty or missing, and appears under its name only when it is complete. If the data
     /// directory was already restored from this backup, the command changes nothing, so it can be repeated safely. Exit
     /// code 65: the backup is damaged.
+    #[command(
+        after_help = "Examples:\n  kvs-server restore --from /backups/monday --data-dir kvs\n  kvs-server restore --from /backups/monday --data-dir copy --store default/copy"
+    )]
     Restore(restore::Restore),
     /// Recover a replicated store from one member after most members have lost their data
     ///
     /// At its next start, the member leaves its group and starts a new group with its own data. Run this on one member
     /// only, and give all others empty data directories. The command also works while the server runs.
     #[cfg(feature = "replication")]
+    #[command(
+        after_help = "Examples:\n  kvs-server recover --data-dir kvs\n  kvs-server recover --data-dir /var/lib/kvs/data"
+    )]
     Recover(recover::Recover),
     /// Print all entries as JSON lines, which `kvs-client import` reads
+    #[command(
+        after_help = "Examples:\n  kvs-server dump --data-dir kvs > all.jsonl\n  kvs-server dump --prefix user/ | kvs-client import -"
+    )]
     Dump(inspect::Dump),
     /// Print keys as JSON lines, in no particular order
+    #[command(
+        after_help = "Examples:\n  kvs-server scan --data-dir kvs --limit 10\n  kvs-server scan --prefix user/ --values"
+    )]
     Scan(inspect::Scan),
-    /// Apply the changes from standard input atomically: after a crash, all of them or none
+    /// Apply the changes from standard input atomically: after a crash, the store has all of them or none
     ///
     /// Each line is one change, in the same format as for `kvs-client batch`: {"set":{"key":"k","value":"v"}} or
     /// {"rm":{"key":"k"}}. Exit code 2: a line is invalid, and the store is unchanged.
+    #[command(
+        after_help = "Examples:\n  kvs-server batch < changes.jsonl\n  kvs-server batch --data-dir /var/lib/kvs/data < changes.jsonl"
+    )]
     Batch(batch::Batch),
     /// Print statistics of a store
+    #[command(after_help = "Examples:\n  kvs-server stats\n  kvs-server stats --data-dir /var/lib/kvs/data --json")]
     Stats(inspect::Stats),
     /// Check a configuration file, or print the effective settings
+    #[command(
+        after_help = "Examples:\n  kvs-server config check kvs.yaml\n  kvs-server config print --config kvs.yaml"
+    )]
     Config(config::Config),
     /// Recover a store after a crash: open it, make all data durable, and close it
+    #[command(after_help = "Examples:\n  kvs-server flush\n  kvs-server flush --data-dir /var/lib/kvs/data")]
     Flush(inspect::Flush),
 }
 

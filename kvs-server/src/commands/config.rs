@@ -1,6 +1,6 @@
-//! `kvs-server config`: checks a configuration file, or prints the settings of a server.
+//! Implements `kvs-server config`, which checks a configuration file or prints the settings of a server.
 //!
-//! Invariant: the output of `print` can be read again as a file.
+//! Invariant: the output of `print` is a valid configuration file.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use crate::settings::fields::{FIELDS, flat};
 use crate::settings::files::PipeCache;
 use crate::tls;
 
-/// `kvs-server config`.
+/// The arguments of `kvs-server config`.
 #[derive(Debug, Args)]
 pub struct Config {
     #[command(subcommand)]
@@ -29,11 +29,17 @@ enum What {
     /// Check a configuration file, and the certificates and tokens that it names
     ///
     /// Flags and environment variables are ignored. Exit code 0: the file is valid, 2: it is invalid.
+    #[command(
+        after_help = "Examples:\n  kvs-server config check kvs.yaml\n  kvs-server config check /etc/kvs/kvs.yaml && echo ready"
+    )]
     Check {
         /// The configuration file
         file: PathBuf,
     },
     /// Print the effective settings, and where each value comes from
+    #[command(
+        after_help = "Examples:\n  kvs-server config print\n  kvs-server config print --config kvs.yaml --threads 4"
+    )]
     Print {
         /// The arguments of the server.
         #[command(flatten)]
