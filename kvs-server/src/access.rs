@@ -1,9 +1,11 @@
-//! `Access` and `Session`: authorize every request.
+//! Authenticates clients and authorizes every request. `Access` holds the rules of the server, and a `Session` holds
+//! the state of one client.
 //!
 //! Invariants:
 //! * [`needed_role`] matches every verb, so a new verb does not compile without a role; access is denied by default;
 //! * a client that has not authenticated, or whose token was revoked, may use only `auth`, `ping` and RESP commands
-//!   that do not access the store, such as ECHO. Its request size, pipeline, time and attempts are limited;
+//!   that do not access the store, such as ECHO. The server limits the size and number of its requests, its time to
+//!   authenticate, and its failed attempts;
 //! * tokens are compared in constant time, and never appear in errors, log lines or metrics;
 //! * a change of the tokens applies to open sessions.
 
@@ -44,17 +46,18 @@ const fn needed_role(verb: VerbName) -> Option<Role> {
 pub(crate) struct Access {
     /// Whether clients must authenticate at all. Never changes while the server runs.
     is_required: bool,
-    /// Replaced as a whole when the token file changes. Locked only to clone or swap the `Arc`.
+    /// The accepted tokens and certificates, which are replaced as a whole when the token file changes. The lock is
+    /// held only to clone or swap the `Arc`.
     credentials: RwLock<Arc<Credentials>>,
-    /// Incremented at each replacement, so that sessions determine their role again only after a change.
+    /// Counts how often the credentials were replaced. A session recomputes its role only when this number has changed.
     generation: AtomicU64,
     metrics: Arc<Metrics>,
-    /// Runs the delayed responses to failed attempts.
+    /// The runtime that sends the delayed response to a failed authentication attempt.
     runtime: Handle,
 }
 
 impl Access {
-    /// Without credentials, every client may use every verb.
+    /// Creates the access rules. If `credentials` is `None`, every client may use every verb.
     pub(crate) fn new(credentials: Option<Credentials>, metrics: Arc<Metrics>, runtime: Handle) -> Arc<Self> {
         Arc::new(Self {
             is_required: credentials.is_some(),
@@ -65,7 +68,7 @@ impl Access {
         })
     }
 
-    /// Replaces the credentials, also for open sessions.
+    /// Replaces the credentials. The new credentials also apply to sessions that are already open.
     pub(crate) fn replace(&self, credentials: Credentials) {
         *self.credentials.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(credentials);
         self.generation.fetch_add(1, Ordering::SeqCst);
@@ -81,12 +84,12 @@ pub(crate) struct Session {
     access: Arc<Access>,
     /// Names in the client's certificate, which TLS has verified.
     certificate_names: Option<Vec<String>>,
-    /// The digest of the token that the client sent. Locked while the role is computed, so that a concurrent `auth`
-    /// can't leave an outdated role in the cache.
+    /// The digest of the token that the client sent. The lock is held while the role is computed, so that a concurrent
+    /// `auth` can't leave an outdated role in the cache.
     token: Mutex<Option<Digest>>,
-    /// The [`rank`] of the role; a cache that is valid while `decided` equals [`Access::generation`].
+    /// The cached [`rank`] of the client's role. The cache is valid while `decided` equals [`Access::generation`].
     role: AtomicU8,
-    /// The generation for which `role` was decided; 0 before the first time.
+    /// The generation of the credentials from which `role` was computed; 0 until the role is first computed.
     decided: AtomicU64,
     failed: AtomicU32,
 }
@@ -109,7 +112,7 @@ impl Session {
         self.check(verb).is_ok()
     }
 
-    /// Like [`permits`](Self::permits), but counts a refusal.
+    /// Checks whether the client may use this verb, and counts a refusal in the metrics.
     ///
     /// # Errors
     /// [`ErrorCode::Unauthenticated`] and [`ErrorCode::Forbidden`].
@@ -117,10 +120,10 @@ impl Session {
         self.check(verb).inspect_err(|_| self.access.metrics.auth_refusals.inc())
     }
 
-    /// Like [`authorize`](Self::authorize), for each part of a request.
+    /// Calls [`authorize`](Self::authorize) for the request and for each operation that it contains.
     ///
     /// # Errors
-    /// As `authorize`.
+    /// The same errors as `authorize`.
     pub(crate) fn authorize_request(&self, verb: &Verb) -> Result<(), WireError> {
         match verb {
             Verb::Transaction { verbs, .. } => {
@@ -151,8 +154,8 @@ impl Session {
         }
     }
 
-    /// Checks a token and passes the result to `answer`: at once if the token is valid, else after a delay, so that
-    /// guessing takes long. The client must be [authorized](Self::authorize) to send `auth`.
+    /// Checks a token and passes the result to `answer`. The result for an invalid token is delayed, to slow down
+    /// guessing. The client must be [authorized](Self::authorize) to send `auth`.
     pub(crate) fn authenticate(&self, token: &Token, answer: impl FnOnce(Result<(), WireError>) + Send + 'static) {
         if !self.access.is_required {
             let message = "this server asks for no authentication; connect without a token";
@@ -175,17 +178,19 @@ impl Session {
         });
     }
 
-    /// Whether the client still has to authenticate. Until then its frames are small, and it has one request at a time.
+    /// Whether the client still has to authenticate. Until it has authenticated, the client may send only small
+    /// requests, one at a time.
     pub(crate) fn is_unauthenticated(&self) -> bool {
         self.access.is_required && self.role().is_none()
     }
 
-    /// Whether the client has failed too often. It is disconnected after its response.
+    /// Whether the client has failed to authenticate too often. The server then sends the error and closes the
+    /// connection.
     pub(crate) fn is_locked_out(&self) -> bool {
         self.failed.load(Ordering::Relaxed) >= MAX_FAILED_AUTHS
     }
 
-    /// The client's role. Determined again only after the credentials or the token have changed.
+    /// The client's role. The role is cached, and recomputed only after the credentials or the token have changed.
     fn role(&self) -> Option<Role> {
         let generation = self.access.generation.load(Ordering::SeqCst);
         if self.decided.load(Ordering::SeqCst) != generation {

@@ -1,4 +1,4 @@
-//! The admin port: `/livez`, `/readyz`, `/metrics`, `/status` and `/version` over HTTP/1.1.
+//! Serves the admin port over HTTP/1.1: `/livez`, `/readyz`, `/metrics`, `/status` and `/version`.
 //!
 //! Invariants: the admin port has its own thread and runtime, so it responds while all other threads are busy; it reads
 //! a request head of limited size and never changes state; at the connection limit, a new connection replaces the
@@ -47,13 +47,13 @@ pub(crate) struct AdminState {
     pub(crate) threads: u32,
     pub(crate) data_dir: PathBuf,
     pub(crate) started: Instant,
-    /// Set when the store is open.
+    /// The identity of the store. It is set when the store is open.
     pub(crate) identity: OnceLock<Identity>,
-    /// Set when the store is open.
+    /// The free space and the missing files of the data directory. It is set when the store is open.
     pub(crate) volume: OnceLock<Arc<Volume>>,
-    /// Set when the store is open.
+    /// The function that returns the current figures. It is set when the store is open.
     pub(crate) source: OnceLock<FigureSource>,
-    /// Set when the store is open, if it is replicated.
+    /// The function that returns the replication state. It is set when a replicated store is open.
     pub(crate) replication: OnceLock<ReplicationSource>,
 }
 
@@ -107,7 +107,7 @@ impl AdminState {
         Figures { replication: self.replication.get().map(|source| source().status), ..figures }
     }
 
-    /// A missing file that the next start needs. Reported only in the state `Ready`.
+    /// A missing file that the next start needs. The file is reported only while the server is in the state `Ready`.
     fn missing_file(&self) -> Option<PathBuf> {
         let volume = self.volume.get().filter(|_| self.health.state() == State::Ready)?;
         volume.missing().into_iter().next()
@@ -164,7 +164,8 @@ impl AdminState {
             return refusal;
         }
         match request.uri().path() {
-            // Reports only that the process responds, because a restart fixes neither a full disk nor a long recovery.
+            // The liveness probe checks only that the process responds. A failed probe restarts the server, which would
+            // fix neither a full disk nor a long recovery.
             "/livez" => response(StatusCode::OK, TEXT, "ok\n".to_owned()),
             "/readyz" => match self.not_ready_reason() {
                 None => response(StatusCode::OK, TEXT, "ready\n".to_owned()),
@@ -194,7 +195,7 @@ fn response(code: StatusCode, content_type: &'static str, text: String) -> Respo
     response
 }
 
-/// The running admin port, which stops when this is dropped.
+/// The running admin port, which stops when this value is dropped.
 pub(crate) struct Admin {
     pub(crate) addr: SocketAddr,
     stop: Stop,
@@ -249,7 +250,8 @@ async fn serve(listener: TcpListener, state: Arc<AdminState>) {
         state.metrics.admin.opened();
         let client = Client { state: Arc::clone(&state), close_reason: CloseReason::Timeout };
         clients.push_back(tokio::spawn(client.serve(stream)).abort_handle());
-        // Runs the new connection before the next accept, so that a flood of connections can't evict it unanswered.
+        // Yields so that the new connection runs before the next accept. Otherwise a flood of connections could evict
+        // it before it gets a response.
         tokio::task::yield_now().await;
     }
 }
@@ -257,7 +259,8 @@ async fn serve(listener: TcpListener, state: Arc<AdminState>) {
 /// One admin connection. Dropping it records the close reason in the metrics.
 struct Client {
     state: Arc<AdminState>,
-    /// Starts as `Timeout`, which is also the reason of a connection that is aborted for a newer one.
+    /// Why the connection was closed. The initial value is `Timeout`, so a connection that is evicted for a newer one
+    /// counts as timed out.
     close_reason: CloseReason,
 }
 

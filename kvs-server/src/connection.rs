@@ -1,4 +1,4 @@
-//! `Connection`: the event loop for one client. Each pass of the loop decodes requests ([`Intake`]), runs them
+//! Runs the event loop of one client connection. Each pass of the loop decodes requests ([`Intake`]), runs them
 //! ([`Dispatcher`]), encodes the completed responses ([`writer`]), and waits for the stream, the engine or the timer
 //! ([`Deadlines`]). [`Buffers`] holds the data between these steps and limits its memory.
 //!
@@ -53,7 +53,7 @@ pub(crate) struct Connection<S> {
     deadlines: Deadlines,
 }
 
-/// The end of a wait.
+/// The event that ends a wait of the event loop.
 enum Event {
     Read(usize),
     EndOfInput,
@@ -82,7 +82,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let mut has_more = false;
         // When the current turn began; `None` if other connections have just had a turn.
         let mut turn_began = None;
-        // The steps of a pass share one reading of the clock, because a reading costs as much as a lock.
+        // The steps of a pass share one timestamp, because reading the clock costs as much as taking a lock.
         let mut now = Instant::now();
         loop {
             let is_long = now.duration_since(*turn_began.get_or_insert(now)) >= TURN_TIME;
@@ -104,7 +104,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             }
             has_more = self.process_requests(now);
             if has_more && self.buffers.writer.output.is_empty() && self.buffers.may_accept_request() {
-                // The pipeline has room again, and no event would report the requests that have already arrived.
+                // Starts the next pass at once: the pipeline has room again, and requests that are already in the input
+                // buffer cause no new event.
                 continue;
             }
             if let Some(reason) = self.intake.close_reason().filter(|_| !has_more && !self.buffers.owes_responses()) {
@@ -143,7 +144,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     fn process_requests(&mut self, now: Instant) -> bool {
         let has_input = self.buffers.reader.pending_bytes() > 0;
         let has_more = self.intake.accept_requests(&mut self.buffers, self.transport.socket(), now);
-        // Reported early too: with the pool `inline`, this thread runs the requests, and the engine may hang.
+        // The activity is also reported before the requests run. With the pool `inline` they run on this thread, and
+        // the metrics must show them if the engine hangs.
         self.report_activity(now);
         let has_worked = self.dispatcher.run_requests(&mut self.buffers, now) || has_input;
         let room_bytes = self.buffers.output_room_bytes();
@@ -177,7 +179,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         !(self.buffers.owes_responses() || self.buffers.reader.pending_bytes() > 0 || needs_pass || is_closing)
     }
 
-    /// Writes, reads and waits, in this order.
+    /// Polls for the next event: first writes pending output, then reads input, then waits for a wake-up or the timer.
     fn poll_event(&mut self, context: &mut Context<'_>, input: Input) -> Poll<io::Result<Event>> {
         let Buffers { reader, pipeline, writer, .. } = &mut self.buffers;
         if let Poll::Ready(count) = self.transport.poll_write(context, writer.output.unread())? {
@@ -217,7 +219,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         has_queued_work || !pipeline.new.is_empty() || must_drain || self.deadlines.has_authentication_changed()
     }
 
-    /// Returns the reason if the connection must be closed at once.
+    /// Handles one event. Returns the close reason if the connection must be closed at once.
     fn handle_event(&mut self, event: io::Result<Event>, now: Instant) -> Option<CloseReason> {
         match event {
             Ok(Event::Read(count)) => {
@@ -226,7 +228,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 self.deadlines.record_progress(now);
             }
             Ok(Event::EndOfInput) => {
-                // Requests that were sent before still get responses.
+                // The client has closed its side. The requests that it has already sent still get responses.
                 self.intake.stop(CloseReason::Client);
                 self.buffers.reader.end();
             }

@@ -1,4 +1,4 @@
-//! `DataFolder`: chooses the data directory and its engine, before anything is opened or written. Its submodules manage
+//! Chooses the data directory and its engine, before the store is opened or any file is written. The submodules manage
 //! the server's own small files in that directory.
 //!
 //! Invariant: the server refuses to start if it would create an empty store next to the data of another engine.
@@ -21,7 +21,7 @@ use crate::settings::Settings;
 
 use identity::Identity;
 
-/// The list of a backup's files, which only a backup has.
+/// The name of the file that lists the files of a backup. Only a backup directory has this file.
 pub(crate) const BACKUP_LIST_NAME: &str = "BACKUP";
 
 /// The file that only a member of a replicated store has.
@@ -37,7 +37,7 @@ pub struct DataFolder {
 }
 
 impl DataFolder {
-    /// Chooses by the settings and by the data in the directory.
+    /// Chooses the data directory and its engine from the settings and from the existing data.
     ///
     /// # Errors
     /// [`ServerError::WrongEngine`], [`ServerError::ForeignVolume`], [`ServerError::Configuration`] if data of two
@@ -47,8 +47,8 @@ impl DataFolder {
             Some(path) => Self::named(path.clone(), settings.engine)?,
             None => Self::in_parent(Path::new("."), settings.engine)?,
         };
-        // A member that runs alone could lack the newest writes of its group, and the group would not get its new
-        // writes.
+        // A member must not start without replication. Its data could lack the newest writes of its group, and the
+        // group would never receive the writes that it accepts alone.
         if settings.replication.is_none() && directory.path.join(MEMBER_FILE).exists() {
             return Err(ServerError::Configuration(format!(
                 "{} belongs to a member of a replicated store; start it with --replication-members, and \

@@ -1,5 +1,4 @@
-//! Diagnostics of a running server: logs of failed, slow and unsupported requests, and the measurement of scheduler
-//! delay.
+//! Logs failed, slow and unsupported requests, and measures the scheduler delay of a running server.
 //!
 //! Invariants: no record contains a key or a value; a fast and successful request costs almost nothing.
 

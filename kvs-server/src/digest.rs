@@ -1,6 +1,6 @@
-//! The SHA-256 of tokens, and of files that are watched for changes.
+//! Computes the SHA-256 digest of tokens, and of files that are watched for changes.
 
-/// A SHA-256.
+/// A SHA-256 digest.
 pub(crate) type Digest = [u8; 32];
 
 /// The SHA-256 of these bytes.

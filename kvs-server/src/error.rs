@@ -1,4 +1,4 @@
-//! `ServerError`: why the server could not start or continue, with the exit code for each cause.
+//! Defines `ServerError`, the reasons why the server can't start or continue, and maps each reason to an exit code.
 
 use std::io;
 use std::net::SocketAddr;
@@ -61,7 +61,7 @@ pub enum ServerError {
     },
 
     /// A backup was changed or damaged after it was made. The administrator must choose another backup.
-    #[error("{}: {reason}; nothing was restored; use another backup, and check the disk of this one", file.display())]
+    #[error("{}: {reason}; nothing was restored; use another backup, and check the disk that holds the damaged backup", file.display())]
     DamagedBackup {
         /// The damaged file.
         file: PathBuf,
@@ -70,7 +70,7 @@ pub enum ServerError {
     },
 
     /// The target directory of a restore is not empty. The administrator must choose another directory.
-    #[error("{} is not empty ({found} is there); nothing was restored; use an empty directory", folder.display())]
+    #[error("{} is not empty (it contains {found}); nothing was restored; use an empty directory", folder.display())]
     NotEmpty {
         /// The target directory.
         folder: PathBuf,
@@ -136,7 +136,7 @@ impl ServerError {
         }
     }
 
-    /// The exit code of the program. Follows BSD's sysexits where one of its codes fits.
+    /// The exit code of the program. The codes follow BSD's sysexits where one of its codes fits.
     #[must_use]
     pub fn exit_code(&self) -> u8 {
         match self {
@@ -160,8 +160,8 @@ impl ServerError {
         kind == io::ErrorKind::BrokenPipe
     }
 
-    /// Writes the cause to the termination log, where Kubernetes reads it. Best effort: there is no other place to
-    /// report a failure.
+    /// Writes the cause to the termination log, where Kubernetes reads it. A failure to write is only logged, because
+    /// there is no other place to report it.
     pub fn write_termination_log(&self, path: &Path) {
         let message = TerminationMessage { cause: self.cause(), text: self.to_string() };
         if let Err(error) = std::fs::write(path, format!("{message}\n")) {

@@ -1,6 +1,7 @@
-//! Support for the fuzz targets in `tests/fuzz`: a connection without a socket. Built only with `--cfg fuzzing`.
+//! Runs a connection without a socket for the fuzz targets in `tests/fuzz`. The module is built only with `--cfg
+//! fuzzing`.
 
-#![expect(clippy::missing_panics_doc, reason = "to panic is what a check of a fuzz target is for")]
+#![expect(clippy::missing_panics_doc, reason = "a fuzz target reports a failed check by a panic")]
 
 use std::sync::{Arc, LazyLock};
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! `Handler`: the only place that converts a request to an operation of the engine.
+//! Runs each request by converting it to an operation of the engine. No other module makes this conversion for clients.
 //!
 //! Invariants: the match covers every verb, so the compiler reports a missing one; `access` authorizes a request before
 //! any part of it runs; only [slow](Handler::is_slow) requests wait for the disk, and they run on separate threads.
@@ -20,6 +20,7 @@ use kvs_protocol::limits::MAX_PAGE_BYTES;
 use kvs_protocol::{Answer, Entry, ErrorCode, Page, Verb, VerbName, WireError};
 
 use crate::access::Session;
+use crate::diagnostics::slowlog::SlowLog;
 use crate::limits::{NUMBERED_PAGE_BYTES, SLOW_QUEUE_JOBS, SLOW_THREADS};
 use crate::memory::too_many_bytes;
 use crate::operation::reads_value;
@@ -27,7 +28,6 @@ use crate::pool::{Pool as _, PoolError, PoolOptions, SharedQueuePool};
 use crate::responses::ResponseQueue;
 use crate::responses::reply::Reply;
 use crate::store::Store;
-use crate::diagnostics::slowlog::SlowLog;
 
 use backup_stream::Backups;
 use clear_lock::ClearLock;
@@ -36,7 +36,7 @@ use server_info::ServerInfo;
 
 /// Maximum number of requests whose keys are prefetched together.
 pub(crate) const PREFETCHED_REQUESTS: usize = 32;
-/// The sections of `info` that are returned only on request.
+/// A section of `info` that is returned only if the client asks for it by name.
 const SLOW_LOG_SECTION: &str = "slowlog";
 const LOAD_SECTION: &str = "load";
 
@@ -94,8 +94,8 @@ impl Handler {
         }
         self.commit_if_due(Instant::now);
         self.store.show_values(keys, &mut |value| {
-            // Checked for each value, as in `handle`: the token can be revoked while another value is read from the
-            // disk.
+            // The permission is checked for each value, because the token can be revoked while another value is read
+            // from the disk.
             let continues = session.permits(VerbName::Get) && show(value);
             self.commit_if_due(Instant::now);
             continues
@@ -123,8 +123,8 @@ impl Handler {
             }
             return responses.finish(number, Reply::Refused(refusal));
         }
-        // Memory is reserved before the value is read. Later would be too late: the engine may hold the value until a
-        // commit, and a value that was removed from the store must reach the client.
+        // Memory is reserved before the value is read. The request can't be refused afterwards: the engine may hold the
+        // value until a commit, and a value that was removed from the store must reach the client.
         if reads_value(&verb) {
             let bytes = self.result_bytes_at_most(&verb);
             // `exists` and `length` hold the value only briefly, so they run even without a reservation.
@@ -168,7 +168,7 @@ impl Handler {
             }
             Verb::Transaction { conditions, verbs, watched: is_exec } => {
                 let watched = if is_exec { responses.watched.take() } else { Vec::new() };
-                // EXEC runs all commands, but a script ends at an error.
+                // `EXEC` runs all commands even if one of them fails, whereas a script stops at the first error.
                 operations::transaction(watched, conditions, verbs, !is_exec)
             }
             verb => operations::operation(verb),
@@ -220,7 +220,8 @@ impl Handler {
         Reply::Direct(Answer::Null)
     }
 
-    /// Removes many keys. Releases the lock before the response, so that the client may then send the next `clear`.
+    /// Runs a request that removes many keys. Releases the `ClearLock` before the response is sent, so that the client
+    /// may then send the next `clear`.
     fn clear(&self, clear: impl FnOnce(&dyn Store) -> kvs_engine::Result<Answer>) -> Reply {
         let Some(_guard) = self.clear_lock.acquire() else {
             let message = "another request is removing every key; try again later";

@@ -1,4 +1,4 @@
-//! `labels!`: enums whose variants are the values of a metric's label.
+//! Defines the macro `labels!`, which declares an enum whose variants are the values of a metric's label.
 
 /// Declares an enum with a list of its variants and their labels.
 macro_rules! labels {

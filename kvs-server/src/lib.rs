@@ -1,4 +1,4 @@
-//! The server of Aryavarth KVS.
+//! Implements the server of Aryavarth KVS, which serves a store to clients over TCP.
 //!
 //! A request passes through these modules: `listener` accepts the client if the connection limit allows it,
 //! `connection` decodes requests and passes them to the [`pool`], `handler` converts each one to an operation of the
@@ -9,9 +9,9 @@
 //! request logs. `commands` work on a directory that no server has open.
 //!
 //! * [`run`] runs a whole server; [`Server`] takes an engine that is already open.
-//! * [`pool`]: thread-pool strategies, usable without the server.
-//! * [`Arguments`] and [`Settings`]: flags, environment variables and configuration file, combined.
-//! * [`limits`]: every limit with its reason. [`catalogue`]: every metric.
+//! * [`pool`] has the thread pools, which also work without the server.
+//! * [`Arguments`] and [`Settings`] combine the flags, the environment variables and the configuration file.
+//! * [`limits`] lists every limit with its reason, and [`catalogue`] lists every metric.
 
 #![forbid(unsafe_code)]
 
@@ -21,6 +21,7 @@ mod command_line;
 mod commands;
 mod connection;
 mod data_dir;
+mod diagnostics;
 mod digest;
 mod error;
 #[cfg(fuzzing)]
@@ -40,7 +41,6 @@ mod settings;
 mod socket;
 mod store;
 mod tls;
-mod diagnostics;
 
 pub use command_line::{CommandLine, one_line};
 pub use commands::{Verb, Verdict};

@@ -1,5 +1,5 @@
-//! Every limit of the server, with its unit and reason. Beyond a limit, a client gets an error with a code, or its
-//! connection is closed. No wait and no memory use is unlimited.
+//! Defines every limit of the server, with its unit and reason. Beyond a limit, a client gets an error with a code, or
+//! its connection is closed. Every wait and every use of memory has a limit.
 
 use std::time::Duration;
 
@@ -15,49 +15,51 @@ pub const MAX_CONNECTIONS: usize = 10_000;
 pub const SILENT_DEADLINE: Duration = Duration::from_secs(1);
 /// How often the listener checks for an expired [`SILENT_DEADLINE`] while a client waits for a slot.
 pub const PLACE_RETRY: Duration = Duration::from_millis(50);
-/// Clients that wait in the system's backlog until the server accepts them. The system may allow fewer.
+/// Maximum number of clients that wait in the system's backlog until the server accepts them. The system may allow
+/// fewer.
 pub const LISTEN_BACKLOG: u32 = 4096;
-/// Size of the kernel's send buffer for one client, in bytes. The kernel counts about twice as much. By default, it
-/// would keep several megabytes for each client that reads nothing, and a few hundred such clients would use all memory
-/// of the machine.
+/// Size of the kernel's send buffer for one client, in bytes. The kernel doubles this value for its own bookkeeping. By
+/// default, the kernel would keep several megabytes for each client that reads nothing, and a few hundred such clients
+/// would use all memory of the machine.
 pub const SEND_BUFFER_BYTES: u32 = 128 * 1024;
-/// Unsent bytes in the send buffer above which the socket accepts no more responses (`TCP_NOTSENT_LOWAT`). By default,
-/// the kernel would keep six times as much for a client that reads nothing.
+/// If the send buffer holds more unsent bytes than this, the socket accepts no more responses (`TCP_NOTSENT_LOWAT`). By
+/// default, the kernel would keep six times as much for a client that reads nothing.
 pub const UNSENT_BYTES: u32 = 32 * 1024;
-/// Size of the kernel's receive buffer for one client, in bytes. The kernel counts about twice as much. By default, it
-/// keeps megabytes for each client that was fast before. This memory is outside of the server's own limits, but counts
-/// as memory of the pod.
+/// Size of the kernel's receive buffer for one client, in bytes. The kernel doubles this value for its own bookkeeping.
+/// By default, the kernel keeps megabytes for each client that has once sent data quickly. This memory is outside of
+/// the server's own limits, but counts as memory of the pod.
 pub const RECEIVE_BUFFER_BYTES: u32 = 128 * 1024;
 /// Maximum number of admin connections: enough for Prometheus, the probes and a few users.
 pub const MAX_ADMIN_CONNECTIONS: usize = 64;
 /// Maximum number of pending requests per connection. It is enough to keep every layer busy, and it limits how long one
 /// client can delay the others.
 pub const MAX_PIPELINE_REQUESTS: usize = 1024;
-/// Maximum size of the keys and values in a connection's pending requests, in bytes. The request that exceeds this is
-/// still accepted, so any frame fits.
+/// Maximum size of the keys and values in a connection's pending requests, in bytes. The request that crosses this
+/// limit is still accepted, so any frame fits.
 pub const MAX_PIPELINE_BYTES: usize = 1024 * 1024;
-/// Size of a connection's unread responses, in bytes, above which its requests wait. The response that exceeds this is
-/// still accepted.
+/// If a connection has more bytes of unread responses than this, its requests wait. The response that crosses this
+/// limit is still accepted.
 pub const MAX_OUTPUT_BYTES: usize = 1024 * 1024;
-/// Input that a connection buffers while it is above [`MAX_OUTPUT_BYTES`], in bytes. Many clients write a whole
-/// pipeline before they read the first response. When this buffer is full, the requests run, and their responses may
-/// grow up to [`UNREAD_SHARE`].
+/// Maximum input that a connection buffers while its unread responses exceed [`MAX_OUTPUT_BYTES`], in bytes. Many
+/// clients write a whole pipeline before they read the first response. When this buffer is full, the requests run, and
+/// their responses may grow up to [`UNREAD_SHARE`].
 pub const READ_AHEAD_BYTES: usize = 4 * 1024 * 1024;
-/// The share of the bytes in flight that one connection may use for unread responses while its client continues to
-/// send: a quarter. Above this, the server stops reading from the connection. If the client then reads nothing for
+/// While a client continues to send requests, its unread responses may use `limits.inFlightBytes` divided by this
+/// number. Above that size, the server stops reading from the connection. If the client then reads nothing for
 /// [`UNTAKEN_DEADLINE`], the connection is closed with an error.
 pub const UNREAD_SHARE: usize = 4;
-/// Size of the values after which a connection yields its thread to other connections, in bytes. The value that exceeds
-/// this is still sent. Reading, encoding and sending this much takes a few hundred microseconds, in which the thread
-/// serves no other client.
+/// After a connection has written this many bytes of values, it yields its thread to other connections. The value that
+/// crosses this limit is still sent. Reading, encoding and sending this much takes a few hundred microseconds, in which
+/// the thread serves no other client.
 pub const TURN_BYTES: usize = 128 * 1024;
 /// Time after which a connection or a job yields its thread. [`TURN_BYTES`] is not enough, because empty lines and
 /// requests such as `exists` take time without producing values. A request that has begun is completed. The time is
 /// enough for a whole pipeline of sets, so that they share an fsync.
 pub const TURN_TIME: Duration = Duration::from_millis(10);
-/// Unread output, in bytes, above which the next part of a backup waits.
+/// The next part of a backup waits while the connection has more bytes of unread output than this.
 pub const STREAM_OUTPUT_BYTES: usize = 128 * 1024;
-/// Parts of a backup between the thread that reads the store and the connection, each at most 48 KiB.
+/// Maximum number of backup parts that are queued between the thread that reads the store and the connection. Each part
+/// has at most 48 KiB.
 pub const STREAM_PARTS: usize = 4;
 /// Maximum number of concurrent backups. Each one needs a thread, and reads the whole store.
 pub const MAX_BACKUPS: usize = 1;
@@ -68,37 +70,40 @@ pub const CLEARS_TOGETHER: Duration = Duration::from_millis(100);
 /// How long a `clear` waits for a running one before it is refused, counted from the start of the running one. Without
 /// this limit, retries would occupy all [`SLOW_THREADS`], and remove keys that other clients set meanwhile.
 pub const CLEAR_PATIENCE: Duration = Duration::from_secs(1);
-/// Threads for requests that scan the store (`scan`, `count`, `clear`). They may wait for the disk, unlike the threads
-/// of the pool and those for sockets. There are two, so that one long scan does not delay all others.
+/// The number of threads for requests that scan the store (`scan`, `count`, `clear`). They may wait for the disk,
+/// unlike the threads of the pool and those for sockets. There are two, so that one long scan does not delay all
+/// others.
 pub const SLOW_THREADS: u32 = 2;
 /// Maximum number of jobs that wait for one of the [`SLOW_THREADS`], at most one per connection. Beyond this, requests
 /// fail with the error `busy`.
 pub const SLOW_QUEUE_JOBS: usize = 1024;
-/// Keys in one page of the RESP command SCAN, in bytes. The pattern is matched while the response is encoded, in one
-/// step per byte.
+/// Maximum total size of the keys in one page of the RESP command SCAN, in bytes. The limit bounds the time for
+/// matching the pattern, which takes one step per byte while the response is encoded.
 pub const NUMBERED_PAGE_BYTES: usize = 64 * 1024;
 /// Maximum size of the result of the RESP command KEYS, in bytes: tens of thousands of keys. Larger stores need SCAN.
 pub const KEYS_BYTES: usize = 4 * 1024 * 1024;
-/// The keys that a connection watches for its next transaction, in bytes. The longest key fits.
+/// Maximum total size of the keys that a connection watches for its next transaction, in bytes. The longest key fits.
 pub const WATCHED_BYTES: usize = 80 * 1024;
-/// Numbered cursors for scans of engines whose own cursors are not numbers. The oldest one expires first.
+/// Maximum number of scan cursors that the server stores for engines whose own cursors are not numbers. The oldest one
+/// expires first.
 pub const MAX_NUMBERED_CURSORS: usize = 1024;
 /// Memory that a connection may use without a reservation, in bytes. Idle connections and those with small requests
-/// stay below.
+/// stay below this allowance.
 pub const CONNECTION_ALLOWANCE_BYTES: usize = 16 * 1024;
-/// Memory that all connections together may use beyond their allowances, in bytes: a quarter of a small pod's memory.
+/// Memory that all connections together may use beyond their allowances, in bytes. This memory is called the *bytes in
+/// flight*. The value is a quarter of a small pod's memory.
 pub const MIN_IN_FLIGHT_BYTES: usize = 64 * 1024 * 1024;
 /// Reservations up to this size, in bytes, may exceed the limit of bytes in flight by a quarter. So small requests run
 /// even if a few clients that read nothing have used up the memory.
 pub const SMALL_SHARE_BYTES: usize = 64 * 1024;
-/// The bytes in flight must have room for this number of frames of the maximum size.
+/// The limit of bytes in flight must be large enough for this many requests of the maximum size.
 const IN_FLIGHT_FRAMES: usize = 2;
 
 /// Maximum time between the first and the last byte of a request, plus one second for each [`SLOWEST_RATE_BYTES`] of
 /// it.
 pub const FRAME_DEADLINE: Duration = Duration::from_secs(10);
-/// Maximum time to read completed responses, plus one second for each [`SLOWEST_RATE_BYTES`] of them. Programs send a
-/// pipeline, do something else for a while, and then read.
+/// Maximum time for a client to read completed responses, plus one second for each [`SLOWEST_RATE_BYTES`] of them. The
+/// time is long, because some programs send a pipeline, do something else for a while, and then read.
 pub const WRITE_DEADLINE: Duration = Duration::from_secs(300);
 /// The shorter write deadline under memory pressure. It applies to a client that has reached [`UNREAD_SHARE`]. While
 /// the memory pool is nearly full, it also applies to every client that uses memory from the pool.
@@ -113,28 +118,29 @@ pub const SLOWEST_RATE_BYTES: usize = 256 * 1024;
 /// A client that sends no request for this long is disconnected. Zero disables the limit: connection pools keep idle
 /// connections, and fail when they use a closed one.
 pub const IDLE_DEADLINE: Duration = Duration::ZERO;
-/// The timer of a connection without an idle limit. Tokio's timers have a maximum of two years.
+/// The timer duration that is used if the idle limit is disabled. Tokio's timers have a maximum of two years.
 const NO_IDLE_DEADLINE: Duration = Duration::from_secs(365 * 24 * 3600);
 /// Idle time after which a client may be disconnected for a new client, if the connection limit is reached.
 pub const IDLE_WHEN_FULL: Duration = Duration::from_secs(300);
-/// TCP keepalive: the idle time before the first probe. Shorter than the idle timeouts of common load balancers and NAT
-/// gateways.
+/// TCP keepalive: the idle time before the first probe. It is shorter than the idle timeouts of common load balancers
+/// and NAT gateways.
 pub const KEEPALIVE_IDLE: Duration = Duration::from_secs(120);
 /// TCP keepalive: the time between two probes.
 pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
-/// TCP keepalive: probes without a response, after which the connection is closed. A dead peer is found after 3
+/// TCP keepalive: the number of unanswered probes after which the connection is closed. A dead peer is found after 3
 /// minutes.
 pub const KEEPALIVE_PROBES: u32 = 3;
-/// How long a connection waits for memory from the bytes in flight before it gets the error `busy`.
+/// How long a connection waits for memory from the memory pool before it gets the error `busy`.
 pub const IN_FLIGHT_DEADLINE: Duration = Duration::from_secs(1);
 /// How often a connection retries to reserve memory until [`IN_FLIGHT_DEADLINE`].
 pub const IN_FLIGHT_RETRY: Duration = Duration::from_millis(20);
-/// How long a connection waits for a place in the pool's queue before its requests fail with the error `busy`. The
-/// error is delayed, because a client that retries at once costs as much as the refused work.
+/// How long a connection waits for room in the pool's queue before its requests fail with the error `busy`. The error
+/// is delayed, because a client would retry at once, and refusing its requests again costs as much as running them.
 pub const QUEUE_DEADLINE: Duration = Duration::from_millis(200);
 /// How often a connection retries to queue its job until [`QUEUE_DEADLINE`]. A full queue drains in about this time.
 pub const QUEUE_RETRY: Duration = Duration::from_millis(50);
-/// How long the server reads from a connection after its last response, so that the response is not lost to a reset.
+/// How long the server reads from a connection after its last response, because closing a socket with unread input
+/// resets the connection, and the client could lose that response.
 pub const LINGER_DEADLINE: Duration = Duration::from_millis(500);
 /// Maximum input that is discarded during [`LINGER_DEADLINE`], in bytes.
 pub const LINGER_BYTES: usize = 16 * 1024 * 1024;
@@ -150,7 +156,8 @@ pub const ACCEPT_RETRY_LAST: Duration = Duration::from_millis(500);
 pub const DRAIN_DEADLINE: Duration = Duration::from_secs(15);
 /// How long a shutdown waits for threads that are still in a system call.
 pub const RUNTIME_END_DEADLINE: Duration = Duration::from_secs(1);
-/// How long a server whose engine has failed sends its last responses. It must exit within a second.
+/// How long a server may take to send its last responses after its engine has failed. The server must exit within a
+/// second.
 pub const FATAL_DRAIN_DEADLINE: Duration = Duration::from_millis(300);
 /// How often the server checks whether the engine has failed, in case no request reports the failure.
 pub const FATAL_CHECK: Duration = Duration::from_millis(200);
@@ -162,25 +169,26 @@ pub const UNAUTHENTICATED_FRAME_BYTES: usize = 16 * 1024;
 /// An alias of [`UNAUTHENTICATED_FRAME_BYTES`].
 #[doc(hidden)]
 pub const STRANGER_FRAME_BYTES: usize = UNAUTHENTICATED_FRAME_BYTES;
-/// Failed authentication attempts after which a connection is closed.
+/// The number of failed authentication attempts after which a connection is closed.
 pub const MAX_FAILED_AUTHS: u32 = 3;
-/// Delay of the response to a failed attempt. It is short for fuzzers.
+/// The delay before the response to a failed authentication attempt. Fuzzing builds use a short delay.
 pub const FAILED_AUTH_DELAY: Duration = Duration::from_millis(if cfg!(fuzzing) { 1 } else { 500 });
 /// Maximum time from accepting a connection to the end of its TLS handshake.
 pub const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(10);
-/// Input of a TLS client, in bytes, that may arrive without producing a handshake message or data: more than the
-/// longest record and any certificate chain. Without this limit, TLS would keep 64 KiB of an incomplete message for
-/// each connection, outside of all other limits.
+/// Maximum number of bytes that a TLS client may send without completing a handshake message or producing data. The
+/// limit is larger than the longest TLS record and any certificate chain. Without this limit, TLS would keep 64 KiB of
+/// an incomplete message for each connection, outside of all other limits.
 pub const TLS_UNREAD_BYTES: usize = 24 * 1024;
-/// Encrypted responses of one connection that wait for its socket, in bytes: one TLS record.
+/// Maximum size of the encrypted responses that wait for a connection's socket, in bytes. This is one TLS record.
 pub const TLS_BUFFER_BYTES: usize = 16 * 1024;
-/// How often certificate and token files are checked. A change counts when two checks have seen it, so that a pair of
-/// files is not loaded while only one of them is replaced.
+/// How often certificate and token files are checked. A change is applied only after two checks have seen it, so that a
+/// pair of files is not loaded while only one of them is replaced.
 pub const FILE_CHECK: Duration = Duration::from_millis(500);
 /// Maximum size of a configuration, certificate or token file, in bytes.
 pub const MAX_FILE_BYTES: u64 = 1024 * 1024;
 
-/// Minimum duration of a request in the slow log: far longer than an fsync of a healthy disk.
+/// A request that takes at least this long is added to the slow log. The time is far longer than an fsync of a healthy
+/// disk.
 pub const SLOW_REQUEST: Duration = Duration::from_millis(50);
 
 /// Maximum size of the log lines that wait to be written, in bytes: a few thousand lines. Beyond this, lines are
@@ -195,7 +203,7 @@ pub const ADMIN_HEAD_BYTES: usize = 8 * 1024;
 /// Maximum duration of an admin connection, from its acceptance until the client has read the only response.
 pub const ADMIN_DEADLINE: Duration = Duration::from_secs(10);
 
-/// The time that a request or a response of this size gets in addition to its deadline.
+/// The extra time that is added to the deadline for a request or a response of this size.
 pub(crate) const fn transfer_time(bytes: usize) -> Duration {
     Duration::from_secs((bytes / SLOWEST_RATE_BYTES) as u64)
 }
@@ -203,33 +211,33 @@ pub(crate) const fn transfer_time(bytes: usize) -> Duration {
 /// The configured limits of one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
-    /// Open client connections.
+    /// Maximum number of open client connections.
     pub connections: usize,
     /// The longest request, in bytes. Derived from the maximum value size.
     pub frame_bytes: usize,
-    /// Pending requests of one connection.
+    /// Maximum number of pending requests of one connection.
     pub pipeline_requests: usize,
-    /// Keys and values in the pending requests of one connection, in bytes.
+    /// Maximum size of the keys and values in the pending requests of one connection, in bytes.
     pub pipeline_bytes: usize,
-    /// Unread responses of one connection, in bytes.
+    /// The size of a connection's unread responses, in bytes, above which its requests wait.
     pub output_bytes: usize,
     /// Memory that all connections together may use beyond their allowances, in bytes.
     pub in_flight_bytes: usize,
-    /// Jobs that wait for a worker of the pool.
+    /// Maximum number of jobs that wait for a worker of the pool.
     pub queue_jobs: usize,
-    /// As [`FRAME_DEADLINE`].
+    /// Maximum time for a client to send one request; see [`FRAME_DEADLINE`].
     pub frame_deadline: Duration,
-    /// As [`WRITE_DEADLINE`].
+    /// Maximum time for a client to read its responses; see [`WRITE_DEADLINE`].
     pub write_deadline: Duration,
-    /// As [`IDLE_DEADLINE`]; zero disables the limit.
+    /// Maximum idle time of a client; see [`IDLE_DEADLINE`]. Zero disables the limit.
     pub idle_deadline: Duration,
-    /// As [`AUTH_DEADLINE`].
+    /// Maximum time for a client to authenticate; see [`AUTH_DEADLINE`].
     pub auth_deadline: Duration,
-    /// As [`HANDSHAKE_DEADLINE`].
+    /// Maximum time for a TLS handshake; see [`HANDSHAKE_DEADLINE`].
     pub handshake_deadline: Duration,
-    /// As [`DRAIN_DEADLINE`].
+    /// Maximum time that a shutdown waits for pending requests; see [`DRAIN_DEADLINE`].
     pub drain_deadline: Duration,
-    /// As [`SLOW_REQUEST`].
+    /// The duration from which a request is added to the slow log; see [`SLOW_REQUEST`].
     pub slow_request: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! The accept loop.
+//! Accepts clients on the client port, and starts a task for each connection.
 //!
 //! Invariants: idle connections do not keep other clients out. At the connection limit, `Connections` closes an idle
 //! one; if none is idle, one accepted client waits for a slot, and all others wait in the listen backlog. A failed
@@ -26,7 +26,7 @@ use crate::tls::{Secured, Tls};
 
 pub(crate) use connections::Connections;
 
-/// The checks between accepting a client and serving it.
+/// The TLS handshake and the access rules that apply to each accepted client.
 #[derive(Clone)]
 pub(crate) struct ClientChecks {
     pub(crate) tls: Option<Arc<Tls>>,
@@ -52,7 +52,8 @@ pub(crate) async fn accept_clients(
             () = stop.requested(Urgency::Drain) => return,
         };
         shared.metrics.clients.opened();
-        // Responses are small, and clients wait for each one. If the call fails, the socket is about to fail anyway.
+        // Disables Nagle's algorithm, because responses are small and clients wait for each one. If the call fails, the
+        // socket is about to fail anyway.
         let _ = stream.set_nodelay(true);
         let responses = shared.new_responses();
         let number = connections.add(&responses);
@@ -86,7 +87,7 @@ struct Accepted {
     connections: Arc<Connections>,
     shared: Arc<Shared>,
     close_reason: CloseReason,
-    /// The client's connection slot. Declared last, so that it is released after the other fields.
+    /// The client's connection slot. The field is declared last, so that it is released after the other fields.
     _slot: OwnedSemaphorePermit,
 }
 
@@ -97,7 +98,8 @@ impl Accepted {
                 let client = Client::new(self.number, Arc::clone(&self.shared), Session::new(checks.access, None));
                 Connection::new(Transport::new(stream, |stream| Some(stream)), client, responses).serve().await
             }
-            // Boxed, because the state of a handshake is large, and clients without TLS would need memory for it too.
+            // The future is boxed, because the state of a handshake is large. Without the box, connections without TLS
+            // would use that memory too.
             Some(tls) => Box::pin(self.serve_securely(stream, responses, &tls, checks.access, &stop)).await,
         };
     }
@@ -114,7 +116,7 @@ impl Accepted {
         let mut handshake = std::pin::pin!(tls.handshake(stream, deadline));
         let handshake = std::future::poll_fn(|context| {
             // Commits the writes of this thread first: a handshake computes a signature, which takes longer than a
-            // write may wait.
+            // write may wait for its commit.
             self.shared.handler.commit();
             handshake.as_mut().poll(context)
         });

@@ -22,7 +22,7 @@ pub(crate) const DEFAULT_LOG_LEVEL: &str = "info";
 /// Changes the filter of the running log.
 type SetFilter = Box<dyn Fn(EnvFilter) + Send + Sync>;
 
-/// Set when logging starts. A process has one log.
+/// The function that changes the filter. It is set when logging starts, and is global because a process has one log.
 static SET_FILTER: OnceLock<SetFilter> = OnceLock::new();
 
 /// Checks the configured log level.
@@ -52,8 +52,8 @@ fn filter(config: &LogConfig) -> Result<EnvFilter, ServerError> {
     let has_word = parts.iter().any(|part| part.bytes().all(|byte| byte.is_ascii_alphabetic()));
     // Module names have no spaces, so `info kvs_engine=debug` is a mistake. The fields of a span may have spaces.
     let has_space = parts.iter().any(|part| part.split(['=', '[']).next().unwrap_or("").contains(char::is_whitespace));
-    // Without any level, a misspelled one would be treated as the name of a module, and all other modules would log
-    // nothing.
+    // The filter must contain a valid level. Otherwise `EnvFilter` would treat a misspelled level as the name of a
+    // module, and all other modules would log nothing.
     if has_space || !has_level && (has_word || parts.is_empty()) {
         let levels = "use one of: error, warn, info, debug, trace, or a filter such as kvs_engine=debug,info";
         return Err(ServerError::Configuration(format!("log level '{level}' is unknown; {levels}")));
@@ -87,7 +87,7 @@ pub fn start(config: &LogConfig) -> Result<(), ServerError> {
         let handle = builder.reload_handle();
         begin(builder.try_init(), Box::new(move |filter| drop(handle.reload(filter))));
     }
-    // Limits the lines, because a fault that every request triggers must not fill the disk.
+    // Limits the log lines about panics, because a panic that every request triggers must not fill the disk.
     let faults = Repeated::default();
     std::panic::set_hook(Box::new(move |panic| {
         if let Some(failed) = faults.count() {

@@ -1,5 +1,5 @@
-//! The program `kvs-server`: parses the arguments, starts the log, runs the server or a command, and sets the exit
-//! code.
+//! Starts the program `kvs-server`: parses the arguments, starts the log, runs the server or a command, and sets the
+//! exit code.
 
 use std::io::{self, Write as _};
 use std::process::ExitCode;

@@ -1,4 +1,5 @@
-//! `MemoryPool`: limits the total memory of all connections. A `MemoryReservation` is the share of one connection.
+//! Limits the total memory of all connections with a `MemoryPool`. A `MemoryReservation` is the share of one
+//! connection.
 //!
 //! Invariants: the pool counts the sum of all reservations; a reservation returns its bytes when it is dropped.
 
@@ -12,7 +13,7 @@ use crate::limits::{CONNECTION_ALLOWANCE_BYTES, SMALL_SHARE_BYTES};
 /// Reservations grow and shrink in steps of this many bytes, so that threads seldom write to the shared counter.
 const STEP_BYTES: usize = 16 * 1024;
 
-/// The bytes in flight of all connections.
+/// Counts the memory that all connections have reserved (the bytes in flight), and limits it.
 #[derive(Debug)]
 pub(crate) struct MemoryPool {
     used: AtomicUsize,
@@ -24,7 +25,8 @@ impl MemoryPool {
         Arc::new(Self { used: AtomicUsize::new(0), limit_bytes: AtomicUsize::new(limit_bytes) })
     }
 
-    /// Changes the limit. If connections use more than a lower limit allows, they release memory as they continue.
+    /// Changes the limit. If connections already use more than the new limit, they keep that memory until their
+    /// requests are completed.
     pub(crate) fn set_limit(&self, limit_bytes: usize) {
         self.limit_bytes.store(limit_bytes, Ordering::Relaxed);
     }
@@ -82,8 +84,8 @@ impl MemoryReservation {
         self.bytes > 0
     }
 
-    /// Sets the reservation to what the connection uses in total. This may exceed the limit, because the memory is
-    /// already in use.
+    /// Adjusts the reservation to the total memory that the connection uses. The reservation may exceed the pool's
+    /// limit, because the memory is already in use.
     pub(crate) fn set(&mut self, used_bytes: usize) {
         let bytes = beyond_allowance(used_bytes);
         if bytes > self.bytes {
@@ -111,7 +113,7 @@ impl Drop for MemoryReservation {
     }
 }
 
-/// The error of a request for whose value the pool has no room.
+/// The error for a request whose value does not fit into the memory pool.
 pub(crate) fn too_many_bytes() -> WireError {
     WireError::new(ErrorCode::Busy, "too many bytes in flight; try again later")
 }

@@ -1,4 +1,4 @@
-//! `Metrics`: all metrics of the catalogue, and their text for Prometheus.
+//! Holds all metrics of the catalogue, and renders them as text for Prometheus.
 //!
 //! Invariant: no metric is looked up by a label's text while a request is served. Values that the engine and the pool
 //! count themselves are copied at each scrape.
@@ -69,7 +69,7 @@ pub(crate) struct Metrics {
     ready: IntGauge,
     draining: IntGauge,
     log_lines_lost: IntCounter,
-    /// Held during a scrape, so that concurrent scrapes don't mix their values.
+    /// This lock is held during a scrape, so that concurrent scrapes don't mix their values.
     scrape: Mutex<()>,
     /// The names of all metrics, including those without a series so far.
     names: BTreeSet<&'static str>,
@@ -90,7 +90,7 @@ pub(crate) struct Labels {
     pub(crate) sync: SyncMode,
 }
 
-/// Values that other modules count, at the time of a scrape.
+/// A snapshot of the values that other modules count, taken for one scrape.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Figures {
     pub(crate) engine: Stats,
@@ -114,7 +114,7 @@ pub(crate) struct ListenerMetrics {
     pub(crate) open: IntGauge,
     accepted: IntCounter,
     pub(crate) accept_errors: IntCounter,
-    /// Failed accepts, for the log.
+    /// Limits the log lines about failed `accept` calls.
     pub(crate) failed: Repeated,
     closed: IntCounterVec,
     name: &'static str,
@@ -127,7 +127,7 @@ impl ListenerMetrics {
         self.open.inc();
     }
 
-    /// Records that a connection was closed, for one of the declared reasons.
+    /// Records that a connection was closed, and the reason.
     pub(crate) fn closed(&self, reason: CloseReason) {
         self.open.dec();
         self.closed.with_label_values(&[self.name, reason.as_str()]).inc();
@@ -142,7 +142,7 @@ impl Metrics {
         let accept_errors = builder.counters(&catalogue::ACCEPT_ERRORS);
         let closed = builder.counters(&catalogue::CONNECTIONS_CLOSED);
         let listener = |name: &'static str, max: usize, reasons: &[CloseReason]| {
-            // Created before the first event, so that a rate includes it.
+            // Each series is created at zero before its first event, so that a Prometheus rate includes that event.
             reasons.iter().for_each(|reason| drop(closed.with_label_values(&[name, reason.as_str()])));
             limit.with_label_values(&[name]).set(int(max));
             ListenerMetrics {

@@ -1,11 +1,12 @@
-//! Classifies requests: their `OperationName` for the metrics, and their size. Also converts engine errors for clients.
+//! Classifies requests by their `OperationName` for the metrics, and computes their size. The module also converts
+//! errors of the engine to errors for clients.
 
 use kvs_engine::Error;
 use kvs_protocol::{Action, Change, ErrorCode, Expected, Update, Verb, WireError};
 
 use crate::labels::labels;
 
-/// Advice for a value that is too long, which follows the limit in the error.
+/// Advice that is appended to the error for a value that is too long.
 pub(crate) const VALUE_LIMIT_ADVICE: &str = "; the server's setting maxValueBytes sets this limit";
 
 labels! {
@@ -28,7 +29,7 @@ labels! {
         /// Reads when a key expires.
         Ttl => "ttl",
         Batch => "batch",
-        /// Several operations of which some are conditional, and WATCH.
+        /// A transaction, which runs several operations atomically, or a `WATCH` command.
         Transaction => "transaction",
         Scan => "scan",
         Count => "count",
@@ -41,8 +42,8 @@ labels! {
 }
 
 impl OperationName {
-    /// The label of the duration histogram. Operations without a key share one histogram, because each one adds two
-    /// dozen series.
+    /// The label of the duration histogram. Operations without a key share one histogram, because each histogram adds
+    /// two dozen series.
     pub(crate) const fn duration_label(self) -> &'static str {
         match self {
             Self::Ping | Self::Auth | Self::Count | Self::Clear | Self::Info | Self::Backup | Self::Invalid => "other",
@@ -94,7 +95,7 @@ impl OperationName {
         }
     }
 
-    /// Whether the returned value may be gone from the store after the request. Such a value is sent even if the memory
+    /// Whether the request may remove or overwrite the value that it returns. Such a value is sent even if the memory
     /// pool is full.
     pub(crate) const fn removes_returned_value(self) -> bool {
         matches!(self, Self::SetIf | Self::Take | Self::Transaction)
@@ -121,14 +122,14 @@ pub(crate) const fn reads_value(verb: &Verb) -> bool {
 /// Converts an error of the engine for clients.
 pub(crate) fn wire_error(error: &Error) -> WireError {
     let mut message = error.to_string();
-    // The limits of keys and batches are fixed.
+    // Only the limit for values is configurable, so errors about keys and batches get no advice.
     if matches!(error, Error::TooLarge { what: "value", .. }) {
         message.push_str(VALUE_LIMIT_ADVICE);
     }
     WireError::new(code_of(error), message)
 }
 
-/// The error code for programs.
+/// Maps an error of the engine to the error code that clients receive.
 const fn code_of(error: &Error) -> ErrorCode {
     match error {
         Error::KeyNotFound => ErrorCode::KeyNotFound,

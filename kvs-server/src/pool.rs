@@ -1,4 +1,4 @@
-//! Thread pools behind one trait: four ways to run a job, usable without the server.
+//! Provides four thread pools behind the trait [`Pool`]. They also work without the server.
 //!
 //! Invariants of every pool:
 //! * an accepted job runs exactly once; a refused job is dropped without running;
@@ -127,7 +127,7 @@ pub trait Pool: Sized + Send + Sync + 'static {
     /// The current state of the pool.
     fn figures(&self) -> PoolFigures;
 
-    /// Refuses further jobs, runs the accepted ones and waits for them. A second call returns at once. If a job of the
-    /// pool calls this, it does not wait, because it would wait for itself.
+    /// Refuses further jobs, runs the accepted ones and waits for them. A second call returns at once. If one of the
+    /// pool's own jobs calls this method, the call does not wait, because the job would wait for itself.
     fn shutdown(&self);
 }

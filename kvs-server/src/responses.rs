@@ -1,10 +1,10 @@
-//! `ResponseQueue`: the requests of one connection that have no response yet, in order. It is shared by the connection,
-//! its jobs and the engine's threads.
+//! Keeps the pending requests of one connection in order until their responses are sent. The connection, its jobs and
+//! the engine's threads share this `ResponseQueue`.
 //!
 //! Invariants:
 //! * requests begin, and responses are sent, in the order in which the requests were read;
 //! * a connection has at most one job;
-//! * the thread that completes the first request, or ends a job, wakes the connection;
+//! * the thread that completes the request at the front of the queue, or ends a job, wakes the connection;
 //! * the lock is held only for a push or a pop, never while waiting for the engine, a socket or another lock;
 //! * values beyond the connection's allowance are kept only if the memory pool has room for them.
 
@@ -38,12 +38,12 @@ pub(crate) type BegunRequest = (u64, Verb);
 
 /// The pending requests of one connection.
 pub(crate) struct ResponseQueue {
-    /// Last in the lock order: no other lock is taken while it is held.
+    /// This lock is last in the lock order: no other lock is taken while it is held.
     state: Mutex<State>,
-    /// Size of the values above which no further request begins, in bytes.
+    /// No further request begins while the values in the queue exceed this size, in bytes.
     max_value_bytes: usize,
     commit_groups: Arc<CommitGroups>,
-    /// The server is shutting down.
+    /// Whether the server is shutting down.
     draining: AtomicBool,
     /// Wakes the connection while it is idle.
     connection: AtomicWaker,
@@ -58,7 +58,7 @@ struct State {
     /// How many requests wait for a job.
     waiting: usize,
     has_job: bool,
-    /// Size of the values that are completed or expected, in bytes.
+    /// The size of the values in completed replies plus the size reserved for running requests, in bytes.
     value_bytes: usize,
     memory: MemoryReservation,
 }
@@ -102,7 +102,7 @@ impl ResponseQueue {
             count += 1;
         }
         if count == state.requests.len() {
-            // This is the usual case, and copies no request.
+            // Usually all requests are completed. Swapping the queues then avoids copying them.
             std::mem::swap(&mut state.requests, done);
         } else {
             done.extend(state.requests.drain(..count));
@@ -110,7 +110,7 @@ impl ResponseQueue {
         state.set_value_bytes(|bytes| bytes - taken_bytes);
     }
 
-    /// Starts a job, if none is running and a request waits for one.
+    /// Marks a job as running and returns `true`, if no job is running and a request waits for one.
     pub(crate) fn start_job(&self) -> bool {
         let mut state = self.lock();
         let starts = self.needs_job(&state);
@@ -122,7 +122,7 @@ impl ResponseQueue {
         state.waiting > 0 && !state.has_job && state.value_bytes < self.max_value_bytes
     }
 
-    /// Begins up to `count` requests.
+    /// Marks up to `count` waiting requests as running, and moves their verbs into `begun`.
     pub(crate) fn begin_requests(&self, count: usize, now: Instant, begun: &mut VecDeque<BegunRequest>) {
         let mut state = self.lock();
         let State { requests, next, waiting, .. } = &mut *state;
@@ -268,12 +268,13 @@ impl ResponseQueue {
         self.connection.wake();
     }
 
-    /// Called before the connection goes idle. It must check for work once more after this call.
+    /// Registers the waker before the connection goes idle. The connection must check for work once more after this
+    /// call.
     pub(crate) fn register_waker(&self, waker: &Waker) {
         self.connection.register(waker);
     }
 
-    /// Called when the connection runs again, to avoid needless wake-ups.
+    /// Removes the waker when the connection runs again, to avoid needless wake-ups.
     pub(crate) fn clear_waker(&self) {
         self.connection.take();
     }
@@ -298,7 +299,8 @@ impl State {
 
 impl Complete for ResponseQueue {
     fn complete(&self, number: u64, result: Result<Outcome, Error>) {
-        // If a panic drops the completion, the engine's error says that the store is closing, which is wrong.
+        // If a panic drops the completion, the engine reports that the store is closing. That error would mislead the
+        // client, so an internal error replaces it.
         let reply = if std::thread::panicking() { Reply::Refused(internal_error()) } else { Reply::Engine(result) };
         self.finish_after(number, reply, self.commit_groups.current());
     }

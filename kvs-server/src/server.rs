@@ -1,7 +1,8 @@
-//! `Server`: binds its addresses, opens the store, serves and shuts down.
+//! Runs a server: binds its addresses, opens the store, serves clients and shuts down.
 //!
-//! It listens before it opens the data, so that an occupied port changes nothing. At shutdown, it reports that it is
-//! not ready, stops accepting clients, completes pending requests and closes the engine.
+//! The server binds its ports before it opens the store, so that a start that fails on an occupied port changes no
+//! data. At shutdown, it reports that it is not ready, stops accepting clients, completes pending requests and closes
+//! the engine.
 //!
 //! Invariants: no shutdown loses an acknowledged write; a server that is asked to stop while it opens its store stops
 //! at once; a server whose engine fails exits with an error within a second.
@@ -79,7 +80,7 @@ pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), Server
                 let status = serde_json::to_value(member.status()).expect("texts and numbers have a JSON form");
                 Replication { status, is_ready: member.is_ready() }
             };
-            // Never fails, because this is the only place that sets it.
+            // The call can't fail, because no other code sets this cell.
             let _ = server.0.state.replication.set(Box::new(source));
             server.open(engine, began, &data_dir, stop)
         }
@@ -185,7 +186,8 @@ impl Server {
         let _inside = self.0.runtime.enter();
         let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
         let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
-        // Registered now, so that a signal while the store is being opened does not end the process.
+        // The signal handlers are registered before the store is opened, so that a signal during that time does not
+        // kill the process.
         self.0.hangup = Some(signal(SignalKind::hangup()).map_err(failed)?);
         self.0.source = Some(source);
         let stop = stop.clone();
@@ -216,7 +218,7 @@ impl Server {
             self.0.state.metrics.set_last_failure(failure.at_s);
         }
         let identity = Identity::establish(&data_dir.path, data_dir.engine, self.0.settings.store.as_deref())?;
-        // Never fails, because this is the only place that sets it.
+        // The call can't fail, because no other code sets this cell.
         let _ = self.0.state.identity.set(identity);
         self.serve(engine, stop)
     }

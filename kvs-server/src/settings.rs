@@ -1,4 +1,4 @@
-//! `Settings`: the server's settings, from flags, environment variables and the configuration file.
+//! Builds and checks the server's `Settings` from the flags, the environment variables and the configuration file.
 
 pub(crate) mod arguments;
 pub(crate) mod config;
@@ -66,7 +66,7 @@ pub struct Settings {
     pub max_value_bytes: usize,
     /// `namespace/name` of the `KvsStore` that this server belongs to.
     pub store: Option<String>,
-    /// File for the cause of an exit with an error.
+    /// The file to which the server writes the cause when it exits with an error.
     pub termination_log: Option<PathBuf>,
     /// Whether clients without authentication are allowed on addresses other than loopback.
     pub allow_unauthenticated: bool,
@@ -108,8 +108,9 @@ impl Settings {
                 .unwrap_or(DEFAULT_COMPACTION_DEAD_PERCENT),
             sled_cache_bytes: config.sled_cache_bytes,
             max_value_bytes,
-            // Pods listen on a public address, and the operator restricts access to it. The operator does not write
-            // this setting, because older servers refuse unknown settings.
+            // If `store` is set, the server runs in a pod, so unauthenticated clients are allowed by default: the
+            // operator restricts access to the pod's address. The operator does not write this setting, because older
+            // servers refuse unknown settings.
             allow_unauthenticated: config.allow_unauthenticated.unwrap_or(config.store.is_some()),
             store: config.store,
             termination_log: config.termination_log,
@@ -369,7 +370,8 @@ mod tests {
         assert_eq!(again.limits, settings.limits);
     }
 
-    /// A reload compares the two configurations as text. An error there would disable reloads until a restart.
+    /// A reload compares the two configurations as text. A failure to convert a path would disable reloads until a
+    /// restart.
     #[test]
     fn non_utf8_data_directory_can_be_printed() {
         let name = std::ffi::OsStr::from_bytes(b"data-\xff");

@@ -22,7 +22,8 @@ pub(crate) fn listen(
     let _inside = runtime.enter();
     let listen = || {
         let socket = if addr.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-        // Allows a restart while the system still keeps connections of the previous process.
+        // `SO_REUSEADDR` lets a restarted server bind the address while the system still keeps connections of the
+        // previous process.
         socket.set_reuseaddr(true)?;
         socket.bind(addr)?;
         // Accepted connections inherit these options.

@@ -1,5 +1,5 @@
-//! `Store`: the methods of [`KvsEngine`] that the server needs, as a trait object, so that the engine can be selected
-//! at run time.
+//! Exposes the methods of [`KvsEngine`] that the server needs as the trait object `Store`, so that the engine can be
+//! selected at run time.
 
 use std::path::PathBuf;
 

@@ -1,8 +1,8 @@
-//! `Tls`: TLS handshakes with clients.
+//! Performs the TLS handshakes with clients, and reloads the certificate when its files change.
 //!
-//! Invariants: TLS 1.3 and 1.2 with ring; a certificate and key that don't match never replace a matching pair; a
-//! client that does not use TLS is disconnected without a response; every handshake has a deadline, and its memory is
-//! limited.
+//! Invariants: the server supports TLS 1.3 and 1.2, with the cryptography library ring; a certificate and key that
+//! don't match never replace a matching pair; a client that does not use TLS is disconnected without a response; every
+//! handshake has a deadline, and its memory is limited.
 
 mod bounded;
 mod files;
@@ -29,7 +29,8 @@ pub(crate) use files::load_files;
 /// TLS for clients.
 pub(crate) struct Tls {
     settings: TlsSettings,
-    /// Replaced as a whole when the files change. Locked only to clone or swap.
+    /// The rustls configuration, which is replaced as a whole when the files change. The lock is held only to clone or
+    /// swap the `Arc`.
     config: RwLock<Arc<ServerConfig>>,
     metrics: TlsMetrics,
     /// Limits the log lines, so that a port scanner can't fill the disk.
@@ -57,7 +58,7 @@ impl Tls {
     /// Reads the files again. New connections use the new files; open connections continue.
     ///
     /// # Errors
-    /// As [`load`](Self::load); the current files then stay in use.
+    /// The same errors as [`load`](Self::load). After an error, the previous certificate and key stay in use.
     pub(crate) fn reload(&self) -> Result<(), ServerError> {
         let loaded = load_files(&self.settings)?;
         self.metrics.serves(loaded.validity);

@@ -61,9 +61,9 @@ fn other_protocols_get_one_error_and_are_disconnected() {
         (b"GET / HTTP/1.1\r\nHost: kvs\r\n\r\n".to_vec(), "neither HTTP"),
         (post.into_bytes(), "neither HTTP"),
         (b"\x16\x03\x01\x00\xa5\x01".to_vec(), "without TLS"),
-        (b"\n".to_vec(), "each begins with `{`"),
-        (b"[1]\n".to_vec(), "each begins with `{`"),
-        (vec![0xff; 100], "each begins with `{`"),
+        (b"\n".to_vec(), "each JSON line begins with `{`"),
+        (b"[1]\n".to_vec(), "each JSON line begins with `{`"),
+        (vec![0xff; 100], "each JSON line begins with `{`"),
     ] {
         let mut client = Wire::connect(server.addr);
         client.send(&bytes);

@@ -1,4 +1,4 @@
-//! `Credentials`: the file of tokens and certificates, with a role for each.
+//! Reads the file of accepted tokens and client certificates into `Credentials`, which looks up the role of a client.
 //!
 //! Invariants: errors never quote the file, because any text in it may be a secret; only the SHA-256 of a token is
 //! kept; a lookup takes the same time for every token, valid or not.
@@ -21,7 +21,7 @@ const MAX_ENTRIES: usize = 1024;
 const MAX_TOKEN_BYTES: usize = 1024;
 /// Minimum recommended length of a token, in bytes. Shorter tokens can be guessed.
 const GOOD_TOKEN_BYTES: usize = 16;
-/// The format of an entry, for errors.
+/// Describes the format of an entry. Error messages include this text.
 const FORM: &str = "an entry of `tokens` has `name`, `role` (read or write) and `token` or `sha256`, an entry of \
     `certificates` has `name`, `role` and `dns` or `uri`";
 
@@ -30,7 +30,7 @@ const FORM: &str = "an entry of `tokens` has `name`, `role` (read or write) and 
 pub(crate) struct Credentials {
     tokens: Vec<TokenGrant>,
     certificates: Vec<CertificateGrant>,
-    /// The role of every client certificate that the CA has signed. Used if no file is configured.
+    /// The role of every client certificate that the CA has signed. It is set only if no token file is configured.
     any_certificate: Option<Role>,
     /// The number of tokens that are short enough to be guessed.
     pub(crate) short_tokens: usize,
@@ -47,7 +47,7 @@ struct CertificateGrant {
     role: Role,
 }
 
-/// The file's structure for serde.
+/// The structure of the token file, as serde parses it.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
@@ -82,12 +82,13 @@ struct CertificateEntry {
 }
 
 impl Credentials {
-    /// Grants write access to every client certificate that the CA has signed. Used if no file is configured.
+    /// Grants write access to every client certificate that the CA has signed. The server uses these credentials if no
+    /// token file is configured.
     pub(crate) fn of_any_certificate() -> Self {
         Self { any_certificate: Some(Role::Write), ..Self::default() }
     }
 
-    /// Reads a file.
+    /// Reads and parses a token file.
     ///
     /// # Errors
     /// [`ServerError::Configuration`] names the file and the mistake, without any text of the file.
@@ -101,7 +102,7 @@ impl Credentials {
     /// Parses the file's text. A file with a single word is one token with the role `write`.
     ///
     /// # Errors
-    /// Describes the mistake and its position, without quoting the file.
+    /// Returns a message that describes the mistake and its position, without quoting the file.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let word = text.trim();
         if word.is_empty() {
@@ -120,11 +121,11 @@ impl Credentials {
             None => format!("not understood; {FORM}"),
         })?;
         if file.tokens.len() + file.certificates.len() > MAX_ENTRIES {
-            return Err(format!("more than the limit of {MAX_ENTRIES} entries; remove some"));
+            return Err(format!("the file has more than the limit of {MAX_ENTRIES} entries; remove some"));
         }
         let mut credentials = Self::default();
         let mut names = HashSet::new();
-        // The first entry of each token, and its role.
+        // Maps each token to the number and role of the first entry that has it.
         let mut holders = HashMap::new();
         for (number, entry) in (1..).zip(file.tokens) {
             let TokenEntry { name, role, token, sha256 } = entry;
@@ -135,8 +136,9 @@ impl Credentials {
             match (token, sha256) {
                 (Some(token), None) => credentials.add_token(&token, role).map_err(|cause| wrong(&cause))?,
                 (None, Some(hex)) => {
-                    let digest = from_hex(&hex)
-                        .ok_or_else(|| wrong("`sha256` is not 64 hexadecimal digits; printf %s TOKEN | sha256sum"))?;
+                    let digest = from_hex(&hex).ok_or_else(|| {
+                        wrong("`sha256` is not 64 hexadecimal digits; compute it with printf %s TOKEN | sha256sum")
+                    })?;
                     credentials.tokens.push(TokenGrant { digest, role });
                 }
                 _ => return Err(wrong("it needs one of `token` and `sha256`")),
@@ -154,7 +156,9 @@ impl Credentials {
             let CertificateEntry { name, role, dns, uri } = entry;
             let wrong = |cause: &str| format!("entry {number} of `certificates`: {cause}");
             if name.is_empty() || !names.insert(name) {
-                return Err(wrong("its `name` is empty or belongs to another one; use a different name for each"));
+                return Err(wrong(
+                    "its `name` is empty or belongs to another certificate; use a different name for each",
+                ));
             }
             match (dns, uri) {
                 (Some(name), None) | (None, Some(name)) if !name.is_empty() => {
@@ -184,7 +188,7 @@ impl Credentials {
         role_of_rank(found)
     }
 
-    /// The role of a verified certificate with these names: the highest role that one of them has.
+    /// Returns the highest role that is granted to any of the names in a verified certificate.
     pub(crate) fn of_certificate(&self, names: &[String]) -> Option<Role> {
         let matches = |grant: &&CertificateGrant| names.iter().any(|name| name.eq_ignore_ascii_case(&grant.name));
         let roles = self.certificates.iter().filter(matches).map(|grant| grant.role);
@@ -211,7 +215,8 @@ pub(super) fn role_of_rank(rank: u8) -> Option<Role> {
     [None, Some(Role::Read), Some(Role::Write)][usize::from(rank)]
 }
 
-/// Whether a word is empty YAML, which templates without values produce. As a token, it would be easy to guess.
+/// Whether the word is an empty YAML document, which a template produces if its values are missing. Such a word must
+/// not become a token, because it is easy to guess.
 fn is_empty_document(word: &str) -> bool {
     use serde_yaml::Value;
     match serde_yaml::from_str(word) {

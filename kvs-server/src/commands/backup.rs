@@ -1,4 +1,5 @@
-//! `kvs-server backup`.
+//! Implements `kvs-server backup`, which copies a store that no server has open into a backup directory. The command
+//! only reads the store.
 
 use std::io::Write;
 use std::path::PathBuf;

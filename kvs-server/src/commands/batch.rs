@@ -1,4 +1,5 @@
-//! `kvs-server batch`.
+//! Implements `kvs-server batch`, which reads changes from standard input and applies them to a store atomically. If a
+//! line is invalid or a condition does not hold, the store is not changed.
 
 use std::io::{self, BufRead, Write};
 

@@ -1,4 +1,6 @@
-//! `DataDirArguments`: the data directory that a command works on, and how it is opened.
+//! Selects the data directory of a command from `--data-dir` and `--engine`, and opens the store in it.
+//!
+//! Invariant: a command that writes never opens a backup.
 
 use std::io::{ErrorKind, Write};
 use std::path::PathBuf;
@@ -14,7 +16,7 @@ use crate::data_dir::DataFolder;
 use crate::error::ServerError;
 use crate::settings::Settings;
 
-/// The data directory that a command works on.
+/// The flags that select the data directory of a command.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct DataDirArguments {
     /// The data directory [default: ./kvs or ./sled, whichever exists]
@@ -38,7 +40,7 @@ pub(super) fn require_kvs(data_dir: DataFolder, verb: &str) -> Result<PathBuf, S
 }
 
 impl DataDirArguments {
-    /// The data directory and its engine, selected as by the server. The directory must exist.
+    /// Selects the data directory and its engine by the same rules as the server. The directory must exist.
     pub(crate) fn choose(self) -> Result<DataFolder, ServerError> {
         let data_dir = self.choose_or_new()?;
         if data_dir.path.is_dir() {
@@ -108,8 +110,8 @@ fn open_to_write_error(error: kvs_engine::Error, command: Option<&'static str>) 
     if is_denied { ServerError::NotWritable(error) } else { open_error(error, command) }
 }
 
-/// The reason why a command can't open a store. If a server has the store open, the error suggests the equivalent
-/// command of `kvs-client`.
+/// Converts the engine's error when a command can't open a store. If a server has the store open, the error suggests
+/// the equivalent command of `kvs-client`.
 pub(super) fn open_error(error: kvs_engine::Error, command: Option<&'static str>) -> ServerError {
     match (error, command) {
         (source @ kvs_engine::Error::Locked { .. }, Some(command)) => ServerError::BesideServer { source, command },
@@ -122,7 +124,7 @@ pub(crate) trait StoreCommand {
     /// The equivalent command of `kvs-client` for a store that a server has open, if one exists.
     const CLIENT_COMMAND: Option<&'static str> = None;
 
-    /// Whether the command writes. Other commands never create, change or remove a file of the engine `kvs`.
+    /// Whether the command writes. Commands that only read never create, change or remove a file of the engine `kvs`.
     const WRITES: bool = false;
 
     /// Runs the command.

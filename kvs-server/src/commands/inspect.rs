@@ -1,4 +1,4 @@
-//! `kvs-server dump`, `scan`, `stats` and `flush`: commands that open a store and print its entries or statistics.
+//! Implements `kvs-server dump`, `scan`, `stats` and `flush`, which open a store and print its entries or statistics.
 
 use std::io::Write;
 

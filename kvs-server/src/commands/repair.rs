@@ -1,4 +1,5 @@
-//! `kvs-server repair`.
+//! Implements `kvs-server repair`, which reports the losses in a damaged store and saves the intact data into a new
+//! directory. The damaged data is never changed.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -103,7 +104,7 @@ impl Repair {
         if let Some(path) = &self.termination_log
             && let Err(error) = std::fs::write(path, answer.within(TERMINATION_MESSAGE_LIMIT_BYTES))
         {
-            // The report is also on standard output.
+            // A warning is enough, because the report is also printed to standard output.
             tracing::warn!(%error, path = %path.display(), "cannot write the termination log");
         }
         Ok(if plan.is_sound() { Verdict::Sound } else { Verdict::Damaged })
@@ -141,7 +142,7 @@ fn print(
         }
     }
     if plan.further_damage > 0 {
-        writeln!(out, "lost: {} more places", plan.further_damage)?;
+        writeln!(out, "lost: {} more damaged regions", plan.further_damage)?;
     }
     if plan.without_manifest {
         writeln!(out, "caution: without a manifest, values that a compaction had dropped may come back")?;

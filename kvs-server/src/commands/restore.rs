@@ -1,4 +1,5 @@
-//! `kvs-server restore`.
+//! Implements `kvs-server restore`, which creates a data directory from a backup and prints the result. The module
+//! `data_dir::restored` copies and checks the files.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -22,12 +23,12 @@ pub struct Restore {
     #[arg(long, value_name = "DIR")]
     from: PathBuf,
 
-    /// The expected SHA-256 of the file DIR.sha256, as printed by the backup. If it differs or the file is missing, the
-    /// restore fails
+    /// The expected SHA-256 of the file DIR.sha256, as printed by the backup. If the checksum differs or the file is
+    /// missing, the restore fails
     #[arg(long, value_name = "HEX", value_parser = sha256)]
     sha256: Option<String>,
 
-    /// The new store that the data will belong to, with new IDs [default: the store that was backed up]
+    /// Assign the restored data to this store, and give the data new IDs [default: the store that was backed up]
     #[arg(long, value_name = "NAMESPACE/NAME")]
     store: Option<String>,
 
@@ -53,23 +54,23 @@ impl Restore {
     fn restore(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let Self { data_dir, from, sha256, store, termination_log: _, json } = self;
         let data_dir = require_kvs(data_dir.choose_or_new()?, "restore")?;
-        let order = RestoreRequest { from: &from, to: &data_dir, sha256: sha256.as_deref(), store: store.as_deref() };
+        let request = RestoreRequest { from: &from, to: &data_dir, sha256: sha256.as_deref(), store: store.as_deref() };
         let name = data_dir.display();
-        match order.run()? {
+        match request.run()? {
             Restored::Now(restored) if json => print_json(out, &restored)?,
             Restored::Before if json => print_json(out, &json!({"restoredBefore": true}))?,
             Restored::Now(restored) => {
                 let kvs_engine::backup::Restored { last_sequence, files, bytes, records } = restored;
                 writeln!(
                     out,
-                    "restored into {name}: {records} records up to sequence {last_sequence}, {files} files of {bytes} bytes, every one checked"
+                    "restored into {name}: {records} records up to sequence {last_sequence}, {files} files of {bytes} bytes, all verified"
                 )
                 .map_err(print_error)?;
             }
             Restored::Before => {
                 writeln!(
                     out,
-                    "nothing was done: {name} was already restored from this backup, and has the writes since then; to get the data of the backup, restore it into another directory"
+                    "nothing was done: {name} was already restored from this backup, and keeps all later writes; to get the data of the backup, restore it into another directory"
                 )
                 .map_err(print_error)?;
             }

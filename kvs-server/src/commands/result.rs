@@ -1,4 +1,4 @@
-//! The `Verdict` of a command, and helpers that print its output.
+//! Defines the `Verdict` of a command, and prints the output of commands.
 
 use std::io::Write;
 

@@ -1,4 +1,5 @@
-//! `kvs-server verify`.
+//! Implements `kvs-server verify`, which checks a store or a backup for damage and prints a report. The command writes
+//! no entries.
 
 use std::io::Write;
 
@@ -49,7 +50,7 @@ fn print_report(out: &mut dyn Write, report: &Report) -> std::io::Result<()> {
         writeln!(out, "{finding}")?;
     }
     if report.further_damage > 0 {
-        writeln!(out, "damaged: {} more places", report.further_damage)?;
+        writeln!(out, "damaged: {} more regions", report.further_damage)?;
     }
     let word = if report.is_sound() { "sound" } else { "damaged" };
     let Report { files, bytes, records, last_sequence, .. } = report;
@@ -59,7 +60,7 @@ fn print_report(out: &mut dyn Write, report: &Report) -> std::io::Result<()> {
     )
 }
 
-/// Reads all entries, because sled has no verification.
+/// Checks a sled store by reading all its entries, because sled has no verification of its own.
 struct ReadAll;
 
 impl StoreCommand for ReadAll {

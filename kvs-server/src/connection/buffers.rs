@@ -1,10 +1,10 @@
-//! `Buffers`: the input, pending requests and output of a connection, and the limits on their memory (backpressure).
+//! Holds the input, the pending requests and the output of a connection, and limits their memory (backpressure).
 //!
 //! Invariants:
 //! * the memory of a connection is bounded, and so is the memory of all connections together;
 //! * while a client has `limits.outputBytes` of unread responses, its requests wait;
-//! * if the client then sends more than [`READ_AHEAD_BYTES`](crate::limits::READ_AHEAD_BYTES) of requests, they run
-//!   until the unread responses take a quarter of `limits.inFlightBytes`.
+//! * if the client then sends more than [`READ_AHEAD_BYTES`](crate::limits::READ_AHEAD_BYTES) of requests, the server
+//!   runs these requests until the unread responses take a quarter of `limits.inFlightBytes`.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -17,7 +17,7 @@ use crate::limits::CONNECTION_ALLOWANCE_BYTES;
 use crate::memory::MemoryReservation;
 use crate::responses::ResponseQueue;
 
-/// The three stages that a request passes, and the reservation for their memory.
+/// The input buffer, the pending requests and the output buffer of a connection, with the reservation for their memory.
 pub(super) struct Buffers {
     client: Arc<Client>,
     pub(super) reader: RequestReader,
@@ -42,8 +42,8 @@ impl Buffers {
         !self.pipeline.is_empty() || !self.writer.output.is_empty() || self.writer.is_sending_backup()
     }
 
-    /// The memory that the connection uses, in bytes. Excludes values in the response queue, which has its own
-    /// reservation.
+    /// The memory that the connection uses, in bytes. The result excludes values in the response queue, which has its
+    /// own reservation.
     pub(super) fn used_bytes(&self) -> usize {
         let transaction = self.reader.queued_bytes + self.pipeline.responses.watched.bytes();
         self.reader.capacity_bytes() + self.pipeline.bytes() + self.writer.output.capacity_bytes() + transaction
@@ -90,7 +90,7 @@ impl Buffers {
         needed_bytes <= held_bytes || self.memory.try_set(used_bytes, used_bytes)
     }
 
-    /// Frees spare buffers and a large queued transaction, if other connections need the memory.
+    /// Frees spare buffers and discards a large queued transaction, if other connections need the memory.
     pub(super) fn shrink_if_memory_is_short(&mut self) {
         if self.is_memory_short() {
             self.reader.buffer().give_all_back();

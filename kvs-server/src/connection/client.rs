@@ -1,5 +1,5 @@
-//! `Client`: the data of a connection that never changes, and the records of its completed requests in the metrics and
-//! the logs.
+//! Holds the constant data of a connection in `Client`, and records the connection's completed requests in the metrics
+//! and the logs.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -7,15 +7,15 @@ use std::time::Instant;
 use kvs_protocol::{Answer, ErrorCode, WireError};
 
 use crate::access::Session;
+use crate::diagnostics::failed_requests::RequestName;
+use crate::diagnostics::slowlog::SlowRequest;
 use crate::limits::Limits;
 use crate::responses::pending::{PendingRequest, Times};
 use crate::server::shared::Shared;
-use crate::diagnostics::failed_requests::RequestName;
-use crate::diagnostics::slowlog::SlowRequest;
 
 /// The data that all parts of one connection share.
 pub(crate) struct Client {
-    /// The number of the connection since the start of the server, for the log.
+    /// The sequence number of the connection since the server started. It identifies the connection in the log.
     pub(super) number: u64,
     pub(super) shared: Arc<Shared>,
     /// The limits at the time when the client connected.
@@ -29,7 +29,7 @@ impl Client {
     }
 
     /// Records a response in the metrics and the logs. The duration in the metrics excludes the time before
-    /// `stalled_until`, in which the client did not read.
+    /// `stalled_until`, when the request waited for the client to read earlier responses.
     pub(super) fn record_response(
         &self,
         request: &PendingRequest,

@@ -1,11 +1,11 @@
-//! `CloseReason`: why a connection was closed, as the metrics report it.
+//! Lists the reasons for closing a connection, as the metrics report them.
 
 use crate::labels::labels;
 
 labels! {
     /// Why a connection was closed; the label `reason` of the metrics.
     CloseReason {
-        /// The client closed it.
+        /// The client closed the connection.
         Client => "client",
         /// The client sent `QUIT`.
         Quit => "quit",
@@ -19,11 +19,12 @@ labels! {
         Busy => "busy",
         /// The TLS handshake failed.
         Tls => "tls",
-        /// The client did not authenticate in time, or failed too often.
+        /// The client did not authenticate in time, or sent too many invalid tokens.
         Unauthenticated => "unauthenticated",
         /// The server is shutting down.
         Drain => "drain",
-        /// The leader was lost during a write of a Redis client.
+        /// The replicated store lost its leader during a write of a Redis client, so the outcome of the write is
+        /// unknown.
         OutcomeUnknown => "outcome_unknown",
         /// Reading or writing failed.
         Error => "error",

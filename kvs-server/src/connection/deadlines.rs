@@ -1,4 +1,4 @@
-//! `Deadlines`: the timeouts of a connection, and the one timer that wakes the connection for all of them.
+//! Tracks the timeouts of a connection with one timer, which wakes the connection at the earliest deadline.
 //!
 //! Invariant: every wait for the client has a deadline. The client has no deadline while it waits for the server.
 
@@ -18,7 +18,7 @@ use super::intake::Intake;
 use super::stalled_reader;
 use crate::limits::{IN_FLIGHT_DEADLINE, IN_FLIGHT_RETRY, UNTAKEN_RETRY, transfer_time};
 
-/// Idle time after which a connection frees the spare memory of a burst.
+/// Idle time after which a connection frees the spare memory that a burst of requests has left.
 const TRIM_AFTER: Duration = Duration::from_secs(1);
 
 /// The deadlines of one connection.
@@ -66,14 +66,16 @@ impl Deadlines {
         retry_job_at: Option<Instant>,
     ) -> Poll<()> {
         let is_unread = !buffers.writer.output.is_empty();
-        // Usually the engine is working, and the client has no deadline.
+        // The client has no deadline while it only waits for the engine, which is the usual case.
         let has_deadline = is_unread || !buffers.owes_responses() || self.authenticate_by.is_some();
         let deadline = has_deadline.then(|| self.next(intake, buffers).0);
-        // Other connections can release memory, or need the memory of this one, without waking this connection.
+        // The use of the memory pool can change without waking this connection, so the connection checks the pool
+        // periodically.
         let depends_on_pool = is_unread && (buffers.memory.is_beyond_allowance() || buffers.is_memory_short());
         let check_pool_at = depends_on_pool.then(|| Instant::now() + UNTAKEN_RETRY);
         let retry_read_at = intake.starved_since().map(|_| Instant::now() + IN_FLIGHT_RETRY);
-        // Only an earlier time resets the timer: a reset for each request costs more than an occasional early wake-up.
+        // The timer is reset only if the new deadline is earlier. Resetting it for each request would cost more than an
+        // occasional early wake-up.
         if let Some(earliest) = [deadline, check_pool_at, retry_read_at, retry_job_at].into_iter().flatten().min()
             && earliest < self.timer.deadline().into_std()
         {
@@ -145,7 +147,7 @@ impl Deadlines {
     }
 }
 
-/// Formats a time in seconds, or in milliseconds if it has a fraction.
+/// Formats a time in seconds, or in milliseconds if it is not a whole number of seconds.
 fn format_duration(time: Duration) -> String {
     match time.subsec_millis() {
         0 => format!("{} s", time.as_secs()),

@@ -1,5 +1,4 @@
-//! `Dispatcher`: passes the new requests of a connection to the thread pool as a job, and retries while the pool's
-//! queue is full.
+//! Passes the new requests of a connection to the thread pool as one job, and retries while the pool's queue is full.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -13,7 +12,7 @@ use crate::limits::{QUEUE_DEADLINE, QUEUE_RETRY};
 /// Starts the jobs of one connection.
 pub(super) struct Dispatcher {
     client: Arc<Client>,
-    /// Since when the pool's queue has been full, and when to retry.
+    /// The time at which the pool first refused the job, and the time of the next retry.
     backoff: Option<(Instant, Instant)>,
 }
 
@@ -47,7 +46,8 @@ impl Dispatcher {
             self.backoff = None;
             return true;
         }
-        // The error is delayed: after an immediate error, clients retry at once, which costs as much as their requests.
+        // The error `busy` is sent only after retries. A client that gets it immediately resends its requests at once,
+        // and refusing them costs as much as running them.
         let now = Instant::now();
         let since = self.backoff.map_or(now, |(since, _)| since);
         let gives_up = now >= since + QUEUE_DEADLINE;

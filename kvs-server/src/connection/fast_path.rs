@@ -1,5 +1,5 @@
-//! The fast path for gets with the pool `inline`: copies durable values from the engine directly into the output,
-//! without a job or the response queue.
+//! Serves `get` requests on a fast path if the pool is `inline`: durable values are copied from the engine directly
+//! into the output, without a job or the response queue.
 //!
 //! Invariant: a get takes the fast path only if no earlier request is pending, so responses stay in order.
 
@@ -11,8 +11,8 @@ use crate::handler::{PREFETCHED_REQUESTS, key_batch};
 use crate::limits::TURN_TIME;
 use crate::responses::pending::Times;
 
-/// Answers the gets at the front of the new requests. All other requests, and gets that fail, are left to a job.
-/// Returns `false` if the connection's turn is over.
+/// Writes the responses to the `get` requests that come first among the new requests. All other requests, and gets that
+/// fail, are left to a job. Returns `false` if the connection's turn is over.
 pub(super) fn answer_gets(client: &Client, buffers: &mut Buffers, now: Instant) -> bool {
     let may_begin = client.shared.pool.is_inline()
         && buffers.pipeline.has_only_new()
@@ -38,11 +38,11 @@ pub(super) fn answer_gets(client: &Client, buffers: &mut Buffers, now: Instant) 
                 writer.write_value(&pipeline.new[done].format, value);
                 hits += u64::from(value.is_some());
                 done += 1;
-                // The value that exceeds a limit is still written.
+                // The limits are checked after the value is written, so one value may exceed them.
                 has_room = !writer.is_turn_over() && writer.output.unread().len() < max_output_bytes;
                 has_room
             });
-            // The byte limit is not enough, because even short values can come from the disk.
+            // The time is limited as well as the bytes, because even a short value can need a slow disk read.
             has_room &= count < PREFETCHED_REQUESTS || now.elapsed() < TURN_TIME;
             if count < PREFETCHED_REQUESTS || done < wanted || !has_room {
                 break;

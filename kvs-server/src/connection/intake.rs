@@ -1,4 +1,4 @@
-//! `Intake`: decides whether a connection reads more input, and moves decoded requests into the pipeline.
+//! Decides whether a connection reads more input, and moves decoded requests into the pipeline.
 //!
 //! Invariants: requests enter the pipeline in the order in which they were read; a request that can't be decoded gets
 //! an error response, and no later request is accepted.
@@ -17,27 +17,29 @@ use super::reader::Received;
 use crate::operation::OperationName;
 use crate::responses::pending::ResponseFormat;
 
-/// Received bytes above which this thread commits its writes before it decodes requests: decoding more takes longer
-/// than a write may wait for its commit.
+/// If more than this many bytes of input wait, the thread commits its writes before it decodes the input. Decoding that
+/// much input would delay the commit for too long.
 const COMMIT_FIRST_BYTES: usize = 256 * 1024;
 
 /// What a connection does with new input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Input {
-    /// Reads it into the request buffer.
+    /// Reads the input into the request buffer.
     Buffer,
-    /// Reads and discards it.
+    /// Reads and discards the input.
     Discard,
-    /// Leaves it in the socket.
+    /// Leaves the input in the socket.
     Pause,
 }
 
-/// The state of accepting one client's requests.
+/// Tracks whether a connection still accepts requests, and how long it has waited for input or memory.
 pub(super) struct Intake {
     client: Arc<Client>,
-    /// Set when no further input is accepted. The connection closes after the remaining responses.
+    /// Why the connection accepts no further input; `None` while it accepts input. The connection closes after the
+    /// remaining responses.
     close_reason: Option<CloseReason>,
-    /// When the current incomplete request began to arrive. Set only while the client can send the rest.
+    /// When the current incomplete request began to arrive. It is `None` while the server does not read, because the
+    /// client then can't send the rest.
     request_began: Option<Instant>,
     /// Since when the memory pool has had no room for the client's large request.
     starved_since: Option<Instant>,
@@ -60,12 +62,12 @@ impl Intake {
         self.starved_since
     }
 
-    /// Stops reading input. An earlier reason takes precedence.
+    /// Stops reading input. If a close reason is already set, that reason is kept.
     pub(super) fn stop(&mut self, reason: CloseReason) {
         self.close_reason.get_or_insert(reason);
     }
 
-    /// Queues an error that belongs to no request as the last response, and discards the remaining input.
+    /// Queues an error about the connection itself as its last response, and discards the remaining input.
     pub(super) fn fail(&mut self, buffers: &mut Buffers, reason: CloseReason, error: WireError, now: Instant) {
         let format = buffers.reader.plain_format();
         self.starved_since = None;
@@ -90,7 +92,7 @@ impl Intake {
     /// the thread pool has refused the pending requests.
     pub(super) fn plan_read(&mut self, buffers: &mut Buffers, is_backing_off: bool) -> Input {
         if self.close_reason == Some(CloseReason::Unread) && !buffers.reader.has_ended {
-            // The client may send all its requests before it reads the error.
+            // The input must still be read, because the client may send all its requests before it reads the error.
             return Input::Discard;
         }
         let may_read = self.close_reason.is_none() && !is_backing_off;
@@ -100,7 +102,8 @@ impl Intake {
             && (buffers.pipeline.has_only_new() || buffers.pipeline.responses.has_room());
         if !accepts_requests {
             self.starved_since = None;
-            // While requests are not read, the client can't complete one.
+            // The client can't complete a request while the server does not read, so the request's deadline is
+            // cancelled.
             self.request_began = None;
             let reads_ahead = may_read
                 && !buffers.writer.output.is_empty()
@@ -132,7 +135,7 @@ impl Intake {
             Decoder::of_client(resp_client)
         };
         let Some(protocol) = buffers.reader.choose_protocol(decoder) else {
-            // The first byte does not identify the protocol yet, so it is the beginning of a request.
+            // More input is needed to detect the protocol. The received input counts as an incomplete request.
             self.await_rest_of_request(buffers, now);
             return false;
         };

@@ -1,4 +1,4 @@
-//! `Job`: runs the waiting requests of one connection, on a thread that the pool chooses.
+//! Runs the waiting requests of one connection as a `Job`, on a thread that the pool chooses.
 //!
 //! Invariant: when a job ends, each request that it has begun gets a reply or returns to the queue, and the connection
 //! is woken. This also holds if the job is refused or panics.
@@ -16,12 +16,13 @@ use crate::limits::TURN_TIME;
 use crate::responses::reply::{Reply, internal_error};
 use crate::responses::{BegunRequest, ResponseQueue};
 
-/// The work on one connection's requests.
+/// A job that runs the waiting requests of one connection.
 pub(super) struct Job {
     handler: Arc<Handler>,
     session: Arc<Session>,
     responses: Arc<ResponseQueue>,
-    /// The job runs on a thread that serves sockets. Writes are committed when that thread has nothing else to do.
+    /// Whether the job runs on a thread that serves sockets. In that case, its writes are committed when that thread
+    /// has nothing else to do.
     is_inline: bool,
     /// Requests that the job has begun and not completed.
     begun: VecDeque<BegunRequest>,
@@ -53,11 +54,12 @@ impl Job {
                 if is_first {
                     is_first = false;
                 } else {
-                    // The previous request may have read from the disk, which can take longer than a write may wait for
-                    // its commit.
+                    // Commits earlier writes if they have waited long enough, because the previous request may have
+                    // been a slow disk read.
                     self.handler.commit_if_due(Instant::now);
                 }
-                // The response to a set has no value, so the check for room, which takes a lock, can be skipped.
+                // The response to a `set` has no value. So a `set` skips the check for room in the response queue,
+                // which takes a lock.
                 let has_value = !matches!(verb, Verb::Set { .. });
                 self.do_request(number, verb);
                 has_room = !has_value || self.responses.has_room();

@@ -1,8 +1,8 @@
-//! `Output`: encoded responses that the client has not read yet, and the clock for the write deadline.
+//! Buffers the encoded responses that the client has not read yet, and runs the clock for the write deadline.
 //!
-//! Invariants: the buffer shrinks with the unread bytes, even if it never becomes empty; the clock restarts only when
-//! the client has read all bytes that were unread when the clock started. So a client can't avoid the deadline by
-//! reading single bytes.
+//! Invariants: the buffer shrinks as the client reads, even if it never becomes empty; the clock restarts only when the
+//! client has read all bytes that were unread when the clock started. So a client can't avoid the deadline by reading
+//! single bytes.
 
 use std::time::{Duration, Instant};
 
@@ -13,28 +13,29 @@ const KEPT_BYTES: usize = 64 * 1024;
 /// Above this length, in bytes, the buffer grows in fixed steps. Doubling could take twice the memory that one
 /// connection may use.
 const LONG_BYTES: usize = 1024 * 1024;
-/// The capacity after all spare memory is freed, in bytes. Together with the buffer for requests, it is below the
-/// allowance of a connection.
+/// The capacity after all spare memory is freed, in bytes. This capacity plus the input buffer is less than the memory
+/// that a connection may use without a reservation.
 const SMALL_BYTES: usize = 8 * 1024;
 
-/// Encoded responses.
+/// The buffer of encoded responses that wait to be sent.
 #[derive(Debug, Default)]
 pub(super) struct Output {
     bytes: Vec<u8>,
-    /// Bytes at the front that the client has read.
+    /// The number of bytes at the front of the buffer that the client has read.
     consumed: usize,
     clock: Option<Clock>,
 }
 
-/// Starts when a write blocks, and runs until the client has read the bytes that were unread at that time.
+/// The clock for the write deadline. It starts when a write blocks, and runs until the client has read the bytes that
+/// were unread at that time.
 #[derive(Debug)]
 struct Clock {
     since: Instant,
-    /// When the client last read something, or the clock started.
+    /// When the client last read something, or when the clock started if the client has read nothing since.
     read_at: Instant,
-    /// Bytes that were unread at the start and still are.
+    /// How many of the `total` bytes the client has not read yet.
     rest: usize,
-    /// Bytes that were unread at the start.
+    /// The number of bytes that were unread when the clock started.
     total: usize,
 }
 
@@ -67,7 +68,7 @@ impl Output {
         &mut self.bytes
     }
 
-    /// Removes this many bytes, which the client has read.
+    /// Removes `count` bytes from the front of the buffer after the client has read them.
     pub(super) fn consume(&mut self, count: usize, now: Instant) {
         self.consumed += count;
         if self.is_empty() {
@@ -105,7 +106,7 @@ impl Output {
         }
     }
 
-    /// The deadline for reading the bytes that were unread when the client stopped reading.
+    /// The time by which the client must read the bytes that were unread when the clock started.
     pub(super) fn deadline(&self, write_deadline: Duration) -> Option<Instant> {
         self.clock.as_ref().map(|clock| clock.since + write_deadline + transfer_time(clock.total))
     }

@@ -1,5 +1,5 @@
-//! `Pipeline`: counts the pending requests of a connection and their memory, without a lock. Newly decoded requests
-//! wait here until they are submitted to the [`ResponseQueue`].
+//! Counts the pending requests of a connection and their memory, without a lock. Newly decoded requests wait here until
+//! they are submitted to the [`ResponseQueue`].
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,9 +13,9 @@ use crate::responses::ResponseQueue;
 use crate::responses::pending::{PendingRequest, Progress, ResponseFormat, Times};
 use crate::responses::reply::Reply;
 
-/// The memory of a pending request without its key and value, in bytes: its entries in the queues.
+/// The memory that the queue entries of a pending request use, in bytes. It excludes the key and the value.
 const REQUEST_OVERHEAD_BYTES: usize = 256;
-/// The number of requests for which a connection without pending requests keeps room.
+/// The capacity, in requests, that an idle connection keeps in its queue.
 const SPARE_REQUESTS: usize = 32;
 
 /// The pending requests of one connection.
@@ -82,13 +82,13 @@ impl Pipeline {
         }
     }
 
-    /// Frees the memory of a request whose response is written.
+    /// Subtracts the memory of a request from the total after its response is written.
     pub(super) fn release(&mut self, request: &PendingRequest) {
         self.bytes -= request.bytes;
     }
 
-    /// The keys of the consecutive plain gets among the new requests, from index `first` on. The response to a plain
-    /// get is only the value.
+    /// The keys of the consecutive plain gets among the new requests, from index `first` on. A plain get is a `get`
+    /// whose response contains only the value.
     pub(super) fn plain_gets(&self, first: usize) -> impl Iterator<Item = &[u8]> {
         self.new.range(first..).map_while(|request| match (&request.progress, &request.format) {
             (

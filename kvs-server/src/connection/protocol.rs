@@ -1,4 +1,4 @@
-//! `Protocol`: detected from the first byte of a connection. After a `P`, the second byte distinguishes `PING` from
+//! Detects the protocol of a connection from its first byte. After a `P`, the second byte distinguishes `PING` from
 //! HTTP's `POST`.
 //!
 //! Invariant: a client of an unsupported protocol gets one line with an error, and the connection is closed. The rest
@@ -15,9 +15,9 @@ pub(crate) enum Protocol {
     Resp,
     /// The beginning of a TLS handshake.
     Tls,
-    /// An upper-case letter: HTTP, or a Redis inline command other than `PING`.
+    /// Input that begins with an upper-case letter, which is HTTP or a Redis inline command other than `PING`.
     Text,
-    /// Anything else.
+    /// Input that matches no known protocol.
     Unknown,
 }
 
@@ -30,8 +30,8 @@ impl Protocol {
         match beginning {
             [] | [b'P' | b'p'] => None,
             [b'{', ..] => Some(Self::JsonLines),
-            // An empty line and PING are the only lines of plain text that RESP clients may send. Commands may follow
-            // them.
+            // An empty line and PING are the only lines of plain text that RESP clients may send. RESP commands may
+            // follow such a line.
             [b'*' | b'\r', ..] | [b'P' | b'p', b'I' | b'i', ..] => Some(Self::Resp),
             [TLS_HANDSHAKE, ..] => Some(Self::Tls),
             [b'A'..=b'Z', ..] => Some(Self::Text),
@@ -49,7 +49,7 @@ impl Protocol {
                  admin port"
             }
             Self::Unknown => {
-                "this port speaks JSON lines, of which each begins with `{`, and RESP2, which begins with `*`"
+                "this port speaks JSON lines and RESP2; each JSON line begins with `{`, and each RESP2 command with `*`"
             }
         };
         let mut line = Vec::new();

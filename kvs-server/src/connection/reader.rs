@@ -1,4 +1,4 @@
-//! `RequestReader`: decodes requests from the bytes that a client sends, in either protocol.
+//! Decodes requests from the bytes that a client sends, as JSON lines or RESP.
 //!
 //! Invariants: the first bytes choose the protocol of a connection; after input that can't be decoded, nothing more is
 //! read.
@@ -11,10 +11,10 @@ use crate::limits::{CONNECTION_ALLOWANCE_BYTES, READ_AHEAD_BYTES, UNAUTHENTICATE
 use crate::operation::VALUE_LIMIT_ADVICE;
 use crate::responses::pending::ResponseFormat;
 
-/// Maximum white space in front of a line's object, in bytes. The limit is needed because the white space is scanned
-/// again after each read.
+/// Maximum white space in front of the JSON object on a line, in bytes. The limit is needed because the white space is
+/// scanned again after each read.
 const LEADING_SPACE_BYTES: usize = 64;
-/// Advice that follows the limit in the error of a RESP command.
+/// Advice that is appended to the error for a RESP command that is too long.
 const COMMAND_LIMIT_ADVICE: &str = "; send fewer keys at once, or raise the server's maxValueBytes";
 
 /// Input of a client that is not decoded yet.
@@ -25,22 +25,22 @@ pub(super) struct RequestReader {
     pub(super) protocol: Option<Protocol>,
     /// The decoder, if the connection uses RESP.
     resp: Option<Box<Decoder>>,
-    /// The memory of the commands since MULTI, in bytes.
+    /// The memory of the commands that are queued since `MULTI`, in bytes.
     pub(super) queued_bytes: usize,
-    /// The client has closed its side.
+    /// Whether the client has closed its side of the connection.
     pub(super) has_ended: bool,
-    /// Complete requests since the last report to the metrics.
+    /// The number of complete requests that were received since the last report to the metrics.
     pub(super) received: u64,
 }
 
 /// The result of decoding one request.
 pub(super) enum Received {
     Request(Verb, ResponseFormat),
-    /// Like `Request`, but the client wants the connection closed afterwards.
+    /// A request after which the client wants the connection to be closed.
     LastRequest(Verb, ResponseFormat),
     /// A request that gets an error.
     Refused(WireError, ResponseFormat),
-    /// Like `Refused`, for a command of Redis that this server does not have.
+    /// A Redis command that this server does not support, with its error.
     Unsupported(Missing, WireError),
     /// Invalid input, after which nothing can be decoded.
     Unreadable(WireError, ResponseFormat),
@@ -72,8 +72,8 @@ impl RequestReader {
     }
 
     fn next_line(&mut self, is_authenticated: bool) -> Option<Received> {
-        // Checked before the line is complete, because its end may never arrive, and the response must not depend on
-        // how the bytes are split into packets.
+        // The beginning of the line is checked before the line is complete. The end of the line may never arrive, and
+        // the response must not depend on how the bytes are split into packets.
         if is_not_an_object(self.frames.pending()) {
             let message = "the line is not a JSON object: it does not begin with `{`; the connection is closed";
             return Some(self.unreadable(ErrorCode::Malformed, message.to_owned()));
@@ -152,7 +152,8 @@ impl RequestReader {
         })
     }
 
-    /// Frees the commands since MULTI, if they take more than a connection's allowance. `EXEC` will return an error.
+    /// Discards the commands that are queued since `MULTI`, if they use more than a connection's allowance. `EXEC` will
+    /// return an error.
     pub(super) fn abandon_large_transaction(&mut self) {
         if self.queued_bytes > CONNECTION_ALLOWANCE_BYTES
             && let Some(decoder) = &mut self.resp
@@ -205,7 +206,8 @@ impl RequestReader {
         self.pending_bytes() >= READ_AHEAD_BYTES
     }
 
-    /// Lets the buffer grow for requests that are read ahead, not only for a single long one.
+    /// Lets the input buffer grow to hold many requests that are read ahead. Otherwise it grows only for a single long
+    /// request.
     pub(super) fn read_ahead(&mut self) {
         self.frames.set_limit(READ_AHEAD_BYTES);
     }

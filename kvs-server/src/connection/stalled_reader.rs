@@ -1,4 +1,4 @@
-//! The rules for a client that does not read its responses: how long it may stall, and how it is disconnected.
+//! Decides how long a client may leave its responses unread, and disconnects a client that exceeds this time.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,7 @@ pub(super) fn write_deadline(client: &Client, buffers: &Buffers) -> Duration {
 }
 
 /// Whether the client has filled its input and output buffers, and has read nothing for [`UNTAKEN_DEADLINE`]. A client
-/// that reads slowly is only slowed down.
+/// that reads slowly stays connected, and only its requests are delayed.
 pub(super) fn has_overflowed(client: &Client, buffers: &Buffers, now: Instant) -> bool {
     let output = &buffers.writer.output;
     buffers.reader.is_full()
@@ -54,7 +54,7 @@ pub(super) fn abandon_responses(client: &Client, buffers: &Buffers, socket: Opti
         client = address(socket),
         connection = client.number,
         setting,
-        "closed connections whose clients did not read their responses in time; this is the latest"
+        "closed connections whose clients did not read their responses in time; this line shows the latest one"
     );
 }
 

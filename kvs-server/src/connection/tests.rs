@@ -1,4 +1,5 @@
-//! Tests of a connection without a socket: its stream is in memory, and its engine counts operations.
+//! Provides the helpers for tests of a connection: a stream in memory instead of a socket, and an engine that counts
+//! operations.
 
 mod deadlines;
 mod memory;
@@ -37,13 +38,13 @@ struct CountingEngine {
     memory: MemoryEngine,
     reads: Arc<AtomicU64>,
     scans: Arc<AtomicU64>,
-    /// The duration of each call that shows values.
+    /// The duration of each call of `show_values`.
     show_delay: Duration,
     /// The duration of each get and scan.
     read_delay: Duration,
-    /// How long a set waits for its response, and a backup for its beginning. Other requests are not delayed.
+    /// The delay before a `set` is completed, and before a backup begins. Other requests are not delayed.
     sync_delay: Duration,
-    /// The duration of each commit of the enqueued writes, which completes them. With zero, writes are completed at
+    /// How long the engine takes to commit and complete the enqueued writes. If it is zero, writes are completed at
     /// once and not enqueued.
     commit_delay: Duration,
     /// Writes that are enqueued and not committed.

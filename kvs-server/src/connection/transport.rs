@@ -1,4 +1,5 @@
-//! `Transport`: reads, writes and closes the byte stream of a connection, which is a socket, TLS, or memory in tests.
+//! Reads, writes and closes the byte stream of a connection. The stream is a socket, a TLS stream, or a memory buffer
+//! in tests.
 
 use std::io;
 use std::pin::Pin;
@@ -30,8 +31,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transport<S> {
         (self.socket)(&self.stream)
     }
 
-    /// Writes some of `bytes` and returns their number. If `bytes` is empty, flushes the stream, because TLS may still
-    /// buffer earlier data; the result is then pending or an error.
+    /// Writes a part of `bytes` and returns the number of bytes written. If `bytes` is empty, flushes the stream,
+    /// because TLS may still buffer earlier data; the result is then pending or an error.
     pub(super) fn poll_write(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         if bytes.is_empty() {
             ready!(Pin::new(&mut self.stream).poll_flush(context))?;
@@ -58,7 +59,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transport<S> {
             return;
         }
         let discard = async {
-            // An array would be part of the connection's future, and so take memory in every open connection.
+            // The buffer is on the heap, because an array would be part of the connection's future, and so take memory
+            // in every open connection.
             let mut discarded = vec![0; DISCARD_BYTES];
             let mut total = 0;
             while total < LINGER_BYTES

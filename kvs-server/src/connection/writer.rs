@@ -1,4 +1,4 @@
-//! `ResponseWriter`: encodes the responses to completed requests into the output, in order and in the client's
+//! Encodes the responses to completed requests into the output buffer, in the order of the requests and in the client's
 //! protocol.
 
 use std::collections::VecDeque;
@@ -25,7 +25,7 @@ pub(super) struct ResponseWriter {
     /// The backup that is being sent. No request is accepted meanwhile.
     backup: Option<BackupResponse>,
     has_unknown_outcome: bool,
-    /// Requests whose responses are being written. Empty between turns, and kept to reuse its memory.
+    /// Requests whose responses are being written. The queue is empty between turns, and is kept to reuse its memory.
     pub(super) done: VecDeque<PendingRequest>,
     /// Bytes of values that were written in this turn.
     turn_bytes: usize,

@@ -1,5 +1,5 @@
-//! `Identity`: the store to which the data of a directory belongs. The identity is a small file next to the engine's
-//! files, and is durable before the server accepts requests.
+//! Reads and writes the `Identity` of a data directory, which names the store that owns the data. The identity is a
+//! small file next to the engine's files, and is durable before the server accepts requests.
 //!
 //! ```text
 //! identity.json  {"version":1,"engine":"kvs","store":"default/quickstart","storeId":"..32 hex..","nodeId":"..32 hex.."}
@@ -25,7 +25,7 @@ pub const IDENTITY_NAME: &str = "identity.json";
 const NEW_IDENTITY_NAME: &str = "identity.json.new";
 /// The version of the format that this program writes, and the only one that it reads.
 const VERSION: u32 = 1;
-/// Maximum size of the file, in bytes. A longer file is not an identity.
+/// Maximum size of the file, in bytes. A longer file is treated as damaged.
 const MAX_BYTES: u64 = 64 * 1024;
 /// Size of a random id in bytes. It is written as twice as many hexadecimal digits.
 const ID_BYTES: usize = 16;
@@ -37,7 +37,7 @@ pub struct Identity {
     version: u32,
     /// The engine that wrote the data.
     pub engine: EngineName,
-    /// `namespace/name` of the store, once a server of a named store has opened the directory.
+    /// The `namespace/name` of the store. It is `None` until a server with the setting `store` opens the directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<String>,
     /// A random id of the store, which all its members share.
@@ -59,18 +59,18 @@ impl Identity {
     /// [`ServerError::Io`] if the file is damaged; [`ServerError::Engine`] if it can't be read or has another version.
     pub fn read(directory: &Path) -> Result<Option<Self>, ServerError> {
         let path = directory.join(IDENTITY_NAME);
-        // If the directory belongs to another user, this file is the first that fails. The engine's error has advice
+        // If the directory belongs to another user, this is the first read that fails. The engine's error has advice
         // for that case.
         let unreadable = |error| kvs_engine::Error::io(format!("cannot read {}", path.display()), error);
         let Some(text) = small_file::read(&path, MAX_BYTES).map_err(unreadable)? else { return Ok(None) };
         let damaged = |error: serde_json::Error| {
             let cause = format!(
-                "{error}; restore it from a backup of this directory, or, if the data belongs to this store, \
-                 move it away: the next start creates a new one"
+                "{error}; restore this file from a backup of the directory; if you have no backup and the data \
+                 belongs to this store, rename the file, and the next start creates a new identity"
             );
             failed("cannot read", &path)(io::Error::new(io::ErrorKind::InvalidData, cause))
         };
-        // Parsed first, because another version has other fields.
+        // The version is parsed first, because a file of another version may have other fields.
         let Versioned { version } = serde_json::from_slice(&text).map_err(damaged)?;
         if version != VERSION {
             let reason =
@@ -95,8 +95,8 @@ impl Identity {
         }
     }
 
-    /// Returns the identity of a directory. Creates it if it is missing, and adds the store's name if it has none. Call
-    /// only while this process has the engine's lock on the directory.
+    /// Returns the identity of a directory. Creates the identity if it is missing, and adds the store's name if the
+    /// identity has none. Call only while this process has the engine's lock on the directory.
     ///
     /// # Errors
     /// [`ServerError::Io`] and [`ServerError::ForeignVolume`].
@@ -170,7 +170,7 @@ mod tests {
         for text in [&b""[..], b"{}", b"\xff\0", br#"{"version":1,"engine":"kvs","storeId":"a"}"#] {
             fs::write(directory.path().join(IDENTITY_NAME), text).unwrap();
             let error = Identity::read(directory.path()).unwrap_err();
-            assert!(error.exit_code() == EXIT_DAMAGED && error.to_string().contains("move it away"), "{error}");
+            assert!(error.exit_code() == EXIT_DAMAGED && error.to_string().contains("rename the file"), "{error}");
         }
     }
 

@@ -1,6 +1,6 @@
-//! `LastFailure`: when and why a server of this directory last exited because its engine failed. The failed process
-//! exits within a second, usually before the next scrape. So it writes a small file, and the next process exports the
-//! failure as a metric.
+//! Records when and why a server of this data directory last exited because its engine failed. The failed process exits
+//! within a second, usually before the next scrape. So it writes a small file, and the next process exports the failure
+//! as a metric.
 //!
 //! ```text
 //! last-failure.json  {"atS":1700000000,"cause":"..."}
@@ -19,7 +19,8 @@ use super::small_file;
 const NAME: &str = "last-failure.json";
 /// The longest cause that is written, in bytes.
 const MAX_CAUSE_BYTES: usize = 4096;
-/// Maximum size of the file that is read, in bytes: a character takes at most six bytes in JSON.
+/// Maximum size of the file that is read, in bytes. The longest cause fits, because JSON needs at most six bytes for
+/// each character.
 const MAX_BYTES: u64 = 64 * 1024;
 
 /// The last failure.
@@ -38,8 +39,8 @@ impl LastFailure {
         serde_json::from_slice(&small_file::read(&directory.join(NAME), MAX_BYTES).ok()??).ok()
     }
 
-    /// Records a failure at the current time. Skips the fsync, because the disk itself has often failed, and the next
-    /// process can read the file from the page cache.
+    /// Records a failure at the current time. Skips the fsync, because the cause of the failure is often the disk, and
+    /// the next process can read the file from the page cache.
     pub(crate) fn write(directory: &Path, cause: &str) {
         let at_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let failure = Self { at_s, cause: cause[..cause.floor_char_boundary(MAX_CAUSE_BYTES)].to_owned() };

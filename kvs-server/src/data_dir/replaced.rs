@@ -1,8 +1,8 @@
 //! Replaces a damaged data directory by the repaired one.
 //!
 //! Invariants: the data directory exists under its name at every moment, because a server that starts without it would
-//! create an empty store; the damaged data is kept completely; the next run completes an interrupted one. Therefore the
-//! two directories swap their names in one system call.
+//! create an empty store; the damaged data is kept completely; if a repair is interrupted, the next run completes it.
+//! Therefore the two directories swap their names in one system call.
 //!
 //! | crash after …                          | `DATA` is    | `DATA.repairing` is                                |
 //! |----------------------------------------|--------------|----------------------------------------------------|
@@ -23,7 +23,8 @@ use super::restored::{NOTE_NAME, sync_parent, with_suffix};
 use super::small_file::{self, if_exists};
 use crate::error::ServerError;
 
-/// Replaces a directory by the data that a plan saves from it. Returns `None` if nothing is damaged.
+/// Replaces a damaged directory by a new one with the intact data that `plan` has found. Returns `None` if nothing is
+/// damaged.
 ///
 /// # Errors
 /// [`ServerError::Configuration`] if the damaged data of an earlier repair is still there, or if the directory can't be
@@ -53,7 +54,7 @@ pub(crate) fn replace(directory: &Path, plan: &Plan) -> Result<Option<Repaired>,
     // The parent directory may belong to another user.
     let permissions = fs::metadata(directory).map_err(failed)?.permissions();
     create_directory(&scratch, directory).and_then(|made| made.set_permissions(permissions)).map_err(failed)?;
-    // The volume must hold both directories, so the space of the ballast file may be needed.
+    // Releases the ballast file, because the volume needs space for both the damaged and the repaired directory.
     plan.release_ballast();
     let repaired = plan.save_into(&scratch)?;
     for note in [IDENTITY_NAME, NOTE_NAME] {

@@ -1,4 +1,4 @@
-//! `Restored`: creates a store from a backup. The restore can be interrupted at any time and repeated.
+//! Creates a data directory from a backup. The restore can be interrupted at any time and repeated.
 //!
 //! Invariants: the data directory gets its name only after every byte in it was checked; existing data is never
 //! changed; a directory that was restored from the same backup is recognized, so that a restarted container does
@@ -11,7 +11,8 @@
 //! | it is renamed                                 | `DATA`, with the note that names the backup               |
 //!
 //! If `DATA` exists, it may be the root of a volume, which can't be replaced by another directory. Then the backup is
-//! restored into a subdirectory. When that is complete, its files are moved up, the manifest after the log:
+//! restored into a subdirectory. When the subdirectory is complete, its files are moved into `DATA`: first the log
+//! files, then the manifest.
 //!
 //! | crash after …                                 | leaves …                                                  |
 //! |-----------------------------------------------|-----------------------------------------------------------|
@@ -37,7 +38,7 @@ use super::identity::{IDENTITY_NAME, Identity};
 use super::small_file::{self, failed, if_exists};
 use crate::error::ServerError;
 
-/// The marker file that records from which backup a data directory was restored.
+/// The *note*: a marker file that records from which backup a data directory was restored.
 pub(crate) const NOTE_NAME: &str = "restored.json";
 /// The version of the note that this program writes, and the only one that it reads.
 const VERSION: u32 = 1;
@@ -59,7 +60,8 @@ const LAST_NAMES: [&str; 2] = ["MANIFEST", NOTE_NAME];
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Note {
     version: u32,
-    /// Identifies the backup: the SHA-256 of its checksum file if the user passed one, else of its file list.
+    /// Identifies the backup. If the user passed `--sha256`, this is the SHA-256 of the backup's checksum file.
+    /// Otherwise it is the SHA-256 of the backup's file list.
     backup: String,
 }
 
@@ -90,10 +92,10 @@ impl RestoreRequest<'_> {
     /// [`ServerError::DamagedBackup`] and [`ServerError::Engine`] if the backup is damaged or missing,
     /// [`ServerError::NotEmpty`] if the data directory contains something else, [`ServerError::Io`].
     pub(crate) fn run(&self) -> Result<Restored, ServerError> {
-        // With the checksum, an earlier restore is recognized without reading the backup.
+        // If the user passed the checksum, an earlier restore is recognized without reading the backup.
         let id = match self.sha256 {
             Some(sha256) => sha256.to_owned(),
-            // The backup may be deleted after it was restored.
+            // The user may have deleted the backup after an earlier run restored it.
             None if !self.from.exists() && self.has_restored()? => return Ok(Restored::Before),
             None => self.id_of_list()?,
         };
@@ -107,7 +109,8 @@ impl RestoreRequest<'_> {
         let is_of_this_backup = |note: Option<Note>| note.is_some_and(|note| note.backup == id);
         // `rm DATA/*` leaves the hidden scratch directory behind. Resuming from it without a manifest would give an
         // empty store.
-        let has_manifest = || [self.to, scratch.as_path()].iter().any(|directory| directory.join(LAST_NAMES[0]).exists());
+        let has_manifest =
+            || [self.to, scratch.as_path()].iter().any(|directory| directory.join(LAST_NAMES[0]).exists());
         if target_exists && note(&scratch).is_ok_and(is_of_this_backup) && has_manifest() {
             // The last run was interrupted while it moved files.
             let _lock = lock_directory(self.to)?;
@@ -116,12 +119,12 @@ impl RestoreRequest<'_> {
         }
         self.check_target()?;
         self.verify_checksums()?;
-        // Prevents a server from creating an empty store there meanwhile.
+        // The lock prevents a server from creating an empty store in the data directory during the restore.
         let _lock = if target_exists { Some(lock_directory(self.to)?) } else { None };
         clear(&scratch)?;
         if target_exists {
-            // A run before the data directory existed may have left `DATA.restoring`, which can be as large as the
-            // backup. Removing it is best effort.
+            // An earlier run, at a time when the data directory did not exist, may have left `DATA.restoring`, which
+            // can be as large as the backup. Removing it is best effort.
             let _ = clear(&sibling);
             // The files get the owner of this directory, even if the command runs as root.
             create_directory(&scratch, self.to).map_err(failed("cannot create", &scratch))?;
@@ -139,7 +142,7 @@ impl RestoreRequest<'_> {
         Ok(Restored::Now(restored))
     }
 
-    /// Writes everything into the directory that will become the data directory.
+    /// Writes the restored files and the note into the directory that will become the data directory.
     fn fill(&self, scratch: &Path, id: String) -> Result<kvs_engine::backup::Restored, ServerError> {
         let restored = kvs_engine::backup::restore(self.from, scratch)?;
         let failed = failed("cannot write into", scratch);
@@ -183,7 +186,7 @@ impl RestoreRequest<'_> {
         Ok(())
     }
 
-    /// Compares the backup with its checksums, if they exist or are required.
+    /// Compares the files of the backup with its checksum file, if that file exists or the user passed `--sha256`.
     fn verify_checksums(&self) -> Result<(), ServerError> {
         let path = with_suffix(self.from, CHECKSUMS_SUFFIX);
         let damaged = |file: PathBuf, reason: String| Err(ServerError::DamagedBackup { file, reason });
@@ -209,7 +212,7 @@ impl RestoreRequest<'_> {
             match if_exists(sha256_of(&file)).map_err(failed("cannot read", &file))? {
                 Some(found) if found == *wanted => {}
                 Some(found) => {
-                    return damaged(file, format!("it has SHA-256 {found}, the backup was made with {wanted}"));
+                    return damaged(file, format!("it has SHA-256 {found}, but the backup lists {wanted}"));
                 }
                 None => return damaged(file, "this file of the backup is missing".to_owned()),
             }
@@ -217,7 +220,7 @@ impl RestoreRequest<'_> {
         Ok(())
     }
 
-    /// Moves the complete files up into the data directory, durably.
+    /// Moves the restored files from the scratch directory into the data directory, and makes the moves durable.
     fn move_out(&self, scratch: &Path) -> Result<(), ServerError> {
         let failed = failed("cannot fill", self.to);
         if_exists(fs::remove_file(scratch.join(LOCK_NAME))).map_err(&failed)?;
@@ -228,8 +231,8 @@ impl RestoreRequest<'_> {
             let found = found.to_string_lossy().into_owned();
             return Err(ServerError::NotEmpty { folder: self.to.to_owned(), found });
         }
-        // Log files are moved first, because their names begin with digits. After a crash, a directory with only other
-        // files would open as an empty store.
+        // Log files are moved first, because their names begin with digits. In any other order, a crash could leave a
+        // directory without log files, which would open as an empty store.
         names.sort_unstable();
         names.sort_by_key(|name| LAST_NAMES.iter().position(|last| name == last));
         for name in &names {
@@ -279,7 +282,7 @@ fn clear(scratch: &Path) -> Result<(), ServerError> {
         Some(Err(TryLockError::Error(error))) => return Err(failed(error)),
         None | Some(Ok(())) => {}
     }
-    // The note first: if this removal is interrupted, the remaining files must not look complete.
+    // The note is removed first: if this removal is interrupted, the remaining files must not look complete.
     if_exists(fs::remove_file(scratch.join(NOTE_NAME))).map_err(&failed)?;
     if_exists(fs::remove_dir_all(scratch)).map_err(&failed).map(drop)
 }
@@ -300,7 +303,7 @@ fn sha256_of(path: &Path) -> io::Result<String> {
 
 /// The path of a directory with a suffix added to its name.
 pub(crate) fn with_suffix(directory: &Path, suffix: &str) -> PathBuf {
-    // Without a trailing slash.
+    // Rebuilding the path from its components removes a trailing slash.
     let mut name: OsString = directory.components().as_path().as_os_str().to_owned();
     name.push(suffix);
     PathBuf::from(name)

@@ -1,4 +1,4 @@
-//! Reads small files in the data directory, which may be missing.
+//! Reads small files in the data directory, and treats a missing file as a normal result.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read as _};
@@ -8,7 +8,7 @@ use kvs_engine::storage::check_file;
 
 use crate::error::ServerError;
 
-/// Opens a file. Fails instead of blocking if a pipe is in its place.
+/// Opens a file. Fails instead of blocking if the path is a named pipe.
 pub(super) fn open(path: &Path) -> io::Result<File> {
     check_file(path)?;
     File::open(path)

@@ -1,4 +1,4 @@
-//! `Volume`: polls the data directory for its free space and for missing files.
+//! Polls the data directory for its free space and for missing files.
 //!
 //! Invariant: reading the last result never blocks. A separate thread queries the file system, because a call can block
 //! for as long as a network file system is unreachable, and Kubernetes would restart a server whose probes block.
@@ -11,7 +11,7 @@ use std::time::Duration;
 /// The time between two queries.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The explanation for a missing file, in errors and log lines.
+/// The text that explains a missing file in errors and log lines.
 pub(crate) const MISSING: &str =
     "another program moved, removed, replaced or truncated it while the server ran, and the next start needs it";
 
@@ -36,9 +36,9 @@ type Query = Box<dyn FnMut() -> VolumeState + Send>;
 
 /// The query function and its last result.
 pub(crate) struct Volume {
-    /// Locked during a query, and so during I/O.
+    /// The query function. Its lock is held during the query, and therefore during I/O.
     query: Mutex<Query>,
-    /// Locked only to copy or replace the result.
+    /// The result of the last query. The lock is held only to copy or replace the result.
     state: Mutex<VolumeState>,
 }
 

@@ -1,4 +1,4 @@
-//! `WatchedDataDir`: checks the data directory of a running server, and logs when files in it become missing.
+//! Checks the data directory of a running server, and logs when another program removes or replaces files in it.
 //!
 //! Invariant: files that the engine itself removes are never reported; see
 //! [`KvsEngine::missing_files`](kvs_engine::KvsEngine).
@@ -27,7 +27,8 @@ pub(crate) struct WatchedDataDir {
     /// The identity as it was written at the start.
     identity: Option<Identity>,
     store: Weak<dyn Store>,
-    /// The command that saves the data of this server while it runs.
+    /// The `kvs-client` command that copies the data out of the running server. The log suggests it if a file is
+    /// missing.
     command: String,
     was_moved: bool,
     /// The files that were missing at the last check.
@@ -35,7 +36,7 @@ pub(crate) struct WatchedDataDir {
 }
 
 impl WatchedDataDir {
-    /// The directory of a server that listens at `addr`.
+    /// Creates the watcher for the data directory of a server that listens on `addr`.
     pub(crate) fn new(
         path: PathBuf,
         identity: Option<Identity>,
@@ -89,8 +90,8 @@ impl WatchedDataDir {
     }
 }
 
-/// Whether the identity file still has this identity. If it is the only missing file, rewrites it: otherwise the next
-/// start would give the existing data a new identity.
+/// Whether the identity file still contains this identity. If only the identity file is missing, this function rewrites
+/// it, because otherwise the next start would give the existing data a new identity.
 fn is_in_place(identity: &Identity, directory: &Path, has_all_data: bool) -> bool {
     match Identity::read(directory) {
         Ok(None) if has_all_data => {
@@ -107,7 +108,7 @@ fn is_in_place(identity: &Identity, directory: &Path, has_all_data: bool) -> boo
     }
 }
 
-/// Whether the opened directory is no longer at its path. Logs when that changes.
+/// Whether the opened directory is no longer at its path. Logs when the directory leaves its path or returns to it.
 fn is_moved(path: &Path, opened: &File, was_moved: bool) -> bool {
     let number = |found: Metadata| (found.dev(), found.ino());
     let is_moved = match (opened.metadata().map(number), path.metadata().map(number)) {

@@ -1,5 +1,5 @@
-//! `FailedRequests`: logs requests that failed in the server. The line has the numbers of connection and request and
-//! the client's id, so that an administrator can find the same request in a client's log.
+//! Logs requests that failed because of a server error. Each log line has the connection number, the request number and
+//! the id that the client sent, so that an administrator can find the same request in a client's log.
 //!
 //! Invariants: no line contains a key or a value; each error code is logged at most once in ten seconds.
 
@@ -12,7 +12,7 @@ use crate::operation::OperationName;
 /// Identifies a request.
 #[derive(Debug, Clone)]
 pub(crate) struct RequestName {
-    /// The number of the connection since the start.
+    /// The sequence number of the connection since the server started.
     pub(crate) connection: u64,
     /// The number of the request within its connection, from 1.
     pub(crate) request: u64,
@@ -25,8 +25,8 @@ pub(crate) struct RequestName {
 pub(crate) struct FailedRequests([Repeated; ErrorCode::ALL.len()]);
 
 impl FailedRequests {
-    /// Logs a failed request, if the server caused the failure and is not shutting down. Most repetitions are only
-    /// counted.
+    /// Logs a failed request, if the server caused the failure and is not shutting down. Further failures with the same
+    /// error code are counted, and logged at most once in ten seconds.
     pub(crate) fn note(&self, operation: OperationName, error: &WireError, name: impl FnOnce() -> RequestName) {
         if !is_failure(error.code) || error.code == ErrorCode::ShuttingDown {
             return;
@@ -46,10 +46,19 @@ impl FailedRequests {
                 request,
                 id,
                 error,
-                "requests were refused; this is the latest"
+                "requests were refused; this line shows the latest one"
             );
         } else {
-            tracing::error!(failed, op, code, connection, request, id, error, "requests failed; this is the latest");
+            tracing::error!(
+                failed,
+                op,
+                code,
+                connection,
+                request,
+                id,
+                error,
+                "requests failed; this line shows the latest one"
+            );
         }
     }
 }

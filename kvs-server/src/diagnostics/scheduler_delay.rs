@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use prometheus::Histogram;
 
-/// The shortest sleep. About seven sleeps per second cost almost nothing.
+/// The minimum duration of one sleep. The task wakes about seven times per second, which costs almost nothing.
 const SHORTEST: Duration = Duration::from_millis(100);
 
 /// Sleeps repeatedly, and records by how much each sleep was too long.

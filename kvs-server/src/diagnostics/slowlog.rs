@@ -1,9 +1,11 @@
-//! `SlowLog`: the latest slow requests, each with a breakdown of its latency.
+//! Keeps the latest slow requests in memory, each with a breakdown of its latency.
 //!
 //! Invariants:
-//! * it contains no key and no value, because users who may read metrics can read it and copy it into tickets;
-//! * it has at most `ENTRIES` requests, and the oldest one is removed first;
-//! * its text is generated only when a user reads it, because under overload all requests are slow.
+//! * the slow log contains no key and no value, because users who may read metrics can read the slow log and copy it
+//!   into tickets;
+//! * the slow log has at most `ENTRIES` requests, and the oldest one is removed first;
+//! * the text of an entry is generated only when a user reads the slow log, because under overload all requests are
+//!   slow.
 //!
 //! | time | from | to |
 //! |---|---|---|
@@ -34,9 +36,9 @@ pub(crate) struct Parts {
     pub(crate) queue: Duration,
     /// The time for which the request ran, if it needed no commit.
     pub(crate) index: Duration,
-    /// The duration of the fsync of its commit group.
+    /// The duration of the fsync of the request's commit group.
     pub(crate) sync: Duration,
-    /// The time from its completion until its response was written.
+    /// The time from the completion of the request until its response was written.
     pub(crate) answer: Duration,
 }
 
@@ -65,7 +67,7 @@ pub(crate) struct SlowRequest {
 /// The latest slow requests.
 #[derive(Debug, Default)]
 pub(crate) struct SlowLog {
-    /// Locked only for a push or a copy.
+    /// The latest requests. The lock is held only to add a request or to copy the list.
     last: Mutex<Last>,
     logged: Repeated,
 }
@@ -81,7 +83,7 @@ struct Last {
 impl SlowLog {
     /// Records a request. The server's log gets a line at most once in ten seconds.
     pub(crate) fn note(&self, request: SlowRequest) {
-        // Only requests that are logged are copied, because under overload all requests are slow.
+        // The request is cloned only if it gets a log line, because under overload all requests are slow.
         let to_log = self.logged.count().map(|slow| (slow, request.clone()));
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         last.total += 1;
@@ -105,12 +107,12 @@ impl SlowLog {
                 connection = request.name.connection,
                 request = request.name.request,
                 id = request.name.id.as_ref().map(tracing::field::display),
-                "{slow} slow requests; this is the latest, and `info slowlog` lists the last {ENTRIES}"
+                "{slow} slow requests; this line shows the latest one, and `info slowlog` lists the last {ENTRIES}"
             );
         }
     }
 
-    /// The section `slowlog` of `info`: the newest request first.
+    /// Builds the section `slowlog` of the `info` response, with the newest request first.
     pub(crate) fn section(&self) -> Value {
         let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         let (total, requests) = (last.total, last.requests.clone());
@@ -122,7 +124,8 @@ impl SlowLog {
 }
 
 impl SlowRequest {
-    /// The remaining time, which is spent in the log.
+    /// The time that the request waited for the previous commit group and for the write of its own group. It is not
+    /// measured, but computed as the total duration minus all other parts.
     fn log(&self) -> Duration {
         let Parts { queue, index, sync, answer } = self.parts;
         [queue, index, sync, answer].into_iter().fold(self.took, Duration::saturating_sub)

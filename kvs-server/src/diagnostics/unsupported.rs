@@ -1,12 +1,11 @@
-//! `UnsupportedCommands`: logs the first use of each unsupported Redis command or script, so that an administrator can
-//! plan a migration.
+//! Logs the first use of each unsupported Redis command or script, so that an administrator can plan a migration.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
 use kvs_protocol::resp::Missing;
 
-/// Maximum number of scripts in the log. Some programs generate them.
+/// Maximum number of different scripts that are logged. The limit is needed because some programs generate scripts.
 const MAX_SCRIPTS: usize = 100;
 
 #[derive(Debug, Default)]
@@ -15,7 +14,8 @@ pub(crate) struct UnsupportedCommands(Mutex<Logged>);
 /// The commands and scripts that are already logged.
 #[derive(Debug, Default)]
 struct Logged {
-    /// Bounded, because the names come from the protocol's fixed list of unsupported commands.
+    /// The logged commands. The set is bounded, because the names come from the protocol's fixed list of unsupported
+    /// commands.
     commands: BTreeSet<&'static str>,
     scripts: BTreeSet<String>,
 }

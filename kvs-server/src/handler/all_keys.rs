@@ -1,4 +1,4 @@
-//! Requests that scan the store page by page: KEYS, and `clear` with a prefix or a pattern.
+//! Runs the requests that scan the store page by page: `KEYS`, and `clear` with a prefix or a pattern.
 
 use kvs_engine::limits::{CLEAR_BATCH_KEYS, MAX_PAGE_KEYS};
 use kvs_engine::{Mutation, Result, Scan};

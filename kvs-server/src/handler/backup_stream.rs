@@ -1,4 +1,5 @@
-//! `Backups`: sends backups to clients, through a [`Storage`] into which the engine writes them.
+//! Streams backups to clients. The engine writes the backup into a [`Storage`] that sends each file as a sequence of
+//! parts.
 //!
 //! Invariants: a streamed backup passes the same checks as a backup on disk; at most [`STREAM_PARTS`] parts wait in a
 //! channel, so a slow client delays only the thread of its own backup; after the client has disconnected, the thread
@@ -25,7 +26,7 @@ use crate::store::Store;
 
 type Part = Result<BackupPart, WireError>;
 
-/// Makes backups, up to a maximum number at the same time.
+/// Starts streamed backups, and limits how many of them run at the same time.
 pub(crate) struct Backups {
     slots: Arc<Semaphore>,
 }
@@ -56,7 +57,8 @@ impl Backups {
 
 /// The error for a request that finds all slots taken: `busy`, or `not_supported` if the engine has no backups.
 fn refusal(store: &dyn Store) -> WireError {
-    // Probes the engine without making a backup: an engine that supports backups fails at once on a locked target.
+    // Tests whether the engine supports backups without making one. The target is locked, so an engine that supports
+    // backups fails at once.
     let target = MemoryStorage::new();
     let _taken = target.lock();
     match store.backup_into(&target, &[]) {
@@ -75,13 +77,14 @@ fn run(store: &dyn Store, sender: Sender<Part>, slot: OwnedSemaphorePermit) {
         }
         Err(error) => Err(wire_error(&error)),
     };
-    // Released before the last part is sent, so that the client may then request the next backup.
+    // The slot is released before the last part is sent, so that the client may then request the next backup.
     drop(slot);
-    // Fails only if the client has disconnected.
+    // The send fails only if the client has disconnected.
     let _ = sender.blocking_send(last);
 }
 
-/// The storage into which the engine writes. Files become parts, in the order in which they are written.
+/// The storage into which the engine writes. It sends the files to the client as parts, in the order in which they are
+/// written.
 struct StreamStorage {
     stream: Arc<Mutex<Stream>>,
 }

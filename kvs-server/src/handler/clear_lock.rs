@@ -1,4 +1,4 @@
-//! `ClearLock`: allows only one `clear` request at a time.
+//! Allows only one `clear` request to run at a time.
 //!
 //! Invariant: a second request waits only if it arrives within [`CLEARS_TOGETHER`] after the first one began, and at
 //! most until the first one has run for [`CLEAR_PATIENCE`]. The wait blocks the thread. Later requests are refused at
@@ -12,7 +12,7 @@ use crate::limits::{CLEAR_PATIENCE, CLEARS_TOGETHER};
 /// The lock that a `clear` request holds.
 #[derive(Default)]
 pub(crate) struct ClearLock {
-    /// When the running request began. Locked only to read or set it.
+    /// When the running request began. The mutex is held only to read or set the time.
     began: Mutex<Option<Instant>>,
     ended: Condvar,
 }

@@ -1,7 +1,7 @@
-//! `Cursors`: maps scan cursors to numbers, because Redis clients expect numeric cursors.
+//! Maps the engine's scan cursors to numbers, because Redis clients expect numeric cursors.
 //!
-//! Invariants: numeric cursors of the engine are not stored; the last [`MAX_NUMBERED_CURSORS`] other cursors are
-//! stored; an expired number is refused and never reused.
+//! Invariants: a cursor of the engine that is already a number is not stored; of all other cursors, the last
+//! [`MAX_NUMBERED_CURSORS`] are stored; an expired number is refused and never reused.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -13,19 +13,19 @@ use crate::limits::MAX_NUMBERED_CURSORS;
 /// The numbered cursors of one server.
 #[derive(Default)]
 pub(crate) struct Cursors {
-    /// Locked only for a lookup or an insertion.
+    /// The stored cursors. The lock is held only for a lookup or an insertion.
     known: Mutex<Known>,
 }
 
 #[derive(Default)]
 struct Known {
-    /// How many cursors have expired. The first one that is kept has the next number.
+    /// How many cursors have expired. The oldest stored cursor has the number that follows the expired ones.
     expired: u64,
     cursors: VecDeque<Cursor>,
 }
 
 impl Cursors {
-    /// The number of a cursor, never zero.
+    /// Returns the number that a client gets for this cursor. The number is never zero.
     pub(crate) fn number_of(&self, cursor: Cursor) -> u64 {
         if let Some(number) = cursor.to_number() {
             return number;

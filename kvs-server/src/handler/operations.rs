@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use kvs_engine::{Clock, Condition, Mutation, Operation};
 use kvs_protocol::{Action, Change, Expected, Expiry, ExpiryCondition, Update, Verb};
 
-/// Milliseconds since 1970, by the clock with which the engine decides whether a key has expired.
+/// The current time in milliseconds since 1970, from the clock that the engine uses to expire keys.
 pub(crate) fn now_ms() -> u64 {
     Clock::default().now()
 }
@@ -17,7 +17,7 @@ pub(crate) fn now_ms() -> u64 {
 pub(crate) fn clock_lead_ms() -> u64 {
     let machine = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
     let lead = now_ms().saturating_sub(u64::try_from(machine).unwrap_or(u64::MAX));
-    // A smaller difference is the time between the two readings.
+    // A difference below one second is ignored, because time also passes between reading the two clocks.
     if lead < 1_000 { 0 } else { lead }
 }
 
@@ -38,8 +38,8 @@ pub(super) fn operation(verb: Verb) -> Option<Operation> {
     })
 }
 
-/// The operation for a transaction, with the watched keys in `conditions` and its own conditions in `more`. Returns
-/// `None` if one of the requests is not allowed in a transaction.
+/// Builds the operation for a transaction. `conditions` has the conditions of the watched keys, and `more` has the
+/// conditions that the transaction itself sets. Returns `None` if one of the requests is not allowed in a transaction.
 pub(super) fn transaction(
     mut conditions: Vec<(Vec<u8>, kvs_engine::Expected)>,
     more: Vec<(Vec<u8>, Expected)>,
@@ -59,13 +59,13 @@ fn step(verb: Verb) -> Option<Operation> {
             let action = Action::Expire { expiry: Expiry::Keep, condition: ExpiryCondition::Always };
             Some(update(Update { key, condition: Expected::Anything, action }))
         }
-        // A script after MULTI.
+        // A nested transaction is a script that the client queued after `MULTI`.
         Verb::Transaction { conditions, verbs, .. } => transaction(Vec::new(), conditions, verbs, true),
         verb => operation(verb),
     }
 }
 
-/// The operation for a batch: a transaction, if a change has a condition or an expiry.
+/// Builds the operation for a batch. If any change has a condition or an expiry, the operation is a transaction.
 pub(crate) fn batch(changes: Vec<Change>) -> Operation {
     if !changes.iter().any(|change| matches!(change, Change::Update(_))) {
         return Operation::Batch(changes.into_iter().filter_map(mutation).collect());

@@ -1,4 +1,4 @@
-//! `ServerInfo`: the response to `info`.
+//! Builds the response to the request `info`.
 //!
 //! Invariant: the response contains no key, value, secret or path.
 
@@ -18,9 +18,9 @@ pub(crate) struct ServerInfo {
     labels: Labels,
     started: Instant,
     metrics: Arc<Metrics>,
-    /// The configured threads of the pool. The pools `naive` and `inline` ignore the number.
+    /// The configured number of pool threads. The pools `naive` and `inline` ignore the number.
     threads: u32,
-    /// The store's id, by which a client recognizes the store at any address. Tests have none.
+    /// The store's id, by which a client recognizes the store at any address. It is `None` in tests.
     store_id: Option<String>,
 }
 
@@ -35,7 +35,7 @@ impl ServerInfo {
         Self { labels, started, metrics, threads, store_id }
     }
 
-    /// The sections `server`, `clients`, and `store`, which has the figures of the engine.
+    /// Builds the sections `server`, `clients` and `store`. The section `store` has the statistics of the engine.
     pub(crate) fn info(&self, stats: &Stats) -> Info {
         let Labels { engine, pool, sync } = self.labels;
         let mut server = json!({

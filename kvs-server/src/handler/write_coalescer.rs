@@ -1,5 +1,5 @@
-//! `WriteCoalescer`: the writes of all clients that a thread serves share one commit. The thread passes the writes to
-//! the engine, and requests the commit when it has nothing else to do.
+//! Combines the writes of all clients that one thread serves into one commit. The thread passes the writes to the
+//! engine, and requests the commit when it has nothing else to do.
 //!
 //! If each write requested its own commit, the first one would start an fsync that the others miss.
 //!
@@ -14,30 +14,30 @@ use kvs_engine::{Completion, Operation};
 
 use crate::store::Store;
 
-/// How long a write waits while its thread serves other clients. Each fsync takes CPU time from all clients: with 50
-/// readers and 8 writers, a wait of 0.25 ms made reads 10 % slower and writes no faster.
+/// The maximum time that a write waits for its commit while its thread serves other clients. Each fsync takes CPU time
+/// from all clients: with 50 readers and 8 writers, a wait of 0.25 ms made reads 10 % slower and writes no faster.
 const LONGEST_WAIT: Duration = Duration::from_millis(1);
 
 thread_local! {
-    /// When this thread passed its first uncommitted write to the engine. Kept per thread, because tokio reports per
-    /// thread, and not per task, that there is nothing else to do.
+    /// When this thread passed its first uncommitted write to the engine. The time is thread-local, because tokio's
+    /// idle hook is called for a thread and not for a task.
     static UNCOMMITTED_SINCE: Cell<Option<Instant>> = const { Cell::new(None) };
 }
 
 /// Gives the threads that serve sockets access to the server's store.
 #[derive(Default)]
 pub(crate) struct WriteCoalescer {
-    /// Set when the store is open. A weak reference, so that the store can be closed.
+    /// The store, which is set when it is open. The reference is weak, so that the store can be closed.
     store: OnceLock<Weak<dyn Store>>,
 }
 
 impl WriteCoalescer {
     pub(crate) fn set_store(&self, store: &Arc<dyn Store>) {
-        // Set once: a server has one store.
+        // The call can't fail, because a server has only one store.
         let _ = self.store.set(Arc::downgrade(store));
     }
 
-    /// Called when this thread is about to go idle.
+    /// Requests a commit of this thread's writes. The runtime calls this function when the thread is about to go idle.
     pub(crate) fn before_park(&self) {
         if UNCOMMITTED_SINCE.get().is_some()
             && let Some(store) = self.store.get().and_then(Weak::upgrade)
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn writes_of_a_thread_share_a_commit() {
-        // On a new thread, so that the thread-local state starts empty.
+        // The test runs on a new thread, so that the thread-local state starts empty.
         let test = || {
             let (waiting, responses) = (Waiting::default(), Arc::new(Counting::default()));
             let store: Arc<dyn Store> = Arc::new(waiting.clone());

@@ -1,4 +1,4 @@
-//! `Connections`: the list of open connections.
+//! Keeps the list of open connections, so that the server can evict idle ones and notify all of them of a shutdown.
 //!
 //! Invariants: a client is evicted only after a minimum idle time; a shutdown reaches every connection, including one
 //! that was just accepted.
@@ -17,18 +17,18 @@ use crate::responses::ResponseQueue;
 /// The open connections of one server.
 #[derive(Default)]
 pub(crate) struct Connections {
-    /// Locked only to add, remove or notify connections.
+    /// The open connections. The lock is held only to add, remove or notify connections.
     open: Mutex<Open>,
     /// Notified when the last connection was removed.
     emptied: Notify,
-    /// Idle clients that were disconnected for others.
+    /// Limits the log lines about idle clients that were disconnected to make room for new clients.
     idle_closed: Repeated,
 }
 
 #[derive(Default)]
 struct Open {
     next: u64,
-    /// In the order of acceptance.
+    /// The connections by number, which is the order in which they were accepted.
     clients: BTreeMap<u64, Entry>,
     draining: bool,
 }

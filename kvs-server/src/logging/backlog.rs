@@ -1,4 +1,4 @@
-//! `Backlog`: lines of the server's log that wait until a separate thread writes them to standard error.
+//! Queues the lines of the server's log until a separate thread writes them to standard error.
 //!
 //! tracing-appender does the same, but limits the number of lines instead of bytes, and does not mark missing lines in
 //! the log.
@@ -25,7 +25,7 @@ static HAS_WRITER: LazyLock<bool> =
 
 /// Lines that are not written yet.
 struct Backlog {
-    /// Locked only to copy lines, never during a write.
+    /// The queued lines. The lock is held only to copy lines, never during a write.
     waiting: Mutex<Waiting>,
     changed: Condvar,
 }
@@ -36,7 +36,7 @@ struct Waiting {
     lost: u64,
     /// The number of lines that were dropped since the start.
     lost_total: u64,
-    /// Lines were taken and are not written yet.
+    /// Whether the writer thread has taken lines that it has not written yet.
     is_writing: bool,
 }
 
@@ -66,8 +66,8 @@ impl Backlog {
         self.changed.notify_all();
     }
 
-    /// Waits for the next lines. Returns them, and the number of lines that were dropped after them. The call implies
-    /// that the previous lines are written.
+    /// Waits for the next lines. Returns them, and the number of lines that were dropped after them. The caller must
+    /// have written the lines of the previous call.
     fn take(&self) -> (Vec<u8>, u64) {
         let mut waiting = self.lock();
         waiting.is_writing = false;
@@ -123,7 +123,8 @@ fn write_lines() {
             // hides the gap.
             tracing::error!(lost, "lines are missing here, because the log was not read fast enough");
         }
-        // Written line by line, so that the output of other programs to the same pipe does not split a line.
+        // The lines are written one by one, so that the output of other programs to the same pipe does not split a
+        // line.
         lines.split_inclusive(|byte| *byte == b'\n').for_each(write);
     }
 }

@@ -1,9 +1,9 @@
-//! Every metric of the server: name, kind, unit, labels, buckets, help and the question that it answers. The
-//! registration, docs/metrics.md, the dashboards and the alert rules are generated from this list or checked against
-//! it.
+//! Lists every metric of the server with its name, kind, unit, labels, buckets, help text and the question that it
+//! answers. The registration, docs/metrics.md, the dashboards and the alert rules are generated from this list or
+//! checked against it.
 //!
-//! Invariants: every metric passes [`Metric::check`]; a server has at most 600 series, a member of a replicated store
-//! 610.
+//! Invariants: every metric passes [`Metric::check`]; a server exports at most 600 series, or 610 if it is a member of
+//! a replicated store.
 
 use kvs_protocol::metric::Unit::{Bytes, Count, Flag, Info, Seconds, Timestamp};
 pub use kvs_protocol::metric::{Kind, Metric, Unit};
@@ -28,18 +28,19 @@ const fn histogram(
     Metric { name, kind, unit, labels, help, question }
 }
 
-/// Latencies of requests and jobs: 10 us to 5 s.
+/// Histogram buckets for the latency of requests and jobs, from 10 us to 5 s.
 const LATENCY: (Unit, Kind) = (Seconds, Kind::Histogram { first: 10e-6, factor: 2.0, count: 20 });
-/// Latencies of a disk: 50 us to 7 s.
+/// Histogram buckets for the latency of a disk, from 50 us to 7 s.
 const DISK: (Unit, Kind) = (Seconds, Kind::Histogram { first: 50e-6, factor: 2.0, count: 18 });
-/// Compactions: 10 ms to 5 min.
+/// Histogram buckets for the duration of a compaction, from 10 ms to 5 min.
 const COMPACTION: (Unit, Kind) = (Seconds, Kind::Histogram { first: 10e-3, factor: 2.0, count: 16 });
-/// Delays of timers: 12.5 ms to 400 ms. With enough CPU time, nearly all delays are in the first bucket.
+/// Histogram buckets for the delay of timers, from 12.5 ms to 400 ms. With enough CPU time, nearly all delays are in
+/// the first bucket.
 const DELAY: (Unit, Kind) = (Seconds, Kind::Histogram { first: 0.0125, factor: 2.0, count: 6 });
-/// Records in one group: 1 to 1,024.
+/// Histogram buckets for the number of records in one commit group, from 1 to 1,024.
 const GROUP: (Unit, Kind) = (Count, Kind::Histogram { first: 1.0, factor: 2.0, count: 11 });
 
-/// Declares the metrics and the list of all.
+/// Declares a constant for each metric, and the list `ALL`.
 macro_rules! catalogue {
     ($($name:ident = $metric:expr;)+) => {
         $(pub(crate) const $name: Metric = $metric;)+

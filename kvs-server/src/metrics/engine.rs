@@ -1,4 +1,5 @@
-//! Metrics of the engine: some are updated when the engine reports an event, the others are copied at a scrape.
+//! Exports the metrics of the engine. Some are updated when the engine reports an event, and the others are copied from
+//! the engine's statistics at each scrape.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -9,7 +10,7 @@ use prometheus::{Counter, Gauge, Histogram, IntCounter, IntGauge};
 use super::registry::Builder;
 use super::{catalogue, int, raise};
 
-/// A value that the engine counts.
+/// Selects one value from the engine's statistics.
 type Figure = fn(&Stats) -> u64;
 
 /// The metrics of the engine.
@@ -18,7 +19,7 @@ pub(crate) struct EngineMetrics {
     /// Values that are copied at each scrape.
     gauges: Vec<(IntGauge, Figure)>,
     counters: Vec<(IntCounter, Figure)>,
-    /// Counters of seconds, from microseconds.
+    /// Counters of time. The engine reports each value in microseconds, and the counter exports it in seconds.
     seconds: Vec<(Counter, Figure)>,
     compaction_duration: Histogram,
     compaction_read_bytes: IntCounter,

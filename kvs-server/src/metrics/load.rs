@@ -1,5 +1,5 @@
-//! The section `load` of `info`: counters from which a client can compute rates, percentiles and the load of the pool,
-//! without a Prometheus.
+//! Builds the section `load` of the `info` response. From its counters, a client can compute rates, percentiles and the
+//! load of the pool without Prometheus.
 //!
 //! Invariant: every counter of the section is also a metric.
 
@@ -28,8 +28,8 @@ pub(crate) fn load_section(metrics: &Metrics, threads: u32) -> Value {
     })
 }
 
-/// Adds up histograms with the same buckets. Returns upper bounds, each with the number of observations below it; the
-/// last one has no bound.
+/// Adds up histograms with the same buckets. Returns the upper bound of each bucket with the number of observations up
+/// to that bound. The last bucket has no upper bound.
 fn sum_buckets<'a>(histograms: impl IntoIterator<Item = &'a Histogram>) -> Value {
     let mut buckets: Vec<(f64, u64)> = Vec::new();
     let mut total = 0;

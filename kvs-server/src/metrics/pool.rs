@@ -1,4 +1,5 @@
-//! Metrics of the pool: some are updated when the pool reports an event, the others are copied at a scrape.
+//! Exports the metrics of the thread pool. Some are updated when the pool reports an event, and the others are copied
+//! at each scrape.
 
 use std::time::Duration;
 

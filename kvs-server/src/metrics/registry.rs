@@ -1,4 +1,4 @@
-//! `Builder`: creates and registers the metrics of the catalogue.
+//! Creates the metrics of the catalogue and registers them in a Prometheus registry.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -11,10 +11,11 @@ use prometheus::{
 
 use super::catalogue::{Kind, Metric};
 
-/// Why registration can't fail: the catalogue is constant, and a test exports all of it.
+/// The `expect` message for a registration. Registration can't fail, because the catalogue is constant, and a test
+/// exports all of it.
 const CATALOGUE_IS_VALID: &str = "the catalogue's names are valid, and each is registered once";
 
-/// A registry that is being filled, by one thread.
+/// Fills a registry with metrics. Only one thread uses it.
 #[derive(Default)]
 pub(super) struct Builder {
     registry: Registry,
@@ -32,18 +33,18 @@ impl Builder {
         self.counters(metric).with_label_values::<&str>(&[])
     }
 
-    /// A counter of seconds.
+    /// Registers a floating-point counter with labels, for values in seconds.
     pub(super) fn float_counters(&self, metric: &Metric) -> CounterVec {
         assert!(metric.kind == Kind::Counter, "{} is not a counter", metric.name);
         self.register(metric, CounterVec::new(options(metric), metric.labels).expect(CATALOGUE_IS_VALID))
     }
 
-    /// A counter of seconds without labels.
+    /// Registers a floating-point counter without labels, for values in seconds.
     pub(super) fn float_counter(&self, metric: &Metric) -> Counter {
         self.float_counters(metric).with_label_values::<&str>(&[])
     }
 
-    /// A gauge of seconds.
+    /// Registers a floating-point gauge, for values in seconds.
     pub(super) fn float_gauge(&self, metric: &Metric) -> Gauge {
         assert!(metric.kind == Kind::Gauge, "{} is not a gauge", metric.name);
         let gauges = self.register(metric, GaugeVec::new(options(metric), metric.labels).expect(CATALOGUE_IS_VALID));
@@ -72,7 +73,7 @@ impl Builder {
         self.histograms(metric).with_label_values::<&str>(&[])
     }
 
-    /// The registry, including the metrics of the process from the operating system.
+    /// Adds the process metrics that the operating system provides, and returns the registry.
     pub(super) fn finish(self) -> Registry {
         let process = prometheus::process_collector::ProcessCollector::for_self();
         self.registry.register(Box::new(process)).expect(CATALOGUE_IS_VALID);

@@ -1,4 +1,4 @@
-//! Metrics of configuration reloads: whether the last one succeeded, and the time of the last success.
+//! Exports the metrics of configuration reloads: whether the last reload succeeded, and the time of the last success.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

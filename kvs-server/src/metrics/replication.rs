@@ -1,4 +1,4 @@
-//! Metrics of a member of a replicated store, from the status that `/status` also shows.
+//! Exports the replication metrics of a member, which are copied from the same state that `/status` shows.
 //!
 //! Invariant: a server without replication exports none of these series; a former leader stops exporting the leader's
 //! series.

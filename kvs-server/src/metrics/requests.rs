@@ -1,4 +1,4 @@
-//! `RequestMetrics`: requests by operation and outcome, and their durations.
+//! Counts requests by operation and outcome, and records their durations.
 //!
 //! Invariants: no metric is looked up by a label's text while a request is served; every series exists from the
 //! first scrape on, so that a rate includes the first request.
@@ -16,9 +16,9 @@ use crate::operation::OperationName;
 
 /// The metrics of requests.
 pub(crate) struct RequestMetrics {
-    /// In the order of [`OperationName::ALL`].
+    /// The metrics of each operation, in the order of [`OperationName::ALL`].
     operations: Vec<OperationMetrics>,
-    /// In the order of [`ErrorCode::ALL`].
+    /// One counter for each error code, in the order of [`ErrorCode::ALL`].
     errors: Vec<IntCounter>,
     hits: IntCounter,
     misses: IntCounter,
@@ -28,7 +28,7 @@ pub(crate) struct RequestMetrics {
 }
 
 struct OperationMetrics {
-    /// In the order of [`Outcome`].
+    /// One counter for each outcome, in the order of [`Outcome`].
     outcomes: Vec<IntCounter>,
     duration: Histogram,
 }
@@ -109,11 +109,12 @@ impl RequestMetrics {
         self.ended(operation, body.as_ref().err().map(|error| error.code), took);
     }
 
-    /// Records gets that were answered together: `hits` of them had a value, and `took` has their durations.
+    /// Records a batch of completed `get` requests. `hits` is the number of requests that found a value, and `took` has
+    /// their durations.
     pub(crate) fn gets_answered(&self, hits: u64, took: impl ExactSizeIterator<Item = Duration>) {
         let count = took.len() as u64;
         let metrics = &self.operations[OperationName::Get as usize];
-        // Added up locally first, because all threads share the histogram.
+        // The durations are added up in a local histogram first, because all threads share the histogram.
         let durations = metrics.duration.local();
         took.for_each(|took| durations.observe(took.as_secs_f64()));
         durations.flush();
@@ -133,7 +134,7 @@ impl RequestMetrics {
         }
     }
 
-    /// Requests by outcome: ok, refused, failed.
+    /// The numbers of requests with the outcomes ok, refused and failed, in this order.
     pub(super) fn totals(&self) -> [u64; 3] {
         [0, 1, 2].map(|outcome| self.operations.iter().map(|operation| operation.outcomes[outcome].get()).sum())
     }
@@ -149,7 +150,7 @@ impl RequestMetrics {
         self.slow.inc();
     }
 
-    /// Counts complete requests.
+    /// Counts requests that were received completely in this protocol.
     pub(crate) fn received(&self, protocol: Protocol, count: u64) {
         match protocol {
             Protocol::Resp => self.resp_frames.inc_by(count),

@@ -1,4 +1,4 @@
-//! Metrics of TLS: handshakes, and the validity of the certificate.
+//! Exports the metrics of TLS: the number of handshakes, and the validity period of the certificate.
 
 use kvs_protocol::certificate::Validity;
 use prometheus::{IntCounter, IntGauge};

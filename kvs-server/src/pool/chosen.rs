@@ -1,4 +1,4 @@
-//! `ChosenPool`: a pool with the configured strategy.
+//! Creates the thread pool that the settings select, and forwards each call to it.
 
 use kvs_protocol::names::PoolStrategy;
 
@@ -59,7 +59,7 @@ impl ChosenPool {
     /// dropped without running.
     pub(crate) fn run_here(&self, job: impl FnOnce()) {
         if let Self::Inline(pool) = self {
-            // The caller can see whether the job has run.
+            // The result is ignored, because the caller can see from the job's effects whether it has run.
             let _ = pool.run(job);
         }
     }

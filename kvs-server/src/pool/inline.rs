@@ -1,12 +1,12 @@
-//! `InlinePool`: runs each job on the calling thread, which avoids the handover to another thread.
+//! Runs each job on the calling thread, which avoids the handover to another thread.
 
 use std::sync::Arc;
 
 use super::running::{Limits, Running};
 use super::{Busy, Pool, PoolError, PoolFigures, PoolOptions};
 
-/// Runs each job on the calling thread, before [`Pool::spawn`] returns. Never [`Busy`] until it is shut down. A
-/// shutdown does not wait for jobs that other threads are running.
+/// Runs each job on the calling thread, before [`Pool::spawn`] returns. The pool returns [`Busy`] only after it is shut
+/// down. A shutdown does not wait for jobs that other threads are running.
 pub struct InlinePool {
     running: Arc<Running>,
 }

@@ -1,4 +1,4 @@
-//! `NaivePool`: a new thread for each job. A baseline for the other strategies.
+//! Runs each job on a new thread. This pool is the baseline with which the other pools are compared.
 
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,7 +10,8 @@ use super::{Busy, MAX_NAIVE_THREADS, Pool, PoolError, PoolFigures, PoolOptions};
 /// Runs each job on a new thread, at most [`MAX_NAIVE_THREADS`] at the same time.
 pub struct NaivePool {
     running: Arc<Running>,
-    /// The threads that are running a job. A shutdown that one of them calls must not wait for itself.
+    /// The threads that are running a job. If one of these threads calls `shutdown`, the call must not wait, because
+    /// the thread would wait for itself.
     threads: Arc<Mutex<HashSet<ThreadId>>>,
 }
 

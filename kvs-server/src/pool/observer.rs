@@ -1,4 +1,4 @@
-//! `PoolObserver`: receives the events of a pool's jobs, for metrics.
+//! Defines `PoolObserver`, through which a pool reports the events of its jobs to the metrics.
 
 use std::time::Duration;
 

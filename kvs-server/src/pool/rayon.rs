@@ -1,4 +1,4 @@
-//! `RayonPool`: rayon's work-stealing pool, with a limit on waiting jobs, which rayon itself lacks.
+//! Runs jobs on rayon's work-stealing pool, and adds a limit on waiting jobs, which rayon lacks.
 
 use std::sync::Arc;
 

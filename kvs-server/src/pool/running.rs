@@ -1,4 +1,4 @@
-//! `Running`: counts the jobs of a pool, catches their panics, and waits until none is left.
+//! Counts the jobs of a pool, catches their panics, and lets a shutdown wait until all jobs have ended.
 //!
 //! Invariants: an admitted job counts as accepted until it has ended or was revoked; after the pool is closed, the end
 //! of the last job wakes the threads that wait for it. Counting takes no lock, because the pool `inline` counts every
@@ -18,8 +18,8 @@ pub(super) struct Running {
     /// Jobs that wait.
     queued: AtomicUsize,
     closed: AtomicBool,
-    /// Guards no data. It is locked between the check of `accepted` and the wait on `idle`, so that no notification is
-    /// missed.
+    /// This mutex guards no data. It is held between the check of `accepted` and the wait on `idle`, so that no
+    /// notification is missed.
     waiting: Mutex<()>,
     /// Notified when the last job of a closed pool has ended.
     idle: Condvar,
@@ -51,8 +51,8 @@ impl Running {
 
     /// Reserves room for one job. The caller must then call either [`run`](Self::run) or [`revoke`](Self::revoke).
     pub(super) fn admit(&self) -> Result<Instant, Busy> {
-        // Counted before `closed` is read: either the closing pool sees this job, or this call sees that the pool is
-        // closed.
+        // The job is counted before `closed` is read. So either the closing pool sees this job, or this call sees that
+        // the pool is closed.
         let accepted = self.accepted.fetch_add(1, Ordering::SeqCst);
         let queued = self.queued.fetch_add(1, Ordering::SeqCst);
         if accepted >= self.limits.accepted || queued >= self.limits.queued || self.closed.load(Ordering::SeqCst) {
@@ -78,7 +78,7 @@ impl Running {
     pub(super) fn run_since(&self, admitted: Instant, began: Instant, job: impl FnOnce()) {
         self.queued.fetch_sub(1, Ordering::SeqCst);
         self.observer.began(began.duration_since(admitted));
-        // Unwind safety: a job owns its data, or borrows it from a caller whose data is consistent between two replies.
+        // Catching the panic is safe. A job either owns its data, or borrows data that is consistent after each reply.
         // Shared data is behind locks that stay usable after a panic.
         let outcome = catch_unwind(AssertUnwindSafe(job));
         self.observer.ended(began.elapsed(), outcome.is_err());

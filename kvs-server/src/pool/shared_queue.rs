@@ -1,4 +1,4 @@
-//! `SharedQueuePool`: a bounded queue that a fixed number of workers share.
+//! Runs jobs on a fixed number of workers, which share one bounded queue.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -14,7 +14,7 @@ type Job = Box<dyn FnOnce() + Send>;
 pub struct SharedQueuePool {
     queue: Arc<Queue>,
     running: Arc<Running>,
-    /// Emptied by the first shutdown.
+    /// The worker threads. The first shutdown empties this list.
     workers: Mutex<Vec<JoinHandle<()>>>,
     threads: usize,
 }
@@ -22,7 +22,7 @@ pub struct SharedQueuePool {
 /// The queue that the workers share.
 #[derive(Default)]
 struct Queue {
-    /// Locked only to push or pop.
+    /// The waiting jobs. The lock is held only to push or pop a job.
     jobs: Mutex<Jobs>,
     arrived: Condvar,
 }
@@ -89,15 +89,15 @@ impl Pool for SharedQueuePool {
         let lock = || self.workers.lock().unwrap_or_else(PoisonError::into_inner);
         let is_called_by_job = lock().iter().any(|worker| worker.thread().id() == thread::current().id());
         if is_called_by_job {
-            // The workers exit by themselves when the queue is empty. Don't wait for them, because another job may wait
-            // for this one.
+            // The workers exit by themselves when the queue is empty. A job that shuts the pool down must not wait for
+            // the workers, because another job may be waiting for that job.
             return self.queue.close();
         }
         self.running.wait();
         self.queue.close();
         let workers = std::mem::take(&mut *lock());
         for worker in workers {
-            // Panics of jobs are caught, so the result has no information.
+            // Panics of jobs are caught, so `join` has no error to report.
             let _ = worker.join();
         }
     }

@@ -1,7 +1,8 @@
-//! `ClientActivity`: when a client last sent a request, and since when it has waited for a response. The metrics read
-//! it, and so does the listener when it must close an idle connection.
+//! Records when a client last sent a request, and how long it has been waiting for a response. The metrics export the
+//! waiting time, and the listener uses the idle time to choose a connection to close.
 //!
-//! Invariant: an update is one store without a lock, so the metrics can read a connection that hangs in the engine.
+//! Invariant: an update is one atomic write without a lock, so the metrics can read the times of a connection that
+//! hangs in the engine.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -9,10 +10,11 @@ use std::time::{Duration, Instant};
 /// The activity of one client.
 pub(crate) struct ClientActivity {
     connected: Instant,
-    /// When the oldest pending request was received: microseconds after `connected`, plus one; 0 if none is pending.
+    /// When the oldest pending request was received, in microseconds after `connected`. The stored value is one higher,
+    /// because 0 means that no request is pending.
     oldest_pending_us: AtomicU64,
-    /// When the client last sent a request that needs authentication: seconds after `connected`, plus one; 0 if it
-    /// never did.
+    /// When the client last sent a request that needs authentication, in seconds after `connected`. The stored value is
+    /// one higher, because 0 means that the client has sent no such request.
     last_request_s: AtomicU64,
 }
 

@@ -1,4 +1,4 @@
-//! `CommitGroups`: wakes each connection once for a whole commit group. The connection then writes all its responses
+//! Wakes each connection only once for all its requests in a commit group. The connection then writes all its responses
 //! together, and the thread that completes the group is not interrupted.
 //!
 //! Invariant: a connection whose wake-up was held back is woken when the group is complete.
@@ -10,17 +10,19 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::Observer;
 
-/// The commit groups of one store, for its connections.
+/// Tracks the commit group that the engine is completing, and the connections to wake afterwards.
 pub(crate) struct CommitGroups {
     opened: Instant,
     /// How long the last fsync took, in microseconds; 0 if the last group needed none.
     synced_us: AtomicU64,
-    /// `synced_us` of the group that is being completed, plus one; 0 if there is no such group.
+    /// The fsync duration of the group that is being completed, in microseconds. The stored value is one higher,
+    /// because 0 means that no group is being completed.
     completing_us: AtomicU64,
-    /// When the completion of that group began, in microseconds after `opened`. Its requests share this time, because
-    /// reading the clock costs as much as a lock.
+    /// When the completion of that group began, in microseconds after `opened`. All requests of the group share this
+    /// time, because reading the clock costs as much as taking a lock.
     ended_us: AtomicU64,
-    /// Connections to wake when the group is complete; `None` if there is no group. Locked only for a push or a swap.
+    /// Connections to wake when the group is complete; `None` if there is no group. The lock is held only for a push or
+    /// a swap.
     held: Mutex<Option<Vec<Waker>>>,
 }
 
@@ -69,7 +71,7 @@ impl CommitGroups {
 
     fn end(&self) {
         self.completing_us.store(0, Ordering::Relaxed);
-        // After the lock is released, because this thread may run the woken task.
+        // The connections are woken after the lock is released, because this thread may run the woken task.
         let held = self.lock().take();
         held.into_iter().flatten().for_each(Waker::wake);
     }

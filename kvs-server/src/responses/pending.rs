@@ -1,4 +1,5 @@
-//! `PendingRequest`: a request that was read and has no response yet.
+//! Defines `PendingRequest`, a request that was read and has no response yet, with its progress and its response
+//! format.
 
 use std::time::{Duration, Instant};
 
@@ -6,8 +7,8 @@ use kvs_protocol::resp::Reply as RespReply;
 use kvs_protocol::{Answer, ErrorCode, RequestId, Verb, WireError};
 
 use super::reply::Reply;
-use crate::operation::OperationName;
 use crate::diagnostics::slowlog::Parts;
+use crate::operation::OperationName;
 
 /// A request without a response.
 pub(crate) struct PendingRequest {
@@ -24,7 +25,7 @@ pub(crate) struct PendingRequest {
 /// The state of a request.
 pub(crate) enum Progress {
     Waiting(Verb),
-    /// A job has begun it.
+    /// A job has begun the request.
     Running {
         began: Instant,
         /// The memory that is reserved for its value, in bytes.
@@ -33,7 +34,7 @@ pub(crate) enum Progress {
     Done(Reply, Times),
 }
 
-/// When a request was processed, for the slow log.
+/// The times at which a request began and ended, for the slow log.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Times {
     pub(crate) began: Instant,
@@ -71,7 +72,7 @@ pub(crate) enum ResponseFormat {
 }
 
 impl ResponseFormat {
-    /// The id that the response repeats.
+    /// The id that the client sent with the request, and that the response must include.
     pub(crate) fn id(&self) -> Option<RequestId> {
         match self {
             Self::Json(id) => id.clone(),

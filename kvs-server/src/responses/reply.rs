@@ -1,4 +1,4 @@
-//! `Reply`: the result of one request, before it is encoded in the client's protocol.
+//! Defines `Reply`, the result of one request before it is encoded, and converts the engine's results for clients.
 
 use kvs_engine::{Error, Outcome};
 use kvs_protocol::{Answer, BackupPart, ErrorCode, TimeLeft, WireError};
@@ -24,20 +24,21 @@ pub(crate) enum Reply {
 }
 
 impl Reply {
-    /// The size of the values in the reply, in bytes, which counts toward the memory of the connection. This includes
-    /// pages and `info`, which can be long. All other replies are short, or are produced only as fast as the client
-    /// reads them.
+    /// The size of the values in the reply, in bytes, which counts toward the memory of the connection. The size
+    /// includes scan pages and `info` responses, which can be long. All other replies are short, or are produced only
+    /// as fast as the client reads them.
     pub(crate) fn value_bytes(&self) -> usize {
         match self {
             Self::Engine(Ok(outcome)) => outcome_bytes(outcome),
-            // The vector of entries takes several times as much memory as short keys.
+            // The vector of entries is counted too, because with short keys it uses several times as much memory as the
+            // keys.
             Self::Direct(Answer::Page(page)) => page.payload_bytes() + size_of_val(&page.entries[..]),
             Self::Direct(Answer::Info(info)) => info.payload_bytes(),
             Self::Engine(Err(_)) | Self::Direct(_) | Self::Backup(_) | Self::Refused(_) => 0,
         }
     }
 
-    /// The result of a request that needed no completion.
+    /// Wraps the result of a request that the engine returned directly, without a completion callback.
     pub(crate) fn direct(result: Result<Answer, Error>) -> Self {
         match result {
             Ok(answer) => Self::Direct(answer),
@@ -64,7 +65,7 @@ impl Reply {
         }
     }
 
-    /// The body of the response. A backup has many parts, so it is returned as the error variant.
+    /// The body of the response. A backup has many parts, so its parts are returned in the outer `Err`.
     pub(crate) fn into_body(self) -> Result<Result<Answer, WireError>, BackupParts> {
         Ok(match self {
             Self::Engine(result) => answer(result),

@@ -1,4 +1,4 @@
-//! `Watched`: the keys that a connection watches for its next transaction.
+//! Stores the keys that a connection watches for its next transaction, and limits their total size.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -11,7 +11,7 @@ use crate::limits::WATCHED_BYTES;
 /// The watched keys of one connection, each with its version.
 #[derive(Default)]
 pub(crate) struct Watched {
-    /// Locked only to add or take keys.
+    /// The keys with their versions. The lock is held only to add or take keys.
     keys: Mutex<Vec<(Vec<u8>, Expected)>>,
     /// The memory of the keys, in bytes.
     bytes: AtomicUsize,

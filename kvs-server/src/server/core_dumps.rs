@@ -1,4 +1,4 @@
-//! Keeps the memory of a server with private keys or tokens out of core dumps.
+//! Disables core dumps if the server's memory contains private keys or tokens.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -13,7 +13,7 @@ pub fn keep_secrets_out_of_core_dumps(settings: &Settings) {
     if settings.auth_tokens.is_none() && settings.tls.is_none() {
         return;
     }
-    // Without the permission to raise the limit, it stays at zero.
+    // If the hard limit is zero, the process may not raise it, so the limit stays at zero.
     let limit = Some(getrlimit(Resource::Core).maximum.unwrap_or(NO_CORE_DUMP).min(NO_CORE_DUMP));
     if let Err(error) = setrlimit(Resource::Core, Rlimit { current: limit, maximum: limit }) {
         tracing::warn!(%error, "cannot disable core dumps, which would contain secrets");

@@ -8,8 +8,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use crate::limits::MAX_CONNECTIONS;
 
 /// File descriptors that the server needs in addition to those of clients: log files, the admin port and the runtime.
-/// Each segment of 8 MiB uses one, so this is enough for a log of about 8 GiB. A larger log needs a higher limit, which
-/// is usual: Linux allows a service at least half a million.
+/// Each segment of 8 MiB uses one, so this is enough for a log of about 8 GiB. A larger log needs a higher limit of
+/// open files, which is usually available: Linux allows a service at least half a million.
 const OTHER_DESCRIPTORS: u64 = 1024;
 
 /// Raises the limit of open files to the hard limit, and warns if that is low.

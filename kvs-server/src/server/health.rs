@@ -1,4 +1,4 @@
-//! `Health`: whether the server is starting, ready, draining or failed.
+//! Tracks whether the server is starting, ready, draining or failed.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -18,7 +18,7 @@ labels! {
     }
 }
 
-/// The current state, which only moves forward.
+/// The current state, which never returns to an earlier state.
 #[derive(Debug, Default)]
 pub(crate) struct Health(AtomicU8);
 

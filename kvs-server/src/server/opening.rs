@@ -1,7 +1,7 @@
-//! Opens the store, which takes long if the log is large, while the server reacts to signals.
+//! Opens the store on a separate thread, so that the server can react to signals while it loads a large log.
 //!
-//! Invariant: a server that is asked to stop before its store is open stops at once. It has acknowledged no write, and
-//! the next start recovers from any state in which this one stopped.
+//! Invariant: a server that is asked to stop before its store is open stops at once. This is safe, because the server
+//! has acknowledged no write, and the next start recovers from an interrupted open.
 
 use std::thread;
 

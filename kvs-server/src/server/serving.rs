@@ -1,7 +1,7 @@
-//! `Serving`: a server with an open engine, from the first client until the shutdown.
+//! Serves clients with an open engine, from the first connection until the shutdown.
 //!
 //! Invariants: connections are closed before the engine, and the engine before the threads; after a failure of the
-//! engine, no step of the shutdown waits for it.
+//! engine, no step of the shutdown waits for the engine.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -24,12 +24,13 @@ use crate::admin::{Admin, AdminState};
 use crate::data_dir::last_failure::LastFailure;
 use crate::data_dir::volume::{MISSING, Volume};
 use crate::data_dir::watched::WatchedDataDir;
+use crate::diagnostics::scheduler_delay;
 use crate::error::ServerError;
 use crate::handler::Handler;
 use crate::handler::server_info::ServerInfo;
 use crate::handler::write_coalescer::WriteCoalescer;
 use crate::limits::{FATAL_CHECK, FATAL_DRAIN_DEADLINE, RUNTIME_END_DEADLINE};
-use crate::listener::{Connections, ClientChecks, accept_clients};
+use crate::listener::{ClientChecks, Connections, accept_clients};
 use crate::metrics::Figures;
 use crate::pool::{ChosenPool, PoolOptions};
 use crate::responses::commit_groups::CommitGroups;
@@ -38,7 +39,6 @@ use crate::settings::files::WatchedFiles;
 use crate::settings::reload::{Reloader, Source};
 use crate::store::Store;
 use crate::tls::Tls;
-use crate::diagnostics::scheduler_delay;
 
 /// The state of a server before its engine is open.
 pub(super) struct Bound {
@@ -55,7 +55,7 @@ pub(super) struct Bound {
     /// The source and the signal for reloading the settings; `None` unless [`run`](super::run) started the server.
     pub(super) source: Option<Source>,
     pub(super) hangup: Option<Signal>,
-    /// Stops last, so that it reports the state until the end.
+    /// The admin port. It stops last, so that it reports the server's state during the whole shutdown.
     pub(super) admin: Option<Admin>,
 }
 
@@ -70,7 +70,7 @@ pub(super) struct Serving {
     accepting: JoinHandle<()>,
     /// Reloads settings, certificates and tokens until it is aborted.
     reloading: JoinHandle<()>,
-    /// Stops last, so that it reports the state until the end.
+    /// The admin port. It stops last, so that it reports the server's state during the whole shutdown.
     admin: Option<Admin>,
 }
 
@@ -102,7 +102,7 @@ impl Serving {
             connections: Arc::clone(&connections),
         };
         let reloading = runtime.spawn(reloader.run(hangup));
-        // Ends with the runtime.
+        // This task runs until the runtime shuts down.
         runtime.spawn(scheduler_delay::measure(shared.metrics.timer_delay.clone()));
         Ok(Self { store, state, shared, connections, runtime, accepting, reloading, admin })
     }
@@ -159,7 +159,7 @@ impl Serving {
             LastFailure::write(&state.data_dir, &error.to_string());
             std::mem::forget(shared);
             if let Some(volume) = volume.clone() {
-                // The file system may be blocked as well.
+                // The query runs on another thread, because the file system may be blocked like the engine.
                 let query = runtime.spawn_blocking(move || volume.refresh());
                 let _ = runtime.block_on(async { tokio::time::timeout(FATAL_DRAIN_DEADLINE, query).await });
             }
@@ -174,7 +174,7 @@ impl Serving {
         }
         runtime.shutdown_timeout(RUNTIME_END_DEADLINE);
         drop(admin);
-        // Checks once more, for a file that was removed just now.
+        // Checks the volume once more, in case a file was removed after the last periodic check.
         volume.iter().for_each(|volume| volume.refresh());
         if let Some(error) = missing_file(volume.as_deref(), closed.as_ref().err()) {
             return Err(error);
@@ -241,7 +241,7 @@ fn publish_figures(state: &AdminState, shared: &Arc<Shared>, store: &Arc<dyn Sto
     let (identity, engine) = (state.identity.get().cloned(), state.labels.engine);
     let mut data_dir = WatchedDataDir::new(state.data_dir.clone(), identity, store.clone(), engine, state.addr);
     let volume = Volume::watch(move || data_dir.query());
-    // Never fails, because this is the only place that sets it.
+    // The call can't fail, because no other code sets this cell.
     let _ = state.volume.set(Arc::clone(&volume));
     let source = move || {
         let (Some(shared), Some(store)) = (shared.upgrade(), store.upgrade()) else { return Figures::default() };
@@ -254,10 +254,10 @@ fn publish_figures(state: &AdminState, shared: &Arc<Shared>, store: &Arc<dyn Sto
             in_flight_bytes: shared.memory.used_bytes(),
             in_flight_limit_bytes: shared.memory.limit_bytes(),
             longest_wait: connections.upgrade().map(|connections| connections.longest_wait()).unwrap_or_default(),
-            replication: None, // The admin port adds it.
+            replication: None, // The admin port adds the replication state.
         }
     };
-    // Never fails, because this is the only place that sets it.
+    // The call can't fail, because no other code sets this cell.
     let _ = state.source.set(Box::new(source));
 }
 

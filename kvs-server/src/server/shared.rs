@@ -1,4 +1,4 @@
-//! `Shared`: the state that all connections of a server use.
+//! Holds the state that all connections of a server share, such as the request handler, the thread pool and the limits.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -6,6 +6,8 @@ use kvs_engine::Repeated;
 use kvs_protocol::resp::Clients;
 use tokio::sync::Notify;
 
+use crate::diagnostics::failed_requests::FailedRequests;
+use crate::diagnostics::unsupported::UnsupportedCommands;
 use crate::handler::Handler;
 use crate::limits::Limits;
 use crate::memory::MemoryPool;
@@ -13,14 +15,13 @@ use crate::metrics::Metrics;
 use crate::pool::ChosenPool;
 use crate::responses::ResponseQueue;
 use crate::responses::commit_groups::CommitGroups;
-use crate::diagnostics::failed_requests::FailedRequests;
-use crate::diagnostics::unsupported::UnsupportedCommands;
 
 /// The state that every connection uses.
 pub(crate) struct Shared {
     pub(crate) handler: Arc<Handler>,
     pub(crate) pool: ChosenPool,
-    /// Replaced as a whole by a reload; a connection keeps the limits from its beginning. Locked only to clone or swap.
+    /// The limits for new connections. A reload replaces them as a whole, and an open connection keeps the limits with
+    /// which it started. The lock is held only to clone or swap the `Arc`.
     limits: RwLock<Arc<Limits>>,
     pub(crate) memory: Arc<MemoryPool>,
     commit_groups: Arc<CommitGroups>,
@@ -29,7 +30,7 @@ pub(crate) struct Shared {
     pub(crate) fatal_error: Notify,
     pub(crate) failed_requests: FailedRequests,
     pub(crate) unsupported: UnsupportedCommands,
-    /// Connections that were closed because their clients did not read responses in time.
+    /// Limits the log lines about connections that were closed because their clients did not read responses in time.
     pub(crate) unread_closed: Repeated,
     /// The connections that use RESP.
     pub(crate) resp_clients: Arc<Clients>,

@@ -1,16 +1,16 @@
-//! `Stop`: asks a running server to shut down.
+//! Provides `Stop`, the handle with which a signal handler or a caller asks a running server to shut down.
 
 use tokio::sync::watch;
 
 /// How urgently a server must stop.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Urgency {
-    /// Continue.
+    /// No shutdown was requested.
     #[default]
     None,
     /// Complete pending requests, then exit.
     Drain,
-    /// Don't wait for pending requests. Acknowledged writes are durable all the same.
+    /// Don't wait for pending requests. Acknowledged writes are still durable.
     Now,
 }
 
@@ -28,7 +28,7 @@ impl Stop {
         });
     }
 
-    /// Requests at least this urgency.
+    /// Raises the urgency of the shutdown to this level, unless it is already higher.
     pub(crate) fn at_least(&self, urgency: Urgency) {
         self.urgency.send_modify(|present| *present = urgency.max(*present));
     }

@@ -1,4 +1,4 @@
-//! `Arguments`: the settings from flags, `KVS_*` environment variables and the file of `--config`.
+//! Collects the settings from the flags, the `KVS_*` environment variables and the file that `--config` names.
 //!
 //! Invariant: a flag overrides its environment variable, and the variable overrides the file.
 
@@ -17,7 +17,8 @@ use super::fields::{FIELDS, Field};
 use super::files::PipeCache;
 use crate::error::ServerError;
 
-/// The names of each field as argument, flag and variable. Clap keeps references to them.
+/// The clap argument id, the flag and the environment variable of each setting. They are static, because clap keeps
+/// references to them.
 static NAMES: LazyLock<Vec<[String; 3]>> =
     LazyLock::new(|| FIELDS.iter().map(|field| [field.argument(), field.flag(), field.variable()]).collect());
 
@@ -89,7 +90,7 @@ impl FromArgMatches for Arguments {
 }
 
 impl Arguments {
-    /// The termination log. It is available even if the rest of the configuration is invalid.
+    /// The path of the termination log. The path is available even if the rest of the configuration is invalid.
     #[must_use]
     pub fn termination_log(&self) -> Option<PathBuf> {
         let given = self.given("terminationLog").and_then(|given| given.value.as_str()).map(PathBuf::from);
@@ -136,8 +137,8 @@ impl Arguments {
             put(&mut config, given.field.path, given.value.clone());
         }
         let mut config: ServerConfig = serde_yaml::from_value(config).expect("each value was checked before");
-        // The setting `store` allows unauthenticated clients by default. `KVS_STORE` alone must not, because the
-        // variable may be meant for `kvs-client`.
+        // The setting `store` allows unauthenticated clients by default. The environment variable `KVS_STORE` must not
+        // have this effect, because the variable may be meant for `kvs-client`.
         if file.store.is_none() && self.given("store").is_some_and(|given| !given.is_flag) {
             config.allow_unauthenticated.get_or_insert(false);
         }
@@ -165,14 +166,14 @@ fn value_name(path: &str) -> &'static str {
     }
 }
 
-/// Converts the text of a flag or environment variable to a value of the file.
+/// Converts the text of a flag or environment variable to the YAML value that the configuration file would contain.
 fn value_of(field: &Field, text: &str) -> Result<Value, serde_yaml::Error> {
     let check = |value: Value| {
         let mut config = Value::Mapping(Mapping::new());
         put(&mut config, field.path, value.clone());
         serde_yaml::from_value::<ServerConfig>(config).map(|_| value)
     };
-    // Tried as a string first, because a directory can have the name `1`.
+    // The text is tried as a string first, because a directory can have the name `1`.
     check(text.into()).or_else(|error| match serde_yaml::from_str(text) {
         Ok(value @ (Value::Number(_) | Value::Bool(_))) => check(value),
         _ => Err(error),

@@ -1,4 +1,4 @@
-//! `ConfigFile`: the YAML file of the settings.
+//! Reads and parses the YAML configuration file.
 //!
 //! Invariant: an error names the file, and the line and column if the YAML parser reports them.
 

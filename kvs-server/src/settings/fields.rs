@@ -1,5 +1,5 @@
-//! `Field`: every setting, with its flag, its environment variable, and whether a reload applies it. The command line
-//! and the table in docs/configuration.md are generated from this list.
+//! Lists every setting with its flag, its environment variable, and whether a reload applies it. The command line and
+//! the table in docs/configuration.md are generated from this list.
 //!
 //! Invariants: a setting has the same name in the file, as a flag and as an environment variable (`limits.queueJobs`,
 //! `--limits-queue-jobs`, `KVS_LIMITS_QUEUE_JOBS`); the list is complete.
@@ -20,11 +20,11 @@ const HOUR_MS: u64 = 3_600_000;
 /// One setting.
 #[derive(Debug, Clone, Copy)]
 pub struct Field {
-    /// Its path in the file, such as `limits.queueJobs`.
+    /// The path of the setting in the configuration file, such as `limits.queueJobs`.
     pub path: &'static str,
-    /// Its default.
+    /// The default value, as `--help` and the documentation show it.
     pub usual: &'static str,
-    /// What it means, with its unit and bounds.
+    /// The description of the setting, with its unit and bounds.
     pub meaning: &'static str,
     /// Whether SIGHUP applies a new value; otherwise the server needs a restart.
     pub reloads: bool,
@@ -169,7 +169,7 @@ impl Field {
         Self { bounds: Some((min, max)), ..self }
     }
 
-    /// The identifier of its clap argument: `limits_queue_jobs`.
+    /// The id of the setting's clap argument, such as `limits_queue_jobs`.
     #[must_use]
     pub fn argument(&self) -> String {
         let mut name = String::new();
@@ -183,20 +183,20 @@ impl Field {
         name
     }
 
-    /// Its flag: `--limits-queue-jobs`.
+    /// The flag of the setting, such as `--limits-queue-jobs`.
     #[must_use]
     pub fn flag(&self) -> String {
         format!("--{}", self.argument().replace('_', "-"))
     }
 
-    /// Its environment variable: `KVS_LIMITS_QUEUE_JOBS`.
+    /// The environment variable of the setting, such as `KVS_LIMITS_QUEUE_JOBS`.
     #[must_use]
     pub fn variable(&self) -> String {
         format!("KVS_{}", self.argument().to_ascii_uppercase())
     }
 }
 
-/// Checks the numbers of a configuration.
+/// Checks that each numeric setting is within its bounds.
 ///
 /// # Errors
 /// [`ServerError::Configuration`] names the flag of the setting and its bounds.
@@ -220,7 +220,7 @@ pub(super) fn check_bounds(config: &ServerConfig) -> Result<(), ServerError> {
     Ok(())
 }
 
-/// Checks one number.
+/// Checks that the value of one setting is within its bounds.
 pub(super) fn check_number(field: &Field, number: u64, (min, max): (u64, u64)) -> Result<(), ServerError> {
     if (min..=max).contains(&number) {
         return Ok(());
@@ -240,7 +240,7 @@ pub(crate) fn flat(config: &ServerConfig) -> BTreeMap<String, String> {
                     walk(&path, value, found);
                 }
             }
-            // YAML would need several lines. A JSON string is also a valid YAML string.
+            // YAML would print this text on several lines. A JSON string needs one line, and is also valid YAML.
             Value::String(text) if text.contains('\n') => {
                 found.insert(prefix.to_owned(), serde_json::Value::String(text).to_string());
             }
@@ -302,7 +302,7 @@ mod tests {
             assert_eq!(argument.get_long(), Some(&field.flag()[2..]));
             assert_eq!(argument.get_env().unwrap(), &*field.variable());
         }
-        // `config` itself, help and version.
+        // The three additional arguments are `--config`, `--help` and `--version`.
         assert!(command.get_arguments().count() <= FIELDS.len() + 3);
     }
 

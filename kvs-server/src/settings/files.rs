@@ -1,7 +1,7 @@
 //! Reads configuration, certificate and token files, and polls them for changes (`WatchedFiles`).
 //!
-//! Invariants: a change counts after two polls have seen it, or after SIGHUP, because related files may be replaced one
-//! by one; a refused change is not tried again; files have a size limit; a reload never blocks on a pipe.
+//! Invariants: a change is reported only after two polls have seen it, or after SIGHUP, because related files may be
+//! replaced one by one; a refused change is not tried again; files have a size limit; a reload never blocks on a pipe.
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -16,14 +16,15 @@ use crate::digest::{Digest, digest};
 use crate::error::ServerError;
 use crate::limits::MAX_FILE_BYTES;
 
-/// Spare bytes of the read buffer. With less, the read would grow the buffer only to find the end of the file.
+/// The extra capacity of the read buffer, in bytes. With less capacity, the read would grow the buffer only to find the
+/// end of the file.
 const SPARE_BYTES: usize = 64;
 
 /// Reads a configuration file, certificate, key or token file. The buffer is overwritten when it is dropped, because it
 /// may contain a secret.
 ///
 /// # Errors
-/// If the file can't be read or is too long.
+/// Fails if the file can't be read or is too long.
 pub(crate) fn read_bounded(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
     let file = File::open(path)?;
     // The buffer has its full size from the beginning, because a growing buffer leaves copies in memory.
@@ -43,7 +44,7 @@ fn read_again(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
 }
 
 /// The text of a file without its byte order mark, which some editors add. Otherwise the YAML parser would report a
-/// wrong indentation, and a token would begin with it.
+/// wrong indentation, and a token would begin with the mark.
 pub(crate) fn text_of(bytes: &[u8]) -> Option<&str> {
     std::str::from_utf8(without_byte_order_mark(bytes)).ok()
 }
@@ -62,8 +63,8 @@ type ReadResult = Result<Zeroizing<Vec<u8>>, String>;
 pub(crate) struct PipeCache(OnceLock<Option<ReadResult>>);
 
 impl PipeCache {
-    /// Like [`read_bounded`], but returns the first result again for a file that can be read only once. That includes
-    /// errors, because the rest of a pipe that was too long could look like a complete file.
+    /// Like [`read_bounded`], but returns the first result again for a file that can be read only once. An error is
+    /// cached too, because the rest of a pipe that was too long could look like a complete file.
     ///
     /// # Errors
     /// Like [`read_bounded`].
@@ -82,7 +83,7 @@ type Fingerprint = Vec<Result<Digest, io::ErrorKind>>;
 /// Files that are polled for changes.
 #[derive(Debug)]
 pub(crate) struct WatchedFiles {
-    /// Empty if one of the files can be read only once.
+    /// The paths to poll. The list is empty if one of the files can be read only once.
     paths: Vec<PathBuf>,
     /// The state that was last applied or refused.
     handled: Fingerprint,
@@ -101,7 +102,8 @@ impl WatchedFiles {
         Self { paths, handled, seen: None }
     }
 
-    /// Whether the files have changed and should be reloaded. With `is_forced`, after SIGHUP, one poll is enough.
+    /// Whether the files have changed and should be reloaded. If `is_forced` is set, as after SIGHUP, a change is
+    /// reported at the first poll that sees it.
     pub(crate) fn have_changed(&mut self, is_forced: bool) -> bool {
         if self.paths.is_empty() {
             return false;
@@ -178,10 +180,10 @@ mod tests {
         assert_eq!(read_bounded(&file).unwrap().as_slice(), b"..2");
     }
 
-    /// A pipe with this text, and its path as in `<(..)`.
+    /// Creates a pipe that contains this text, and returns it with a path like the one that the shell's `<(..)` gives.
     fn pipe(text: Vec<u8>) -> (PipeReader, PathBuf) {
         let (reader, mut writer) = io::pipe().unwrap();
-        // Written on another thread, because the text can be longer than the pipe's buffer.
+        // The text is written on another thread, because the text can be longer than the pipe's buffer.
         std::thread::spawn(move || writer.write_all(&text));
         let path = PathBuf::from(format!("/dev/fd/{}", reader.as_raw_fd()));
         (reader, path)

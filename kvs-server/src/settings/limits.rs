@@ -1,4 +1,5 @@
-//! The limits from the configuration, with the defaults of `crate::limits`.
+//! Builds the server's limits from the configuration. A limit that is not configured gets its default from
+//! `crate::limits`.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ pub(super) fn limit_settings(config: &LimitsConfig, max_value_bytes: usize) -> R
     let in_flight = FIELDS.iter().find(|field| field.path == "limits.inFlightBytes");
     if let (Some(field), Some(given)) = (in_flight, config.in_flight_bytes) {
         let max = field.bounds.map_or(u64::MAX, |(_, max)| max);
-        // The largest request must fit.
+        // The limit of bytes in flight must be at least as large as the largest request.
         check_number(field, given, (usual.frame_bytes as u64, max))?;
     }
     Ok(Limits {

@@ -1,5 +1,4 @@
-//! `Reloader`: applies changes of settings, certificates and tokens while the server runs, on SIGHUP or when their
-//! files change.
+//! Applies changes of settings, certificates and tokens while the server runs, on SIGHUP or when their files change.
 //!
 //! Invariants: a failed reload changes nothing, is logged once, and shows in the metrics until that part is reloaded
 //! successfully; a changed setting that needs a restart is logged and not applied; open connections continue, unless
@@ -53,7 +52,7 @@ impl Source {
     }
 }
 
-/// The parts that are reloaded, and can fail, independently.
+/// A part of the configuration. Each part is reloaded separately, so one part can fail while the others succeed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Part {
     Settings,
@@ -67,7 +66,8 @@ pub(crate) struct Reloader {
     /// The current settings of the server.
     pub(crate) settings: Settings,
     pub(crate) shared: Arc<Shared>,
-    /// The parts whose last reload failed. Empty at the start, because a server refuses to start with a mistake.
+    /// The parts whose last reload failed. The set is empty at the start, because a server with an invalid
+    /// configuration does not start.
     pub(crate) failed: BTreeSet<Part>,
     pub(crate) tls: Option<(Arc<Tls>, WatchedFiles)>,
     pub(crate) tokens: Option<(PathBuf, WatchedFiles)>,
@@ -83,7 +83,7 @@ impl Reloader {
                 () = received(&mut hangup) => true,
                 () = tokio::time::sleep(FILE_CHECK), if self.watches_files() => false,
             };
-            // Reading can block on a slow disk.
+            // The poll runs on a blocking thread, because reading a file can block on a slow disk.
             let polled = tokio::task::spawn_blocking(move || {
                 self.poll(is_forced);
                 self
@@ -205,7 +205,7 @@ mod tests {
 
     #[tokio::test]
     async fn reload_applies_only_reloadable_limits() {
-        // With such short values, one number is within the bounds of every limit.
+        // With such a small maximum value size, the test can use the same number for every limit.
         const SHORT: &str = "maxValueBytes: 1\n";
         let here = tempfile::tempdir().unwrap();
         let file = here.path().join("kvs.yaml");

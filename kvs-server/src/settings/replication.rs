@@ -1,4 +1,4 @@
-//! The configured members of a replicated store.
+//! Checks the replication settings, and reads the shared secrets of the members.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use kvs_protocol::names::{EngineName, SyncMode};
 
 use crate::error::ServerError;
 
-/// The shortest secret of the members, in bytes.
+/// The minimum length of the members' shared secret, in bytes.
 #[cfg(feature = "replication")]
 const MIN_SECRET_BYTES: usize = 32;
 

@@ -1,4 +1,4 @@
-//! `TlsSettings`: the configured TLS for clients. `crate::tls` reads the files.
+//! Checks the TLS settings for client connections. `crate::tls` reads the files.
 //!
 //! Invariant: with incomplete TLS settings, the server refuses to start, so that it never serves plain text by mistake.
 
@@ -14,9 +14,9 @@ use crate::error::ServerError;
 pub struct TlsSettings {
     /// The server's certificate and its intermediate certificates.
     pub cert: PathBuf,
-    /// Its private key.
+    /// The private key of the server's certificate.
     pub key: PathBuf,
-    /// The CA certificates for client certificates, and whether clients need one.
+    /// The CA certificates for client certificates, and whether clients must present a certificate.
     pub clients: Option<(PathBuf, ClientCertificates)>,
 }
 
@@ -34,7 +34,9 @@ pub(super) fn tls_settings(config: TlsConfig) -> Result<Option<TlsSettings>, Ser
     let clients = match (client_ca, client_certificates) {
         (Some(authorities), mode) => Some((authorities, mode.unwrap_or_default())),
         (None, None) => None,
-        (None, Some(_)) => return wrong("tls-client-certificates needs tls-client-ca: the CA that signs them"),
+        (None, Some(_)) => {
+            return wrong("tls-client-certificates needs tls-client-ca: the CA that signs client certificates");
+        }
     };
     match (cert, key) {
         (Some(cert), Some(key)) => Ok(Some(TlsSettings { cert, key, clients })),

@@ -1,5 +1,6 @@
-//! `Bounded`: a socket that limits how many bytes TLS may read without producing data. `SecureStream` is the TLS stream
-//! over it. TLS keeps an incomplete message in memory, even after the handshake, and a client may never complete it.
+//! Limits how many bytes TLS may read from a socket without producing data. `Bounded` is the socket with this limit,
+//! and `SecureStream` is the TLS stream over that socket. The limit is needed because TLS keeps an incomplete message
+//! in memory, even after the handshake, and a client may never complete it.
 //!
 //! Invariant: the memory that a client can make TLS use is bounded. Clients that follow the protocol never reach the
 //! limit.
@@ -90,7 +91,8 @@ impl SecureStream {
 impl AsyncRead for SecureStream {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, space: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let filled = space.filled().len();
-        // Reads record by record, because a single call of TLS's own `poll_read` reads as many records as fit.
+        // Reads one TLS record at a time, so that the limit is reset after each record. One call of the TLS stream's
+        // own `poll_read` would read as many records as fit.
         while space.remaining() > 0 {
             let data = match Pin::new(&mut self.0).poll_fill_buf(context) {
                 Poll::Ready(Ok(data)) if !data.is_empty() => data,

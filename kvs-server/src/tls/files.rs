@@ -21,7 +21,7 @@ use crate::settings::files::read_bounded;
 pub(crate) struct Loaded {
     pub(crate) config: Arc<ServerConfig>,
     /// The validity of the certificate in the chain that expires first, if it can be read. The whole chain is invalid
-    /// after that.
+    /// after that certificate expires.
     pub(crate) validity: Option<Validity>,
 }
 
@@ -63,7 +63,8 @@ pub(crate) fn load_files(settings: &TlsSettings) -> Result<Loaded, ServerError> 
         other => wrong("tls-cert", cert, &other.to_string()),
     })?;
     if clients.is_some() {
-        // A resumed session keeps the certificate of the first handshake, which would not be checked again.
+        // Session resumption is disabled, because a resumed session keeps the certificate of the first handshake, which
+        // would not be checked again.
         config.session_storage = Arc::new(NoServerSessionStorage {});
     }
     Ok(Loaded { config: Arc::new(config), validity })

@@ -1,4 +1,4 @@
-//! Waits and deadlines: incomplete requests, clients that do not read, and idle clients.
+//! Tests the deadlines for incomplete requests, for clients that do not read, and for idle clients.
 
 use std::io;
 use std::pin::Pin;
@@ -69,8 +69,8 @@ fn connection_over<S: AsyncRead + AsyncWrite + Unpin>(stream: S, write_deadline:
     connection_of(&server_with(limits, None), stream)
 }
 
-/// Without this rule, a client whose first request is long would be evicted while the value arrives, and again at each
-/// retry.
+/// If an incomplete request did not count as activity, a client whose first request is long would be evicted while the
+/// value arrives, and again at each retry.
 #[tokio::test]
 async fn incomplete_first_request_counts_as_activity() {
     let (mut client, stream) = tokio::io::duplex(1024);
@@ -91,9 +91,10 @@ async fn incomplete_first_request_counts_as_activity() {
 #[tokio::test]
 async fn frame_deadline_pauses_while_the_server_does_not_read() {
     const LINE: Duration = Duration::from_secs(1);
-    // Slow, but not so slow that the server itself seems to have been suspended.
+    // The fsync takes a little longer than the deadline of a line. After a much longer delay, the server would treat
+    // itself as suspended.
     let engine = CountingEngine { sync_delay: LINE + Duration::from_millis(100), ..CountingEngine::default() };
-    // Two of these values reach the limit.
+    // Two of these values together are as large as `TURN_BYTES`.
     engine.memory.set("long", "v".repeat(TURN_BYTES / 2)).unwrap();
     let limits = Limits { frame_deadline: LINE, ..Limits::for_values(1_000_000) };
     let (client, stream) = tokio::io::duplex(16 * 1024);

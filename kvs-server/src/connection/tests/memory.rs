@@ -1,4 +1,4 @@
-//! Tests of the memory limits of connections, and of the errors when the memory pool is full.
+//! Tests the memory limits of connections, and the errors when the memory pool is full.
 
 use std::io;
 use std::pin::Pin;
@@ -129,7 +129,7 @@ async fn full_memory_pool_refuses_a_get_before_reading_the_value() {
 async fn full_memory_pool_refuses_get_but_returns_the_value_of_take() {
     let engine = MemoryEngine::new();
     engine.set("long", vec![b'v'; 100_000]).unwrap();
-    // Together with the buffers of its connection, this is more than the allowance.
+    // This value and the buffers of the connection together exceed the connection's allowance.
     let taken = "v".repeat(CONNECTION_ALLOWANCE_BYTES - 1_000);
     engine.set("taken", taken.as_str()).unwrap();
     let server = server_of(engine, Limits { in_flight_bytes: 0, ..Limits::for_values(100_000) }, None);
@@ -210,7 +210,7 @@ async fn memory_pressure_disconnects_stalled_readers_but_not_slow_ones() {
     }
     let (mut slow, _) = clients.pop().unwrap();
     let (_stalled, serving) = clients.pop().unwrap();
-    // Both connections wait before others use all memory.
+    // Lets both connections start waiting before the memory pool is used up.
     tokio::time::sleep(Duration::from_millis(10)).await;
     let mut others = MemoryReservation::new(Arc::clone(&server.0.memory));
     others.set(2 * server.0.memory.limit_bytes());
@@ -230,7 +230,7 @@ async fn memory_of_an_oversized_request_is_released_at_once() {
     let limits = Limits::for_values(1024);
     let line = vec![b'{'; limits.frame_bytes + 1];
     let server = server_with(limits, None);
-    // The stream has no room for the whole refusal, of which the client reads one byte.
+    // The stream's buffer is too small for the whole error response, and the client reads only one byte.
     let (mut client, stream) = tokio::io::duplex(64);
     let serving = tokio::spawn(connection_of(&server, stream).serve());
     client.write_all(&line).await.unwrap();

@@ -1,4 +1,4 @@
-//! Tests of the metrics and the slow log for responses.
+//! Tests how the metrics and the slow log record responses.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -80,7 +80,7 @@ async fn del_of_a_missing_key_is_not_counted_as_an_error() {
     }
 }
 
-/// A command counts once, however many keys it names and turns it takes.
+/// A command counts as one request, even if it has many keys and takes several turns.
 #[tokio::test]
 async fn multi_key_command_counts_as_one_frame() {
     let server = server_with(Limits { pipeline_requests: 2, ..Limits::for_values(1024) }, None);
@@ -135,11 +135,11 @@ async fn request_duration_excludes_client_stalls() {
         text.lines().find_map(|line| line.strip_prefix(&series)).unwrap().parse::<f64>().unwrap()
     };
     assert_eq!(figure("count"), GETS as f64);
-    // Nearly all of them waited for as long as the client paused.
+    // Nearly all requests waited for as long as the client paused.
     assert!(figure("sum") < REST.as_secs_f64() * GETS as f64 / 2.0, "{} s", figure("sum"));
 }
 
-/// The work of a turn before it writes responses takes time too, even if the turn has no job for the pool.
+/// The duration includes the work that a turn does before it writes responses, even if the turn starts no job.
 #[tokio::test]
 async fn request_duration_lasts_until_the_response_is_encoded() {
     const SLOW: Duration = Duration::from_millis(50);
@@ -151,8 +151,8 @@ async fn request_duration_lasts_until_the_response_is_encoded() {
     while engine.enqueued.lock().unwrap().is_empty() {
         tokio::task::yield_now().await;
     }
-    // Longer than an enqueued write may wait, so the write is committed before the next request is decoded. That
-    // request is refused at once.
+    // This sleep is longer than an enqueued write may wait, so the write is committed before the next request is
+    // decoded. That request is refused at once.
     std::thread::sleep(Duration::from_millis(1));
     client.write_all(b"{\"nothing\":{}}\n").await.unwrap();
     client.shutdown().await.unwrap();

@@ -1,4 +1,4 @@
-//! Responses are sent in the order of their requests, whichever way each request is processed.
+//! Tests that responses are sent in the order of their requests, on every path that a request can take.
 
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ async fn backup_is_sent_completely_before_later_responses() {
     }
 }
 
-/// The client waits for the server, which can take hours for a backup.
+/// A backup can take hours, and the requests behind it must wait that long without a timeout.
 #[tokio::test]
 async fn requests_behind_a_backup_do_not_time_out() {
     const DEADLINE: Duration = Duration::from_millis(50);

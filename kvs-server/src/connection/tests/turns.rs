@@ -1,4 +1,4 @@
-//! A client with expensive requests does not keep the clients of the same thread waiting.
+//! Tests that a client with expensive requests does not delay the other clients of the same thread.
 
 use std::sync::atomic::Ordering;
 
@@ -10,7 +10,7 @@ use crate::connection::close_reason::CloseReason;
 use crate::handler::PREFETCHED_REQUESTS;
 use crate::limits::{Limits, MAX_PIPELINE_REQUESTS, SLOW_THREADS, TURN_TIME};
 
-/// The number of turns that other tasks have while a client is served that sends only these requests.
+/// Serves a client that sends these requests, and returns how many turns other tasks got meanwhile.
 async fn turns_of_other_tasks(server: &Server, requests: &str) -> usize {
     let (mut client, stream) = tokio::io::duplex(16 * 1024 * 1024);
     client.write_all(requests.as_bytes()).await.unwrap();
@@ -33,7 +33,7 @@ async fn gets_of_large_values_let_other_connections_proceed() {
     let engine = MemoryEngine::new();
     engine.set("k", value.as_str()).unwrap();
     let server = server_of(engine, Limits::for_values(1024 * 1024), None);
-    // Gets after a set are done by a job. Without the set, they are answered directly.
+    // After a `set`, the gets run in a job. Without the `set`, they take the fast path.
     for first in ["{\"set\":{\"key\":\"other\",\"value\":\"\"}}\n", ""] {
         let (mut client, stream) = tokio::io::duplex(16 * 1024 * 1024);
         let requests = first.to_owned() + &"{\"get\":{\"key\":\"k\"}}\n".repeat(GETS);
@@ -71,7 +71,7 @@ async fn commands_with_many_keys_let_other_connections_proceed() {
 #[tokio::test]
 async fn slow_requests_let_other_connections_proceed() {
     const TURNS: usize = 20;
-    // Gets are answered directly, and so many at once.
+    // The gets take the fast path, which reads many values in one call.
     let engine = CountingEngine { read_delay: TURN_TIME / 10, show_delay: TURN_TIME, ..CountingEngine::default() };
     for verb in ["exists", "get"] {
         let server = server_of(engine.clone(), Limits::for_values(1024), None);
@@ -90,7 +90,7 @@ async fn scans_of_different_clients_take_turns() {
     let server = server_of(engine.clone(), Limits::for_values(1024), None);
     let scans = || engine.scans.load(Ordering::Relaxed);
     let mut greedy = Vec::new();
-    // One more than there are threads, so that at least one client waits.
+    // Starts one more client than there are threads, so that at least one client waits.
     for _ in 0..=SLOW_THREADS {
         let (mut client, stream) = tokio::io::duplex(64 * 1024);
         client.write_all(SCAN.repeat(SCANS).as_bytes()).await.unwrap();
