@@ -1,7 +1,8 @@
-//! `Server`: binds its addresses, opens the store, serves and shuts down.
+//! Runs a server: binds its addresses, opens the store, serves clients and shuts down.
 //!
-//! It listens before it opens the data, so that an occupied port changes nothing. At shutdown, it reports that it is
-//! not ready, stops accepting clients, completes pending requests and closes the engine.
+//! The server binds its ports before it opens the store, so that a start that fails on an occupied port changes no
+//! data. At shutdown, it reports that it is not ready, stops accepting clients, completes pending requests and closes
+//! the engine.
 //!
 //! Invariants: no shutdown loses an acknowledged write; a server that is asked to stop while it opens its store stops
 //! at once; a server whose engine fails exits with an error within a second.
@@ -27,9 +28,9 @@ use crate::access::{Access, Credentials};
 #[cfg(feature = "replication")]
 use crate::admin::Replication;
 use crate::admin::{Admin, AdminState};
-use crate::data_folder::DataFolder;
-use crate::data_folder::identity::Identity;
-use crate::data_folder::last_failure::LastFailure;
+use crate::data_dir::DataFolder;
+use crate::data_dir::identity::Identity;
+use crate::data_dir::last_failure::LastFailure;
 use crate::error::ServerError;
 use crate::handler::write_coalescer::WriteCoalescer;
 use crate::metrics::{Labels, Metrics};
@@ -56,13 +57,13 @@ pub struct Server(Bound);
 /// # Errors
 /// Every [`ServerError`].
 pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), ServerError> {
-    let folder = DataFolder::choose(&settings)?;
-    let mut server = Server::bind(settings, folder.engine, &folder.path)?;
+    let data_dir = DataFolder::choose(&settings)?;
+    let mut server = Server::bind(settings, data_dir.engine, &data_dir.path)?;
     server.listen_to_signals(source, stop)?;
     let options = server.0.settings.engine_options(server.observer());
     let began = Instant::now();
-    let path = folder.path.clone();
-    match folder.engine {
+    let path = data_dir.path.clone();
+    match data_dir.engine {
         #[cfg(feature = "replication")]
         EngineName::Kvs if let Some(settings) = server.0.settings.replication.clone() => {
             let secrets = settings.secrets()?;
@@ -79,9 +80,9 @@ pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), Server
                 let status = serde_json::to_value(member.status()).expect("texts and numbers have a JSON form");
                 Replication { status, is_ready: member.is_ready() }
             };
-            // Never fails, because this is the only place that sets it.
+            // The call can't fail, because no other code sets this cell.
             let _ = server.0.state.replication.set(Box::new(source));
-            server.open(engine, began, &folder, stop)
+            server.open(engine, began, &data_dir, stop)
         }
         #[cfg(not(feature = "replication"))]
         EngineName::Kvs if server.0.settings.replication.is_some() => {
@@ -91,13 +92,13 @@ pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), Server
             let opened = open_unless_stopped(&server.0.runtime, stop, move || KvStore::open_with(path, options))?;
             let Some(engine) = opened else { return Ok(()) };
             engine.leave_group()?;
-            server.open(engine, began, &folder, stop)
+            server.open(engine, began, &data_dir, stop)
         }
         #[cfg(feature = "sled")]
         EngineName::Sled => {
             let open = move || kvs_engine::SledEngine::open_with(path, options);
             let opened = open_unless_stopped(&server.0.runtime, stop, open)?;
-            opened.map_or(Ok(()), |engine| server.open(engine, began, &folder, stop))
+            opened.map_or(Ok(()), |engine| server.open(engine, began, &data_dir, stop))
         }
         #[cfg(not(feature = "sled"))]
         EngineName::Sled => {
@@ -185,7 +186,8 @@ impl Server {
         let _inside = self.0.runtime.enter();
         let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
         let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
-        // Registered now, so that a signal while the store is being opened does not end the process.
+        // The signal handlers are registered before the store is opened, so that a signal during that time does not
+        // kill the process.
         self.0.hangup = Some(signal(SignalKind::hangup()).map_err(failed)?);
         self.0.source = Some(source);
         let stop = stop.clone();
@@ -207,16 +209,16 @@ impl Server {
         self,
         engine: E,
         began: Instant,
-        folder: &DataFolder,
+        data_dir: &DataFolder,
         stop: &Stop,
     ) -> Result<(), ServerError> {
         self.0.state.metrics.engine.opened(began.elapsed());
-        if let Some(failure) = LastFailure::read(&folder.path) {
+        if let Some(failure) = LastFailure::read(&data_dir.path) {
             tracing::warn!(at_s = failure.at_s, error = failure.cause, "the engine of an earlier server failed");
             self.0.state.metrics.set_last_failure(failure.at_s);
         }
-        let identity = Identity::establish(&folder.path, folder.engine, self.0.settings.store.as_deref())?;
-        // Never fails, because this is the only place that sets it.
+        let identity = Identity::establish(&data_dir.path, data_dir.engine, self.0.settings.store.as_deref())?;
+        // The call can't fail, because no other code sets this cell.
         let _ = self.0.state.identity.set(identity);
         self.serve(engine, stop)
     }

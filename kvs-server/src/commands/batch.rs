@@ -1,4 +1,5 @@
-//! `kvs-server batch`.
+//! Implements `kvs-server batch`, which reads changes from standard input and applies them to a store atomically. If a
+//! line is invalid or a condition does not hold, the store is not changed.
 
 use std::io::{self, BufRead, Write};
 
@@ -6,7 +7,7 @@ use clap::Args;
 use kvs_engine::{KvsEngine, Outcome};
 use kvs_protocol::BatchInput;
 
-use super::folder::{Folder, StoreCommand};
+use super::data_dir::{DataDirArguments, StoreCommand};
 use super::result::{Verdict, print_error};
 use crate::error::ServerError;
 use crate::handler::operations::batch;
@@ -15,14 +16,14 @@ use crate::handler::operations::batch;
 #[derive(Debug, Args)]
 pub struct Batch {
     #[command(flatten)]
-    folder: Folder,
+    data_dir: DataDirArguments,
 }
 
 impl Batch {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         // All input is read before the store is opened, so that an invalid line changes nothing.
         let input = read(io::stdin().lock())?;
-        self.folder.open(Apply(input), out)
+        self.data_dir.open(Apply(input), out)
     }
 }
 

@@ -1,4 +1,5 @@
-//! `kvs-server verify`.
+//! Implements `kvs-server verify`, which checks a store or a backup for damage and prints a report. The command writes
+//! no entries.
 
 use std::io::Write;
 
@@ -7,7 +8,7 @@ use kvs_engine::KvsEngine;
 use kvs_engine::verify::Report;
 use kvs_protocol::names::EngineName;
 
-use super::folder::{Folder, StoreCommand};
+use super::data_dir::{DataDirArguments, StoreCommand};
 use super::result::{Verdict, print_error, print_json};
 use crate::error::ServerError;
 
@@ -15,7 +16,7 @@ use crate::error::ServerError;
 #[derive(Debug, Args)]
 pub struct Verify {
     #[command(flatten)]
-    folder: Folder,
+    data_dir: DataDirArguments,
 
     /// Print the report as one JSON object
     #[arg(long)]
@@ -24,11 +25,11 @@ pub struct Verify {
 
 impl Verify {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        let folder = self.folder.clone().choose()?;
-        if folder.engine == EngineName::Sled {
-            return self.folder.open(ReadAll, out);
+        let data_dir = self.data_dir.clone().choose()?;
+        if data_dir.engine == EngineName::Sled {
+            return self.data_dir.open(ReadAll, out);
         }
-        let report = kvs_engine::verify::verify(&folder.path)?;
+        let report = kvs_engine::verify::verify(&data_dir.path)?;
         if self.json {
             #[derive(serde::Serialize)]
             struct Verified<'a> {
@@ -49,7 +50,7 @@ fn print_report(out: &mut dyn Write, report: &Report) -> std::io::Result<()> {
         writeln!(out, "{finding}")?;
     }
     if report.further_damage > 0 {
-        writeln!(out, "damaged: {} more places", report.further_damage)?;
+        writeln!(out, "damaged: {} more regions", report.further_damage)?;
     }
     let word = if report.is_sound() { "sound" } else { "damaged" };
     let Report { files, bytes, records, last_sequence, .. } = report;
@@ -59,7 +60,7 @@ fn print_report(out: &mut dyn Write, report: &Report) -> std::io::Result<()> {
     )
 }
 
-/// Reads all entries, because sled has no verification.
+/// Checks a sled store by reading all its entries, because sled has no verification of its own.
 struct ReadAll;
 
 impl StoreCommand for ReadAll {

@@ -1,4 +1,4 @@
-//! `WatchedFolder`: checks the data directory of a running server, and logs when files in it become missing.
+//! Checks the data directory of a running server, and logs when another program removes or replaces files in it.
 //!
 //! Invariant: files that the engine itself removes are never reported; see
 //! [`KvsEngine::missing_files`](kvs_engine::KvsEngine).
@@ -19,7 +19,7 @@ use crate::error::EXIT_DAMAGED;
 use crate::store::Store;
 
 /// The data directory of a running server.
-pub(crate) struct WatchedFolder {
+pub(crate) struct WatchedDataDir {
     path: PathBuf,
     /// The open directory. The handle prevents the reuse of its inode number, and stays valid if the directory is
     /// moved.
@@ -27,15 +27,16 @@ pub(crate) struct WatchedFolder {
     /// The identity as it was written at the start.
     identity: Option<Identity>,
     store: Weak<dyn Store>,
-    /// The command that saves the data of this server while it runs.
+    /// The `kvs-client` command that copies the data out of the running server. The log suggests it if a file is
+    /// missing.
     command: String,
     was_moved: bool,
     /// The files that were missing at the last check.
     missing: Vec<PathBuf>,
 }
 
-impl WatchedFolder {
-    /// The directory of a server that listens at `addr`.
+impl WatchedDataDir {
+    /// Creates the watcher for the data directory of a server that listens on `addr`.
     pub(crate) fn new(
         path: PathBuf,
         identity: Option<Identity>,
@@ -89,14 +90,14 @@ impl WatchedFolder {
     }
 }
 
-/// Whether the identity file still has this identity. If it is the only missing file, rewrites it: otherwise the next
-/// start would give the existing data a new identity.
-fn is_in_place(identity: &Identity, folder: &Path, has_all_data: bool) -> bool {
-    match Identity::read(folder) {
+/// Whether the identity file still contains this identity. If only the identity file is missing, this function rewrites
+/// it, because otherwise the next start would give the existing data a new identity.
+fn is_in_place(identity: &Identity, directory: &Path, has_all_data: bool) -> bool {
+    match Identity::read(directory) {
         Ok(None) if has_all_data => {
-            let written = identity.write(folder);
+            let written = identity.write(directory);
             if written.is_ok() {
-                let file = folder.join(IDENTITY_NAME);
+                let file = directory.join(IDENTITY_NAME);
                 tracing::warn!(file = %file.display(), "another program removed {}; the server has recreated it", file.display());
             }
             written.is_ok()
@@ -107,7 +108,7 @@ fn is_in_place(identity: &Identity, folder: &Path, has_all_data: bool) -> bool {
     }
 }
 
-/// Whether the opened directory is no longer at its path. Logs when that changes.
+/// Whether the opened directory is no longer at its path. Logs when the directory leaves its path or returns to it.
 fn is_moved(path: &Path, opened: &File, was_moved: bool) -> bool {
     let number = |found: Metadata| (found.dev(), found.ino());
     let is_moved = match (opened.metadata().map(number), path.metadata().map(number)) {
