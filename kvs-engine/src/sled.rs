@@ -297,6 +297,10 @@ impl Inner {
             // Leak sled's handle, as the committer does: dropping it would fsync again after a failure. The directory
             // stays locked until the process exits.
             std::mem::forget(opened);
+        } else {
+            // Drop it while `committer` is locked, so that a concurrent `close` returns only after the directory lock
+            // has been released.
+            drop(opened);
         }
         self.queue.check()
     }

@@ -21,14 +21,13 @@ use crate::error::{Error, Result};
 use crate::kvs::checkpoint::{self, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME};
 use crate::log::ballast;
 use crate::log::format::manifest::{Holds, MANIFEST_NAME, Manifest, NEW_MANIFEST_NAME, needs_manifest};
-use crate::log::format::{MAX_FILE_BYTES, absence, id_of};
+use crate::log::format::{absence, id_of};
 use crate::log::recovery::Folder;
 use crate::log::recovery::orphans::{self, Orphan};
-use crate::log::segments::used::read_used;
-use crate::storage::Storage;
+use crate::storage::{Storage, read_exact_at};
 
-/// The most bytes of a ballast file that are read: more than the ballast for the largest segment size.
-const MAX_BALLAST_BYTES: u64 = 2 * MAX_FILE_BYTES;
+/// A ballast file is read in chunks of this many bytes, which limits the memory that the check needs.
+const CHUNK_BYTES: usize = 1024 * 1024;
 /// Files that are expected in the directory, but do not belong to the engine: the lock file and three files of the
 /// server.
 const KNOWN_NAMES: [&str; 4] = ["LOCK", "identity.json", "restored.json", "last-failure.json"];
@@ -197,8 +196,17 @@ fn first_not_zero(storage: &dyn Storage, name: &str, report: &mut Report) -> io:
     let file = storage.open_to_read(name)?;
     let length = file.length()?;
     report.count_file(length);
-    let used = read_used(file.as_ref(), length.min(MAX_BALLAST_BYTES))?;
-    Ok(used.iter().position(|byte| *byte != 0).map(|offset| offset as u64))
+    let mut chunk = vec![0; CHUNK_BYTES];
+    let mut offset = 0;
+    while offset < length {
+        let count = usize::try_from(length - offset).unwrap_or(usize::MAX).min(CHUNK_BYTES);
+        read_exact_at(file.as_ref(), &mut chunk[..count], offset)?;
+        if let Some(position) = chunk[..count].iter().position(|byte| *byte != 0) {
+            return Ok(Some(offset + position as u64));
+        }
+        offset += count as u64;
+    }
+    Ok(None)
 }
 
 #[cfg(test)]
