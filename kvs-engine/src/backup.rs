@@ -1,12 +1,12 @@
-//! Backups: copies of a store, each in a directory of its own, taken while the store serves requests. This module also
-//! restores them.
+//! Defines and restores backups. A backup is a copy of a store in a separate directory, taken while the store serves
+//! requests.
 //!
-//! A backup has every mutation that was acknowledged before the call, perhaps some later ones, and never a part of a
-//! batch. Its files are copies, which share their blocks with the source if the file system has reflinks.
-//! [`KvStore::backup_linked`](crate::KvStore::backup_linked) makes hard links to sealed segments instead, because those
-//! files never change. The last segment is copied, because the next opening may append to it. Every byte is read and
-//! verified during the backup, so that damage is found while the source still exists. `BACKUP` lists every file with
-//! its checksum.
+//! A backup has every mutation that was acknowledged before the call, and may have some later ones. A batch is included
+//! completely or not at all. Its files are copies, which share their blocks with the source if the file system has
+//! reflinks. [`KvStore::backup_linked`](crate::KvStore::backup_linked) makes hard links to sealed segments instead,
+//! because those files never change. The last segment is copied, because the next opening may append to it. Every byte
+//! is read and verified during the backup, so that damage is found while the source still exists. `BACKUP` lists every
+//! file with its checksum.
 //!
 //! Invariants: the manifest is written last, so that an incomplete backup can't be opened; a file that the backup
 //! shares with its source is never written again.

@@ -1,4 +1,4 @@
-//! `Clock`: the time by which keys expire.
+//! `Clock` provides the current time, which the engines compare with the expiry times of keys.
 //!
 //! Invariant: the time never goes backwards and never stops. If the system clock is set back, an expired key must not
 //! reappear, and a key that is set to expire in a minute must live for a minute.
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::sync::StdArc;
 
-/// The time by which keys expire: milliseconds since 1970.
+/// The clock that decides whether a key has expired. It counts milliseconds since 1970.
 #[derive(Clone, Default)]
 pub struct Clock {
     /// A time source for tests; `None` for the system clock, which all stores of a process share.
@@ -21,8 +21,8 @@ struct Source {
     highest: AtomicU64,
 }
 
-/// A fixed monotonic instant, and the largest offset so far between the system clock and the time since that instant,
-/// in milliseconds. The current time is the elapsed time plus this offset.
+/// The state of the system clock: a monotonic start instant, and an offset in milliseconds. The current time is the
+/// time since the start instant plus the offset. The offset grows when the wall clock jumps forward, and never shrinks.
 static SYSTEM: LazyLock<(Instant, AtomicU64)> = LazyLock::new(|| (Instant::now(), AtomicU64::new(0)));
 
 impl Clock {

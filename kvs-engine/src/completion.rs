@@ -1,4 +1,4 @@
-//! `Completion`: returns the result of an operation without blocking the caller.
+//! `Completion` returns the result of an operation without blocking the caller.
 //!
 //! Invariants: every completion is called exactly once. A completion that is dropped without a result delivers
 //! [`Error::Closed`], so that no caller waits forever.
@@ -10,8 +10,9 @@ use crate::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 /// Receives the results of operations. A connection can use one `Complete` for all its operations, which saves an
 /// allocation for each.
 pub trait Complete: Send + Sync + 'static {
-    /// Receives the result of the operation that was submitted with this token. Runs on the thread that made the result
-    /// durable, often while other results wait: it must not block and must not call the engine.
+    /// Receives the result of the operation that was submitted with this token. This method runs on the thread that
+    /// made the result durable, and delays the other results of that thread. So it must not block and must not call the
+    /// engine.
     fn complete(&self, token: u64, result: Result<Outcome>);
 }
 
@@ -35,7 +36,7 @@ impl Completion {
         Self::new(Arc::new(Once(Mutex::new(Some(function)))), 0)
     }
 
-    /// A completion for a blocking caller, and the slot on which the caller waits for the result.
+    /// Creates a completion for a blocking caller. Also returns the slot on which the caller waits for the result.
     pub(crate) fn awaited() -> (Self, Arc<Slot<Outcome>>) {
         let waiter = Slot::new();
         (Self::new(Arc::clone(&waiter) as Arc<dyn Complete>, 0), waiter)

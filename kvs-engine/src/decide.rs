@@ -1,4 +1,4 @@
-//! `Draft`: computes the result and the changes of an operation from the current values of its keys. All engines share
+//! `Draft` computes the result and the changes of an operation from the current values of its keys. All engines share
 //! these rules.
 //!
 //! An engine locks and reads the keys of an operation, adds their values to a draft, and writes the draft's changes as
@@ -18,7 +18,7 @@ use crate::operation::{Action, Expected, Expiry, ExpiryCondition, Mutation, Oper
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Held {
     pub(crate) value: Vec<u8>,
-    /// In milliseconds since 1970; `None` if it never expires.
+    /// When the key expires, in milliseconds since 1970; `None` if the key never expires.
     pub(crate) expires_at: Option<u64>,
 }
 
@@ -50,7 +50,8 @@ struct State {
 }
 
 impl Draft {
-    /// An empty draft for the time `now`. The limits apply to appended values and to the total size of a transaction.
+    /// Creates an empty draft. Keys that expire at or before `now` count as missing. The limits apply to appended
+    /// values and to the total size of a transaction.
     pub(crate) fn new(limits: Limits, now: u64) -> Self {
         Self { keys: BTreeMap::new(), replaced: None, limits, now }
     }
@@ -209,7 +210,7 @@ impl Draft {
         }
     }
 
-    /// Stores a value. With an expiry in the past, removes the key.
+    /// Stores a value. If the expiry time is in the past, removes the key instead.
     fn set(&mut self, key: &[u8], value: Vec<u8>, expires_at: Option<u64>) {
         let held = Held { value, expires_at };
         self.change(key, (!held.is_expired(self.now)).then_some(held));

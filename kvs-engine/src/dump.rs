@@ -1,4 +1,4 @@
-//! Dumps: a store as lines of JSON, which `kvs-client import` and other programs can read. Each key appears once, and
+//! Exports a store as lines of JSON, which `kvs-client import` and other programs can read. Each key appears once, and
 //! the lines are not sorted. Text is in JSON strings, other bytes are in base64 (RFC 4648 section 4).
 //!
 //! ```text

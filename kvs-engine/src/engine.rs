@@ -1,12 +1,12 @@
-//! `KvsEngine`: the trait that every engine implements.
+//! Defines `KvsEngine`, the trait that every engine implements.
 //!
 //! Invariants of every engine:
 //! * operations of one thread take effect in the order of their `submit` calls, and one key's operations are
 //!   linearizable;
-//! * a result, also that of a read, is returned only when the data that it depends on is durable under the engine's
+//! * the result of a write or a read is returned only when the data that it depends on is durable under the engine's
 //!   sync policy;
-//! * `submit` never waits for its own fsync. It may wait for a read from the disk and, if writes arrive faster than the
-//!   disk stores them, for room in a bounded queue.
+//! * `submit` never waits for its own fsync. It may wait for a read from the disk. If writes arrive faster than the
+//!   disk stores them, it also waits for room in a bounded queue.
 
 use std::path::PathBuf;
 
@@ -24,8 +24,8 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// The engine's name in the setting `--engine`.
     const NAME: &'static str;
 
-    /// Applies an operation. Its result goes to `completion` once it is durable, possibly before this returns. Errors
-    /// go to the completion too, including [`Error::TooLarge`](crate::Error::TooLarge) and
+    /// Applies an operation. The result is passed to `completion` once it is durable, which may happen before this
+    /// method returns. Errors go to the completion too, including [`Error::TooLarge`](crate::Error::TooLarge) and
     /// [`Error::KeyNotFound`](crate::Error::KeyNotFound).
     ///
     /// ```
@@ -41,9 +41,9 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// ```
     fn submit(&self, operation: Operation, completion: Completion);
 
-    /// As [`submit`](Self::submit), for callers with many operations in a row. The engine may keep their changes in
-    /// memory until [`kick`](Self::kick), so that they share one write and one fsync. Call `kick` after the last
-    /// operation.
+    /// Works like [`submit`](Self::submit), but is meant for callers that send many operations in a row. The engine may
+    /// keep their changes in memory until [`kick`](Self::kick), so that they share one write and one fsync. Call `kick`
+    /// after the last operation.
     fn enqueue(&self, operation: Operation, completion: Completion) {
         self.submit(operation, completion);
     }
@@ -61,9 +61,9 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// Passes the value of each key to `show`, in order, until `show` returns `false`. A missing key is passed as
     /// `None`.
     ///
-    /// Stops before the first key whose value can't be shown yet, because it is not durable or can't be read. For that
-    /// key, use [`submit`](Self::submit), which waits or returns the error. This method is the fastest way to read many
-    /// keys, because it needs no copy and no completion. An engine may show no values at all.
+    /// Stops at the first key whose value is not durable yet or can't be read, and does not pass that key to `show`.
+    /// For that key, use [`submit`](Self::submit), which waits or returns the error. This method is the fastest way to
+    /// read many keys, because it needs no copy and no completion. An engine without this fast path never calls `show`.
     ///
     /// `show` must not call the engine, except for [`kick`](Self::kick).
     ///
@@ -111,8 +111,8 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// record, [`Error::Poisoned`](crate::Error::Poisoned), [`Error::Closed`](crate::Error::Closed) and I/O errors.
     fn scan(&self, scan: &Scan) -> Result<Page>;
 
-    /// The number of keys. Blocks until all of them are durable. An engine that does not store this number reads the
-    /// whole store.
+    /// The number of keys. Blocks until the writes of all counted keys are durable. An engine that does not store this
+    /// number reads the whole store.
     ///
     /// # Errors
     /// As [`scan`](Self::scan).
@@ -121,7 +121,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         Entries::new(self.clone(), scan).try_fold(0, |keys, entry| entry.map(|_| keys + 1))
     }
 
-    /// Removes all keys. The removal is durable when this returns, whatever the sync policy.
+    /// Removes all keys. Under every sync policy, the removal is durable when this method returns.
     ///
     /// Every key that exists when the call begins is removed, unless it is set again during the call.
     ///
@@ -143,7 +143,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     }
 
     /// Makes a backup in any [`Storage`], which must be empty, while the store serves requests; see [`crate::backup`].
-    /// `also` names further files of the data directory to include, which do not belong to the engine.
+    /// `also` lists additional files in the data directory that the backup must include, such as files of the server.
     ///
     /// # Errors
     /// [`Error::NotSupported`](crate::Error::NotSupported) if the engine has no backups; otherwise, the errors of the
@@ -160,9 +160,9 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// Current statistics.
     fn stats(&self) -> Stats;
 
-    /// Files of the open store that another program removed, replaced or truncated, and that the next opening needs.
-    /// Blocks as long as the file system does. An engine without this check returns an empty list. After
-    /// [`close`](Self::close), returns the files that were missing at that time.
+    /// Returns the files of the open store that another program has removed, replaced or truncated. The store needs
+    /// these files to open again. The call blocks while the file system is unresponsive. An engine without this check
+    /// returns an empty list. After [`close`](Self::close), returns the files that were missing at that time.
     ///
     /// # Errors
     /// [`Error::Closed`](crate::Error::Closed) while the store is closing, or afterwards if the engine does not keep
@@ -171,7 +171,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         Ok(Vec::new())
     }
 
-    /// Makes everything that was submitted before this call durable, whatever the sync policy.
+    /// Makes everything that was submitted before this call durable, regardless of the sync policy.
     ///
     /// # Errors
     /// [`Error::Poisoned`](crate::Error::Poisoned) if the fsync failed.

@@ -1,4 +1,5 @@
-//! The error type of all engines. Each variant says who must act. Callers should match the variant, never the message.
+//! Defines the error type of all engines. The documentation of each variant says what the caller or the administrator
+//! must do. Callers should match the variant, never the message.
 
 use std::io;
 use std::path::PathBuf;
@@ -13,7 +14,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 /// Why an operation failed. Cheap to clone, because a failed fsync returns the same error to a whole group.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
-    /// The key to remove does not exist. The caller decides whether that matters.
+    /// The key to remove does not exist. The caller may ignore this error.
     #[error("Key not found")]
     KeyNotFound,
 
@@ -23,7 +24,7 @@ pub enum Error {
         /// What is too large: `key`, `value`, `batch`, `payload`, or something that is counted, such as `batch
         /// operations`.
         what: &'static str,
-        /// The given size, in bytes, or the given number of things that are counted.
+        /// The size that exceeded the limit: a number of bytes, or a count if `what` names something that is counted.
         bytes: usize,
         /// The limit, in the same unit.
         limit_bytes: usize,
@@ -38,7 +39,7 @@ pub enum Error {
         reason: &'static str,
     },
 
-    /// The log has no entry with this sequence. The caller must begin at the first one, or fetch a snapshot.
+    /// The log has no entry with this sequence. The caller must start at the log's first sequence, or fetch a snapshot.
     #[error("sequence {sequence} is not in the log, which begins at {first} and ends before {next}")]
     NotInLog {
         /// The requested sequence.
@@ -71,7 +72,8 @@ pub enum Error {
         reason: String,
     },
 
-    /// The key's value, or the given number, does not suit the operation. The caller must use another key or number.
+    /// The key's value or the given number is invalid for the operation, for example if `add` finds text. The caller
+    /// must use another key or number.
     #[error("{reason}")]
     WrongValue {
         /// What is wrong.
@@ -183,7 +185,7 @@ impl Error {
         matches!(self, Self::Poisoned { .. } | Self::Corruption { .. })
     }
 
-    /// Whether the same call can succeed later, given only time, free space or free file descriptors.
+    /// Whether a retry of the same call can succeed, after a while or once disk space or file descriptors are free.
     #[must_use]
     pub const fn is_temporary(&self) -> bool {
         matches!(self, Self::NoSpace | Self::TooManyFiles | Self::Closed | Self::NoLeader)

@@ -1,4 +1,5 @@
-//! The engine `kvs`: a log of JSON records on disk, and an index in memory that has the position of each key's record.
+//! Implements the `kvs` engine. It stores JSON records in a log on disk, and keeps the position of each key's record in
+//! an index in memory.
 //!
 //! A `set` goes through [`mutate`]: it locks the key's shard in [`index`], appends the [`record`] to the
 //! [log](crate::log) and points the index at it. The response waits in the log until the record is durable. A `get`

@@ -1,5 +1,5 @@
-//! The storage engines of Aryavarth KVS behind one trait. This crate has no network code, no async runtime and no
-//! metrics library.
+//! Provides the storage engines of Aryavarth KVS, which all implement one trait. This crate has no network code, no
+//! async runtime and no metrics library.
 //!
 //! * [`KvsEngine`] is the trait: an asynchronous `submit` with a completion, and blocking methods based on it.
 //! * [`KvStore`] is the engine of this project: a JSON log with checksums, an index in memory, values on disk.

@@ -1,9 +1,9 @@
-//! The size limits of an engine. The protocol's frame limit is derived from them.
+//! Defines and checks the size limits of an engine. The protocol's frame limit is derived from them.
 
 use crate::error::{Error, Result};
 use crate::operation::Operation;
 
-/// The longest key, in bytes. With 64 KiB, a key fits into one read of the beginning of a record.
+/// The longest key, in bytes. At this size, a single read of the start of a record includes the whole key.
 pub const MAX_KEY_BYTES: usize = 64 * 1024;
 /// The longest value by default, in bytes. Larger values would delay the requests of other clients.
 pub const DEFAULT_MAX_VALUE_BYTES: usize = 1024 * 1024;
@@ -18,7 +18,8 @@ pub const MAX_BATCH_OPERATIONS: usize = 10_000;
 pub const MAX_TRANSACTION_OPERATIONS: usize = 100_000;
 /// The default limit for the bytes of keys and values in one batch. A batch is kept in memory until it is durable.
 pub const MAX_BATCH_BYTES: usize = 16 * 1024 * 1024;
-/// The longest payload of a [`FramedLog`](crate::log::FramedLog) by default, in bytes: the largest batch as JSON text.
+/// The longest payload of a [`FramedLog`](crate::log::FramedLog) by default, in bytes. It is enough for the largest
+/// batch, encoded as JSON text.
 pub const DEFAULT_MAX_PAYLOAD_BYTES: usize = 32 * 1024 * 1024;
 /// The highest configurable limit for payloads, in bytes. Opening a log reads a whole segment into memory, and an entry
 /// can fill one.

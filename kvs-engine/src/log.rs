@@ -1,10 +1,10 @@
-//! The log: stores payloads, assigns each a sequence, and reports when a payload is durable. It does not interpret
-//! keys.
+//! Implements the log, which stores payloads, assigns each one a sequence number, and reports when a payload is
+//! durable. The log does not interpret the payloads.
 //!
-//! `commit` queues lines, writes them in groups and fsyncs once a group. `segments` manages the files, and `space`
-//! decides which appends are accepted while the disk is full. This file has the steps that need all three modules:
-//! preparing the next segment and sealing the full ones. `recovery` opens a log, and `format` defines its bytes.
-//! [`FramedLog`] offers the log as a separate component.
+//! `commit` queues lines, writes them in groups and fsyncs once for each group. `segments` manages the files, and
+//! `space` decides which appends are accepted while the disk is full. This file has the steps that need all three
+//! modules: preparing the next segment and sealing the full ones. `recovery` opens a log, and `format` defines its
+//! bytes. [`FramedLog`] offers the log as a separate component.
 //!
 //! Lock order: `maintenance`, space reservation, manifest, write buffer, segment supply, segment table, space state.
 //! Only the first three locks are held across I/O.
@@ -39,8 +39,8 @@ pub(crate) struct Log<W> {
     pub(crate) space: Arc<SpaceManager>,
     supply: Arc<SegmentSupply>,
     segment_bytes: u64,
-    /// Taken before every other lock of the log, and held across I/O: by the thread that prepares and seals segments,
-    /// and by callers that seal or truncate the log themselves.
+    /// This lock is held by the thread that prepares and seals segments, and by callers that seal or truncate the log
+    /// themselves. It is taken before every other lock of the log, and is held across I/O.
     maintenance: Mutex<()>,
 }
 
@@ -134,7 +134,8 @@ impl<W: Waiter> Log<W> {
             }
             Some(error) => SpaceState::GrowthRefused(error),
         };
-        // If there is no room for a line longer than a segment, there may still be room for shorter lines.
+        // If only an oversized segment for one long line could not be created, do not refuse other writes: there may
+        // still be room for a segment of the usual size.
         if ballast.is_err() || created.is_ok() || wanted.for_removal || capacity <= usual_capacity {
             self.space.set_state(state);
         }
@@ -147,9 +148,9 @@ impl<W: Waiter> Log<W> {
         self.checked(self.segments.seal(retired))
     }
 
-    /// Schedules the active segment for sealing, so that a compaction can rewrite it. Returns that segment, or the
-    /// previous one if the active segment is empty. Returns `None` if all segments are sealed, or if there is no space
-    /// for another one.
+    /// Schedules the active segment for sealing, so that a compaction can rewrite it. Returns that segment. If the
+    /// active segment is empty or can't be replaced, returns the newest segment with records that is waiting to be
+    /// sealed, or `None` if there is no such segment.
     pub(crate) fn retire_active(&self) -> Option<Arc<Segment>> {
         let has_records = |retired: &Unsealed| retired.contents.records > 0;
         let last_retired = || Some(self.supply.retired().into_iter().rfind(has_records)?.segment);
@@ -164,8 +165,8 @@ impl<W: Waiter> Log<W> {
     /// Replaces a compaction's inputs by its output in the manifest, durably. After that, the inputs can be deleted.
     ///
     /// # Errors
-    /// [`Error::NoSpace`] and [`Error::TooManyFiles`]: nothing changed. [`Error::Poisoned`]: it is unknown which
-    /// manifest is in force.
+    /// [`Error::NoSpace`] and [`Error::TooManyFiles`]: nothing changed. [`Error::Poisoned`]: it is unknown whether the
+    /// old or the new manifest is on disk.
     pub(crate) fn replace(&self, inputs: &[Arc<Segment>], output: Option<(&Segment, Sealed)>) -> Result<()> {
         self.checked(self.segments.replace(inputs, output))
     }

@@ -1,4 +1,4 @@
-//! `MemoryEngine`: keeps everything in memory and nothing on disk. Tests compare the other engines with it.
+//! `MemoryEngine` keeps everything in memory and nothing on disk. Tests compare the other engines with it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -14,7 +14,7 @@ use crate::scan::{Page, PageBuilder, Scan};
 use crate::stats::Stats;
 use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// A map with one lock. "Durable" means "in the map".
+/// An engine that stores all entries in one map in memory. A write counts as durable as soon as it is in the map.
 #[derive(Debug, Clone, Default)]
 pub struct MemoryEngine {
     /// One lock for everything. It is never held across I/O, because there is none.

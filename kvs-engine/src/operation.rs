@@ -1,4 +1,4 @@
-//! `Operation` and `Outcome`: the requests to an engine, and their results.
+//! Defines `Operation`, a request to an engine, and `Outcome`, the result of a request.
 
 use serde::{Deserialize, Serialize};
 
@@ -107,7 +107,7 @@ pub enum Action {
         /// When the key expires.
         expiry: Expiry,
     },
-    /// Removes the key; the result is [`Outcome::Stored`] with whether it existed.
+    /// Removes the key; the result is [`Outcome::Stored`] with `true` if the key existed.
     Remove,
     /// Adds to the key's integer value. A missing key counts as zero. The result is [`Outcome::Number`] with the sum.
     Add {
@@ -127,7 +127,7 @@ pub enum Action {
         #[serde(with = "text")]
         value: Vec<u8>,
     },
-    /// Changes when the key expires; the result is [`Outcome::Stored`] with whether it was changed.
+    /// Changes when the key expires; the result is [`Outcome::Stored`] with `true` if the new expiry was accepted.
     Expire {
         /// When the key expires.
         expiry: Expiry,
@@ -147,14 +147,14 @@ pub enum Expiry {
     Never,
     /// The key keeps its current expiry.
     Keep,
-    /// At this time. A time in the past removes the key.
+    /// The key expires at this time. A time in the past removes the key.
     At(u64),
-    /// This many milliseconds later than before. A key that never expires stays as it is.
+    /// The key expires this many milliseconds later than its current expiry. A key that never expires stays as it is.
     Later(u64),
 }
 
-/// The condition under which [`Action::Expire`] changes the expiry of a key. For the comparisons, a key that never
-/// expires has the latest expiry.
+/// The condition under which [`Action::Expire`] changes the expiry of a key. In comparisons, "never expires" counts as
+/// later than any time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum ExpiryCondition {

@@ -1,4 +1,4 @@
-//! `Options`: the options for opening a store.
+//! Defines the options for opening a store, and their defaults.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use crate::limits::Limits;
 use crate::operation::Operation;
 use crate::stats::{NoObserver, Observer};
 
-/// When an acknowledged write is on stable storage, and which failures can therefore lose it.
+/// Decides when a write is fsynced, and therefore which failures can lose an acknowledged write.
 ///
 /// | policy | after a crash of the process | after a crash of the machine, or a power loss |
 /// |---|---|---|
@@ -22,14 +22,14 @@ use crate::stats::{NoObserver, Observer};
 /// policy. After a crash of the process, the recovered writes are made durable before they are visible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum SyncPolicy {
-    /// Before the write is acknowledged.
+    /// Each write is fsynced before it is acknowledged.
     #[default]
     Always,
-    /// At most this long after the write was acknowledged, plus the duration of the fsync. A write is acknowledged once
-    /// the operating system has it.
+    /// An fsync starts at most this long after a write was acknowledged. A write is acknowledged as soon as it has been
+    /// passed to the operating system.
     Interval(Duration),
-    /// When the operating system writes its cache, often within 30 seconds. A write is acknowledged once the operating
-    /// system has it.
+    /// A write becomes durable when the operating system writes its cache to the disk, often within 30 seconds. A write
+    /// is acknowledged as soon as it has been passed to the operating system.
     Os,
 }
 
@@ -40,23 +40,24 @@ pub struct Options {
     pub limits: Limits,
     /// When acknowledged writes are durable.
     pub sync: SyncPolicy,
-    /// Reclaimable bytes that start a compaction; default 1 MiB. With [`u64::MAX`], compactions only run on request.
+    /// A compaction starts only when at least this many bytes are reclaimable; default 1 MiB. With [`u64::MAX`],
+    /// compactions only run on request.
     pub compaction_threshold_bytes: u64,
     /// The percentage of the log that must be reclaimable as well before a compaction starts; default 12, so that a
     /// large log is not rewritten for a few bytes.
     pub compaction_dead_percent: u8,
     /// The size of one file of the log, in bytes; default 8 MiB, at least 4 KiB, at most 256 MiB.
     ///
-    /// An empty store takes three times this size and 2 MiB on disk: the active file, the next file, and the ballast.
-    /// All files stay open. A store of 8 GB has about 1,000 files, which is the default limit of open files on most
-    /// systems (`ulimit -n`).
+    /// On disk, an empty store takes three times this size plus 2 MiB, for the active file, the next file, and the
+    /// ballast. All files stay open. A store of 8 GB has about 1,000 files, which is the default limit of open files on
+    /// most systems (`ulimit -n`).
     pub segment_bytes: u64,
     /// How fast a compaction reads, in bytes per second; default 64 MiB, so that requests can use the disk as well. If
     /// keys are overwritten faster than that, compactions run faster.
     pub compaction_bytes_per_second: u64,
-    /// Growth of the log after which the checkpoint of the index is updated, in bytes; default 24 MiB. If half the size
-    /// of the checkpoint is larger, that applies instead. After a crash, opening the store reads about this much of the
-    /// log, and a little more if a checkpoint was in progress.
+    /// The checkpoint of the index is updated each time the log has grown by this many bytes; default 24 MiB. For a
+    /// large index, the log must also have grown by half the size of the checkpoint. After a crash, opening the store
+    /// reads about this much of the log, and a little more if a checkpoint was in progress.
     pub checkpoint_bytes: u64,
     /// The size of sled's page cache, in bytes; default 64 MiB, because sled's own default of 1 GiB is too large for
     /// small pods. Other engines ignore it.

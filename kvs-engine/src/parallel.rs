@@ -8,7 +8,7 @@ const MAX_THREADS: usize = 4;
 
 /// How many threads work in parallel on this machine.
 pub(crate) fn threads() -> usize {
-    // The concurrency model tests have enough threads to schedule without these.
+    // The concurrency model tests use one thread here, because more threads would multiply the schedules to explore.
     if cfg!(shuttle) { 1 } else { available_parallelism().map_or(1, |count| count.get().min(MAX_THREADS)) }
 }
 

@@ -1,4 +1,4 @@
-//! Repair: saves the intact records of a damaged store, and reports the lost ones.
+//! Repairs a store: saves the intact records of a damaged store, and reports the lost ones.
 //!
 //! [`plan`] reads everything and writes nothing. [`Plan::save_into`] writes the saved entries into a **new** directory.
 //! The damaged directory is never changed, because it may be the user's only copy.

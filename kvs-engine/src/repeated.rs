@@ -1,4 +1,4 @@
-//! `Repeated`: limits how often a repeated event is logged, and counts the events in between.
+//! `Repeated` limits how often a repeated event is logged, and counts the events in between.
 //!
 //! Invariant: the first event is logged at once, and later ones at most every ten seconds.
 

@@ -1,4 +1,4 @@
-//! Scans: return all entries whose keys begin with a prefix, one page at a time, in no guaranteed order.
+//! Defines scans, which return all entries whose keys begin with a prefix, one page at a time, in no guaranteed order.
 //!
 //! The guarantees of a complete scan, for every engine:
 //! * a key that exists during the whole scan is returned exactly once, whatever is written or compacted meanwhile. A
@@ -82,8 +82,8 @@ const AT_NUMBER: u8 = b'n';
 /// The number of low bits of a numeric cursor that hold the shard and the hash. The higher bits hold part of the
 /// index's fingerprint.
 const POSITION_BITS: u32 = 40;
-/// The bits of the fingerprint that fit into a numeric cursor. Redis clients store cursors as JavaScript numbers, which
-/// are exact up to 53 bits, or as signed integers. A client could round a longer number.
+/// The bits of the fingerprint that fit into a numeric cursor. The cursor is limited to 53 bits, because some Redis
+/// clients store it as a JavaScript number and would round a larger value.
 const FINGERPRINT_MASK: u32 = (1 << (53 - POSITION_BITS)) - 1;
 
 impl Cursor {

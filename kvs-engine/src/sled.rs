@@ -1,24 +1,27 @@
-//! `SledEngine`: the `sled` crate behind [`KvsEngine`].
+//! `SledEngine` implements [`KvsEngine`] on top of the `sled` crate.
 //!
-//! Invariants: those of the trait. sled itself guarantees less, so the result of a write is not returned directly.
-//! Writes are applied at once, and their results are queued. One committer thread flushes sled, fsyncs its files, and
-//! then returns all results that were queued before. The result of a read that saw such a write is queued as well.
+//! The invariants of the trait apply. sled alone does not guarantee durability, so a write is applied to sled at once,
+//! but its result is queued. A committer thread flushes sled, fsyncs sled's files, and then returns the results that
+//! were queued before the flush. If a read sees a write that is not durable yet, the result of the read is queued as
+//! well.
 //!
 //! # What sled does and does not guarantee
-//! * sled's `flush` writes the data without a barrier: after a power loss, data in the disk's cache, a new file size
-//!   and blobs can be missing. So the engine fsyncs sled's files through its own file handles, on which the kernel also
-//!   reports write errors.
+//! * sled's `flush` does not do a full fsync. A power loss can still lose data in the disk's cache, a change of the
+//!   file size, and the separate files (blobs) in which sled stores large values. So the engine fsyncs sled's files
+//!   through its own file handles, on which the kernel also reports write errors.
 //! * sled buffers writes in user space. So with the policies [`Interval`](crate::SyncPolicy::Interval) and
-//!   [`Os`](crate::SyncPolicy::Os), a result still waits for a flush, without the barrier. A crash of the process loses
-//!   no acknowledged write.
+//!   [`Os`](crate::SyncPolicy::Os), the engine still calls sled's `flush` before it acknowledges a write, and skips
+//!   only the fsync. This ensures that a crash of the process loses no acknowledged write.
 //! * sled's background thread writes, collects garbage and fsyncs twice a second, whatever the policy. When that thread
-//!   moves a page of more than 128 KiB (values of several KiB and more), the copy becomes durable only with the next
-//!   fsync of a write, or when the kernel writes its cache. A power loss in between can lose that page.
+//!   moves a page of more than 128 KiB (values of several KiB and more), the copy becomes durable only when the engine
+//!   fsyncs the next write, or when the kernel writes its cache. A power loss in between can lose that page.
 //! * sled does not distinguish a torn tail from earlier damage, and may silently truncate unreadable data. The `kvs`
 //!   engine distinguishes them and refuses to open damaged data.
-//! * A full disk or any other failed write poisons the store. With `kvs`, reads still work.
-//! * Keys are not counted, because that would read the whole store, including values, at each opening. sled does not
-//!   report reclaimable bytes and compactions. So its statistics are [partial](Stats::is_partial).
+//! * A full disk or any other failed write poisons the store, so reads fail too. The `kvs` engine still serves reads on
+//!   a full disk.
+//! * Keys are not counted, because counting would read the whole store, including the values, each time the store is
+//!   opened. sled does not report reclaimable bytes and compactions. So its statistics are
+//!   [partial](Stats::is_partial).
 //! * sled needs more disk space and memory than the size of the data, and its format may change between versions.
 //! * sled does its own file I/O, so the fault injection tests do not cover it.
 
@@ -70,12 +73,14 @@ struct LastHandle(Arc<Inner>);
 struct Inner {
     folder: PathBuf,
     options: Options,
-    /// `None` once closed. Locked for reading while an operation is applied and queued, and for writing only to close
-    /// the store, after which nothing more is queued. Rank: before a shard's lock.
+    /// The open database; `None` after the store is closed. An operation holds the read lock while it is applied and
+    /// queued. Only `close` takes the write lock, so nothing is queued after a close. This lock is taken before a
+    /// shard's lock.
     opened: RwLock<Option<Opened>>,
     pending: PendingKeys,
     queue: Arc<Queue>,
-    /// The files that sled keeps under fixed names while it is open, to detect their removal by other programs.
+    /// The directory and the files in it that have fixed names. The engine keeps them open to detect if another program
+    /// removes them.
     storage: RealStorage,
     named_files: Vec<NamedFile>,
     /// Whether `expiry` may have entries.
@@ -91,7 +96,7 @@ struct Opened {
     db: ::sled::Db,
     /// When keys expire, in milliseconds since 1970, as eight bytes in big-endian order.
     expiry: ::sled::Tree,
-    /// Released after `db`, because of the order of fields.
+    /// The directory lock. It is the last field, so that it is released after `db` is dropped.
     _lock: Box<dyn Send + Sync>,
 }
 
@@ -298,8 +303,8 @@ impl Inner {
             // stays locked until the process exits.
             std::mem::forget(opened);
         } else {
-            // Drop it while `committer` is locked, so that a concurrent `close` returns only after the directory lock
-            // has been released.
+            // Drop sled and the directory lock while `committer` is locked, so that a concurrent `close` returns only
+            // after the directory lock has been released.
             drop(opened);
         }
         self.queue.check()

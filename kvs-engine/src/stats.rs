@@ -1,4 +1,4 @@
-//! `Stats`: the statistics of an engine; and `Observer`, which an engine notifies of events.
+//! Defines `Stats`, the statistics of an engine, and `Observer`, which receives an engine's events.
 //!
 //! The engine uses no metrics library: the server exports these as Prometheus metrics.
 
@@ -15,7 +15,7 @@ const OF_EVERY_ENGINE: [&str; 4] = ["appendedBytes", "diskBytes", "readOnly", "s
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Stats {
-    /// Whether the engine has only `appended_bytes`, `disk_bytes`, `read_only` and `syncs`.
+    /// Whether the engine reports only `appended_bytes`, `disk_bytes`, `read_only` and `syncs`.
     #[serde(skip)]
     pub is_partial: bool,
     /// Number of keys.
@@ -47,7 +47,7 @@ pub struct Stats {
     pub compaction_failures: u64,
     /// Whether a compaction is running.
     pub compacting: bool,
-    /// Reclaimable bytes beyond the amount that starts a compaction.
+    /// The number of reclaimable bytes above the threshold at which a compaction starts.
     pub compaction_backlog_bytes: u64,
     /// How long compactions have waited because of their rate limit, in microseconds.
     pub compaction_throttled_us: u64,
@@ -64,8 +64,8 @@ pub struct Stats {
 }
 
 impl Stats {
-    /// The available statistics as members of a JSON object. Others are omitted, because a zero would look as if all
-    /// data were lost.
+    /// Returns the statistics as the fields of a JSON object. Statistics that the engine does not provide are omitted,
+    /// because a zero would look as if all data were lost.
     #[must_use]
     pub fn figures(&self) -> Map<String, Value> {
         let Ok(Value::Object(mut figures)) = serde_json::to_value(self) else {

@@ -1,5 +1,5 @@
-//! `Storage`: all file I/O of the `kvs` engine, behind a trait, so that tests can inject lost writes, torn writes and
-//! errors.
+//! Defines the trait `Storage`, through which the `kvs` engine does all its file I/O, so that tests can inject lost
+//! writes, torn writes and errors.
 //!
 //! The contract between an implementation and the engine:
 //! * bytes are on stable storage only after [`StorageFile::sync_data`] of that file returned;
@@ -77,7 +77,8 @@ pub trait Storage: Send + Sync + 'static {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// The file descriptor of the directory, if there is one: its path may refer to another directory after a move.
+    /// The file descriptor of the directory, if there is one. Unlike the path, the descriptor still refers to this
+    /// directory after a move.
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
         None
     }
@@ -148,7 +149,7 @@ pub trait StorageFile: Send + Sync + 'static {
     fn begin_reading(&self) {}
 
     /// Makes the file system overwrite the file's blocks in place, so that overwriting needs no new space. Call it only
-    /// for an empty file. Has no effect if the file system always does so, or does not support it.
+    /// for an empty file. The call has no effect on file systems that always overwrite in place, or that can't do so.
     fn write_in_place(&self) {}
 
     /// Reserves space for the first `bytes` bytes, and makes the file at least that long. Unwritten parts read as zero.
@@ -183,7 +184,7 @@ pub trait StorageFile: Send + Sync + 'static {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// The file descriptor, if there is one: the file's name may refer to another file after a rename.
+    /// The file descriptor, if there is one. Unlike the name, the descriptor still refers to this file after a rename.
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
         None
     }
@@ -273,7 +274,7 @@ pub(crate) const SECTOR_BYTES: usize = 512;
 
 /// Whether all bytes are zero.
 pub(crate) fn is_zero(bytes: &[u8]) -> bool {
-    // Check whole sectors: a loop that can end at every byte is not vectorized.
+    // Check whole sectors, because the compiler does not vectorize a loop that can exit after any byte.
     bytes.chunks(SECTOR_BYTES).all(|sector| sector.iter().fold(0_u8, |all, byte| all | byte) == 0)
 }
 

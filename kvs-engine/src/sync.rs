@@ -1,5 +1,5 @@
-//! The locks, atomics and threads of the engine: those of the standard library, or those of the concurrency model
-//! tests.
+//! Selects the lock, atomic and thread types of the engine. Normal builds use the standard library's types, and the
+//! concurrency model tests use those of the `shuttle` crate.
 //!
 //! With `--cfg shuttle`, every lock, atomic and wait is a point where a scheduler chooses the next thread. So
 //! `tests/schedules/main.rs` runs the same code in thousands of chosen orders, and detects deadlocks.

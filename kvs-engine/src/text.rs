@@ -1,5 +1,5 @@
-//! Keys and values as JSON, for `#[serde(with = "kvs_engine::text")]`: a string if the bytes are UTF-8, otherwise
-//! `{"base64":"…"}`.
+//! Serializes keys and values as JSON; use it with `#[serde(with = "kvs_engine::text")]`. Bytes that are valid UTF-8
+//! become a string, and other bytes become `{"base64":"…"}`.
 
 use std::fmt;
 

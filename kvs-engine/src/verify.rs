@@ -1,4 +1,4 @@
-//! Verification: reads and checks every byte of every file of a store, and changes nothing.
+//! Verifies a store by reading and checking every byte of its files. It never changes a file.
 //!
 //! Invariants: [`verify`] reports damage in every directory that can't be opened because of corruption. It also reports
 //! damage that recovery does not detect: in records that a checkpoint covers, and in an unused checkpoint. It continues
@@ -62,7 +62,7 @@ pub(crate) fn check_folder(storage: &dyn Storage, names: &[String]) -> Result<(R
         found.durable = durable.max(checkpoint::durable_sequence(storage, &Folder::of(found.clone())));
         check_segments(storage, found, &mut report)?;
         if let Some(reason) = unlisted_data(storage, names, found, report.last_sequence.max(durable))? {
-            // The manifest's entries for the other files are unreliable too, so discard their findings.
+            // The manifest does not match this directory, so discard the findings that were based on it.
             (manifest, report) = (None, Report::default());
             report.add(Finding::of(FindingKind::DamagedManifest, storage.path(MANIFEST_NAME), reason));
         }

@@ -1,5 +1,5 @@
-//! `BACKUP`: the list of a backup's files. The file is one line in the log's frame format. The line's sequence is the
-//! last sequence in the backup.
+//! Reads and writes the file `BACKUP`, which lists the files of a backup. The file is one line in the log's frame
+//! format. The line's sequence is the last sequence in the backup.
 //!
 //! Invariants: every other file of the backup is listed with its length and checksum, so that a flipped bit, a missing
 //! file and an unknown file are detected; the frame's checksum protects the list itself.
@@ -14,9 +14,9 @@ use crate::storage::{Storage, StorageFile, is_no_file, read_all, read_exact_at, 
 
 /// The file's name.
 pub(crate) const BACKUP_NAME: &str = "BACKUP";
-/// The version of the list that this program writes, and the only one that it reads.
+/// The format version of the `BACKUP` file. This program reads and writes only this version.
 const VERSION: u32 = 1;
-/// The largest list that is read, in bytes: enough for some 100,000 files.
+/// The size limit for reading a `BACKUP` file, in bytes. It is enough for about 100,000 files.
 const MAX_BYTES: u64 = 64 * 1024 * 1024;
 /// How much of a file is read at once, in bytes.
 const CHUNK_BYTES: usize = 1024 * 1024;
@@ -87,7 +87,7 @@ impl Contents {
         Self { version: VERSION, last, files }
     }
 
-    /// Writes and fsyncs the file. Its name becomes durable with the next fsync of the directory.
+    /// Writes and fsyncs the `BACKUP` file. The file's name becomes durable with the next fsync of the directory.
     pub(crate) fn write(&self, storage: &dyn Storage) -> io::Result<()> {
         let payload = serde_json::to_vec(&Payload { backup: self.clone() }).expect("numbers and text have a JSON form");
         let mut line = Vec::with_capacity(payload.len() + frame::OVERHEAD_BYTES);
@@ -168,7 +168,7 @@ mod tests {
         });
         assert_eq!(difference.unwrap(), None);
         assert!(shown == bytes);
-        // In the first, the second and the last chunk.
+        // Change a byte in the first, the second and the last chunk.
         for place in [0, CHUNK_BYTES, 2 * CHUNK_BYTES] {
             storage.flip_bit(NAME, place as u64 * 8);
             assert!(entry.compare(file.as_ref(), |_, _| Ok(())).unwrap().is_some(), "byte {place}");

@@ -1,6 +1,6 @@
 //! Copies an open store into a backup.
 //!
-//! Invariants, besides those of [`crate::backup`]: no mutex is held while files are read, linked or copied.
+//! The invariants of [`crate::backup`] apply. In addition, no mutex is held while files are read, linked or copied.
 
 use std::path::Path;
 
@@ -20,8 +20,8 @@ impl KvStore {
     /// Makes a backup of this store in a directory, which must be empty or missing, while the store serves requests.
     /// The backup is an independent copy; see [`crate::backup`] for its contents.
     ///
-    /// `also` names further files of the data directory to include, which do not belong to the engine. Missing ones are
-    /// skipped.
+    /// `also` lists additional files in the data directory that the backup must include, such as files of the server.
+    /// Missing ones are skipped.
     ///
     /// # Errors
     /// [`Error::WrongFolder`] if the directory is not empty, [`Error::Corruption`] if this store is damaged,
@@ -31,8 +31,8 @@ impl KvStore {
     }
 
     /// As [`backup`](Self::backup), but uses hard links to the store's files where the file system allows it. Such a
-    /// backup takes little time and space, but it shares any damage to a linked file, and any change of the file's
-    /// owner or mode.
+    /// backup takes little time and space. But if a linked file is damaged, or its owner or mode changes, both the
+    /// store and the backup are affected.
     ///
     /// # Errors
     /// As [`backup`](Self::backup).
@@ -73,7 +73,7 @@ impl KvStore {
 struct BackupWriter<'a> {
     core: &'a Core,
     target: &'a dyn Storage,
-    /// Whether to use hard links.
+    /// Whether to hard-link sealed segments instead of copying them.
     links: bool,
     files: Vec<FileEntry>,
     backup: Backup,
@@ -134,11 +134,12 @@ impl BackupWriter<'_> {
         if sealed.records == 0 {
             return Ok(sealed);
         }
-        // If a link is not possible (other file system, or a compaction deleted the name), the file is copied.
+        // The file is copied if a hard link fails, for example across file systems or after a compaction has deleted
+        // the file.
         if may_link {
             part.segment.share();
         }
-        // A segment that a read-only opening recovered in memory has no file name.
+        // A store that was opened read-only recovers its last segments in memory. Such a segment has no file to link.
         let has_name = may_link && part.segment.file.links().is_ok_and(|links| links > 0);
         if has_name && self.target.link_from(self.core.storage.as_ref(), &name).is_ok() {
             self.backup.linked_files += 1;
@@ -163,7 +164,7 @@ impl BackupWriter<'_> {
     }
 
     /// Writes a file of the backup and fsyncs it. `source` is an immutable file with the same content, if there is one.
-    /// With reflinks, the new file shares its blocks.
+    /// If the file system supports reflinks, the new file shares the blocks of `source`.
     fn put(&self, name: &str, bytes: &[u8], source: Option<&dyn StorageFile>) -> Result<()> {
         let written = self.target.create(name).and_then(|file| {
             let source = source.filter(|source| source.length().is_ok_and(|length| length == bytes.len() as u64));

@@ -1,11 +1,12 @@
 //! Writes a batch as a group of short lines, which the log commits atomically.
 //!
-//! Of several mutations of one key, only the last is written, because no reader could see the others. [`LINE_BYTES`]
-//! limits the mutations of a line: each line costs 41 bytes, but a get reads, verifies and searches a whole line. In a
-//! measurement, a get took 0.9 us from a line with one mutation, 1.4 us from one with three or four, and 400 us from
-//! one with 1,000.
+//! If a batch changes a key several times, only the last mutation is written, because no reader could see the others.
+//! [`LINE_BYTES`] limits the size of a line. Each extra line costs 41 bytes on disk, but long lines make reads slow,
+//! because a get reads, verifies and searches a whole line. In a measurement, a get took 0.9 us from a line with one
+//! mutation, 1.4 us from one with three or four, and 400 us from one with 1,000.
 //!
-//! Invariant: the keys of a line have different hashes, so an index entry (hash and line) belongs to one key.
+//! Invariant: the keys of a line have different hashes, so an index entry, which consists of a hash and a line's
+//! position, identifies exactly one key.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -30,7 +31,7 @@ pub(super) const LINE_BYTES: usize = 640;
 /// The locked shards of a batch, in ascending order.
 pub(super) type Shards<'a> = Vec<(usize, MutexGuard<'a, Shard>)>;
 
-/// Writes of different keys, encoded and split into lines.
+/// The writes of a batch, at most one for each key, encoded as JSON and split into lines.
 pub(super) struct Lines<'a> {
     writes: &'a [Write<'a>],
     hashes: &'a [KeyHash],
@@ -42,7 +43,7 @@ pub(super) struct Lines<'a> {
 }
 
 impl<'a> Lines<'a> {
-    /// Encodes the writes. With `uses_reserve`, sets may also use the space that is reserved for removals.
+    /// Encodes the writes. If `uses_reserve` is true, sets may also use the space that is reserved for removals.
     pub(super) fn of(writes: &'a [Write<'a>], hashes: &'a [KeyHash], uses_reserve: bool) -> Self {
         let elements: Vec<Vec<u8>> = writes.iter().map(|write| record::encode(*write)).collect();
         let lines = lines_of(&elements, hashes);
@@ -119,8 +120,8 @@ impl Core {
         self.log.commit.append_group(payloads, purpose, response)
     }
 
-    /// Looks up different keys, with their values if `wants_values` is set, and locks their shards in ascending order.
-    /// The lookups are valid while the locks are held.
+    /// Looks up the keys, which must be distinct, and locks their shards in ascending order. Also reads their values if
+    /// `wants_values` is set. The lookups are valid while the locks are held.
     pub(super) fn find_and_lock_all(
         &self,
         keys: &[&[u8]],

@@ -1,5 +1,5 @@
-//! `CHECKPOINT`: a copy of the index. Opening a store reads the checkpoint and the newest part of the log, instead of
-//! the whole log.
+//! Reads the file `CHECKPOINT`, which is a copy of the index on disk. Opening a store reads the checkpoint and the
+//! newest part of the log, instead of the whole log.
 //!
 //! ```text
 //! line    {"checkpoint":{"version":4,"log":"…","hash_key":"…"}} in the log's frame, sequence S of the first part
@@ -11,24 +11,26 @@
 //! line    {"covered":{"entries":…,"segments":[{"slot":0,"id":1,"sealed_bytes":…,"kept_bytes":…}]}}, sequence S
 //! ```
 //!
-//! Each later part is a delta. For every changed hash, a delta has all index entries, or a tombstone if none are left.
-//! The sequence S and the segment list of the last part apply to the whole checkpoint. A new checkpoint replaces the
-//! file after 32 deltas, or when the deltas reach half the size of the first part. To build a delta, the writer
-//! searches the whole index for new entries. The shards record removals, in 4 bytes each.
+//! The first part has the whole index, and each later part is a delta. For every hash that changed, a delta has all
+//! current index entries of that hash, or a tombstone if the hash has no entries left. The last part's sequence S and
+//! segment list apply to the whole checkpoint. A new checkpoint replaces the file after 32 deltas, or when the deltas
+//! reach half the size of the first part. To build a delta, the writer searches the whole index for new entries.
+//! Removed entries can't be found in that way, so each shard records their hashes, using 4 bytes for each.
 //!
 //! The shards are copied one after another while writes continue, so the copy is not a snapshot. Recovery can still use
 //! it, because:
-//! * a part has every mutation up to its S, and all its entries are durable in the log before its last line is written;
-//! * recovery replays everything that the checkpoint lacks: records above S, and segments that it does not list or that
-//!   begin above S;
+//! * a part includes every mutation up to its sequence S, and the log is fsynced before the part's last line is
+//!   written;
+//! * recovery replays everything that the checkpoint lacks: records with a sequence above S, segments that the
+//!   checkpoint does not list, and segments whose first sequence is above S;
 //! * recovery drops an entry whose segment no longer exists. Either a compaction moved the record to a segment that
-//!   recovery replays, or the record was dead;
+//!   recovery replays, or the record had been overwritten or removed;
 //! * removed keys do not come back: a compaction keeps a removal as long as any segment can hold an older value of its
 //!   key.
 //!
-//! So any earlier checkpoint of a log is still valid, also without its last parts. If a delta is incomplete or damaged,
-//! the file is truncated before that delta, and recovery replays more of the log. If the first part is damaged or
-//! belongs to another log, the file is removed and the whole log is read.
+//! So an older checkpoint of the same log is still valid, even if its last deltas are missing. If a delta is incomplete
+//! or damaged, the file is truncated before that delta, and recovery replays more of the log. If the first part is
+//! damaged or belongs to another log, the file is removed and the whole log is read.
 //!
 //! Version 3, which has no deltas, is also readable.
 
@@ -64,17 +66,18 @@ const VERSION: u32 = 4;
 /// The oldest version that this program can read.
 const OLDEST_VERSION: u32 = 3;
 
-/// The state from which a store is opened.
+/// The index and the other data that were loaded from the checkpoint. Recovery replays the newer records on top of
+/// them.
 pub(super) struct Start {
     pub(super) index: Index,
     pub(super) known: CheckpointState,
-    /// Bytes of removals that compactions kept, by segment.
+    /// For each segment number, the size in bytes of the removal records that a compaction could not drop.
     pub(super) kept_bytes: BTreeMap<u64, u64>,
     /// Bytes of the checkpoint's first part, which has all entries; 0 without a checkpoint.
     pub(super) whole_bytes: u64,
     /// Bytes of all complete parts.
     pub(super) bytes: u64,
-    /// Bytes in the file after the complete parts.
+    /// The size in bytes of an incomplete part at the end of the file.
     pub(super) torn_bytes: u64,
 }
 
@@ -123,7 +126,7 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
         match reader.part().and_then(|part| part.check(file.as_ref()).map(|()| part)) {
             Ok(part) => parts.push(part),
             Err(error @ Unusable::Io(_)) => return Err(error),
-            // An incomplete part: use the checkpoint as it was before that part.
+            // This part is incomplete, so use only the parts before it.
             Err(_) => break,
         }
         bytes = reader.offset;
@@ -132,13 +135,15 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
     let mut start = Start { index, whole_bytes, bytes, torn_bytes: file_bytes - bytes, ..Start::empty() };
     let newest = parts.last().expect("the first is there");
     start.known.sequence = newest.sequence;
-    // Include the segments of older parts: after a later crash, one of them may be the last intact part.
+    // Count the segments of older parts too. If a later crash damages the newest part, recovery uses an older part, so
+    // the segment numbers in that part must not be reused either.
     let known = parts.iter().flat_map(|part| &part.segments);
     start.known.highest_segment = known.map(|known| known.id).max().unwrap_or(0);
-    // Whether the segment of a slot still exists. This is a vector, because every entry is checked against it.
+    // For each slot, whether its segment still exists. A vector makes the lookup fast, which matters because every
+    // entry is checked against it.
     let mut alive = vec![false; MAX_SLOTS as usize];
-    // Skip a segment whose records begin after the checkpoint: when the checkpoint was written, its number belonged to
-    // an empty or deleted segment.
+    // Skip a segment whose records are all newer than the checkpoint. When the checkpoint was written, that segment
+    // number belonged to an empty or a deleted segment.
     let is_known = |known: &&Covered| folder.lists(known.id) && !folder.begins_behind(known.id, newest.sequence);
     for Covered { slot, id, sealed_bytes, kept_bytes } in newest.segments.iter().filter(is_known).copied() {
         if !folder.is_still(id, sealed_bytes) {
@@ -153,8 +158,8 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
         }
         start.kept_bytes.insert(id, kept_bytes);
     }
-    // Every record after the checkpoint may add a key. Reserve room for these keys, but at most one growth step of a
-    // table.
+    // Every record after the checkpoint may add a key. Reserve room for these keys, but make each shard's table at most
+    // an eighth larger.
     let more = usize::try_from(folder.records_behind(newest.sequence)).unwrap_or(usize::MAX) / SHARDS;
     // The thread that builds a shard also reads its blocks. Reading all blocks first would need 50 % more memory than
     // the index.
@@ -201,7 +206,8 @@ pub(crate) fn check(storage: &dyn Storage, folder: &Folder) -> io::Result<Option
     Ok(Some((bytes, flaw)))
 }
 
-/// The block of a shard, for fuzzing with checkpoints that this program never writes.
+/// Encodes arbitrary entries as the block of a shard, so that fuzz tests can build checkpoints that this program would
+/// never write.
 #[cfg(fuzzing)]
 pub(crate) fn block_of(entries: &[(u32, u64)]) -> Vec<u8> {
     let entry = |(hash, bits): &(u32, u64)| Some((*hash, super::location::Location::from_bits(*bits)?));

@@ -1,6 +1,6 @@
-//! Compaction: rewrites segments with much reclaimable space, while reads and writes continue.
+//! Runs compactions, which rewrite the segments that have a lot of reclaimable space while reads and writes continue.
 //!
-//! This file runs compactions when enough space is reclaimable ([`trigger`]), until another compaction would free too
+//! Compactions start when enough space is reclaimable ([`trigger`]), and continue until another one would free too
 //! little. [`picker`] chooses the segments, [`step`] rewrites them, and [`state`] wakes the thread.
 
 mod picker;
@@ -23,21 +23,22 @@ use picker::{choose, damage_pins_removals, fitting, gain_bytes, is_recently_dama
 use state::microseconds;
 use trigger::{is_due, missing_bytes};
 
-/// How often the thread checks for work without a wake-up: a full disk may have space again, or a segment may have been
-/// sealed late.
+/// How often the compaction thread checks for work even if it was not woken. A full disk may have space again, or a
+/// segment may have been sealed after the last check.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay after a failed compaction. It doubles with each failure in a row, unless the error is temporary, such as a
 /// full disk.
 const RETRY: Duration = Duration::from_secs(1);
 /// The longest delay after a failed compaction.
 const MAX_RETRY: Duration = Duration::from_mins(1);
-/// How long the thread waits for a requested seal. If sealing takes longer, a later check finds the segment.
+/// How long the compaction thread waits for the active segment to be sealed. If sealing takes longer, the segment is
+/// compacted after a later check.
 const SEAL_WAIT: Duration = Duration::from_secs(2);
 /// How often to check whether the segment is sealed.
 const SEAL_POLL: Duration = Duration::from_millis(2);
 /// A step must free at least this percentage of what it reads, or it is not worth its writes.
 const MIN_GAIN_PERCENT: u64 = 10;
-/// The minimum gain while the disk is full and writes are refused.
+/// While the disk is full and writes are refused, a step must free only this percentage of what it reads.
 const MIN_GAIN_PERCENT_WHEN_FULL: u64 = 1;
 
 impl Core {
@@ -52,7 +53,8 @@ impl Core {
                 return;
             }
             self.remove_expired(&mut next_expiry_search);
-            // Check for work while a seal is pending, and once more after the seal.
+            // Keep checking while a segment that is worth compacting is not sealed yet, and check once more after it
+            // has been sealed.
             let awaited_seal = std::mem::replace(&mut awaits_seal, self.awaits_seal());
             if !awaits_seal && !awaited_seal && !self.may_have_work() {
                 continue;
@@ -113,7 +115,8 @@ impl Core {
             let dead_bytes = sum(|segment| if is_recently_damaged(segment) { 0 } else { segment.dead_bytes() });
             self.record_bytes.store(record_bytes, Ordering::Relaxed);
             self.compaction.kept_bytes.store(kept_bytes, Ordering::Relaxed);
-            // Read this before compacting: space that becomes reclaimable later counts as additional.
+            // Read this before compacting: space that becomes reclaimable during the compaction must count towards the
+            // next wake-up.
             let unused_bytes = self.unused_bytes();
             let is_due = |bytes| is_due(bytes, record_bytes, &self.options);
             let is_wanted = is_due(dead_bytes) || self.can_relieve_full_disk(&segments);
@@ -132,8 +135,9 @@ impl Core {
         }
     }
 
-    /// Whether to compact because the disk is full. That helps only if compactions can free all the missing space, or
-    /// if removals are refused too: any freed space then admits removals, which make more space reclaimable.
+    /// Whether to compact because the disk is full. Compacting helps in two cases. Either compactions can free all the
+    /// missing space, so that writes resume. Or removals are refused too: then any freed space lets removals succeed,
+    /// and they make more space reclaimable.
     fn can_relieve_full_disk(&self, segments: &[Arc<Segment>]) -> bool {
         if !self.log.space.is_read_only() || self.options.compaction_threshold_bytes == u64::MAX {
             return false;
@@ -143,8 +147,8 @@ impl Core {
         self.log.space.refuses_removals() || missing_bytes > 0 && gain_bytes >= missing_bytes
     }
 
-    /// Compacts the segments with the largest share of reclaimable space; returns whether the gain reached the minimum
-    /// percentage.
+    /// Compacts the segments with the largest share of reclaimable space; returns whether the compaction freed at least
+    /// the minimum percentage of its input.
     fn compact_dead(&self) -> Result<bool> {
         let choose = || {
             // The output must fit into the free space or into the ballast.
@@ -159,17 +163,18 @@ impl Core {
             return Ok(false);
         }
         match self.compact(&inputs) {
-            // The size of the kept removals is known only after reading the inputs, so the output can exceed the
-            // ballast. The output of a single segment always fits. Compacting the first segment also measures its kept
-            // removals.
+            // The output can be larger than the ballast, because the size of the removals that must be kept is unknown
+            // until the inputs are read. So retry with only the first segment, whose output always fits. That also
+            // measures the removals in this segment for later estimates.
             Err(Error::NoSpace) if inputs.len() > 1 => self.compact(&inputs[..1]).map(|_| true),
             done => done,
         }
     }
 
-    /// Rewrites all sealed segments to drop removals. A removal is kept while another segment may have an older value
-    /// of its key, and a segment with only live records is never picked for compaction. Returns whether the kept
-    /// removals shrank enough.
+    /// Rewrites all sealed segments so that old removal records can be dropped. A removal must be kept while another
+    /// segment may have an older value of its key. Ordinary compactions never rewrite a segment that has only live
+    /// records, so such a segment would keep the removals forever. Returns whether the total size of the kept removals
+    /// shrank by the minimum percentage.
     fn drop_removals(&self) -> Result<bool> {
         let kept_bytes = || self.log.segments.all().iter().map(|segment| segment.kept_bytes()).sum::<u64>();
         let before_bytes = kept_bytes();
@@ -188,7 +193,8 @@ impl Core {
     pub(super) fn compact_all(&self) -> Result<()> {
         let _running = self.compaction.running.lock().unwrap_or_else(PoisonError::into_inner);
         self.check_open()?;
-        // The caller asked for everything, including the newest records. So wait as long as the disk needs.
+        // A full compaction must include the newest records. So wait without a time limit until the active segment is
+        // sealed.
         self.retire_active(Duration::MAX);
         let mut left: Vec<_> = self.log.segments.all();
         left.retain(|segment| segment.sealed.get().is_some() && segment.may_have_dead());
@@ -200,7 +206,8 @@ impl Core {
         self.log.segments.delete_reusable();
         // Wait until the files are deleted, so that the caller can use the freed space at once.
         self.log.await_space();
-        // Wake-ups during this compaction were ignored, and no further write may come to wake the thread.
+        // Writers did not wake the compaction thread during this compaction, and there may be no further write. So wake
+        // the thread here.
         self.compaction.set_wake_threshold(0);
         self.compaction.wake();
         done
@@ -234,7 +241,8 @@ impl Core {
         true
     }
 
-    /// Replaces segments by a new one with their live records; returns whether the gain reached the minimum percentage.
+    /// Replaces segments by a new one with their live records; returns whether the compaction freed at least the
+    /// minimum percentage of its input.
     fn compact(&self, inputs: &[Arc<Segment>]) -> Result<bool> {
         let started = Instant::now();
         let min_percent = self.min_gain_percent();

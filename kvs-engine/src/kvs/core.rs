@@ -1,4 +1,4 @@
-//! `Core`: the state that the handles and threads of a store share.
+//! Defines `Core`, the state that the handles and threads of a store share.
 
 use super::checkpoint::scheduler::CheckpointScheduler;
 use super::compaction::state::State;
@@ -15,7 +15,7 @@ use crate::storage::Storage;
 use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::sync::{Arc, Mutex, MutexGuard, PoisonError, StdArc};
 
-/// The access for which a store was opened.
+/// Whether a store was opened read-only or for writing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Access {
     Read,
@@ -28,23 +28,24 @@ pub(super) struct Core {
     pub(super) options: Options,
     pub(super) index: Index,
     pub(super) log: Log<PendingResponse>,
-    /// Bytes of all records, and of the live records. These approximate totals only decide when to wake the compaction
-    /// thread, which then sums the segments.
+    /// The size in bytes of all records (`record_bytes`) and of the records that the index refers to (`live_bytes`).
+    /// These approximate totals only decide when to wake the compaction thread, which then sums the segments.
     pub(super) record_bytes: AtomicU64,
     pub(super) live_bytes: AtomicU64,
-    /// Number of index entries, and bytes of its tables. These are atomics so that statistics need no shard lock: an
-    /// append holds that lock for as long as the disk hangs.
+    /// The number of index entries (`keys`) and the memory of the index's tables (`index_bytes`). These are atomics so
+    /// that statistics need no shard lock: an append holds that lock for as long as the disk hangs.
     pub(super) keys: AtomicU64,
     pub(super) index_bytes: AtomicU64,
     pub(super) compaction: State,
     pub(super) checkpoints: CheckpointScheduler,
-    /// The statistics of the opening, of compactions and of checkpoints. Locked alone, and never across I/O.
+    /// Statistics about recovery, compactions and checkpoints. This lock is never held together with another lock or
+    /// across I/O.
     pub(super) counters: Mutex<Stats>,
     pub(super) access: Access,
     pub(super) closed: AtomicBool,
     /// Locks the directory against other processes until the store is closed and all copies of the lock are dropped.
     pub(super) lock: Mutex<Option<DirectoryLock>>,
-    /// Set by a test: causes a panic after the next record is appended, before the index refers to it.
+    /// A test sets this flag to cause a panic after the next record is appended, before the index refers to it.
     #[cfg(test)]
     pub(super) fault: AtomicBool,
 }
@@ -86,7 +87,7 @@ impl Core {
         self.check_access(if matches!(operation, Operation::Get { .. }) { Access::Read } else { Access::Write })
     }
 
-    /// Starts an operation and blocks until its response.
+    /// Starts an operation and blocks until its response arrives.
     pub(super) fn wait(&self, begin: impl FnOnce(Completion)) -> Result<Outcome> {
         let (completion, waiter) = Completion::awaited();
         begin(completion);

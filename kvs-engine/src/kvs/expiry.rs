@@ -2,8 +2,8 @@
 //! expired key as missing at once.
 //!
 //! No list of expiring keys is kept in memory. Instead, a segment is searched when its first key expires, and again
-//! whenever a quarter of its remaining expiring keys has expired. Pauses limit the searches to about 5 % of the time,
-//! or to 50 % if there is a backlog.
+//! whenever a quarter of its remaining expiring keys has expired. The thread pauses between searches, so that searching
+//! takes about 5 % of its time, or 50 % if expired keys pile up.
 
 use std::time::{Duration, Instant};
 
@@ -18,9 +18,10 @@ use crate::operation::Operation;
 use crate::sync::atomic::Ordering;
 use crate::sync::{Arc, PoisonError};
 
-/// A pause is this many times as long as the search before it.
+/// After each search, the thread pauses for this many times the duration of the search.
 const PAUSE_FACTOR: u32 = 20;
-/// The pause factor when a search ran out of time, because keys expire faster than they are removed.
+/// Replaces `PAUSE_FACTOR` after a search has reached its time limit, which means that keys expire faster than they are
+/// removed.
 const PAUSE_FACTOR_BEHIND: u32 = 1;
 /// A segment is searched again when one in this many of its expiring keys has expired. Otherwise, a segment whose keys
 /// expire one after another would be read all the time.
@@ -35,7 +36,8 @@ const KEYS_AT_ONCE: usize = 100;
 const MAX_SEARCH_TIME: Duration = Duration::from_millis(500);
 
 impl Core {
-    /// Removes the expired keys of segments that are due, unless it is before `next_search`. Updates `next_search`.
+    /// Searches the segments that may have expired keys, and removes these keys. Does nothing before the time
+    /// `next_search`, and sets that time for the next call.
     pub(super) fn remove_expired(&self, next_search: &mut Instant) {
         if !self.log.segments.may_have_expiry() || Instant::now() < *next_search {
             return;
@@ -113,7 +115,8 @@ impl Core {
         Ok(if later.is_empty() { u64::MAX } else { *later.select_nth_unstable(place).1 })
     }
 
-    /// Reads the keys, which removes the expired ones. Does not wait until the removals are durable.
+    /// Removes those of the keys that have expired. It does so by reading them, because a read removes an expired key.
+    /// Does not wait until the removals are durable.
     pub(super) fn remove_if_expired(&self, keys: Vec<Vec<u8>>) {
         let mut keys = keys.into_iter();
         while keys.len() > 0 {

@@ -1,9 +1,10 @@
-//! `Index`: maps the hash of each key to the position of its record, in memory.
+//! `Index` maps the hash of each key to the position of its record, in memory.
 //!
 //! A slot takes 12 bytes, whatever the length of the key; a `HashMap<String, LogPointer>` takes about 117 bytes for a
-//! key of 24 bytes. The hash selects a [`Shard`], which has its own lock, and 32 bits within the shard. Two keys can
-//! share these bits, so a hit is only a candidate: the caller compares the key in the record. The caller releases the
-//! shard's lock first, because the comparison may read from the disk.
+//! key of 24 bytes. One part of the hash selects a [`Shard`], which has its own lock. The shard stores another 32 bits
+//! of the hash. Two keys can have the same shard and the same 32 bits, so a hit is only a candidate: the caller
+//! compares the key in the record. The caller releases the shard's lock first, because the comparison may read from the
+//! disk.
 
 mod shard;
 
@@ -20,8 +21,9 @@ pub(crate) const SHARDS: usize = if cfg!(shuttle) { 4 } else { 256 };
 
 /// The index of a store.
 pub(crate) struct Index {
-    /// Rank 0, taken before every other lock; several only in ascending order. Never held while reading from the disk.
-    /// An append under this lock may wait for a full queue or for the next segment.
+    /// A shard's lock is taken before every other lock (rank 0 in the lock order), and several shards are locked in
+    /// ascending order. The lock is never held while reading from the disk. An append under this lock may wait for a
+    /// full queue or for the next segment.
     shards: Box<[Mutex<Shard>]>,
     hash_key: HashKey,
 }
@@ -50,7 +52,7 @@ pub(crate) struct KeyHash {
 }
 
 impl KeyHash {
-    /// The hash with these parts.
+    /// Builds a hash from a shard number and the 32 bits that the shard stores.
     pub(crate) fn at(shard: usize, bits: u32) -> Self {
         Self { shard, bits }
     }
@@ -103,7 +105,7 @@ impl Index {
         }
     }
 
-    /// Number of entries, and bytes of their tables.
+    /// Returns the number of entries, and the memory of the shards' tables in bytes.
     pub(crate) fn size(&self) -> (u64, u64) {
         let (mut entries, mut bytes) = (0, 0);
         self.for_each_shard(|shard| {

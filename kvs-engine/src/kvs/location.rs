@@ -1,4 +1,4 @@
-//! `Location`: the position of a key's record, in eight bytes.
+//! `Location` encodes the position and the size of a key's record in eight bytes.
 //!
 //! ```text
 //! bits   meaning
@@ -9,8 +9,9 @@
 //!        mantissa m mean m * 8^e bytes; 0: a tombstone, which only exists while a log is replayed, and in checkpoints
 //! ```
 //!
-//! The charge of a record is exact up to 1,023 bytes, which covers most records. Above that it is rounded up, by less
-//! than 8 bytes up to 8 KiB and by less than 1/128 beyond.
+//! The charge is the size that a record counts for in the totals of live and dead bytes. It is exact up to 1,023 bytes,
+//! which covers most records. Sizes up to 8 KiB are rounded up by less than 8 bytes, and larger sizes by less than
+//! 1/128.
 
 use crate::log::format::MAX_FILE_BYTES;
 
@@ -95,14 +96,15 @@ impl Location {
         (charge & MAX_MANTISSA) << (STEP_BITS * u32::try_from(charge >> MANTISSA_BITS).expect("3 bits"))
     }
 
-    /// How many bytes to read to get the whole line, if that is known.
+    /// An upper bound for the length of the record's line; `None` for a batch or a tombstone, whose line length is not
+    /// stored.
     pub(crate) fn line_bytes_at_most(self) -> Option<usize> {
         (!self.is_batch() && !self.is_tombstone())
             .then(|| usize::try_from(self.charge_bytes()).expect("a record fits into memory"))
     }
 }
 
-/// The smallest encoded charge of at least this many bytes.
+/// Encodes a size as a charge, rounding up.
 fn charge_of(bytes: u64) -> u64 {
     for exponent in 0..1 << (CHARGE_BITS - MANTISSA_BITS) {
         let mantissa = bytes.div_ceil(1 << (STEP_BITS * exponent));

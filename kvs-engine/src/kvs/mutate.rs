@@ -21,7 +21,8 @@ use crate::sync::atomic::Ordering;
 /// The text of the error after a panic between the append and the index update. Such a panic poisons the log, because
 /// readers would not find the acknowledged record.
 pub(super) const APPEND_AND_INDEX: &str = "appending a record and updating the index";
-/// Why a mutation still has its completion: only the log or the response takes it, as the last step.
+/// The panic message for a missing completion. A mutation hands over its completion only in its last step, so the
+/// completion is never missing.
 pub(super) const PENDING: &str = "the response is still pending";
 
 /// A key's lookup and the lock of its shard, which keeps the lookup valid.
@@ -47,7 +48,8 @@ impl Core {
     /// Sends the error of a failed write.
     pub(super) fn refuse(&self, error: Error, completion: Completion) {
         if matches!(error, Error::NoSpace) && self.log.space.refuses_removals() {
-            // Usually an appended record wakes the compaction thread. With removals refused too, nothing is appended.
+            // Usually, appending a record wakes the compaction thread. While even removals are refused, no record is
+            // appended, so wake the thread here.
             self.compaction.wake();
         }
         completion.complete(Err(error));
@@ -95,7 +97,7 @@ impl Core {
     fn find_and_lock(&self, key: &[u8]) -> Result<Locked<'_>> {
         let hash = self.index.hash(key);
         loop {
-            // Without the lock, because this may read from the disk.
+            // Do not hold the shard's lock during the lookup, because the lookup may read from the disk.
             let found = self.find(hash, key, false)?;
             let shard = self.index.lock(hash);
             if found.candidates.are_those_of(&shard, hash) {
@@ -104,7 +106,8 @@ impl Core {
         }
     }
 
-    /// Appends a record with `result` as its response. After an error, the caller still has `completion`.
+    /// Appends a record. `result` is sent to `completion` once the record is durable. After an error, the caller still
+    /// has `completion`.
     pub(super) fn append(
         &self,
         payload: &[u8],
@@ -151,7 +154,8 @@ impl Core {
                 self.keys.fetch_add(1, Ordering::Relaxed);
                 let after_bytes = shard.heap_bytes() as u64;
                 if after_bytes != before_bytes {
-                    // A rebuilt table may be smaller. The subtraction wraps then, and the addition wraps back.
+                    // A rebuilt table may be smaller. In that case the difference wraps around, and adding it to the
+                    // total still gives the correct result.
                     self.index_bytes.fetch_add(after_bytes.wrapping_sub(before_bytes), Ordering::Relaxed);
                 }
             }

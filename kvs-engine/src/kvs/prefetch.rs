@@ -1,6 +1,6 @@
 //! Prefetches the data of several keys into the CPU cache before they are looked up: first the index slots of all keys,
-//! then their records. So the memory latencies overlap. A compaction has read its records already and prefetches only
-//! the slots.
+//! then their records. In this way, the CPU waits for the cache misses of many keys at the same time. A compaction has
+//! read its records already and prefetches only the slots.
 //!
 //! Invariant: prefetching never changes a result. If the data changes before a key is looked up, the lookup is only
 //! slower.
@@ -31,7 +31,8 @@ impl Core {
         }
     }
 
-    /// Hashes at most [`KEYS`] keys and prefetches their index slots. A single key has no other wait to overlap with.
+    /// Hashes at most [`KEYS`] keys and prefetches their index slots. A single key is not prefetched, because that
+    /// would save no time.
     pub(super) fn hash_and_prefetch(&self, keys: &[&[u8]]) -> [KeyHash; KEYS] {
         let mut hashes = [KeyHash::at(0, 0); KEYS];
         for (hash, key) in hashes.iter_mut().zip(keys) {
@@ -51,7 +52,8 @@ impl Core {
         {
             let offset = usize::try_from(place.offset()).expect("an offset into memory");
             let length = place.line_bytes_at_most().map_or(BATCH_BYTES, |bytes| bytes.min(RECORD_BYTES));
-            // Begin at the start of the record's first cache line, or the last cache line would often be missed.
+            // Align the start to a cache line. Otherwise, stepping by whole cache lines would often skip the record's
+            // last one.
             prefetch::elements(file, offset - offset % LINE_BYTES..offset + length);
         }
         lookup

@@ -1,4 +1,5 @@
-//! Reads a record, from memory while it is queued and from its file afterwards, and verifies its checksum each time.
+//! Looks up keys and reads their records. A record is read from the write buffer while it is queued, and from its file
+//! afterwards. Its checksum is verified on every read.
 //!
 //! Invariant: if the index points at the record of another key, the read fails. It never reports the key as missing.
 
@@ -19,8 +20,8 @@ use crate::operation::{Operation, Outcome};
 use crate::storage::{StorageFile, read_exact_at};
 use crate::sync::atomic::Ordering;
 
-/// How much is read of a batch's line at first, in bytes. The index does not store the line's length. This size nearly
-/// always covers the whole line, and is small enough for a fast allocation.
+/// The size in bytes of the first read of a line that contains a batch. The index does not store the line's length.
+/// This size nearly always covers the whole line, and is small enough for a fast allocation.
 const BATCH_READ_BYTES: usize = 1000;
 /// The largest buffer that a thread keeps for its next lookup, in bytes: nearly every record is shorter.
 const MAX_SPARE_BYTES: usize = 64 * 1024;
@@ -72,9 +73,9 @@ pub(super) struct Found {
     pub(super) place: Option<Location>,
     /// The record's expiry and, if requested, its value. An expired record is included.
     pub(super) held: Option<Held>,
-    /// The result may be shown once everything up to this sequence is durable. For an existing key, this is the
-    /// sequence of its record. For a missing key, it is the last removal in the key's shard: that removal may have
-    /// removed this key, and a crash could still undo it.
+    /// The result may be returned to the client once all records up to this sequence are durable. For an existing key,
+    /// this is the sequence of its record. For a missing key, it is the last removal in the key's shard: that removal
+    /// may have removed this key, and a crash could still undo it.
     pub(super) sequence: u64,
 }
 
@@ -104,9 +105,9 @@ impl Core {
         most.map_or(0, |bytes| usize::try_from(bytes).expect("a record fits into memory"))
     }
 
-    /// Reads the candidates of a key one after another, without their shard's lock, because this may read from the
-    /// disk. Ends at the first record for which `read` returns `Some`; returns its location and that result. `buffer`
-    /// holds one record, and can be reused for several searches.
+    /// Reads the candidate records of a key one after another. The caller must not hold the shard's lock, because this
+    /// may read from the disk. Stops at the first record for which `read` returns `Some`, and returns the record's
+    /// location with that result. `buffer` holds one record, and can be reused for several searches.
     ///
     /// # Errors
     /// [`Error::Corruption`] if a candidate's record is damaged or replaced by another one, and I/O errors.
@@ -175,8 +176,8 @@ impl Core {
         self.wait(|completion| self.answer_when_visible(sequence, Ok(outcome), completion))
     }
 
-    /// The value of a key, and the sequence up to which everything must be durable before the value may be shown.
-    /// `None` if the key has expired; the caller then removes it with [`read_expired`](Self::read_expired).
+    /// The value of a key, and the sequence up to which everything must be durable before the value may be returned to
+    /// the client. `None` if the key has expired; the caller then removes it with [`read_expired`](Self::read_expired).
     fn look(&self, key: &[u8]) -> Result<Option<(Option<Vec<u8>>, u64)>> {
         let found = self.find(self.index.hash(key), key, true)?;
         let is_expired = found.is_expired(&self.options.clock);
@@ -235,7 +236,8 @@ impl Core {
     }
 }
 
-/// Checks that a record without the key is a hash collision: it must have another key with the same hash.
+/// Checks a record that the index returned for `key` but that does not contain `key`. That is valid only for a hash
+/// collision, so the record must contain another key with the same hash.
 ///
 /// # Errors
 /// [`RecordError::Misplaced`] if the record has no such key, or the reason why the payload is not a record.
@@ -245,8 +247,8 @@ pub(super) fn check_collision(index: &Index, key: &[u8], payload: &[u8]) -> std:
     if collides { Ok(()) } else { Err(RecordError::Misplaced) }
 }
 
-/// Fills `buffer` with the line at a location in a file that is written up to `end`, and possibly bytes after it.
-/// Nothing is verified yet.
+/// Reads the line at a location into `buffer`, without verifying it. The buffer may get extra bytes after the line.
+/// `end` is the offset up to which the file is written.
 ///
 /// # Errors
 /// I/O errors.
@@ -260,7 +262,7 @@ pub(super) fn read_line_at(
     let known = location.line_bytes_at_most();
     buffer.resize(known.unwrap_or(BATCH_READ_BYTES).min(available), 0);
     read_exact_at(file, buffer, location.offset())?;
-    // The length is not verified yet, so read no more than the file has.
+    // The line's length field is not verified yet, so never read beyond the end of the file.
     let announced = frame::announced_bytes(buffer).unwrap_or(0).min(available);
     if known.is_some() || announced <= buffer.len() {
         return Ok(());
@@ -269,7 +271,8 @@ pub(super) fn read_line_at(
     read_exact_at(file, buffer, location.offset())
 }
 
-/// Fills `buffer` with the line at a location in a mapped file, and possibly bytes after it. Nothing is verified yet.
+/// Copies the line at a location from a memory-mapped file into `buffer`, without verifying it. The buffer may get
+/// extra bytes after the line.
 fn copy_line(file: &[u8], location: Location, buffer: &mut Vec<u8>) {
     let offset = usize::try_from(location.offset()).expect("an offset into memory");
     let rest = file.get(offset..).unwrap_or_default();

@@ -1,9 +1,11 @@
-//! The JSON inside a line: `{"set":…}`, `{"rm":…}`, `{"batch":[…]}`. The expiry time, if any, is the first field of a
-//! set.
+//! Encodes writes as records, and splits records into their mutations. A record is the JSON payload of one line of the
+//! log: `{"set":…}`, `{"rm":…}` or `{"batch":[…]}`. If a key expires, the expiry time is the first field of its set
+//! record. This module does no I/O.
 //!
-//! Keys and values are bytes: JSON strings (`key`, `value`) if they are UTF-8, otherwise base64 (`key64`, `value64`).
-//! serde_json writes the strings, which never have a raw newline. A compaction writes a set of text as `["k","v"]`,
-//! alone and in a batch. That saves 22 bytes, a tenth of the log if values are short.
+//! Keys and values are arbitrary bytes. They are stored as JSON strings (`key`, `value`) if they are valid UTF-8, and
+//! as base64 (`key64`, `value64`) otherwise. serde_json escapes newlines, so a record never contains one. If both the
+//! key and the value are UTF-8 and the key never expires, a compaction rewrites the set in the short form `["k","v"]`.
+//! The short form saves 22 bytes for each set, which is a tenth of the log if values are short.
 
 mod parser;
 
@@ -20,9 +22,11 @@ use crate::operation::Mutation;
 use parser::{AFTER_BATCH, EXPIRY};
 pub(crate) use parser::{BEFORE_BATCH, Element, Elements, RecordError, Text};
 
-/// Bytes of a record other than its key and value, with room for a few escapes.
+/// The buffer space that is allocated for a record in addition to its key and value, in bytes. It covers the JSON
+/// syntax and a few escapes.
 const ROOM_BYTES: usize = 48;
-/// Up to this many keys are compared with each other, which is faster than hashing them.
+/// In a record with at most this many keys, duplicates are found by comparing all pairs, which is faster than a hash
+/// set.
 const FEW_PARTS: usize = 16;
 /// The overhead of a batch's line: the frame and the enclosing JSON. Each element is counted with a comma, but the last
 /// one has none, so one byte is subtracted.
@@ -34,7 +38,7 @@ pub(crate) struct Write<'a> {
     pub(crate) key: &'a [u8],
     /// The new value; `None` removes the key.
     pub(crate) value: Option<&'a [u8]>,
-    /// In milliseconds since 1970.
+    /// When the key expires, in milliseconds since 1970.
     pub(crate) expires_at: Option<u64>,
 }
 
@@ -44,7 +48,7 @@ impl<'a> From<&'a Mutation> for Write<'a> {
     }
 }
 
-/// The record of one write.
+/// Encodes one write as a record.
 pub(crate) fn encode<'a>(write: impl Into<Write<'a>>) -> Vec<u8> {
     let Write { key, value, expires_at } = write.into();
     // Base64 needs four bytes for three.
@@ -89,7 +93,7 @@ pub(crate) fn append_field(payload: &mut Vec<u8>, name: &str, bytes: &[u8]) {
     }
 }
 
-/// Combines the records of mutations that take effect together; a single one needs no batch.
+/// Combines several records into one batch record. A single record is returned unchanged.
 pub(crate) fn join(elements: &[impl AsRef<[u8]>]) -> Vec<u8> {
     if let [alone] = elements {
         return alone.as_ref().to_vec();
@@ -105,10 +109,10 @@ pub(crate) fn join(elements: &[impl AsRef<[u8]>]) -> Vec<u8> {
     payload
 }
 
-/// How many bytes a mutation counts for in the totals of live and dead bytes, given the length of its JSON. In a batch,
-/// this includes the element's comma and its share of the line's overhead, so that a line of live elements has no
-/// reclaimable space. `sharing` is the number of elements that share the overhead, or `None` for a mutation with its
-/// own line.
+/// Returns the size that a mutation counts for in the totals of live and dead bytes, given the length of its JSON. In a
+/// batch, the size includes the element's comma and a share of the line's overhead. So if all elements of a line are
+/// live, no byte of the line counts as reclaimable. `sharing` is the number of elements that share the overhead, or
+/// `None` for a mutation with its own line.
 pub(crate) fn counted_bytes(json_bytes: usize, sharing: Option<usize>) -> u64 {
     let overhead_bytes = match sharing {
         Some(sharing) => 1 + BATCH_OVERHEAD_BYTES.div_ceil(sharing.max(1)),
@@ -117,7 +121,7 @@ pub(crate) fn counted_bytes(json_bytes: usize, sharing: Option<usize>) -> u64 {
     (json_bytes + overhead_bytes) as u64
 }
 
-/// A mutation that determines the new state of its key.
+/// The last mutation of one key in a record, with the decoded key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Part<'a> {
     pub(crate) key: Cow<'a, [u8]>,

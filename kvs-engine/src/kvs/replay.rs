@@ -1,8 +1,8 @@
 //! Builds the index from the log when a store is opened.
 //!
 //! Invariants: the record with the highest sequence determines the state of a key, in whatever order several threads
-//! read the records; removals stay in the index until the whole log is read, because the removed value may be read
-//! later; the keys of a line have different hashes.
+//! read the records; removals stay in the index as tombstones until the whole log is read, because a thread may read
+//! the key's older value after its removal; the keys of a line have different hashes.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -68,7 +68,7 @@ impl<'a> Replay<'a> {
         }
         for (offset, sequence, parts, is_batch, mut hashes) in read {
             let sets = parts.iter().filter(|part| part.sets()).count();
-            // If there are sets, only they share the overhead of the line.
+            // The line's overhead is divided among its sets. If the line has no sets, it is divided among its removals.
             let sharing = is_batch.then_some(if sets > 0 { sets } else { parts.len() });
             for (part, hash) in parts.iter().zip(&hashes) {
                 let bytes = record::counted_bytes(part.element.json.len(), sharing);
@@ -105,7 +105,7 @@ impl<'a> Replay<'a> {
                 shard.insert(hash, place);
                 return Ok(());
             };
-            // Without the lock, because this may read from the disk.
+            // Do not hold the shard's lock during the lookup, because the lookup may read from the disk.
             drop(shard);
             match self.sequence_for_key(table.segment(old.slot()), old, key)? {
                 None => others.push(old),

@@ -18,8 +18,8 @@ use crate::scan::{Cursor, Entry, Page, PageBuilder, Scan};
 
 /// How many entries of a shard are copied at once under its lock, which takes some microseconds.
 const SLICE_ENTRIES: usize = 256;
-/// In the limit of records per page, a record counts once more for each block of this many bytes. Every record is read
-/// completely, even if its key does not match, so a page ends after about 20 MB of long records.
+/// A page may read only a limited number of records. Each this many bytes that are read count as one additional record.
+/// Every record is read completely, even if its key does not match, so a page ends after about 20 MB of long records.
 const COUNTED_BYTES: u64 = 1024;
 
 impl Core {
@@ -28,7 +28,7 @@ impl Core {
         let (mut shard, mut bits) = self.begin_of(scan)?;
         self.check_open()?;
         let (mut page, mut buffer) = (PageBuilder::new(scan), Vec::new());
-        // The page may be returned once this sequence is durable: the highest sequence of its records and of the
+        // The page may be returned once this sequence is durable. It is the highest sequence of its records and of the
         // removals in its shards.
         let mut sequence = 0;
         let mut expired = Vec::new();
@@ -113,7 +113,8 @@ impl Core {
     }
 }
 
-/// How much the records with one hash count in the limit of records per page; short ones count as one each.
+/// Returns how much the records with one hash count towards a page's record limit. A short record counts as one, and a
+/// long record as several.
 fn count_of(group: &[(u32, Location)]) -> usize {
     let bytes: u64 = group.iter().map(|(_, place)| place.charge_bytes()).sum();
     group.len() + usize::try_from(bytes / COUNTED_BYTES).expect("records fit into memory")

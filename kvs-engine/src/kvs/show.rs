@@ -1,16 +1,17 @@
-//! The fast path for gets: reads several values that are already durable. The caller gets each value by reference after
-//! its checksum was verified, which saves a copy, an allocation and a completion. Meanwhile, the next records are
-//! prefetched.
+//! Implements the fast path for gets, which reads several values that are already durable. The caller gets each value
+//! by reference after its checksum was verified, which saves a copy, an allocation and a completion. Meanwhile, the
+//! next records are prefetched.
 //!
-//! Invariants: only durable values are shown; the index is searched in the order of the keys, although records are read
-//! later. So the value of a later key is never older than the value of an earlier key.
+//! Invariants: only durable values are passed to the caller. The index lookups run ahead of the record reads, but in
+//! the order of the keys, so a later key never sees an older state of the store than an earlier key.
 
 use super::core::Core;
 use super::prefetch::KEYS;
 use super::read::Lookup;
 use super::record::{self, Text};
 
-/// How many records are prefetched while one is read: few, so that they are still in the cache when they are read.
+/// How many records are prefetched ahead of the record that is being read. The number is small, so that the records are
+/// still in the cache when they are read.
 const AHEAD: usize = 4;
 
 impl Core {
@@ -34,7 +35,7 @@ impl Core {
         }
     }
 
-    /// Shows the value of a key; returns whether to continue with the next one.
+    /// Passes the value of a key to `show`; returns whether to continue with the next one.
     fn show_one(
         &self,
         key: &[u8],

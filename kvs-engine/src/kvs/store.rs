@@ -1,5 +1,5 @@
-//! `KvStore`: the handle that programs use. It provides the operations and statistics of a store, and closes it;
-//! `store/open.rs` opens it.
+//! Defines `KvStore`, the public handle of a store, with its operations, statistics and shutdown. The code that opens a
+//! store is in `store/open.rs`.
 //!
 //! Invariant: when a store is closed, or its last handle is dropped, its threads are stopped first and the log is
 //! sealed last.
@@ -93,7 +93,7 @@ impl KvStore {
         self.core().apply(operations, now, limits)
     }
 
-    /// Whether the disk is full, so that the store refuses to grow.
+    /// Whether the store refuses writes that add data, because the disk is full.
     #[must_use]
     pub fn is_read_only(&self) -> bool {
         self.core().log.space.is_read_only()

@@ -17,7 +17,7 @@ use crate::limits::Limits;
 use crate::operation::{Operation, Outcome};
 
 impl Core {
-    /// Decides an operation under the locks of all its keys, and writes what it changes as one step.
+    /// Locks all keys of an operation, computes the operation's result, and writes its changes atomically.
     pub(super) fn decide(&self, operation: Operation, completion: Completion) {
         let mut completion = Some(completion);
         let draft = Draft::new(self.options.limits, self.options.clock.now());
@@ -44,8 +44,8 @@ impl Core {
         Ok(results)
     }
 
-    /// Locks the keys, adds their values to the draft, calls `act` and writes the draft's changes. With `uses_reserve`,
-    /// the changes may use the space that is reserved for removals. After an error, nothing is written.
+    /// Locks the keys, adds their values to the draft, calls `act` and writes the draft's changes. If `uses_reserve` is
+    /// true, the changes may use the space that is reserved for removals. After an error, nothing is written.
     fn decide_locked(
         &self,
         mut keys: Vec<Vec<u8>>,
@@ -93,7 +93,8 @@ impl Core {
         }
         let lines = Lines::of(&writes, &written_hashes, uses_reserve);
         match self.write_all(&lines, places.into_iter(), shards, result.clone(), completion) {
-            // The disk is full. Expired keys are missing even if their removal can't be written.
+            // The only writes were removals of expired keys, and the log has no room for them. The operation still
+            // succeeds, and treats these keys as missing.
             Err(Error::NoSpace | Error::TooManyFiles) if !is_changed => {
                 completion.take().expect(PENDING).complete(result);
                 Ok(())

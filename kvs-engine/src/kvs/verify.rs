@@ -1,7 +1,8 @@
 //! Verifies an open store while reads and writes go on.
 //!
-//! Invariants: only immutable bytes are checked: sealed segments entirely, other segments up to the last durable
-//! record. A segment stays readable while it is in use, even after a compaction has deleted its file's name.
+//! Invariants: only immutable bytes are checked. A sealed segment is checked completely, and an unsealed segment up to
+//! its last durable record. A segment stays readable while it is in use, even after a compaction has deleted its file's
+//! name.
 
 use super::core::Core;
 use super::store::KvStore;

@@ -1,7 +1,8 @@
-//! The ballast file: disk space that is released when the volume is full, so that operations which free space can
-//! continue.
+//! Manages the ballast file, which reserves disk space. The space is released when the volume is full, so that
+//! operations which free space can continue.
 //!
-//! Compactions, and writes that have begun, may use the whole ballast. Removals may use [`Sizes::for_removals`] bytes.
+//! A compaction, or a write that is already in progress, may use the whole ballast. Removals may use
+//! [`Sizes::for_removals`] bytes.
 
 use std::io;
 
@@ -12,7 +13,8 @@ use crate::sync::Arc;
 
 /// The name of the ballast file. It is part of the stored format, although removals use the file as well.
 const NAME: &str = "RESERVE.compaction";
-/// The ballast file for removals of older versions. Opening a directory deletes it.
+/// The name of a second ballast file, which older versions of this program created for removals. Recovery deletes that
+/// file.
 pub(crate) const OLD_NAME: &str = "RESERVE.removals";
 /// The part of the ballast for removals is at most this large, in bytes: enough for about 10,000 removals.
 const MAX_REMOVAL_BYTES: u64 = 1024 * 1024;
@@ -20,7 +22,8 @@ const MAX_REMOVAL_BYTES: u64 = 1024 * 1024;
 /// The sizes of the two parts of the ballast, in bytes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Sizes {
-    /// The output of a compaction (as long as a segment), plus its header and the next manifest.
+    /// The part for compactions. It has room for an output of one segment's size, the output's header and a new
+    /// manifest.
     pub(super) for_compactions: u64,
     pub(super) for_removals: u64,
 }
@@ -46,8 +49,8 @@ pub(crate) fn has_name(name: &str) -> bool {
 /// The length of the file, in bytes; 0 if it is missing or can't be opened.
 ///
 /// # Errors
-/// If the name does not belong to a regular file. The log could never reserve space under that name, so a user must
-/// move the entry away.
+/// Fails if the ballast's name is taken by something other than a regular file, such as a directory. The log could
+/// never create the ballast then, so a user must move that entry away.
 pub(super) fn length(storage: &dyn Storage) -> io::Result<u64> {
     match storage.open_to_read(NAME).and_then(|file| file.length()) {
         Err(error) if is_no_file(&error) => Err(error),
@@ -72,7 +75,7 @@ pub(super) fn grow(storage: &dyn Storage, bytes: u64) -> io::Result<u64> {
     if length >= bytes {
         return Ok(length);
     }
-    // A partly grown file would only take space from smaller requests.
+    // After a failure, restore the old length, so that smaller allocations can use the remaining space.
     preallocation::extend(file.as_ref(), length, bytes).inspect_err(|_| drop(file.set_length(length)))?;
     Ok(bytes)
 }

@@ -1,11 +1,11 @@
-//! `GroupCommit`: queues appended lines in memory. One thread at a time writes all queued lines, fsyncs once and
+//! `GroupCommit` queues appended lines in memory. One thread at a time writes all queued lines, fsyncs once and
 //! completes every waiting request.
 //!
-//! A caller that waits writes the group on its own thread, unless another thread is writing one
-//! ([`GroupCommit::commit`]). For callers that do not wait, the log's commit thread writes it
-//! ([`GroupCommit::request_commit`]). Lines that arrive meanwhile form the next group and share one fsync. `policy.rs`
-//! decides how long a group grows. `buffer.rs` stores the lines, `queue.rs` has the lock and the wake-ups, and
-//! `writer.rs` does the I/O.
+//! The lines that are written together are called a group. A blocking caller writes the group on its own thread, unless
+//! another thread is already writing a group ([`GroupCommit::commit`]). For non-blocking callers, the log's commit
+//! thread writes the group ([`GroupCommit::request_commit`]). Lines that arrive meanwhile form the next group and share
+//! one fsync. `policy.rs` decides how long a group grows. `buffer.rs` stores the lines, `queue.rs` has the lock and the
+//! wake-ups, and `writer.rs` does the I/O.
 //!
 //! Invariants:
 //! * lines reach the file in the order of their sequences, without gaps; lines that take effect together are in one
@@ -43,7 +43,7 @@ pub(crate) use waiter::{Waiter, run_callback};
 use writer::GroupWriter;
 
 /// The limit for queued, unwritten bytes. Above it, appends wait for the disk, which limits memory. The concurrency
-/// model tests write little, so their limit is one long record.
+/// model tests write little data, so they use a limit that one long record exceeds.
 const MAX_QUEUED_BYTES: usize = if cfg!(shuttle) { 1024 } else { 64 * 1024 * 1024 };
 
 pub(crate) struct GroupCommit<W> {
@@ -127,8 +127,8 @@ impl<W: Waiter> GroupCommit<W> {
         let mut has_new_segment = false;
         loop {
             buffer.check_open()?;
-            // Skip the check after switching segments: the new segment has room, even if the disk has no space for its
-            // successor.
+            // Skip the space check after switching to a new segment. That segment has room for this record, even if the
+            // disk is too full to prepare the next segment.
             if !has_new_segment {
                 self.space.check(purpose)?;
             }
@@ -218,7 +218,8 @@ impl<W: Waiter> GroupCommit<W> {
             waiter.notify(Err(error));
             return None;
         }
-        // Check again under the lock: a group that ends publishes its records and takes its waiters under this lock.
+        // Check again under the lock: the thread that finishes a group makes the records visible and takes the waiters
+        // while it holds this lock.
         if sequence <= self.visible_sequence() {
             return Some(waiter);
         }
@@ -226,13 +227,13 @@ impl<W: Waiter> GroupCommit<W> {
         None
     }
 
-    /// Asks the commit thread to make the appended records durable. For callers that do not wait.
+    /// Asks the commit thread to make the appended records durable. Non-blocking callers use this method.
     pub(crate) fn request_commit(&self) {
         self.queue.request_commit(&mut self.queue.lock());
     }
 
-    /// Makes the appended records durable on this thread, unless another thread is writing a group. For callers that
-    /// wait.
+    /// Makes the appended records durable on this thread, unless another thread is writing a group. Blocking callers
+    /// use this method.
     pub(crate) fn commit(&self) {
         let mut buffer = self.queue.lock();
         if buffer.is_committing() {
@@ -275,7 +276,7 @@ impl<W: Waiter> GroupCommit<W> {
         observe(self.writer.observer.as_ref(), |observer| observer.answered());
     }
 
-    /// Makes every record that was appended before this call durable, whatever the sync policy.
+    /// Makes every record that was appended before this call durable, regardless of the sync policy.
     ///
     /// # Errors
     /// [`Error::Poisoned`].
@@ -299,9 +300,10 @@ impl<W: Waiter> GroupCommit<W> {
         }
     }
 
-    /// As [`flush`](Self::flush), but the commit thread does the work. Use it while changing the directory, where
-    /// `flush` could deadlock: the committing thread runs the callbacks, a callback may drop the last handle, and that
-    /// drop waits for the directory change.
+    /// As [`flush`](Self::flush), but the commit thread does the work. Use this method while changing files in the
+    /// directory, because `flush` could deadlock there. `flush` runs callbacks on the calling thread, and a callback
+    /// may drop the store's last handle. Closing the store would then wait for the directory change that the same
+    /// thread is making.
     ///
     /// # Errors
     /// [`Error::Poisoned`], or [`Error::Closed`] if the log is closed before the fsync.
@@ -324,8 +326,9 @@ impl<W: Waiter> GroupCommit<W> {
         }
     }
 
-    /// Copies up to `least` unwritten bytes from `offset`, or the whole line there if it is longer. Returns `None` if
-    /// the bytes are not in the write buffer.
+    /// Copies bytes of a segment from the write buffer, starting at `offset`. The copy has `least` bytes if that many
+    /// are buffered, and always includes the whole line at `offset`. Returns `None` if the bytes are not in the write
+    /// buffer.
     pub(crate) fn unwritten_bytes(&self, segment: &Segment, offset: u64, least: usize) -> Option<Vec<u8>> {
         if offset < segment.written.load(Ordering::Acquire) {
             return None;
@@ -341,8 +344,8 @@ impl<W: Waiter> GroupCommit<W> {
         self.visible_sequence.load(Ordering::Acquire)
     }
 
-    /// As [`visible_sequence`](Self::visible_sequence), but read under the buffer's lock: a group with higher sequences
-    /// notifies its waiters after this call.
+    /// As [`visible_sequence`](Self::visible_sequence), but reads the value under the buffer's lock. So the waiters for
+    /// any higher sequence are notified only after this call.
     pub(crate) fn visible_sequence_now(&self) -> u64 {
         let _buffer = self.queue.lock();
         self.visible_sequence()
@@ -358,7 +361,8 @@ impl<W: Waiter> GroupCommit<W> {
         (self.appended_bytes.load(Ordering::Relaxed), self.writer.syncs.load(Ordering::Relaxed))
     }
 
-    /// How long appends have waited for the queue or for a segment since the log was opened, in microseconds.
+    /// The total time that appends have waited for room in the queue or for a new segment since the log was opened, in
+    /// microseconds.
     pub(crate) fn stall_us(&self) -> u64 {
         self.stall_us.load(Ordering::Relaxed)
     }
@@ -432,8 +436,8 @@ impl<W: Waiter> GroupCommit<W> {
         self.poison(format!("panic in {doing}; see the log of this process for details"))
     }
 
-    /// Poisons the log if a panic occurs while the guard exists: for steps that must be completed together or not at
-    /// all.
+    /// Returns a guard that poisons the log if the thread panics while holding it. Use the guard for steps that must be
+    /// completed together or not at all.
     pub(crate) fn or_poison(&self, doing: &'static str) -> OrPoison<'_, W> {
         OrPoison { commit: self, doing, was_panicking: thread::panicking() }
     }
@@ -443,8 +447,8 @@ impl<W: Waiter> GroupCommit<W> {
 pub(crate) struct OrPoison<'a, W: Waiter> {
     commit: &'a GroupCommit<W>,
     doing: &'static str,
-    /// The thread was already unwinding when the guard was created, as in a `Drop` that writes. Such a panic does not
-    /// poison the log.
+    /// Whether the thread was already panicking when the guard was created, for example in a `Drop` that writes to the
+    /// log. Such a panic does not poison the log.
     was_panicking: bool,
 }
 

@@ -1,5 +1,5 @@
-//! The on-disk format of a log: framed lines, segment files that begin with a header, and the manifest that lists the
-//! segments. FORMAT.md specifies all three.
+//! Defines the on-disk format of a log: framed lines, segment files that begin with a header, and the manifest that
+//! lists the segments. FORMAT.md specifies all three.
 
 pub(crate) mod frame;
 pub(crate) mod group;
@@ -11,13 +11,13 @@ use std::io;
 use crate::storage::is_no_file;
 
 /// The format version of a new log: of its manifest, and of the headers of its segments. Version 2 added groups of
-/// lines and the checkpoint, version 3 the short form of a set.
+/// lines and the checkpoint, and version 3 added the short form of a set.
 pub(crate) const FORMAT_VERSION: u32 = 3;
 /// The format version of a log with sets that expire. The manifest gets this version only with the first such record,
 /// so that older programs can still open all other logs.
 pub(crate) const EXPIRY_VERSION: u32 = 4;
-/// The oldest format version that this program reads. The next manifest that it writes upgrades the directory to
-/// [`FORMAT_VERSION`].
+/// The oldest format version that this program reads. When the program next writes the manifest of such a directory, it
+/// upgrades the directory to [`FORMAT_VERSION`].
 pub(crate) const OLDEST_VERSION: u32 = 1;
 /// The largest sequence, generation or segment number that is accepted, so that incrementing one never overflows. At a
 /// million records a second, a log would take 146,000 years to reach it.

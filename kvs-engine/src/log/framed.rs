@@ -1,4 +1,4 @@
-//! `FramedLog`: the log as a separate component, for programs that store something other than keys and values.
+//! `FramedLog` exposes the log as a separate component, for programs that store something other than keys and values.
 //!
 //! Invariants: sequences increase by one with each entry, starting at 1 or at the sequence of a purge; an entry is
 //! reported as durable only after its fsync; truncated and purged entries never reappear.
@@ -67,7 +67,7 @@ impl std::fmt::Debug for FramedLog {
 /// Owns the log's threads.
 struct Handle {
     core: Arc<Core>,
-    /// Held while the log is closed.
+    /// Locked during `close`, so that a concurrent `close` waits.
     threads: Mutex<Vec<JoinHandle<()>>>,
     /// The result of closing the log, returned again by later calls.
     closed: OnceLock<Result<()>>,
@@ -121,9 +121,9 @@ impl FramedLog {
         Ok(sequence)
     }
 
-    /// Appends an entry and returns its sequence immediately, without a notification. Use it for all entries of a batch
-    /// except the last. The entry becomes durable together with a later entry, at the latest during the next blocking
-    /// call.
+    /// Appends an entry and returns its sequence immediately, without a notification. To append a batch, use this
+    /// method for all entries except the last. The entry becomes durable together with a later entry, at the latest
+    /// during the next blocking call.
     ///
     /// # Errors
     /// As [`append`](Self::append).
@@ -155,7 +155,7 @@ impl FramedLog {
         self.handle.core.wait(&slot).map(drop)
     }
 
-    /// Makes every entry that was appended before this call durable, whatever the sync policy.
+    /// Makes every entry that was appended before this call durable, regardless of the sync policy.
     ///
     /// # Errors
     /// [`Error::Poisoned`].
@@ -195,13 +195,13 @@ impl FramedLog {
     /// # Errors
     /// [`Error::NotInLog`] if `after` is more than one below the first sequence, [`Error::NoSpace`],
     /// [`Error::TooManyFiles`], [`Error::Corruption`], [`Error::Closed`] and I/O errors: the log is unchanged.
-    /// [`Error::Poisoned`]: after the next open, either all of these entries are there or none.
+    /// [`Error::Poisoned`]: the next open finds either all of these entries or none of them.
     pub fn truncate_after(&self, after: u64) -> Result<()> {
         truncate::truncate(&self.handle.core, after)
     }
 
-    /// Removes entries below `before` to free disk space, in units of whole sealed segments: other entries below
-    /// `before` stay readable. The removal is durable when this returns.
+    /// Removes entries below `before` to free disk space, by deleting whole sealed segments. If a segment also has
+    /// later entries or is not sealed, all its entries stay readable. The removal is durable when this returns.
     ///
     /// If `before` is above the last sequence, all entries are removed, and the next entry has the sequence `before`.
     /// Use this to start a log after a snapshot from another node. To remove all entries and continue counting, pass
@@ -212,8 +212,8 @@ impl FramedLog {
     ///
     /// # Errors
     /// [`Error::NotInLog`] if `before` is above 2^61, which no log reaches; [`Error::NoSpace`] (rare, because this may
-    /// use the ballast file), [`Error::Closed`] and I/O errors: the log is unchanged. [`Error::Poisoned`]: after the
-    /// next open, either all of these entries are there or none.
+    /// use the ballast file), [`Error::Closed`] and I/O errors: the log is unchanged. [`Error::Poisoned`]: the next
+    /// open finds either all of these entries or none of them.
     pub fn purge_before(&self, before: u64) -> Result<()> {
         truncate::purge(&self.handle.core, before)
     }
@@ -283,7 +283,7 @@ impl Handle {
         }
         self.core.stop();
         threads::join(&mut threads);
-        // Last, because the seal must be the manifest's last change.
+        // Seal the log after its threads have stopped, because sealing must be the last change of the manifest.
         let sealed = self.core.log.seal_all();
         self.core.waiters.end(&sealed.clone().err().unwrap_or(Error::Closed));
         self.closed.get_or_init(|| sealed).clone()

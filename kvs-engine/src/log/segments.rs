@@ -1,4 +1,4 @@
-//! `SegmentManager`: the files of the log, and the manifest that lists them.
+//! `SegmentManager` creates, seals and deletes the segment files of the log, and keeps the manifest up to date.
 //!
 //! The state after a crash:
 //!
@@ -11,7 +11,7 @@
 //! | a compaction's output is fsynced      | a file that the manifest does not list       | removes it           |
 //! | the manifest lists output, not inputs | inputs that the manifest does not list       | removes them         |
 //!
-//! One of those inputs may become the next output (`reuse.rs`).
+//! The file of one compacted input may be reused for the output of the next compaction; see `reuse.rs`.
 //!
 //! After a method returns [`Error::Poisoned`], the state on disk is unknown: the caller must poison the log.
 
@@ -45,13 +45,14 @@ pub(crate) struct SegmentManager {
     storage: Arc<dyn Storage>,
     /// The log ID: 32 hexadecimal digits in the manifest and in every segment.
     log: String,
-    /// Rank 1: held while the manifest is written, and so across I/O.
+    /// The current manifest. This lock has rank 1 in the lock order, and is held across I/O while the manifest is
+    /// written.
     manifest: Mutex<Manifest>,
     /// Whether the manifest has the format version that allows expiry.
     has_expiry: AtomicBool,
     /// The highest fsynced sequence, which each new manifest records.
     synced_sequence: Arc<AtomicU64>,
-    /// Rank 3. Every segment by its slot.
+    /// Maps slots to segments. This lock has rank 3 in the lock order.
     table: Mutex<SegmentTable>,
     /// The contents of the table, which readers access without a lock.
     view: ArcSwap<SegmentTable>,
@@ -112,8 +113,8 @@ impl SegmentManager {
     /// Changes the manifest and makes the change durable.
     ///
     /// # Errors
-    /// [`Error::NoSpace`] and [`Error::TooManyFiles`]: nothing changed. [`Error::Poisoned`]: it is unknown which
-    /// manifest is in force.
+    /// [`Error::NoSpace`] and [`Error::TooManyFiles`]: nothing changed. [`Error::Poisoned`]: it is unknown whether the
+    /// old or the new manifest is on disk.
     pub(super) fn change_manifest(&self, change: impl FnOnce(&mut Manifest)) -> Result<()> {
         let mut manifest = self.manifest();
         let mut next = manifest.clone();
@@ -123,7 +124,8 @@ impl SegmentManager {
         next.generation += 1;
         next.stage(self.storage.as_ref()).map_err(|error| self.failure("writing the manifest", &error))?;
         // From here on, it is unknown which manifest a crash would leave. So any failure poisons the log, even a full
-        // disk. The exception: if another program removed the staged manifest, the previous manifest is still in force.
+        // disk. The exception: if another program removed the staged manifest, the previous manifest is still the
+        // current one.
         Manifest::commit(self.storage.as_ref()).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound if !next.is_in_force(self.storage.as_ref()) => {
                 self.failure("replacing the manifest", &error)

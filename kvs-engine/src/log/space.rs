@@ -1,7 +1,7 @@
-//! `SpaceManager`: decides which writes are accepted as the volume fills up.
+//! `SpaceManager` decides which writes are accepted as the volume fills up.
 //!
 //! Invariants:
-//! * while the ballast is incomplete, no write that makes the data larger is accepted;
+//! * while the ballast file is smaller than its full size, no write that makes the data larger is accepted;
 //! * space that was released for a compaction stays reserved until that compaction has ended.
 
 use super::ballast::{self, Sizes};
@@ -23,24 +23,24 @@ pub(crate) enum Purpose {
 /// Which writes are accepted.
 #[derive(Debug, Clone)]
 pub(super) enum SpaceState {
-    /// All writes.
+    /// All writes are accepted.
     Available,
-    /// No writes that make the data larger: there was no space, or no file descriptor, for the ballast or the next
-    /// segment.
+    /// Writes that make the data larger are refused, because there was no space, or no file descriptor, for the ballast
+    /// or the next segment.
     GrowthRefused(Error),
-    /// No writes at all, except removals that still fit into the active segment.
+    /// All writes are refused, except removals that still fit into the active segment.
     AllRefused(Error),
 }
 
 pub(crate) struct SpaceManager {
     storage: Arc<dyn Storage>,
     sizes: Sizes,
-    /// Whether a compaction is using the ballast. Rank 1, before the manifest. Held across I/O, while space is reserved
-    /// for the ballast or for a segment.
+    /// Whether a compaction is using the ballast. This lock has rank 1 in the lock order, and is taken before the
+    /// manifest's lock. It is held across I/O while space is reserved for the ballast or for a segment.
     is_lent: Mutex<bool>,
     /// The length of the ballast file.
     ballast_bytes: AtomicU64,
-    /// Rank 4. No other lock is taken while it is held, and no I/O happens.
+    /// This lock is the last in the lock order (rank 4), and is never held across I/O.
     state: Mutex<SpaceState>,
     /// Whether `state` accepts all writes, so that a write needs no lock. Set under the lock.
     is_available: AtomicBool,
@@ -141,16 +141,16 @@ impl SpaceManager {
         *self.lock().is_lent = false;
     }
 
-    /// Restores the ballast after a compaction has used it, if there is space. Otherwise, no segment is created before
-    /// the ballast is complete.
+    /// Restores the ballast after a compaction has used it, if there is space. If there is no space, the next attempt
+    /// to prepare a segment restores the ballast first.
     pub(super) fn restore_after_loan(&self) {
         if self.ballast_bytes() < self.sizes.sum() {
             let _ = self.lock().restore_ballast();
         }
     }
 
-    /// Releases the ballast for a write into preallocated space: a copy-on-write file system may need new space for it,
-    /// for example after a snapshot. Returns whether there was a ballast.
+    /// Deletes the ballast file after a write to a preallocated segment has failed because the disk is full. That can
+    /// happen on a copy-on-write file system, for example after a snapshot. Returns whether the ballast file existed.
     pub(super) fn release_for_write(&self) -> bool {
         self.set_state(SpaceState::GrowthRefused(Error::NoSpace));
         self.lock().release()

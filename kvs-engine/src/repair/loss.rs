@@ -1,4 +1,4 @@
-//! `Loss`: the data that is lost in one damaged range of a file.
+//! Defines the types that report which keys and records a repair loses in one damaged range of a file.
 
 use serde::Serialize;
 
@@ -7,8 +7,8 @@ use crate::verify::Finding;
 /// The effect of a damaged range on one key that is still legible in it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct KeyLoss {
-    /// The key as text; if it is not UTF-8, `key64:` and its base64. It comes from damaged bytes, so it may be wrong
-    /// itself.
+    /// The key as text. A key that is not UTF-8 is shown as `key64:` followed by its base64. The key was read from
+    /// damaged bytes, so it may be wrong.
     pub key: String,
     /// Whether the damaged record removed the key.
     pub was_removal: bool,

@@ -1,4 +1,4 @@
-//! `Salvage`: finds the newest intact record of each key, and the keys that are still legible in damaged bytes.
+//! `Salvage` finds the newest intact record of each key, and the keys that are still legible in damaged bytes.
 
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
@@ -43,8 +43,8 @@ pub(super) struct Salvage {
 }
 
 impl Salvage {
-    /// Reads every segment that the manifest lists or, with `all`, every segment in the directory. Segments of another
-    /// log than the manifest's are skipped.
+    /// Reads every segment that the manifest lists or, with `all`, every segment in the directory. Segments whose log
+    /// ID differs from the manifest's are skipped.
     ///
     /// # Errors
     /// [`Error::WrongFolder`] if there are segments of two logs and no manifest to choose between them; I/O errors.
@@ -162,8 +162,8 @@ impl Salvage {
         let (first_sequence, last_sequence) = self.missing_at(finding.sequence);
         let has_records = match finding.kind {
             FindingKind::DamagedHeader => false,
-            // If the file is too long, no record is missing. Nothing is known about the part beyond the largest size
-            // that is read.
+            // Only a file that is too short has lost records. A file that is too long has extra bytes, which do not
+            // count as a loss.
             FindingKind::WrongLength => finding.sequence > 0 && finding.bytes > 0,
             _ => true,
         };
@@ -175,7 +175,8 @@ impl Salvage {
         // Count the missing sequences from the finding's sequence on, up to the segment's last sequence at most.
         let last_here = sealed.map_or(last_sequence, |sealed| last_sequence.min(sealed.last));
         let records = last_here.saturating_sub(finding.sequence) + 1;
-        // If no sequence gives the number of records, the lengths of the lines must be consistent.
+        // If the finding has no sequence, the number of lost records is unknown. In that case, trust the key count only
+        // if the length fields of the lines add up to the damaged range.
         let count = count_keys(&bytes).filter(|_| finding.sequence > 0 || are_lines(&bytes));
         let are_all_read = count.is_some_and(|count| count.max(records) <= keys.len() as u64);
         let others = has_records && !are_all_read;
@@ -237,8 +238,9 @@ fn torn_from(bytes: &[u8], durable: u64) -> usize {
     }
 }
 
-/// The bytes before and after a key in each kind of record, and whether the record is a removal. The short form of a
-/// set comes after a line's prefix, or within a batch. In a set that expires, the key follows a number.
+/// Patterns for finding keys in damaged bytes. Each has the bytes before the key, the bytes after the key, and whether
+/// the record is a removal. The short form of a set comes after a line's prefix, or within a batch. In a set that
+/// expires, the key follows a number.
 const AROUND_KEYS: [(&[u8], &[u8], bool); 9] = [
     (br#"{"set":{"key":""#, b"", false),
     (br#"{"set":{"key64":""#, b"", false),

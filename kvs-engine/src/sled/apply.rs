@@ -1,8 +1,9 @@
 //! Applies operations to sled. Other threads see the effect at once, so the results of writes wait for the next fsync.
-//! The same holds for the results of reads that depend on such a write.
+//! The result of a read that saw such a write waits for that fsync too.
 //!
 //! Invariants: a writer holds the lock of its key's shard from before the change is visible until its result is queued
-//! and the key is marked; a reader checks the shard after it has read the value, or holds the lock during the read.
+//! and the key is marked as pending; a reader checks the shard after it has read the value, or holds the lock during
+//! the read.
 
 use std::sync::atomic::Ordering;
 
@@ -43,16 +44,18 @@ impl Inner {
 
     /// The value of a key that never expires, and whether the key has a change that is not durable.
     ///
-    /// Reads first and then locks the shard. A writer holds that lock from before its change is visible until the key
-    /// is marked. So if this read saw a change, the key is marked or the change is durable.
+    /// Reads the value first, and locks the shard afterwards. A writer holds that lock from before its change is
+    /// visible until it has marked the key as pending. So if this read saw a change, either the key is marked as
+    /// pending or the change is durable.
     pub(super) fn read(&self, opened: &Opened, key: &[u8]) -> Result<(Option<::sled::IVec>, bool)> {
         let value = self.guarded(|| opened.db.get(key))?;
         let hash = self.pending.hash(key);
         Ok((value, self.pending.lock(hash).contains(hash, self.queue.visible_generation())))
     }
 
-    /// Decides an operation under the locks of all its keys, and writes its changes as one step. Removes those of its
-    /// keys that have expired: a response that a key is missing must stay true. Returns as [`apply`](Self::apply) does.
+    /// Locks all keys of an operation, computes the operation's result, and writes its changes atomically. Also removes
+    /// the operation's expired keys, so that a key that was reported as missing can't reappear. The return value is the
+    /// same as for [`apply`](Self::apply).
     pub(super) fn decide(
         &self,
         opened: &Opened,

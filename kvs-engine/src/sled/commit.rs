@@ -1,9 +1,10 @@
-//! The committer: a thread that makes groups of writes durable, and then returns the results that waited for it.
+//! Implements the committer thread, which makes groups of writes durable and then returns their queued results.
 //!
 //! Invariants:
 //! * a result is queued only after its operation was applied to sled, so the flush and the fsync of a group cover
 //!   everything that is queued when the group is taken;
-//! * the results of a group are returned only after both succeeded, in the order in which they were queued;
+//! * the results of a group are returned only after the flush and the fsync have succeeded, in the order in which they
+//!   were queued;
 //! * after the first failure, nothing is acknowledged, fsynced or flushed any more: a failed fsync may have discarded
 //!   data that it could not write, so a later successful fsync proves nothing.
 
@@ -23,15 +24,15 @@ use super::open::panic_message;
 
 /// State shared by the committer and the threads that submit operations.
 pub(super) struct Queue {
-    /// Held to add a result or to take the group, never during I/O or while a completion runs. Rank: after a shard's
-    /// lock.
+    /// The group that is collecting results. This lock is taken after a shard's lock, and is never held during I/O or
+    /// while a completion runs.
     open_group: Mutex<Group>,
     arrived: Condvar,
-    /// The last group whose writes are durable and may be shown.
+    /// The generation of the last group whose writes are durable, so that reads may return them.
     visible_generation: AtomicU64,
     /// The first failure, if there was one.
     poison: OnceLock<Error>,
-    /// Number of successful barriers since the store was opened.
+    /// Number of successful fsyncs since the store was opened.
     pub(super) syncs: AtomicU64,
 }
 
@@ -45,7 +46,7 @@ struct Group {
     records: u64,
     /// Bytes of keys and values of these writes.
     bytes: u64,
-    /// `flush` was called: fsync whatever the policy.
+    /// Whether `flush` was called, so that the group must be fsynced regardless of the sync policy.
     is_flush_requested: bool,
     closing: bool,
 }
@@ -102,7 +103,7 @@ impl Queue {
         self.arrived.notify_one();
     }
 
-    /// The last group whose writes are durable and may be shown.
+    /// The generation of the last group whose writes are durable, so that reads may return them.
     pub(super) fn visible_generation(&self) -> u64 {
         self.visible_generation.load(Ordering::Acquire)
     }
@@ -212,7 +213,7 @@ impl Committer {
         Ok(())
     }
 
-    /// Flushes sled and fsyncs its files, because sled's flush is not a barrier.
+    /// Flushes sled and fsyncs its files, because sled's flush alone does not protect against a power loss.
     fn sync(&mut self) -> Result<()> {
         let begin = Instant::now();
         let failed = |files: &str, error| self.queue.set_poison(format!("sync of sled's {files} failed: {error}"));

@@ -1,7 +1,7 @@
 //! Removes expired keys in the background, to free their space. Readers do not depend on this removal.
 //!
-//! sled keeps the expiry times in a tree of their own, by key. A thread scans this tree repeatedly. Pauses limit the
-//! scan to about 5 % of the time, or to 25 % while it finds expired keys.
+//! sled keeps the expiry times in a tree of their own, by key. A thread scans this tree repeatedly. The thread pauses
+//! between scans, so that scanning takes about 5 % of its time, or 25 % while it finds expired keys.
 
 use std::sync::Weak;
 use std::sync::atomic::Ordering;
@@ -14,10 +14,10 @@ use crate::operation::Operation;
 
 /// The shortest pause after the whole tree was read.
 const PAUSE: Duration = Duration::from_secs(1);
-/// If no key had expired, a pause is at least this many times as long as the scan before it.
+/// After a scan that found no expired key, the thread pauses for at least this many times the duration of the scan.
 const PAUSE_FACTOR: u32 = 20;
-/// The pause factor if keys were removed. Removing a key takes sled several times as long as reading it, however many
-/// keys are removed together.
+/// Replaces `PAUSE_FACTOR` after a scan that removed keys. Removing a key takes sled several times as long as reading
+/// it, however many keys are removed together.
 const REMOVAL_PAUSE_FACTOR: u32 = 3;
 /// The time limit of one scan. Closing the store waits for a scan in progress.
 const MAX_SCAN_TIME: Duration = Duration::from_millis(100);
@@ -69,7 +69,8 @@ impl Inner {
         has_expired
     }
 
-    /// Reads the keys, which removes the expired ones. Does not wait until the removals are durable.
+    /// Removes those of the keys that have expired. It does so by reading them, because a read removes an expired key.
+    /// Does not wait until the removals are durable.
     fn remove_if_expired(&self, opened: &Opened, keys: Vec<Vec<u8>>) {
         // A fatal error poisons the store. After any other error, the next search finds the keys again.
         let _ = self.decide(opened, Operation::get_all(keys), &mut Some(Completion::call(drop)));

@@ -1,4 +1,4 @@
-//! The files of a sled store, and the fsync that sled itself does not do.
+//! Locks the directory of a sled store and fsyncs its files, which sled itself does not do reliably.
 //!
 //! ```text
 //! <folder>/LOCK       created by this engine; locked while the store is open
@@ -21,11 +21,12 @@ use std::time::{Duration, SystemTime};
 use crate::error::{Error, Result};
 use crate::storage::{RealStorage, Storage as _, StorageFile, give_to_owner};
 
-/// How long after its last modification a file or directory is considered complete. The modification time has a low
-/// resolution (up to 10 ms on Linux, 2 s on old file systems), and a blob is written by two or three calls.
+/// sled is assumed to have finished writing a file or directory this long after its last modification. The modification
+/// time has a low resolution (up to 10 ms on Linux, 2 s on old file systems), and a blob is written by two or three
+/// calls.
 const COMPLETE_AFTER: Duration = Duration::from_secs(60);
 
-/// Makes the data durable that sled's flush has written. The tests use barriers that block or fail.
+/// Fsyncs the data that sled's flush has written. The tests use barriers that block or fail.
 pub(super) trait Barrier: Send + 'static {
     /// Call before sled's flush: makes the blobs durable, because the flushed records will refer to them.
     fn prepare(&mut self) -> io::Result<()>;
@@ -172,7 +173,7 @@ impl Barrier for Files {
     }
 }
 
-/// Gives the files of a directory to its owner, and makes their names durable.
+/// Sets the owner of a directory's files to the directory's owner, and fsyncs the directory.
 fn sync_directory(path: &Path) -> io::Result<()> {
     let directory = File::open(path)?;
     give_to_owner(&directory)?;

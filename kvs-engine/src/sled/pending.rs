@@ -1,4 +1,4 @@
-//! `PendingKeys`: the keys of writes that are not durable yet.
+//! `PendingKeys` tracks the keys of writes that are not durable yet.
 //!
 //! Invariants: if a reader saw a change, it finds the key here until the change is durable. Two keys can share a hash,
 //! so a key may be found for longer than necessary; the reader's result then waits for one more fsync.
@@ -16,7 +16,7 @@ const SHARDS: usize = 64;
 /// The hashes of keys with changes that are not durable, in shards.
 pub(super) struct PendingKeys {
     /// Each lock orders the writes to its keys: it is held while a write is applied to sled and its result queued.
-    /// Rank: before the queue's lock; several only in ascending order. sled may do I/O while it is held.
+    /// These locks are taken before the queue's lock, and in ascending order. sled may do I/O while one is held.
     shards: Vec<Mutex<Shard>>,
     hasher: RandomState,
 }

@@ -210,7 +210,7 @@ fn policy_interval_fsyncs_under_continuous_writes() {
     assert!(store.engine.stats().syncs > 0, "the first write is older than the policy allows");
 }
 
-/// A barrier whose first half fails, so that the blobs are not durable.
+/// A barrier whose `prepare` step fails, so that the blobs are not durable.
 struct Unprepared;
 
 impl Barrier for Unprepared {

@@ -1,4 +1,4 @@
-//! `MemoryStorage`: a directory in memory that loses unsynced changes, as a disk does when the power fails.
+//! `MemoryStorage` simulates a directory in memory. It can lose unsynced changes, as a disk does when the power fails.
 //!
 //! Invariants after a crash:
 //! * each 512-byte sector of a file has one of the contents that it had since the last fsync of the file, independently

@@ -1,4 +1,4 @@
-//! Checks what a name refers to: the open file, another file, or something that is not a file.
+//! Checks what a file name in a directory refers to: the open file, another file, or something that is not a file.
 
 use std::io;
 use std::os::fd::AsFd;

@@ -1,4 +1,4 @@
-//! `Overlay`: a copy-on-write view of a directory, which keeps every change in memory.
+//! `Overlay` is a copy-on-write view of a directory, which keeps every change in memory.
 //!
 //! Opening a store recovers it: the torn end is cut off, and the manifest and the first segment are written. With this
 //! storage, the same code opens a closed or crashed store without changing its directory.

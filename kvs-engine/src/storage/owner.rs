@@ -3,8 +3,8 @@
 //! Root may run a command, or a server, on the data directory of a service user. The files that root creates there get
 //! the owner and group of the directory, because the service could not open them otherwise.
 //!
-//! Invariant: only files that this process has just created change their owner. The directory's owner may have created
-//! a link to any other file in the directory.
+//! Invariant: only files that this process has just created change their owner. This is a security rule: the
+//! directory's owner could have placed a link there that points to a file of another user.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
@@ -52,7 +52,7 @@ pub(crate) fn give_to_owner(directory: &File) -> io::Result<()> {
         if name.to_bytes().starts_with(b".") || found.is_ok_and(|found| found.st_uid != 0) {
             continue;
         }
-        // Symbolic and hard links may refer to any file of root.
+        // Skip symbolic and hard links, because they could point to any file that root owns.
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let Ok(created) = openat(directory, name, flags, Mode::empty()).map(File::from) else { continue };
         let kind = created.metadata()?;

@@ -1,4 +1,4 @@
-//! `RealStorage`: a directory of the operating system.
+//! `RealStorage` implements `Storage` for a real directory, using the system calls of the operating system.
 
 mod lock;
 mod map;

@@ -1,5 +1,4 @@
-//! Functions for the fuzz targets of `tests/fuzz` that the public interface does not provide. Built with `--cfg
-//! fuzzing` only.
+//! Exposes internal functions to the fuzz targets in `tests/fuzz`. Built with `--cfg fuzzing` only.
 
 #![expect(clippy::missing_panics_doc, reason = "the checks of fuzz targets report failures by panicking")]
 

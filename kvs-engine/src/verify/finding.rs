@@ -1,4 +1,4 @@
-//! The results of a verification: a `Finding` has a location and a remedy, and a `Report` lists all findings.
+//! Defines the results of a verification. A `Finding` has a location and a remedy, and a `Report` lists all findings.
 
 use std::path::{Path, PathBuf};
 

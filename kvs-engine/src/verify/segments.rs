@@ -1,5 +1,5 @@
-//! Checks segments: sealed ones byte by byte against the manifest, unsealed ones by the rules in
-//! `log/recovery/scan.rs`.
+//! Verifies segment files. A sealed segment is compared with its entry in the manifest, and an unsealed segment is
+//! checked by the rules in `log/recovery/scan.rs`.
 
 use std::path::{Path, PathBuf};
 

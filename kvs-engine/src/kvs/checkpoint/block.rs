@@ -1,4 +1,5 @@
-//! A block of a checkpoint: the entries of one shard, bit-packed to the width that the largest values need.
+//! Encodes and decodes a block of a checkpoint. A block has the index entries of one shard. Each field is stored with
+//! only as many bits as its largest value in the block needs.
 //!
 //! ```text
 //! offset  bytes  meaning (little-endian)
@@ -11,16 +12,17 @@
 //!                with zero bits. From its lowest bit, a location has: charge, batch flag, offset, slot
 //! ```
 //!
-//! A hash whose last entry was removed has a tombstone: a location with the charge 0.
+//! A hash whose last entry was removed has a tombstone, which is a location with the charge 0. The charge is the
+//! rounded size of a record; see `location.rs`.
 //!
-//! An entry takes about 8 bytes, compared to 12 in memory. The difference matters because two checkpoints can be on
-//! disk at the same time.
+//! An entry takes about 8 bytes on disk, compared to 12 bytes in memory. The difference matters because two checkpoints
+//! can be on disk at the same time.
 
 use crate::kvs::location::{CHARGE_BITS, Location, OFFSET_BITS, SLOT_BITS};
 
-/// Bytes of a block without entries.
+/// The size in bytes of a block without entries.
 pub(super) const EMPTY_BYTES: usize = 8;
-/// Bytes between the number of entries and the hashes.
+/// The size in bytes of the header fields between the entry count and the hashes.
 pub(super) const WIDTHS_BYTES: usize = 7;
 /// The longest LEB128 encoding of a hash, in bytes.
 const MAX_HASH_BYTES: usize = 5;
@@ -34,7 +36,7 @@ struct Widths {
 }
 
 impl Widths {
-    /// The widths that the largest values in these entries need.
+    /// Computes the smallest widths that can hold the values of all these entries.
     fn of(entries: &[(u32, Location)]) -> Self {
         let Some(all) = Location::from_bits(entries.iter().fold(0, |all, (_, place)| all | place.to_bits())) else {
             return Self::default();
@@ -43,12 +45,12 @@ impl Widths {
         Self { slot: bits(all.slot().into()), offset: bits(all.offset()), charge: bits(all.charge()) }
     }
 
-    /// Bits of a location.
+    /// The size of one packed location, in bits.
     fn sum(self) -> u32 {
         self.slot + self.offset + 1 + self.charge
     }
 
-    /// Bytes of `count` locations.
+    /// The size of `count` packed locations, in bytes.
     fn bytes_of(self, count: usize) -> usize {
         (count * self.sum() as usize).div_ceil(8)
     }
@@ -58,7 +60,7 @@ impl Widths {
         (front << 1 | u64::from(place.is_batch())) << self.charge | place.charge()
     }
 
-    /// `None` if the bits are not a valid location.
+    /// Decodes a packed location. Returns `None` if the bits are not a valid location.
     fn unpack(self, bits: u64) -> Option<Location> {
         let low = |bits: u64, width: u32| bits & ((1 << width) - 1);
         let (front, rest) = (bits >> (self.charge + 1), bits >> self.charge);
@@ -136,7 +138,7 @@ impl BodyLayout {
         is_valid.then_some(Self { count, hash_bytes, widths })
     }
 
-    /// Bytes of the hashes and places.
+    /// The size of the block's body, which has the hashes and the locations, in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.hash_bytes + self.widths.bytes_of(self.count)
     }
@@ -164,7 +166,8 @@ impl BodyLayout {
     }
 }
 
-/// Takes a LEB128 number from the front; `None` if there is none or it has more than 32 bits.
+/// Reads a LEB128 number from the start of `bytes` and advances past it. Returns `None` if the number is incomplete or
+/// has more than 32 bits.
 fn take_number(bytes: &mut &[u8]) -> Option<u32> {
     let mut number = 0_u64;
     for place in 0..MAX_HASH_BYTES {
@@ -254,7 +257,8 @@ mod tests {
             head[4..].copy_from_slice(&[1, 3, 3]);
             BodyLayout::read(count, &head).unwrap().entries(&[hashes, places].concat())
         };
-        // From the highest bit: the slot, three bits of the offset, the batch bit (0), three bits of the charge.
+        // Starting at its highest bit, a location has the slot, three bits of the offset, the batch bit (0), three bits
+        // of the charge.
         let place = 0b1001_0001;
         assert_eq!(entries(1, &[1], &[place]).unwrap(), [(1, Location::new(1, 1, false, 1))]);
         assert!(entries(1, &[0], &[place]).is_err(), "a hash of zero is invalid");

@@ -1,13 +1,15 @@
-//! Merges the parts of a checkpoint into the entries of a shard.
+//! Applies the deltas of a checkpoint to its first part, to get the current index entries of one shard. Works in memory
+//! only.
 //!
-//! Invariant: a part has all entries of a hash or none, so the last part with a hash replaces the earlier ones.
+//! Invariant: if a part mentions a hash, it has all entries of that hash. So for each hash, only the newest part that
+//! mentions the hash counts.
 
 use std::cmp::Reverse;
 
 use crate::kvs::location::Location;
 
-/// Merges the parts of a checkpoint for one shard. The parts come oldest first, each sorted by hash. A hash without
-/// entries may be left with a tombstone.
+/// Merges the parts of a checkpoint for one shard. `parts` must be ordered oldest first, and each part must be sorted
+/// by hash. The result may contain tombstones for removed hashes, which the caller must drop.
 pub(super) fn merge(mut parts: Vec<Vec<(u32, Location)>>) -> Vec<(u32, Location)> {
     if parts.len() < 2 {
         return parts.pop().unwrap_or_default();
@@ -40,14 +42,14 @@ mod tests {
     }
 
     proptest! {
-        /// Sets, removals and checkpoint parts in any order. Many keys share a hash.
+        /// Runs a random sequence of sets, removals and checkpoint writes. Many keys share a hash.
         #[test]
         fn merged_deltas_equal_the_shard(steps in proptest::collection::vec((0_u32..6, 0_u32..40), 0..200)) {
             let mut shard = Shard::default();
             shard.take_removed();
             let mut places = BTreeMap::<u32, Location>::new();
             let (mut parts, mut known, mut next) = (vec![Vec::new()], 1, 1);
-            // The last step is a checkpoint part.
+            // End with a checkpoint write, so that the checkpoint includes all steps.
             for (step, key) in steps.into_iter().chain([(0, 0)]) {
                 let hash = KeyHash::at(0, 1 + key % 16);
                 match (step, places.get(&key).copied()) {

@@ -1,14 +1,15 @@
-//! `LastCheckpoint`: the state of the checkpoint in the directory, so that the next delta can be appended to it.
+//! `LastCheckpoint` tracks the size and contents of the checkpoint file, and decides whether the next write appends a
+//! delta or replaces the file. It does no I/O.
 
 use std::collections::BTreeMap;
 
 use super::lines::Covered;
 
-/// Deltas are appended until their total size reaches the size of the first part divided by this number. Larger deltas
-/// cost space and recovery time; more frequent full checkpoints cost writes.
+/// Deltas are appended until their total size reaches the size of the first part divided by this number. Allowing more
+/// would use more disk space and slow down recovery. Allowing less would write full checkpoints more often.
 const DELTA_DIVISOR: u64 = 2;
-/// The maximum number of deltas. It applies if they are small, for example if the same few keys are always written.
-/// Recovery makes about 1,000 small reads for each delta.
+/// The maximum number of deltas. This limit is reached first if the deltas are small, for example if the same few keys
+/// are always written. Recovery makes about 1,000 small reads for each delta.
 const MAX_DELTAS: u32 = 32;
 
 /// The state of the checkpoint file. The default value makes the next checkpoint a full one.
@@ -20,9 +21,10 @@ pub(super) struct LastCheckpoint {
     pub(super) bytes: u64,
     /// How many deltas this process has appended.
     pub(super) changes: u32,
-    /// For each segment number, the end of the records that were visible when the last part was begun. The shard copies
-    /// include every index entry before that position. Empty if another process wrote the checkpoint, because removals
-    /// since then were not recorded.
+    /// For each segment number, the offset at which the visible records ended when the last part was started. The
+    /// checkpoint includes the index entries of all records before that offset. The map is empty if an earlier process
+    /// wrote the checkpoint: a delta is impossible then, because the shards have not recorded the removals after that
+    /// checkpoint.
     pub(super) ends: BTreeMap<u64, u64>,
 }
 
@@ -39,7 +41,7 @@ impl LastCheckpoint {
             && self.bytes - self.whole_bytes < self.whole_bytes / DELTA_DIVISOR
     }
 
-    /// For each slot, where the new records of its segment begin.
+    /// For each slot, the offset in its segment from which the records are not in the checkpoint yet.
     pub(super) fn new_from(&self, segments: &[Covered]) -> Vec<u64> {
         let mut new_from = vec![0; segments.iter().map(|segment| segment.slot as usize + 1).max().unwrap_or(0)];
         for Covered { slot, id, .. } in segments {

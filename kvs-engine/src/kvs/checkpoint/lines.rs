@@ -1,4 +1,4 @@
-//! The lines of text in a checkpoint, and the reasons why a checkpoint can't be used.
+//! Defines the JSON lines in a checkpoint file, and the reasons why a checkpoint can't be used.
 
 use std::io;
 

@@ -1,6 +1,7 @@
-//! Reads a checkpoint file piece by piece.
+//! Parses the lines and blocks of a checkpoint file, without loading the whole file into memory.
 //!
-//! Invariants: nothing is used before its checksum is verified; memory is allocated only for bytes that the file has.
+//! Invariants: no data is used before its checksum is verified; a damaged length field never causes an allocation that
+//! is larger than the file.
 
 use super::block::{self, BodyLayout};
 use super::lines::{Covered, INVALID_LINE, Payload, Unusable};
@@ -84,11 +85,11 @@ impl Reader<'_> {
     }
 }
 
-/// A part of a checkpoint. Its entries are still in the file.
+/// The position and metadata of one part of a checkpoint. The part's entries have not been read yet.
 pub(super) struct Part {
     /// Every mutation up to this sequence is in this part or in an earlier one.
     pub(super) sequence: u64,
-    /// One for each shard.
+    /// One block for each shard of the index.
     pub(super) blocks: Vec<Block>,
     /// The segments that existed when the part was written.
     pub(super) segments: Vec<Covered>,
@@ -102,7 +103,7 @@ impl Part {
     }
 }
 
-/// The entries of one shard, still in the file.
+/// The position and header of one shard's block. The block's entries have not been read yet.
 pub(super) struct Block {
     /// The expected checksum.
     wanted: u32,

@@ -1,12 +1,13 @@
-//! `CheckpointScheduler`: decides when the next part of the checkpoint is due.
+//! `CheckpointScheduler` decides when the next part of the checkpoint is due.
 
 use super::Start;
 use super::last_checkpoint::LastCheckpoint;
 use crate::sync::atomic::{AtomicU64, Ordering};
 use crate::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Between two parts, the log must grow by at least the size of a full checkpoint divided by this number. So a large
-/// store writes parts less often: each part searches the whole index, and such a store is slow to open in any case.
+/// The next part is written only after the log has grown by the size of a full checkpoint divided by this number. So a
+/// large store writes parts less often. That saves work, because writing a part searches the whole index, and adds
+/// little to the time that a large store needs to open.
 pub(super) const GROWTH_DIVISOR: u64 = 2;
 
 #[derive(Debug)]
@@ -19,13 +20,14 @@ pub(in crate::kvs) struct CheckpointScheduler {
     due_bytes: AtomicU64,
     /// Size of the checkpoint file.
     file_bytes: AtomicU64,
-    /// Changed only under the compaction lock. No other lock is taken while this one is held, and it is never held
-    /// across I/O.
+    /// The state of the checkpoint file. It is changed only under the compaction lock. No other lock is taken while
+    /// this one is held, and it is never held across I/O.
     last: Mutex<LastCheckpoint>,
 }
 
 impl CheckpointScheduler {
-    /// For a store that was opened with this checkpoint. `unknown_bytes` is the size of the records after it.
+    /// Creates the scheduler for a store that was opened with this checkpoint. `unknown_bytes` is the size of the
+    /// records that are newer than the checkpoint.
     pub(in crate::kvs) fn new(min_bytes: u64, checkpoint: &Start, unknown_bytes: u64) -> Self {
         let Start { whole_bytes, bytes, .. } = *checkpoint;
         let min_bytes = min_bytes.max(1);

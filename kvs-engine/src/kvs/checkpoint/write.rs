@@ -1,4 +1,5 @@
-//! Writes the next part of the checkpoint while the store serves requests. What a crash leaves:
+//! Writes the next part of the checkpoint while the store serves requests. A crash at each step leaves the following
+//! state:
 //!
 //! | crash after …                                | leaves …                                                 |
 //! |----------------------------------------------|----------------------------------------------------------|
@@ -11,8 +12,8 @@
 //!   segments that the checkpoint lacks;
 //! * the log is fsynced between the last copied shard and the last line of a part, so that everything in the part is
 //!   durable;
-//! * the first checkpoint after an opening or a failure is a full one. So a delta never follows a torn part, and never
-//!   lacks a removal.
+//! * the first checkpoint after the store was opened, or after a failed write, is a full checkpoint. So a delta never
+//!   follows a torn part, and never lacks a removal.
 
 use std::time::{Duration, Instant};
 
@@ -32,7 +33,7 @@ use crate::sync::atomic::Ordering;
 /// At a clean shutdown, no checkpoint is written if the log has grown by less than this: replaying that much takes only
 /// a few milliseconds.
 const MIN_BYTES_AT_CLOSE: u64 = 1024 * 1024;
-/// The longest pause of a checkpoint before it checks again how far the log has grown.
+/// While the rate limit pauses a checkpoint, the growth of the log is checked at this interval.
 const PACE_STEP: Duration = Duration::from_millis(5);
 
 fn failed(error: std::io::Error) -> Error {
@@ -45,16 +46,16 @@ impl Core {
     pub(in crate::kvs) fn checkpoint_when_due(&self) {
         if self.checkpoints.is_due() && !self.compaction.is_stopping() {
             if !self.checkpoints.last().takes_delta() {
-                // Delete the file that is kept for reuse: together with two checkpoints, it would raise the peak disk
-                // usage.
+                // The old and the new checkpoint will be on disk at the same time. To limit the peak disk usage, delete
+                // the segment file that is kept for reuse.
                 self.log.segments.delete_reusable();
             }
             self.checkpoint(Some(RateLimiter::new()));
         }
     }
 
-    /// Writes a checkpoint after the log was sealed, if it shortens the next opening. The caller must hold the
-    /// compaction lock.
+    /// Writes a checkpoint after the log was sealed, if that makes the store open faster next time. The caller must
+    /// hold the compaction lock.
     pub(in crate::kvs) fn checkpoint_at_close(&self) {
         let min_bytes = self.options.checkpoint_bytes.min(MIN_BYTES_AT_CLOSE);
         let has_deltas = self.checkpoints.last().has_deltas();
@@ -97,11 +98,12 @@ impl Core {
         written_bytes: u64,
         counted: u64,
     ) -> Result<()> {
-        // Compactions wait for the checkpoint, so the checkpoint uses their rate, which rises with the backlog.
+        // No compaction can run until the checkpoint is written. So the checkpoint uses the compaction rate limit,
+        // which rises when compactions fall behind.
         let mut pause = limiter.count(bytes, self.background_bytes_per_second());
         while !pause.is_zero() {
-            // A crash replays all records that are appended meanwhile. Stop pausing if they outgrow the checkpoint
-            // itself.
+            // After a crash, recovery must replay all records that were appended during the checkpoint. So stop pausing
+            // once the log has grown by more bytes than the checkpoint has written.
             let grown_bytes = self.checkpoints.grown_bytes().saturating_sub(counted);
             if grown_bytes > written_bytes {
                 limiter.cancel_delay();
@@ -158,7 +160,8 @@ impl Core {
         counted: u64,
         limiter: &mut Option<RateLimiter>,
     ) -> Result<Option<LastCheckpoint>> {
-        // Get the segments before the sequence: then a segment that is sealed now has no record above the sequence.
+        // Read the segment list before the sequence. This order guarantees that a segment which is listed as sealed has
+        // no record above the sequence.
         let segments = self.log.segments.all();
         // For a visible record, the index entry exists already, or its writer still holds the shard's lock. So the
         // shard copies below include the entry.
@@ -182,7 +185,8 @@ impl Core {
         let mut written_bytes = 0;
         for number in 0..SHARDS {
             let mut shard = self.index.lock_shard(number);
-            // A full checkpoint takes the list too, because that makes the shard record removals for the next part.
+            // A full checkpoint does not need the list of removals. It calls `take_removed` anyway, because the call
+            // makes the shard start recording removals for the next delta.
             let removed = shard.take_removed();
             let entries: Vec<(u32, Location)> = match (&new_from, removed) {
                 (None, _) => shard.entries_from(0).collect(),
@@ -233,8 +237,8 @@ mod tests {
         let deadline = Instant::now() + Duration::from_secs(60);
         let mut keys = 0_u64;
         while store.stats().checkpoints == 0 {
-            // Half of the limit is more than the checkpoint needs. After that, the log grows slowly, in case the
-            // checkpoint's thread is delayed.
+            // Appending half of the limit should be enough for the checkpoint to finish. After that, append slowly, in
+            // case the checkpoint's thread is delayed.
             let is_enough = store.stats().appended_bytes > MAX_BYTES / 2;
             let pause = if is_enough { Duration::from_millis(1) } else { Duration::ZERO };
             for _ in 0..100 {

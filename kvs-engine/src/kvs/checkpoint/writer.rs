@@ -19,7 +19,8 @@ pub(super) struct Writer<'a> {
     file: &'a dyn StorageFile,
     sequence: u64,
     entries: u64,
-    /// Bytes that are not in the file yet: the blocks of a small store are too small for a write each.
+    /// Bytes that are not written to the file yet. Blocks are buffered because, in a small store, one write for each
+    /// block would be wasteful.
     buffer: Vec<u8>,
     /// The offset of the buffer in the file.
     offset: u64,

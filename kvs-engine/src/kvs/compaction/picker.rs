@@ -10,14 +10,14 @@ use crate::log::format::header::MAX_HEADER_BYTES;
 use crate::log::segments::segment::Segment;
 use crate::sync::Arc;
 
-/// A step reads at most this many times the size of a segment.
+/// The inputs of one compaction step total at most this many times the segment size.
 const MAX_INPUT_SEGMENTS: u64 = 16;
 /// How long a damaged segment is skipped before it is tried again. Each attempt reports the damage again.
 pub(super) const DAMAGE_RETRY: Duration = Duration::from_mins(1);
 
-/// The sealed segments with the largest share of reclaimable space whose live records fit into one segment. A segment
-/// whose output would exceed `room_bytes` is skipped. A damaged segment would make the whole step fail, so it is
-/// retried alone, after [`DAMAGE_RETRY`].
+/// Returns the sealed segments with the largest share of reclaimable space. The live records of all returned segments
+/// fit into one new segment. A segment whose output would exceed `room_bytes` is skipped. A damaged segment would make
+/// the whole step fail, so it is retried alone, after [`DAMAGE_RETRY`].
 pub(super) fn choose(
     mut segments: Vec<Arc<Segment>>,
     min_percent: u64,
@@ -46,8 +46,8 @@ pub(super) fn is_recently_damaged(segment: &Segment) -> bool {
     segment.damaged_since().is_some_and(|time| time < DAMAGE_RETRY)
 }
 
-/// Estimated space that compactions can free even on a full disk, in bytes. A segment counts only if its remaining
-/// records fit into the ballast.
+/// Estimates how many bytes compactions can free on a full disk. A segment counts only if its remaining records fit
+/// into the ballast.
 pub(super) fn gain_bytes(segments: &[Arc<Segment>], min_percent: u64, ballast_bytes: u64) -> u64 {
     let is_eligible = |segment: &&Arc<Segment>| {
         segment.sealed.get().is_some()
@@ -68,8 +68,9 @@ pub(super) fn damage_pins_removals(segments: &[Arc<Segment>]) -> bool {
     damaged.any(|sealed| sealed.may_hold_older(last))
 }
 
-/// How many segments, counted from the front, have live records that fit into one segment; at least one. The input size
-/// is limited too, because the output is a single file and the size of the kept removals is unknown in advance.
+/// Returns how many of the first segments can be compacted together, so that their live records fit into one segment.
+/// The first segment is always included. The input size is limited too, because the output is a single file and the
+/// size of the kept removals is unknown in advance.
 pub(super) fn fitting(segments: &[Arc<Segment>], segment_bytes: u64) -> usize {
     let max_bytes = segment_bytes.saturating_mul(MAX_INPUT_SEGMENTS).min(MAX_FILE_BYTES - MAX_HEADER_BYTES as u64);
     let (mut staying_bytes, mut read_bytes) = (0, 0);

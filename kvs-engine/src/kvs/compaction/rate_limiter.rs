@@ -1,11 +1,11 @@
-//! `RateLimiter`: limits how fast background work reads and writes.
+//! `RateLimiter` limits how fast background work reads and writes.
 
 use std::time::{Duration, Instant};
 
-/// Slows work down to a rate, which may differ at each step.
+/// Computes the pauses that keep work at a given rate. The rate may change from call to call.
 pub(in crate::kvs) struct RateLimiter {
     started: Instant,
-    /// How long the work so far should have taken, at the rate of each step.
+    /// How long all counted work would take if it ran exactly at the allowed rate.
     due: Duration,
 }
 

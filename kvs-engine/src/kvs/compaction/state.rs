@@ -1,4 +1,4 @@
-//! `State`: wakes, pauses and stops the compaction thread.
+//! `State` wakes, pauses and stops the compaction thread.
 
 use std::time::Duration;
 
@@ -8,16 +8,17 @@ use crate::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 /// State shared by the compaction thread and its callers.
 #[derive(Default)]
 pub(in crate::kvs) struct State {
-    /// Never held across I/O.
+    /// The flags that wake and stop the thread. This lock is never held across I/O.
     signal: Mutex<Signal>,
     signalled: Condvar,
     /// Held by the thread that compacts: only one compaction runs at a time.
     pub(in crate::kvs) running: Mutex<()>,
     /// Whether a compaction is in progress.
     pub(in crate::kvs) compacting: AtomicBool,
-    /// Bytes of removals that compactions had to keep, at the last check.
+    /// The size in bytes of the removal records that compactions could not drop, as of the last check.
     pub(in crate::kvs) kept_bytes: AtomicU64,
-    /// Writers wake the thread when the log has this many unused bytes. Raised after a check that freed nothing.
+    /// Writers wake the thread when the log has this many unused bytes. The thread raises this threshold when it finds
+    /// nothing worth compacting.
     wake_threshold_bytes: AtomicU64,
 }
 

@@ -1,7 +1,8 @@
-//! One step of a compaction: copies the live records of some sealed segments into a new segment, which replaces them.
+//! Runs one step of a compaction: copies the live records of some sealed segments into a new segment, which replaces
+//! them.
 //!
-//! The records keep their sequences and get their shortest form. A step needs a small read buffer, and 48 bytes of
-//! memory for each live record. What a crash leaves:
+//! The copied records keep their sequence numbers, and are rewritten in the shortest JSON form. A step needs a small
+//! read buffer, and 48 bytes of memory for each live record. A crash at each step leaves the following state:
 //!
 //! | crash after …                                 | leaves …                                               |
 //! |-----------------------------------------------|--------------------------------------------------------|
@@ -15,8 +16,8 @@
 //! Invariants:
 //! * a record is dropped only if the record that replaced it is durable. Therefore the log is fsynced before the
 //!   manifest changes;
-//! * a removal is dropped only if no other segment can hold an older value of its key. That holds for a segment that
-//!   begins with a higher sequence, or that was compacted after the removal;
+//! * a removal is dropped only if no other segment can hold an older value of its key. A segment can't hold such a
+//!   value if its first sequence is higher than the removal's, or if it was compacted after the removal;
 //! * an index entry is moved only if it still points at the old position, so a concurrent write wins;
 //! * a segment is deleted only if the compaction found all records that the index refers to in that segment.
 
@@ -51,13 +52,13 @@ struct Move {
     old: Location,
     /// Where its line begins in the output.
     offset: u64,
-    /// Its charge in the output, in bytes.
+    /// The size that the record counts for in the output's live bytes.
     bytes: u64,
     /// Whether that line is a batch.
     batch: bool,
 }
 
-/// The new segment, as far as it is written.
+/// The output segment while it is being written.
 struct Output {
     segment: Segment,
     /// Lines that are not in the file yet.
@@ -96,7 +97,7 @@ impl Core {
         });
         let output = match written {
             Ok(output) => output,
-            // The manifest in force after a crash may list the output, so its file must stay.
+            // It is unknown whether the manifest on disk lists the output, so the output file must not be deleted.
             Err(error @ Error::Poisoned { .. }) => return Err(error),
             Err(error) => {
                 let _ = self.storage.remove(&name);
@@ -194,7 +195,7 @@ impl Core {
         Ok(output)
     }
 
-    /// Copies the live part of a line.
+    /// Copies a line to the output, without the mutations that are obsolete.
     fn copy_line(
         &self,
         input: &Segment,

@@ -1,4 +1,4 @@
-//! Decides when a compaction is due, and the rate of background work.
+//! Decides when a compaction is due, and computes the rate limit of background work.
 //!
 //! Invariant: the further compactions fall behind, the faster they run. So the size of the log is bounded, however fast
 //! keys are overwritten.
@@ -21,9 +21,9 @@ fn threshold_bytes(record_bytes: u64, options: &Options) -> u64 {
     options.compaction_threshold_bytes.max(record_bytes / 100 * u64::from(options.compaction_dead_percent))
 }
 
-/// How many bytes are reclaimable beyond the amount that makes a compaction due.
+/// Returns the backlog: the number of reclaimable bytes above the threshold at which a compaction starts.
 pub(in crate::kvs) fn backlog_bytes(dead_bytes: u64, kept_bytes: u64, record_bytes: u64, options: &Options) -> u64 {
-    // Dead records and kept removals make a compaction due independently.
+    // Dead records and kept removals are each compared with the threshold on their own, so use the larger of the two.
     let max_bytes = dead_bytes.saturating_sub(kept_bytes).max(kept_bytes);
     max_bytes.saturating_sub(threshold_bytes(record_bytes, options))
 }
@@ -33,9 +33,9 @@ pub(super) fn missing_bytes(dead_bytes: u64, record_bytes: u64, options: &Option
     threshold_bytes(record_bytes, options).saturating_sub(dead_bytes)
 }
 
-/// How often to double the configured rate, so that the log is bounded even if it is overwritten faster than that rate.
-/// Only the backlog beyond the threshold counts. Otherwise, with a large threshold, each compaction would begin at the
-/// full speed of the disk and delay all writes.
+/// Returns how many times to double the configured rate. The doubling bounds the size of the log even if keys are
+/// overwritten faster than the configured rate. Only the backlog beyond the threshold counts. Otherwise, with a large
+/// threshold, each compaction would begin at the full speed of the disk and delay all writes.
 fn doublings(dead_bytes: u64, record_bytes: u64, options: &Options) -> u64 {
     let behind_bytes = backlog_bytes(dead_bytes, 0, record_bytes, options);
     let behind_permille = behind_bytes.saturating_mul(1000) / record_bytes.max(1);

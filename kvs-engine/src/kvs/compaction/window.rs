@@ -1,5 +1,4 @@
-//! `Window`: reads a sealed segment from front to back through a small buffer, so that a compaction needs little
-//! memory.
+//! `Window` reads a sealed segment from front to back through a small buffer, so that a compaction needs little memory.
 
 use std::io;
 
@@ -34,7 +33,7 @@ impl<'a> Window<'a> {
         let rest = held.map_or(&[][..], |held| &self.buffer[held..]);
         if frame::announced_bytes(rest).is_none_or(|line_bytes| line_bytes > rest.len()) {
             self.read(offset, READ_BYTES)?;
-            // The length is not verified yet, so read no more than the file has.
+            // The line's length field is not verified yet, so never read beyond the end of the file.
             let line_bytes = frame::announced_bytes(&self.buffer).unwrap_or(0);
             if line_bytes > self.buffer.len() {
                 self.read(offset, line_bytes)?;

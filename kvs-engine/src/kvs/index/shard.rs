@@ -1,8 +1,9 @@
-//! `Shard`: one part of the index, a hash table with open addressing whose entries are sorted by hash.
+//! Implements `Shard`, one part of the index. A shard is a hash table with open addressing whose entries are sorted by
+//! hash. The home slot of an entry is the slot at which a search for its hash starts.
 //!
 //! Invariants: no entry is before its home slot, and no empty slot is between an entry and its home; at most 7/8 of the
-//! table are used, so that runs stay short. The table does not wrap around: entries that overflow the last home slot go
-//! into spare slots at the end.
+//! table are used, so that searches stay short. The table does not wrap around: entries that overflow the last home
+//! slot go into spare slots at the end.
 //!
 //! Source: ordered hash tables with linear probing (Amble and Knuth, The Computer Journal 17, 1974). Because of the
 //! order, a search for a missing key ends early, and a table grows in one pass from front to back.
@@ -15,11 +16,12 @@ use crate::prefetch;
 const MIN_HOMES: usize = 8;
 /// Initial number of slots after the last home slot.
 const SPARE_SLOTS: usize = 16;
-/// How many slots to prefetch from a home slot on: an entry is almost always within this distance, and the next free
-/// slot usually is.
+/// How many slots to prefetch, starting at the home slot. The wanted entry is almost always within this distance, and
+/// the next free slot usually is too.
 const NEAR_SLOTS: usize = 20;
-/// The list of removals holds this many hashes, plus one for every four entries. A full list is deduplicated, and is
-/// dropped if it is still more than half full. The removals between two parts of a checkpoint usually fit.
+/// The list of removed hashes can hold this many hashes, plus a quarter of the number of entries in the shard. A full
+/// list is deduplicated, and is dropped if it is still more than half full. The removals between two parts of a
+/// checkpoint usually fit.
 const BASE_REMOVALS: usize = 4096;
 
 /// One part of the index.
@@ -32,10 +34,11 @@ pub(crate) struct Shard {
     /// Number of slots that are the home of some hash; the slots after them are spare.
     homes: usize,
     used: usize,
-    /// The sequence of the last removal in this shard. A response that a key is missing depends on it.
+    /// The sequence of the last removal in this shard. A response that reports a key as missing must wait until this
+    /// sequence is durable.
     pub(crate) removed_at: u64,
-    /// Hashes of removed entries since the last call of [`take_removed`](Self::take_removed). `None` before the first
-    /// call, and if there were too many.
+    /// Hashes of removed entries since the last call of [`take_removed`](Self::take_removed). The list is `None` before
+    /// the first call, and after it has overflowed.
     removed: Option<Vec<u32>>,
 }
 
@@ -67,12 +70,13 @@ impl Shard {
         self.used
     }
 
-    /// Bytes of the table.
+    /// The memory of the table, in bytes.
     pub(crate) fn heap_bytes(&self) -> usize {
         self.hashes.capacity() * size_of::<u32>() + self.places.capacity() * size_of::<u64>()
     }
 
-    /// The locations of all records that may belong to the key with this hash: nearly always at most one.
+    /// The locations of all records that may belong to the key with this hash. There is more than one only if hashes
+    /// collide, which is rare.
     pub(crate) fn candidates(&self, hash: KeyHash) -> impl Iterator<Item = Location> + '_ {
         self.run(hash.bits).filter_map(|slot| Location::from_bits(self.places[slot]))
     }
@@ -92,9 +96,9 @@ impl Shard {
         used.filter_map(|(found, place)| Some((*found, Location::from_bits(*place)?)))
     }
 
-    /// Returns at least `least` entries for a scan, sorted by hash and beginning at `from`, and the hash at which the
-    /// next call continues. That hash stays valid if the table grows. At the end of the shard, there may be fewer
-    /// entries, and the hash is `None`.
+    /// Returns the next entries for a scan, sorted by hash and starting at the hash `from`. Also returns the hash at
+    /// which the next call continues, which stays valid if the table grows. The result has at least `least` entries,
+    /// except at the end of the shard, where the returned hash is `None`.
     pub(crate) fn slice(&self, from: u32, least: usize) -> (Vec<(u32, Location)>, Option<u32>) {
         let mut entries: Vec<(u32, Location)> = Vec::new();
         for (bits, place) in self.entries_from(from) {
@@ -111,8 +115,8 @@ impl Shard {
         self.removed.replace(Vec::new())
     }
 
-    /// The delta for a checkpoint, sorted by hash: all entries of each hash that has a new entry or is in `removed`. A
-    /// hash without entries gets a tombstone.
+    /// Returns this shard's delta for a checkpoint, sorted by hash. A hash has changed if it has a new entry or is in
+    /// `removed`, and the delta has all entries of each changed hash. A hash without entries gets a tombstone.
     pub(crate) fn changes(&self, removed: Vec<u32>, is_new: impl Fn(Location) -> bool) -> Vec<(u32, Location)> {
         let new = self.entries_from(0).filter(|(_, place)| is_new(*place)).map(|(bits, _)| bits);
         let mut hashes: Vec<u32> = new.chain(removed).collect();

@@ -1,4 +1,4 @@
-//! The parser of records. It accepts the JSON that [`encode`](super::encode) and compactions write, and nothing else.
+//! Parses records. The parser accepts the JSON that [`encode`](super::encode) and compactions write, and nothing else.
 //!
 //! Every get parses a record, so the parser only finds the ends of strings and builds no values. Callers must verify
 //! the checksum of a payload first.
@@ -106,15 +106,15 @@ pub(crate) struct Element<'a> {
     pub(crate) key: Text<'a>,
     /// `None` for a removal.
     pub(crate) value: Option<Text<'a>>,
-    /// In milliseconds since 1970; `None` if it never expires.
+    /// When the key expires, in milliseconds since 1970; `None` if the key never expires.
     pub(crate) expires_at: Option<u64>,
-    /// Its JSON: the whole payload, or an element of a batch.
+    /// The mutation's JSON text: the whole payload, or an element of a batch.
     pub(crate) json: &'a [u8],
 }
 
 impl<'a> Element<'a> {
-    /// Parses the first mutation of `rest`; returns the mutation and the remaining bytes. With `is_last`, no bytes may
-    /// remain.
+    /// Parses the first mutation of `rest`; returns the mutation and the remaining bytes. If `is_last` is true, the
+    /// mutation must end exactly at the end of `rest`.
     #[inline]
     fn first(rest: &'a [u8], is_last: bool) -> Option<(Self, &'a [u8])> {
         let mut expires_at = None;

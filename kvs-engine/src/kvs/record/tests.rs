@@ -1,4 +1,5 @@
-//! This parser and any other JSON parser can read every record that is written; other payloads are refused.
+//! Tests that both this parser and a general JSON parser can read every written record, and that this parser refuses
+//! other payloads.
 
 use proptest::prelude::*;
 
@@ -80,7 +81,7 @@ fn only_sets_of_text_have_a_short_form() {
     }
 }
 
-/// The mutations according to another JSON parser.
+/// Parses the mutations of a record with a general JSON parser.
 fn parsed(payload: &[u8]) -> Vec<Mutation> {
     let json: serde_json::Value = serde_json::from_slice(payload).unwrap();
     let text = |value: &serde_json::Value| value.as_str().unwrap().as_bytes().to_vec();
@@ -115,7 +116,7 @@ fn mutations() -> impl Strategy<Value = Mutation> {
 }
 
 proptest! {
-    /// In the long and the short form, alone and in a batch.
+    /// Covers the long and the short form of a record, both alone and in a batch.
     #[test]
     fn mutations_round_trip(batch in proptest::collection::vec(mutations(), 1..8), other in texts()) {
         let long: Vec<Vec<u8>> = batch.iter().map(encode).collect();

@@ -1,7 +1,7 @@
 //! Opens a store: locks its directory, builds the index from the checkpoint and the newer part of the log, and starts
 //! the threads.
 //!
-//! Invariants: no file is trusted before the directory is locked; a directory with an incomplete copy of a store is
+//! Invariants: no file is read before the directory is locked; a directory with an incomplete copy of a store is
 //! refused.
 
 use std::path::Path;
@@ -32,7 +32,8 @@ use crate::threads;
 
 /// The smallest segment, in bytes: room for a header and a few records.
 const MIN_SEGMENT_BYTES: u64 = 4 * 1024;
-/// How many hash keys are tried for a log: each one causes a collision about once in millions of tries.
+/// How many random hash keys are tried before opening the store fails. A key is rejected if two keys of one line
+/// collide under it, which happens about once in millions of tries.
 const MAX_HASHES: u32 = 16;
 
 impl KvStore {
@@ -146,8 +147,8 @@ impl KvStore {
         check(storage.as_ref())?;
         let mut manifest = Folder::read(storage.as_ref())?;
         let mut start = start_of(storage.as_ref(), &manifest)?;
-        // Delete the checkpoint that a crash interrupted. The next one may be much later, and an opening on a full disk
-        // may need the space.
+        // Delete the checkpoint that a crash interrupted. The next checkpoint would replace the file, but possibly much
+        // later, and recovery may need the space if the disk is full.
         remove(storage.as_ref(), NEW_CHECKPOINT_NAME)?;
         let mut tries = 0;
         let (log, torn_bytes, replayed_bytes) = loop {
@@ -173,7 +174,7 @@ impl KvStore {
             }
             remove(storage.as_ref(), CHECKPOINT_NAME)?;
             start = Start::empty();
-            // The attempt has changed the manifest.
+            // Read the manifest again, because the failed attempt has changed it.
             manifest = Folder::read(storage.as_ref())?;
         };
         let segments = log.segments.all();
@@ -229,8 +230,8 @@ fn start_of(storage: &dyn Storage, folder: &Folder) -> Result<Start> {
         Ok(start) => {
             let bytes = start.torn_bytes;
             if bytes > 0 {
-                // Truncate the file: after a transient read error, the part could become readable again when it is
-                // stale.
+                // Truncate the file. If the read error was transient, a later recovery could otherwise read this part
+                // after it has become stale.
                 tracing::warn!(
                     bytes,
                     "the last part of the index checkpoint is incomplete: reading more of the log instead"
@@ -241,8 +242,8 @@ fn start_of(storage: &dyn Storage, folder: &Folder) -> Result<Start> {
         }
         Err(Unusable::Missing) => {}
         Err(reason) => {
-            // Delete the file: after a transient read error, the checkpoint could become readable again when new
-            // segments have reused its segment numbers.
+            // Delete the file. If the read error was transient, a later recovery could otherwise use this checkpoint
+            // after new segments have reused its segment numbers.
             tracing::warn!(%reason, "the index checkpoint is unusable and was deleted: reading the whole log instead");
             remove(storage, CHECKPOINT_NAME)?;
         }

@@ -1,7 +1,8 @@
-//! `WriteBuffer`: the lines that are queued, the lines that are being written, and the waiters of both.
+//! `WriteBuffer` holds the queued lines and the lines that are being written, together with the waiters for these
+//! lines. It does no I/O.
 //!
 //! Invariants: chunks are contiguous and in order; every waiter is in either `waiters` or `batch_waiters`; a waiter in
-//! `batch_waiters` needs no record of a later group.
+//! `batch_waiters` depends only on records up to the end of the group that is being written.
 
 use std::time::{Duration, Instant};
 
@@ -79,9 +80,9 @@ pub(super) struct Requests {
     /// Write the queue as soon as no group is being written. The commit thread checks this flag before it waits, so one
     /// wake-up is enough.
     pub(super) commit: bool,
-    /// Make everything up to this sequence durable, whatever the sync policy.
+    /// Make everything up to this sequence durable, regardless of the sync policy.
     pub(super) sync_up_to: u64,
-    /// The commit thread waits briefly until this many records are queued.
+    /// Set while the commit thread delays a group: the number of queued records that ends the delay.
     pub(super) awaited_records: Option<u64>,
     /// The commit thread is waiting for work.
     pub(super) is_thread_waiting: bool,
@@ -90,8 +91,8 @@ pub(super) struct Requests {
 }
 
 pub(super) struct WriteBuffer<W> {
-    /// `None` while the log takes appends. After [`Error::Closed`], the closing thread writes the remaining lines.
-    /// After [`Error::Poisoned`], no write is acknowledged.
+    /// The reason why the log refuses appends; `None` while it accepts them. After [`Error::Closed`], the closing
+    /// thread writes the remaining lines. After [`Error::Poisoned`], no write is acknowledged.
     pub(super) ended: Option<Error>,
     /// Every sequence up to this one is on stable storage; each new manifest records the value. Changed under this
     /// buffer's lock.
@@ -108,7 +109,7 @@ pub(super) struct WriteBuffer<W> {
     batch: Option<Arc<Vec<Chunk>>>,
     /// Waiters of the group that is being written.
     batch_waiters: Vec<W>,
-    /// The highest sequence that any group has included since the log was opened; 0 before the first group.
+    /// The last sequence of the most recent group; 0 before the first group.
     pub(super) taken_sequence: u64,
     unsynced: Unsynced,
     pub(super) policy: CommitPolicy,
@@ -238,7 +239,7 @@ impl<W> WriteBuffer<W> {
         is_dirty.then(|| interval.saturating_sub(self.unsynced.since.elapsed()))
     }
 
-    /// The unwritten bytes of a segment from an offset on, as far as they are contiguous in memory.
+    /// Returns the buffered bytes of a segment, from `offset` to the end of the chunk that contains this offset.
     pub(super) fn bytes_from(&self, segment: u64, offset: u64) -> Option<&[u8]> {
         let mut chunks = self.batch.iter().flat_map(|chunks| chunks.iter()).chain(&self.queue);
         let chunk =

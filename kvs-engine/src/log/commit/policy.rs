@@ -1,35 +1,39 @@
-//! `CommitPolicy`: decides how long a group of records grows before it is written and fsynced.
+//! `CommitPolicy` decides how long a group of records grows before it is written and fsynced.
 //!
 //! New records queue while a group is committed. If the next commit began immediately, the clients that just received a
 //! response would send their next requests to a busy disk. Two groups would then alternate, and every client would wait
-//! for two fsyncs. So the next group waits briefly for these clients: the commit delay.
+//! for two fsyncs. So the next group waits briefly for the requests of these clients. This wait is called the commit
+//! delay.
 //!
-//! Invariants: a group waits once, and for at most half the duration of the last commit; if the clients send no further
-//! writes, few groups wait.
+//! Invariants: a group is delayed at most once, and for at most half the duration of the last commit. If the delays
+//! bring no further writes, most groups are not delayed.
 
 use std::time::Duration;
 
-/// A group of this many records is written without a request: a larger group would save very little.
+/// Once this many records are queued, they are written even if no commit was requested, because a larger group would
+/// save very little.
 const LARGE_RECORDS: u64 = 64;
-/// A group of this many bytes is written without a request, too. Such a group keeps the disk busy, so it has no commit
-/// delay.
+/// Once this many bytes are queued, they are written even if no commit was requested. Such a group keeps the disk busy,
+/// so it has no commit delay.
 pub(super) const LARGE_BYTES: usize = 64 * 1024;
-/// A group of this many records does not wait for more: its records share the fsync well already, and this many clients
-/// need about as long as an fsync to send their next requests.
+/// A group with this many records is not delayed. The cost of its fsync is already spread over many records, and
+/// waiting for more clients would take about as long as another fsync.
 const ENOUGH_RECORDS: u64 = 16;
-/// If the last group took less time than this, the next one does not wait: suspending and waking a thread takes half of
-/// that time. The concurrency model tests have no clock, so any group may wait there.
+/// If the last group took less time than this, the next group is not delayed, because suspending and waking a thread
+/// alone would take as long as the delay. The concurrency model tests have no clock, so any group may wait there.
 const SHORTEST_COMMIT: Duration = Duration::from_micros(if cfg!(shuttle) { 0 } else { 100 });
 /// The longest that a group waits, however slow the disk is.
 const LONGEST_WAIT: Duration = Duration::from_millis(2);
-/// Even if waits keep failing, one group in 2^`MOST_MISSES` waits, to detect when waiting helps again.
+/// Even if delays keep bringing no further records, one group in 2^`MOST_MISSES` is delayed, to detect when delays help
+/// again.
 const MOST_MISSES: u32 = 6;
 
 /// The delay before a group is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Delay {
-    /// Yield the CPU once: appends arrive faster than fsyncs complete, and the records that other threads append now
-    /// make the group larger and fsyncs rarer. If every thread has a CPU of its own, this costs one system call.
+    /// Yield the CPU once, so that other threads can append more records to this group. That reduces the number of
+    /// fsyncs when appends arrive faster than fsyncs complete. If no other thread needs the CPU, the yield costs only
+    /// one system call.
     Yield,
     /// Wait until this many records are queued, but no longer than `time`.
     Wait { records: u64, time: Duration },
@@ -50,12 +54,12 @@ pub(super) struct CommitPolicy {
 }
 
 impl CommitPolicy {
-    /// Whether a group is written without a request.
+    /// Whether the queue is large enough to be written even if no commit was requested.
     pub(super) fn is_large(records: u64, bytes: usize) -> bool {
         records >= LARGE_RECORDS || bytes >= LARGE_BYTES
     }
 
-    /// Whether a group that waits for `awaited` records is written now.
+    /// Whether a delayed group can stop waiting, because it has `awaited` records or is large.
     pub(super) fn is_enough(records: u64, bytes: usize, awaited: u64) -> bool {
         records >= awaited || bytes >= LARGE_BYTES
     }
@@ -84,8 +88,8 @@ impl CommitPolicy {
     }
 
     /// Records the result of a wait for `missing` records, of which `arrived` arrived. A wait counts as successful if
-    /// three quarters arrived. Writes that do not depend on a response fill only about half, because the wait lasts
-    /// half as long as an fsync, and waiting for them does not help.
+    /// three quarters arrived. Clients that write without waiting for responses deliver only about half of the missing
+    /// records, because the wait lasts half as long as an fsync. Waiting for such clients does not help.
     pub(super) fn record_wait(&mut self, missing: u64, arrived: u64) {
         if arrived * 4 >= missing * 3 {
             self.misses = self.misses.saturating_sub(1);

@@ -1,5 +1,5 @@
-//! `CommitQueue`: the lock of the write buffer, and the waits and wake-ups of the threads that share it. Decides when
-//! the commit thread writes the next group. Does no I/O.
+//! `CommitQueue` owns the lock of the write buffer, and suspends and wakes the threads that share the buffer. It also
+//! decides when the commit thread writes the next group. It does no I/O.
 //!
 //! Invariant: the commit thread checks for requests under the lock before it waits, so no wake-up is lost.
 
@@ -18,7 +18,7 @@ const IDLE_TICK: Duration = Duration::from_secs(1);
 pub(super) type Locked<'a, W> = MutexGuard<'a, WriteBuffer<W>>;
 
 pub(super) struct CommitQueue<W> {
-    /// Rank 2, below the locks of the index.
+    /// In the lock order, this lock has rank 2: it is taken after the locks of the index.
     buffer: Mutex<WriteBuffer<W>>,
     /// Wakes the commit thread.
     work: Condvar,
@@ -84,8 +84,8 @@ impl<W> CommitQueue<W> {
         buffer
     }
 
-    /// Blocks the commit thread until it must write a group. Returns the lock, and whether the group needs an fsync
-    /// under every sync policy. Returns `None` when the log is closed or poisoned.
+    /// Blocks the commit thread until it must write a group. Returns the lock, and whether the group must be fsynced
+    /// regardless of the sync policy. Returns `None` when the log is closed or poisoned.
     pub(super) fn next_commit(&self, sync: SyncPolicy) -> Option<(Locked<'_, W>, bool)> {
         let mut buffer = self.lock();
         while buffer.ended.is_none() {
@@ -122,8 +122,8 @@ impl<W> CommitQueue<W> {
         buffer.requests.awaited_records = Some(records);
         (buffer, _) = self.wait_for_work(buffer, time);
         buffer.requests.awaited_records = None;
-        // A thread that waits for its own write may have committed meanwhile. Records after that commit did not share
-        // the fsync.
+        // A blocking caller may have committed the group during the wait. Records that arrived after that commit missed
+        // the group's fsync, so they do not count as a success of the wait.
         let has_committed = buffer.taken_sequence != last_taken;
         let last = if has_committed { buffer.taken_sequence } else { buffer.next_sequence - 1 };
         buffer.policy.record_wait(records.saturating_sub(queued), last.saturating_sub(last_taken + queued));

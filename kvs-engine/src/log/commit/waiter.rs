@@ -1,10 +1,11 @@
-//! `Waiter`: the callback of an appended line. The log calls it once, when the line is durable or has failed.
+//! Defines `Waiter`, the callback for an appended line. The log calls it once: when the line is durable, or when
+//! writing the line has failed.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::error::Result;
 
-/// Is notified when a line is durable.
+/// A callback that is notified when a line is durable.
 pub(crate) trait Waiter: Send + 'static {
     /// Called once: with `Ok` when the line is durable, or with the error that prevents it.
     fn notify(self, result: Result<()>);

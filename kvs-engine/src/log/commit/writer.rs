@@ -1,4 +1,5 @@
-//! `GroupWriter`: the I/O of a commit. Writes one group to its segments, fsyncs them, and reports both to the observer.
+//! `GroupWriter` does the I/O of a commit. It writes one group to the segment files, fsyncs them, and reports both
+//! steps to the observer.
 //!
 //! Invariants: an fsync is never retried; after an error, the content of the files is unknown, so the caller must
 //! poison the log.

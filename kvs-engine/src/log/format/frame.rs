@@ -1,4 +1,4 @@
-//! One line of the log: an integrity prefix, a payload that is JSON text, a newline.
+//! Encodes and verifies one line of the log. A line consists of a prefix with a checksum, a JSON payload and a newline.
 //!
 //! ```text
 //! offset  bytes  field      meaning
@@ -25,7 +25,7 @@
 pub(crate) const PREFIX_BYTES: usize = 40;
 /// Bytes of a line that are not payload.
 pub(crate) const OVERHEAD_BYTES: usize = PREFIX_BYTES + 1;
-/// The largest value of the lag field: the line has no information about the durable sequence.
+/// The largest value of the lag field. It means that the line gives no information about which sequence was durable.
 pub(crate) const LAG_UNKNOWN: u16 = u16::MAX;
 
 /// A complete line with a correct checksum.
@@ -125,9 +125,10 @@ pub(crate) fn read_line(bytes: &[u8]) -> Result<Line<'_>, Defect> {
     Ok(Line { sequence, lag, payload: &bytes[PREFIX_BYTES..end] })
 }
 
-/// The line at the beginning of `bytes`, for searches that try many offsets after damage. No payload has a newline or a
-/// zero byte. So if the first such byte is not at the announced end, the checksum is not computed. This keeps the
-/// search linear in the number of bytes, whatever lengths the prefixes announce.
+/// Reads the line at the beginning of `bytes`. This variant is for searches that try many offsets after damage. A
+/// payload never contains a newline or a zero byte, so the checksum is computed only if the first such byte is where
+/// the prefix says that the line ends. This keeps the search linear in the number of bytes, even if the length fields
+/// are wrong.
 pub(crate) fn find_line(bytes: &[u8]) -> Option<Line<'_>> {
     let end = announced_bytes(bytes)?;
     let stop = PREFIX_BYTES + memchr::memchr2(b'\n', 0, &bytes[PREFIX_BYTES..])?;

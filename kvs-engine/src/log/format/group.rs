@@ -1,4 +1,5 @@
-//! Groups: lines that take effect together. The first line, the announcement, says how many lines follow.
+//! Encodes and tracks groups, which are lines that take effect atomically. The first line of a group is called its
+//! announcement, and says how many lines follow.
 //!
 //! One line with many mutations would be atomic as well, but to read one of them, a reader would have to read, check
 //! and search the whole line.
@@ -31,7 +32,7 @@ pub(crate) struct Unfinished {
 }
 
 impl Unfinished {
-    /// The unfinished group after one more line was read, if any.
+    /// Updates the current group `open` with the next line. Returns `None` if no group is unfinished after this line.
     pub(crate) fn after(open: Option<Self>, offset: usize, sequence: u64, payload: &[u8]) -> Option<Self> {
         let next = match open {
             Some(open) => Self { left: open.left - 1, ..open },

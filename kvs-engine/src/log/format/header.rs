@@ -1,5 +1,5 @@
-//! The first line of a segment. It names the format, the log and the segment, so that a file of another store, or a
-//! renamed one, is recognized.
+//! Writes and checks the header, which is the first line of a segment file. The header has the format version, the log
+//! ID and the segment number, so that recovery detects a renamed file or a file of another store.
 //!
 //! Invariant: a header is accepted only if it equals, byte for byte, the header that a supported version writes.
 
@@ -53,7 +53,7 @@ pub(crate) enum Beginning {
         /// The sequence of the first record; 0 if there is none.
         first: u64,
     },
-    /// Nothing, or only a part of this segment's header: a crash interrupted its creation.
+    /// The file is empty or has only a part of this segment's header, because a crash interrupted its creation.
     Unfinished,
     /// Anything else.
     Other,
@@ -78,7 +78,8 @@ pub(crate) fn beginning_of(storage: &dyn Storage, log: &str, id: u64) -> io::Res
     Ok(Beginning::Header { log, first: frame::read_line(&first).map_or(0, |line| line.sequence) })
 }
 
-/// Reads the line at an offset, with the length in its prefix or up to the end of the file.
+/// Reads the line at an offset. The read stops at the end of the file, even if the line's prefix gives a greater
+/// length.
 fn line_at(file: &dyn StorageFile, offset: u64, length: u64) -> io::Result<Vec<u8>> {
     let available = usize::try_from(length.min(MAX_FILE_BYTES).saturating_sub(offset)).unwrap_or(usize::MAX);
     let read = |bytes: usize| {

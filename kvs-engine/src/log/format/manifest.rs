@@ -1,10 +1,10 @@
-//! `MANIFEST`: the list of the log's segments, with the contents of each sealed segment.
+//! Reads and writes the file `MANIFEST`, which lists the log's segments with a summary of each sealed segment.
 //!
 //! The file is one framed line, whose sequence is the manifest's generation. Each change replaces the whole file: write
 //! `MANIFEST.new`, fsync it, rename it, fsync the directory. A crash at any point leaves the old or the new manifest.
 //!
 //! Invariants: an unlisted segment is not part of the log; a segment that is listed must exist; a segment's file is
-//! deleted only after the manifest without it is durable.
+//! deleted only after a manifest that does not list the segment is durable.
 
 use std::io;
 
@@ -33,15 +33,15 @@ pub(crate) struct Manifest {
     pub(crate) version: u32,
     /// The log ID: 32 hexadecimal digits that every segment repeats.
     pub(crate) log: String,
-    /// The kind of payloads; absent for records of a store.
+    /// The kind of payloads in the log. The field is omitted from the JSON if the log belongs to a store.
     #[serde(default, skip_serializing_if = "Holds::is_records")]
     pub(crate) holds: Holds,
     /// Increases by one with each manifest.
     pub(crate) generation: u64,
     /// Every sequence up to this one was durable when the manifest was written.
     pub(crate) durable: u64,
-    /// The highest sequence of the segments that were sealed in the order of appending. The first record of the first
-    /// unsealed segment has the next sequence.
+    /// The last sequence in the sealed segments, not counting the outputs of compactions. The first unsealed segment
+    /// starts at `sealed_through + 1`.
     pub(crate) sealed_through: u64,
     /// All segments by ascending number, unsealed ones last.
     pub(crate) segments: Vec<SegmentEntry>,
@@ -80,7 +80,7 @@ pub(crate) struct SegmentEntry {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Sealed {
-    /// Bytes of its lines, the header line included; also the length of the file.
+    /// The length of the file in bytes, including the header line.
     pub(crate) bytes: u64,
     /// Number of its lines, without the header line.
     pub(crate) records: u64,
@@ -88,8 +88,8 @@ pub(crate) struct Sealed {
     pub(crate) first: u64,
     /// Its highest sequence; 0 if it has no records.
     pub(crate) last: u64,
-    /// Set only for the output of a compaction. The segment has no value that a mutation up to this sequence made
-    /// obsolete.
+    /// Set only for the output of a compaction. The compaction dropped every value that was overwritten or removed by a
+    /// mutation up to this sequence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) compacted_at: Option<u64>,
 }
@@ -242,10 +242,10 @@ impl Manifest {
         }
     }
 
-    /// Writes this manifest durably to `MANIFEST.new`. The old one stays in force.
+    /// Writes this manifest durably to `MANIFEST.new`. The old manifest remains the current one.
     ///
     /// # Errors
-    /// I/O errors; the old manifest is in force.
+    /// I/O errors. The old manifest remains the current one.
     pub(crate) fn stage(&self, storage: &dyn Storage) -> io::Result<()> {
         let bytes = self.to_line();
         remove_if_there(storage, NEW_MANIFEST_NAME)?;
@@ -254,7 +254,8 @@ impl Manifest {
         file.sync_data()
     }
 
-    /// Whether this manifest is in force in the directory. Compares the bytes, because every change creates a new file.
+    /// Whether the directory's `MANIFEST` file contains this manifest. Compares the bytes, because every change creates
+    /// a new file.
     pub(crate) fn is_in_force(&self, storage: &dyn Storage) -> bool {
         let line = self.to_line();
         let found = storage.open_to_read(MANIFEST_NAME).and_then(|file| {
@@ -264,11 +265,12 @@ impl Manifest {
         found.unwrap_or_else(|error| error.kind() != io::ErrorKind::NotFound)
     }
 
-    /// Puts the staged manifest in force, durably. The directory is fsynced before the rename as well: otherwise, a
-    /// crash could keep the new manifest's name and lose the name of a listed segment.
+    /// Renames `MANIFEST.new` to `MANIFEST` and makes the rename durable. The directory is fsynced before the rename as
+    /// well: otherwise, a crash could keep the new manifest's name and lose the name of a listed segment.
     ///
     /// # Errors
-    /// I/O errors. Either manifest may be in force afterwards, so the caller must not rely on one.
+    /// I/O errors. After an error, the directory may have the old or the new manifest, and the caller must allow for
+    /// both.
     pub(crate) fn commit(storage: &dyn Storage) -> io::Result<()> {
         storage.sync_folder()?;
         storage.rename(NEW_MANIFEST_NAME, MANIFEST_NAME)?;

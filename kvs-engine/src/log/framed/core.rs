@@ -1,4 +1,4 @@
-//! `Core`: the state that the handles and threads of a [`FramedLog`](super::FramedLog) share.
+//! Defines `Core`, the state that the handles and threads of a [`FramedLog`](super::FramedLog) share.
 
 use super::lines::Lines;
 use super::options::{Entry, LogOptions, ReadLimits};
@@ -25,7 +25,7 @@ use crate::threads;
 pub(super) struct Core {
     storage: Arc<dyn Storage>,
     pub(super) log: Log<EntryWaiter>,
-    /// Rank 3, below the write buffer. No I/O under it.
+    /// In the lock order, this lock has rank 3: it is taken after the write buffer's lock. It is never held across I/O.
     index: Mutex<SparseIndex>,
     pub(super) waiters: Arc<DurabilityWaiters>,
     payload_bytes: usize,
@@ -108,8 +108,8 @@ impl Core {
 
     pub(super) fn watch(&self, sequence: u64, listener: Listener) -> Result<()> {
         let watch = self.waiters.watch(sequence, listener)?;
-        // Read under the buffer's lock: the thread that commits a group notifies waiters only after the group is
-        // visible.
+        // The sequence may have become durable before the waiter was registered. Check that under the buffer's lock: if
+        // the sequence is not visible yet, its notification is certain to come later.
         if sequence <= self.log.commit.visible_sequence_now() {
             self.waiters.notify_one(watch);
         }

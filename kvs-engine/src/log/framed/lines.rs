@@ -1,4 +1,4 @@
-//! `Lines`: reads the lines of a segment in order and verifies each one. Lines that are not in the file yet come from
+//! `Lines` reads the lines of a segment in order and verifies each one. Lines that are not in the file yet come from
 //! memory.
 //!
 //! Invariants: a line is returned only if its checksum is right and its sequence is the next one; the size of a read is
@@ -14,8 +14,8 @@ use crate::storage::{Storage, read_exact_at};
 use crate::sync::Arc;
 use crate::sync::atomic::Ordering;
 
-/// The size of the first read, in bytes: twice the distance of index entries, so that finding one entry usually takes
-/// one small read.
+/// The size of the first read, in bytes. It is twice the distance between entries of the sparse index, so that finding
+/// one entry usually takes one small read.
 const FIRST_READ_BYTES: usize = 8 * 1024;
 /// The size of all further reads, in bytes.
 const READ_BYTES: usize = 128 * 1024;
@@ -88,8 +88,8 @@ impl<'a> Lines<'a> {
         Ok(Found { entry, raw: &self.buffer[start..start + bytes] })
     }
 
-    /// Reads more of an incomplete line; `false` if the bytes can't be the beginning of a line, or if no more bytes
-    /// follow.
+    /// Reads more bytes of an incomplete line. Returns `false` if the bytes can't be the beginning of a line, or if no
+    /// more bytes follow.
     fn fill(&mut self) -> Result<bool> {
         self.buffer.drain(..self.position);
         self.base += self.position as u64;
@@ -105,7 +105,7 @@ impl<'a> Lines<'a> {
         loop {
             let written = self.segment.written.load(Ordering::Acquire);
             if offset < written {
-                // The length is not verified yet, so read no more than the file has.
+                // The line's length field is not verified yet, so never read beyond the end of the file.
                 let count = usize::try_from(written - offset).unwrap_or(usize::MAX).min(wanted);
                 self.buffer.resize(have + count, 0);
                 read_exact_at(self.segment.file.as_ref(), &mut self.buffer[have..], offset).map_err(|error| {

@@ -1,4 +1,4 @@
-//! Options, read limits and result types of a [`FramedLog`](crate::log::FramedLog).
+//! Defines the options, read limits and result types of a [`FramedLog`](crate::log::FramedLog).
 
 use crate::error::{Error, Result};
 use crate::limits::{DEFAULT_MAX_PAYLOAD_BYTES, HIGHEST_MAX_PAYLOAD_BYTES};
@@ -20,10 +20,11 @@ pub struct LogOptions {
     pub segment_bytes: u64,
     /// The longest payload, in bytes; default 32 MiB, at most 512 MiB.
     pub payload_bytes: usize,
-    /// Whether entries may use the space that is reserved for a full disk; default `false`. If set, append only entries
-    /// that free space while [`is_read_only`](crate::log::FramedLog::is_read_only) is true.
+    /// Whether entries may use the space that is reserved for a full disk; default `false`. If you set this option,
+    /// then while [`is_read_only`](crate::log::FramedLog::is_read_only) is true, you must append only entries that lead
+    /// to freeing space.
     pub uses_reserve: bool,
-    /// Is notified of writes and fsyncs.
+    /// Receives events about writes and fsyncs.
     pub observer: Arc<dyn Observer>,
 }
 

@@ -1,5 +1,6 @@
-//! `SparseIndex`: finds entries by their sequence. For each segment of a [`FramedLog`](crate::log::FramedLog) it has
-//! the first sequence and a position every few kilobytes, so that a read begins near the entry that it needs.
+//! `SparseIndex` finds log entries by their sequence. For each segment of a [`FramedLog`](crate::log::FramedLog) it
+//! stores the position of the first line and of one line every few kilobytes, so that a read begins near the entry that
+//! it needs.
 //!
 //! Invariants: segments and positions ascend by sequence; an entry is indexed before its sequence is visible to other
 //! threads, because [`SparseIndex::add`] runs under the lock that assigns sequences.
@@ -9,7 +10,8 @@ use std::collections::VecDeque;
 use crate::log::segments::segment::Segment;
 use crate::sync::Arc;
 
-/// The shortest distance between two index entries, in bytes: 16 bytes of memory for each 4 KiB of log.
+/// The shortest distance between two index entries, in bytes. So the index needs 16 bytes of memory for each 4 KiB of
+/// log.
 const ENTRY_DISTANCE_BYTES: u64 = 4 * 1024;
 
 /// Sequence and offset of one line.
@@ -23,7 +25,7 @@ pub(super) struct IndexEntry {
 #[derive(Debug)]
 pub(super) struct SegmentIndex {
     pub(super) segment: Arc<Segment>,
-    /// Begins with the segment's first line.
+    /// The indexed lines in order. The segment's first line is always indexed.
     entries: Vec<IndexEntry>,
 }
 

@@ -1,11 +1,11 @@
-//! Removes entries from a [`FramedLog`](super::FramedLog): the newest ones by truncation, the oldest ones by deleting
-//! whole segments.
+//! Removes entries from a [`FramedLog`](super::FramedLog). A truncation removes the newest entries, and a purge removes
+//! the oldest entries by deleting whole segments.
 //!
 //! A truncation takes effect in one step. The remaining lines of the truncated segment are copied to a new segment, and
-//! a single manifest change lists the copy instead of that segment and all later ones. No file is changed in part, so a
-//! crash leaves the old log or the new one, and no listed file has a line after the new end. Such a line could reappear
-//! as an entry. It would also claim that sequences after the new end were durable, and the next open would search for
-//! them.
+//! a single manifest change lists the copy instead of that segment and all later ones. No existing segment is modified,
+//! so a crash leaves either the old log or the new one. Also, no listed file has a line after the new end. Such a line
+//! could reappear as an entry. Its prefix could also mark removed sequences as durable, and recovery would then report
+//! them as missing.
 //!
 //! | crash after …                             | leaves …                        | next open …                     |
 //! |-------------------------------------------|---------------------------------|---------------------------------|
@@ -43,7 +43,8 @@ const MAX_FIRST: u64 = MAX_NUMBER / 2;
 struct NewEnd {
     /// The segments that begin at or after this sequence are removed.
     removed_from: u64,
-    /// The first removed segment, and the start and exclusive end of the lines to keep from it.
+    /// The lines to copy from the first removed segment: the segment, the first line to copy, and the first line not to
+    /// copy.
     kept: Option<(Arc<Segment>, IndexEntry, IndexEntry)>,
     /// The sequence of the next entry.
     next_sequence: u64,

@@ -1,8 +1,8 @@
-//! `DurabilityWaiters`: runs callbacks when entries are durable, for threads that appended an entry and for callers
-//! that wait for a sequence.
+//! `DurabilityWaiters` runs callbacks when entries are durable, for threads that appended an entry and for callers that
+//! wait for a sequence.
 //!
-//! Invariants: every callback is called exactly once, with [`Error::Closed`] or the reason of the failure if the entry
-//! can't become durable; no lock is held during a callback.
+//! Invariants: every callback is called exactly once. If the entry can't become durable, the callback gets
+//! [`Error::Closed`] or the cause of the failure. No lock is held during a callback.
 
 use crate::completion::Slot;
 use crate::error::{Error, Result};
@@ -89,7 +89,7 @@ pub(super) struct DurabilityWaiters {
     /// Number of threads that wait until no notification is pending.
     draining_threads: AtomicUsize,
     drained: Condvar,
-    /// Rank 4, the last: no callback runs and no lock is taken while it is held.
+    /// This lock is the last in the lock order (rank 4). No callback runs and no lock is taken while it is held.
     watches: Mutex<Watches>,
 }
 

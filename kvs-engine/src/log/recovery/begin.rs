@@ -27,8 +27,8 @@ pub(super) fn begin(
 ) -> Result<Unsealed> {
     let failed = |error| Error::io("preparing the log for appends", error);
     manifest.durable = manifest.durable.max(last_sequence(manifest, &open));
-    // Continue in the last segment with records: later ones were only prepared. So a process that is killed repeatedly
-    // does not leave a small segment each time.
+    // Append to the last segment that has records. Any later segments were preallocated but never used. So a process
+    // that is killed repeatedly does not leave a small segment each time.
     let last_used = open.iter().rposition(|open| !open.scan.records.is_empty()).unwrap_or(0);
     let last_used = (!open.is_empty()).then(|| open.remove(last_used));
     let mut empty = Vec::new();
@@ -61,8 +61,8 @@ pub(super) fn begin(
     for segment in empty {
         opening.storage.remove(&name_of(segment.id)).map_err(failed)?;
     }
-    // Extend the file of `unseal_last` only after the manifest is written: while the manifest lists the file as sealed,
-    // the file must end with its last record.
+    // Extend the segment that `unseal_last` chose only after the manifest is written: while the manifest lists the file
+    // as sealed, the file must end with its last record.
     if active.segment.sealed.get().is_some() {
         let reopened = Arc::new(active.segment.reopen(opening.storage, segment_bytes).map_err(failed)?);
         opening.table.insert_at(active.segment.slot(), Arc::clone(&reopened));

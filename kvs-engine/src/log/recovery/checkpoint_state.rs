@@ -1,4 +1,4 @@
-//! `CheckpointState`: the part of a log that a checkpoint covers, so that opening the log need not read it.
+//! `CheckpointState` describes which records of a log a checkpoint covers, so that recovery can skip them.
 
 use std::collections::BTreeMap;
 

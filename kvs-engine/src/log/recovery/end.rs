@@ -22,8 +22,8 @@ struct Cut {
     expected: u64,
 }
 
-/// Decides how the log ends, cuts off a torn tail, makes the remaining records durable again and visits them. Returns
-/// the number of bytes that were cut off.
+/// Decides how the log ends, cuts off a torn tail, fsyncs the remaining records again and passes them to the `visit`
+/// callback. Returns the number of bytes that were cut off.
 pub(super) fn recover_end(opening: &Opening<'_>, manifest: &Manifest, open: &mut [Open]) -> Result<u64> {
     let durable = manifest.durable.max(opening.known.sequence);
     let durable = open.iter().map(|open| open.scan.durable).fold(durable, u64::max);
@@ -55,7 +55,7 @@ pub(super) fn recover_end(opening: &Opening<'_>, manifest: &Manifest, open: &mut
     Ok(torn_bytes)
 }
 
-/// Visits the records of an unsealed segment, once its end is known.
+/// Passes the records of an unsealed segment to the `visit` callback. Call this after the torn tail has been cut off.
 fn visit_open(opening: &Opening<'_>, open: &Open) -> Result<()> {
     let parts: Vec<&[Found]> = open.scan.records.chunks(SHARED_RECORDS).collect();
     parallel::share(parts.len(), opening.readers, |numbers| {
@@ -83,8 +83,9 @@ fn find_cut(opening: &Opening<'_>, open: &[Open], durable: u64) -> Result<Option
     Ok(None)
 }
 
-/// Writes and fsyncs all records that may not be durable: after a failed fsync, the operating system may return cached
-/// bytes that never reached the disk. It has marked them as clean, so an fsync alone would not write them.
+/// Rewrites and fsyncs all records that may not be durable. After a failed fsync, the operating system may return
+/// cached bytes that never reached the disk. It has marked these bytes as clean, so an fsync alone would not write
+/// them.
 fn write_again(opening: &Opening<'_>, open: &Open, durable: u64) -> Result<()> {
     let first = open.scan.records.iter().find(|found| found.sequence > durable).map(|found| found.offset);
     let from = first.unwrap_or(open.scan.end_offset);

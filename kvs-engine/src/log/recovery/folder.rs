@@ -60,12 +60,12 @@ impl Folder {
         before >= sequence
     }
 
-    /// Whether a listed segment can be the checkpoint's segment with the same number. `sealed_bytes` is its length
-    /// according to the checkpoint.
+    /// Whether the segment with this number can still be the one that the checkpoint refers to. `sealed_bytes` is its
+    /// length according to the checkpoint.
     ///
-    /// A number may be assigned again once newer checkpoints omit it. Records that are appended to the new segment come
-    /// after the checkpoint, so they are read anyway. The output of a compaction is recognized by its length, which
-    /// never changes.
+    /// A segment number can be reused after newer checkpoints have dropped it. If the new segment received appends, the
+    /// reuse is harmless: its records are newer than the checkpoint, so recovery reads them anyway. If the new segment
+    /// is the output of a compaction, its length differs from `sealed_bytes`, which reveals the reuse.
     pub(crate) fn is_still(&self, id: u64, sealed_bytes: Option<u64>) -> bool {
         self.manifest
             .sealed(id)
@@ -107,8 +107,8 @@ pub(super) fn remove_orphans(storage: &dyn Storage, manifest: &Manifest, last: u
         match id_of(&name).filter(|id| !manifest.lists(*id)) {
             Some(id) => match orphans::classify(storage, manifest, id, last)? {
                 Orphan::Deletable => {
-                    // Ignore very high numbers, which only a user can have chosen: counting on from them would soon
-                    // reach the limit.
+                    // Ignore very high numbers, which only a user can have given to a file. Numbering new segments from
+                    // there would soon reach the limit.
                     highest = if id <= MAX_NUMBER / 2 { highest.max(id) } else { highest };
                     garbage.push(name);
                 }

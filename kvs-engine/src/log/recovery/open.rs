@@ -1,7 +1,9 @@
-//! `open`: the steps of opening a log, from the manifest to a log that takes appends.
+//! Runs the steps of opening a log: reads the segments, cuts off a torn tail, deletes orphaned files, and prepares a
+//! segment for appends.
 //!
-//! Invariants when it returns: every acknowledged record was visited, or an error names the damaged one; every visited
-//! record is durable; records that were cut off cannot reappear.
+//! Invariants after `open` returns: every acknowledged record that the checkpoint lacks was passed to `visit`, or an
+//! error names the damaged record; every record that was passed to `visit` is durable; records that were cut off cannot
+//! reappear.
 
 use super::begin::begin;
 use super::checkpoint_state::CheckpointState;

@@ -1,6 +1,6 @@
-//! Orphans: segment files that the manifest does not list. A crash leaves most of them, and recovery deletes those. But
-//! if a user restored an older manifest, or the manifest of another store, the orphans contain the data. And a user's
-//! own file, `20260131.log` for example, can have the name of a segment.
+//! Classifies orphans, which are segment files that the manifest does not list. Most orphans are left by a crash, and
+//! recovery deletes those. But if a user restored an older manifest, or the manifest of another store, the orphans
+//! contain the data. And a user's own file, `20260131.log` for example, can have the name of a segment.
 //!
 //! Invariants: never delete a file that may hold the only copy of a record, or that this log did not create. A file
 //! that a crash left has no records, or only records that a compaction copied and that listed segments have too. So
@@ -46,9 +46,10 @@ pub(crate) fn classify(storage: &dyn Storage, manifest: &Manifest, id: u64, last
         }
     };
     if log != manifest.log {
-        // Another log's file is harmless, unless the manifest is new. A manifest without segments and durable records
-        // is new: a user may have put it there to replace a lost one. The manifest of a store that was emptied has
-        // durable records.
+        // A file of another log is ignored, unless the manifest is new, which means that it has no segments and no
+        // durable sequence. A user may have put such a manifest there to replace a lost one, and then the file holds
+        // the real data. A store whose keys were all removed does not count as new, because its durable sequence is
+        // above zero.
         if !manifest.segments.is_empty() || manifest.durable > 0 {
             return Ok(Orphan::Foreign);
         }
@@ -67,8 +68,8 @@ pub(crate) fn classify(storage: &dyn Storage, manifest: &Manifest, id: u64, last
 }
 
 /// Whether the log is complete without this unreadable file. Records after the end of a log are in a segment with a
-/// higher number than all listed ones, so a file with a lower number was replaced. The other case is a dangling
-/// symbolic link, which gives `NotFound`; the engine never creates links.
+/// higher number than all listed ones, so a file with a lower number was replaced. A dangling symbolic link, which
+/// gives `NotFound`, is not needed either, because the engine never creates symbolic links.
 fn is_obsolete(manifest: &Manifest, id: u64, error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::NotFound || manifest.segments.last().is_some_and(|last| id < last.id)
 }

@@ -16,8 +16,8 @@ use crate::parallel;
 use crate::storage::{Storage, read_exact_at};
 use crate::sync::Arc;
 
-/// Receives all records except group announcements, in batches from one segment each. The table has all listed
-/// segments.
+/// A callback that receives all records except group announcements. Each call passes a batch of records from one
+/// segment, and a table of all listed segments.
 pub(crate) type Visit<'a> = dyn Fn(&SegmentTable, &Arc<Segment>, &[Record<'_>]) -> Result<()> + Sync + 'a;
 /// A line and its offset in the segment.
 pub(crate) type Record<'a> = (u64, Line<'a>);
@@ -124,7 +124,8 @@ impl Opening<'_> {
         let corrupt = |offset, sequence, reason: &str| segment.corruption(self.storage, offset, sequence, reason);
         let mut expected = sealed.first;
         let mut batch = Vec::with_capacity(VISIT_RECORDS);
-        // Only for the output of a compaction, which has gaps: the sequence and offset of each record.
+        // The sequence and offset of each record, for finding duplicates. They are collected only for the output of a
+        // compaction, whose sequences are not consecutive.
         let mut records = Vec::new();
         let mut found = Sealed { bytes: segment.header_bytes, compacted_at: sealed.compacted_at, ..Sealed::default() };
         while found.bytes < sealed.bytes {

@@ -1,8 +1,8 @@
 //! Classifies the end of a log after a crash: clean, a torn write, or corruption of acknowledged data.
 //!
-//! The rules, in the order in which they apply. `expected` is the sequence that should come next after the last valid
-//! line. D is the highest sequence that was durable according to the manifest or any valid line, including lines after
-//! the damage.
+//! The first of the following rules that matches decides. `expected` is the sequence that should come next after the
+//! last valid line. D is the highest sequence that was durable according to the manifest or any valid line, including
+//! lines after the damage.
 //! 1. Only zeros follow, in this segment and in all later ones: the log ends here.
 //! 2. `expected` is at most D: **corruption**, acknowledged data is damaged.
 //! 3. The next line is invalid although all its sectors were written, or the file ends within a line or a group:
@@ -19,8 +19,8 @@ use crate::log::format::group::Unfinished;
 use crate::log::format::manifest::Sealed;
 use crate::storage::{SECTOR_BYTES, is_zero};
 
-/// The most candidate lines that are verified for each newline. A valid line is missed only after this many consecutive
-/// damaged newlines.
+/// When searching for a valid line after damage, at most this many candidates that end at the same newline are
+/// verified. A valid line is missed only after this many consecutive damaged newlines.
 const MAX_TRIES: usize = 64;
 
 /// One record in the bytes of a segment.
@@ -97,9 +97,11 @@ impl Scan {
             End::OutOfOrder => "the line's sequence is not the next one",
         };
         let whole = match self.end {
-            // In an intact file, at least a zero follows an unfinished group. Without one, the file was truncated.
+            // After a torn write, at least one preallocated zero byte follows the unfinished group. If no byte follows,
+            // the file was truncated.
             End::Clean => self.end_offset == bytes.len(),
-            // A gap before the segment's first line can mean that the end of the previous segment is torn.
+            // If the segment's first line has an unexpected sequence, the cause may be that the end of the previous
+            // segment is torn.
             End::OutOfOrder => self.end_offset != start,
             End::Damaged(_) => is_whole_line(&bytes[self.end_offset..], self.end_offset),
         };
@@ -154,13 +156,13 @@ pub(crate) fn is_whole_line(rest: &[u8], offset: usize) -> bool {
         return true;
     }
     if position == rest.len() {
-        // The file was truncated: a file has its full length before its first record, and a sealed one ends with a
-        // record.
+        // The line ends with the file, so the file was truncated. A torn write can't cause this, because a segment is
+        // preallocated to its full length before its first record.
         return true;
     }
-    // A zero byte inside a line: a torn write leaves the rest of the sector zero as well, so other bytes there mean
-    // damage. If the zero is the last byte of its sector, check the next byte too: a missing part of a torn line begins
-    // at a sector boundary.
+    // The line contains a zero byte. After a torn write, the rest of that sector would be zero as well, so any other
+    // byte there means damage. If the zero is the last byte of its sector, check the next byte too, because a torn
+    // write loses only whole sectors.
     let sector_end = ((offset + position) / SECTOR_BYTES + 1) * SECTOR_BYTES - offset;
     let is_last = position + 1 == sector_end;
     !is_zero(&rest[position..(sector_end + usize::from(is_last)).min(rest.len())])
@@ -168,10 +170,10 @@ pub(crate) fn is_whole_line(rest: &[u8], offset: usize) -> bool {
 
 /// The highest sequence that was durable according to any valid line in `rest`.
 ///
-/// If sectors are missing, the bytes after them may be the rest of a record, and its value may quote a line. So after
-/// zeros, a line counts only if its payload is JSON. The payload of a quoted line is never JSON: it begins within a
-/// string and continues to the end of the record, so it has an odd number of quotes. After a newline, a line counts
-/// whatever its payload.
+/// If a torn write lost some sectors, the bytes after them may be the middle of a record, and a client may have stored
+/// a value that looks like a log line. So a line that follows zeros counts only if its payload is valid JSON. A line
+/// inside a value never has such a payload: the payload would begin within a string and run to the end of the record,
+/// so it has an odd number of quotes. A line that follows a newline always counts.
 fn durable_after_damage(rest: &[u8]) -> u64 {
     let mut durable = 0;
     let mut offset = 0;
@@ -219,7 +221,8 @@ pub(crate) fn next_line(bytes: &[u8], from: usize) -> Option<usize> {
 }
 
 /// Finds two records with the same sequence, and returns the second one. `records` has the sequence and offset of each
-/// record in a file. After a compaction has left gaps, this is the only sign that one record replaced another.
+/// record in a file. The output of a compaction has gaps in its sequences, so a duplicate is the only sign that a
+/// record was overwritten by a copy of another.
 pub(crate) fn repeated(mut records: Vec<(u64, usize)>) -> Option<(u64, usize)> {
     // The records consist of a few sorted runs, which this sort merges quickly.
     records.sort();

@@ -1,8 +1,8 @@
 //! Finds files that another program removed, replaced or truncated while the log has them open.
 //!
-//! Invariant: a file that the log itself deletes is never reported. The log deletes a file only after the manifest
-//! without it is durable, and never lists a segment number again. So the files are checked first and the manifest
-//! afterwards: if the manifest still lists a missing file, another program deleted that file.
+//! Invariant: a file that the log itself deletes is never reported. The log deletes a file only after a manifest that
+//! does not list the file is durable, and never lists a segment number again. So the files are checked first and the
+//! manifest afterwards: if the manifest still lists a missing file, another program deleted that file.
 
 use std::path::PathBuf;
 
@@ -34,7 +34,7 @@ fn is_in_place(storage: &dyn Storage, segment: &Segment, is_active: impl Fn(u64)
     match length_by_name(storage, &name_of(segment.id), segment.file.as_ref()) {
         Ok(Some(length)) => {
             // The log itself truncates a segment only after its last append. If an active segment is too short, another
-            // program has truncated its zeros.
+            // program has cut off its preallocated space.
             let lacks_zeros = || length < segment.capacity && segment.sealed.get().is_none() && is_active(segment.id);
             if length < visible || lacks_zeros() {
                 segment.truncated.store(true, Ordering::Relaxed);

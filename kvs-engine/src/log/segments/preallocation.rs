@@ -1,6 +1,6 @@
-//! `Preallocation`: reserves the disk space of a new segment before its first record.
+//! Reserves the disk space of a new segment before records are appended to it.
 //!
-//! Invariants: unwritten space reads as zero; the file has its full length before its header.
+//! Invariants: unwritten space reads as zero; the file is extended to its full length before its header is written.
 
 use std::io;
 
@@ -8,7 +8,8 @@ use crate::storage::{StorageFile, reserve_all, write_all_at};
 
 /// The size of one write of zeros, in bytes.
 const FILL_BYTES: usize = 1024 * 1024;
-/// For groups of at least this many bytes, the transfer takes as long as marking their blocks as written.
+/// For groups of at least this many bytes, `Reserved` is used instead of `Zeros`. At this size, writing a group takes
+/// as long as the metadata update that `Reserved` adds to each fsync.
 const LARGE_GROUP_BYTES: u64 = 64 * 1024;
 
 /// How the space of a new segment is reserved before its first record.
@@ -17,13 +18,13 @@ pub(crate) enum Preallocation {
     /// Write zeros. The fsync of a few records is then a single device write, without a metadata update. This allows
     /// 1.4 to 2 times as many fsyncs per second as `Reserved`.
     Zeros,
-    /// Reserve space without writing. This halves the bytes written, but each fsync must mark its blocks as written,
-    /// which is cheap only for large groups.
+    /// Reserve space without writing. This halves the bytes written, but each fsync must also update the file system's
+    /// metadata. That extra cost is acceptable only for large groups.
     Reserved,
 }
 
 impl Preallocation {
-    /// The best choice for groups of this size.
+    /// Chooses the faster method for a log whose commit groups have this average size.
     pub(crate) fn for_groups_of(bytes: u64) -> Self {
         if bytes < LARGE_GROUP_BYTES { Self::Zeros } else { Self::Reserved }
     }

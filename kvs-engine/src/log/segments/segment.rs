@@ -1,5 +1,5 @@
-//! `Segment`: one file of the log. It has a header line, then records, then zeros up to its capacity until it is
-//! sealed.
+//! `Segment` creates and opens one file of the log, and tracks its sizes. The file has a header line followed by
+//! records. Until the segment is sealed, the rest of the file is filled with zeros.
 //!
 //! Invariants:
 //! * bytes below `written` never change;
@@ -22,8 +22,8 @@ use crate::storage::{Mapped, Storage, StorageFile, read_exact_at, write_all_at};
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use crate::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-/// The most existing file names that are skipped when a segment is created. The limit prevents an endless loop if a
-/// faulty disk reports every name as taken.
+/// When a segment is created, at most this many file names are skipped because they already exist. The limit prevents
+/// an endless loop if a faulty disk reports every name as taken.
 const MAX_TAKEN_NAMES: u32 = 10_000;
 
 /// One file of the log.
@@ -179,8 +179,7 @@ impl Segment {
     pub(crate) fn reopen(&self, storage: &dyn Storage, capacity: u64) -> io::Result<Self> {
         let (file, bytes) = (storage.open(&name_of(self.id))?, self.disk_bytes());
         let capacity = match zero(file.as_ref(), bytes, capacity) {
-            // Release the space that was reserved so far: a partly filled segment would only take space from smaller
-            // requests.
+            // Release the space that was reserved so far: smaller allocations may be able to use it.
             Err(error) if is_full(&error) => file.set_length(bytes).map(|()| bytes)?,
             filled => filled.map(|()| capacity)?,
         };
@@ -251,7 +250,7 @@ impl Segment {
         self.slot.load(Ordering::Relaxed)
     }
 
-    /// Called by the table before any other thread can see the segment.
+    /// Sets the slot. The table calls this before any other thread can see the segment.
     pub(super) fn set_slot(&self, slot: u32) {
         self.slot.store(slot, Ordering::Relaxed);
     }

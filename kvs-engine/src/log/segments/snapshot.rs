@@ -1,9 +1,9 @@
-//! `Snapshot`: the segments of the log at one moment, for a backup.
+//! `Snapshot` captures the segments of the log at one moment, so that a backup can copy them.
 //!
-//! Invariants: a snapshot has every record that was appended before it was taken, and each record comes with all
-//! records before it. The order of steps ensures this: flush the log, read the manifest, then read the ends of the
-//! unsealed segments from last to first. A segment in the snapshot stays readable, even after a compaction has deleted
-//! its name.
+//! Invariants: a snapshot has every record that was appended before it was taken, and if it has a later record, it also
+//! has all records before that one. The order of steps ensures this: flush the log, read the manifest, then read the
+//! ends of the unsealed segments from last to first. A segment in the snapshot stays readable, even after a compaction
+//! has deleted its name.
 
 use std::time::{Duration, Instant};
 
@@ -56,8 +56,8 @@ impl Snapshot {
             if let Some(mut parts) = manifest.segments.iter().rev().map(part).collect::<Option<Vec<_>>>() {
                 parts.reverse();
                 // A compaction may have dropped removals up to `manifest.durable` between the flush and reading the
-                // manifest. The backup's own log must continue after those sequences. Otherwise, the backup could drop
-                // one of its own removals while an older value is still there.
+                // manifest. A store that is opened from the backup must assign higher sequences than that. Otherwise,
+                // its compactions could drop a new removal while an older value of the key still exists.
                 let last_sequence = last_sequence.max(manifest.durable);
                 return Ok(Self { manifest, parts, last_sequence });
             }

@@ -1,4 +1,4 @@
-//! `SegmentSupply`: provides the next segment for appends, and collects the full ones for sealing. One thread prepares
+//! `SegmentSupply` provides the next segment for appends, and collects the full ones for sealing. One thread prepares
 //! and seals them ([`Log::run_segments`](crate::log::Log::run_segments)).
 
 use std::collections::VecDeque;
@@ -29,7 +29,7 @@ pub(crate) enum Task {
 
 #[derive(Default)]
 pub(crate) struct SegmentSupply {
-    /// Rank 3, below the write buffer. Never held across I/O.
+    /// In the lock order, this lock has rank 3: it is taken after the write buffer's lock. It is never held across I/O.
     state: Mutex<State>,
     /// Wakes the segment thread.
     work: Condvar,
@@ -77,8 +77,8 @@ impl SegmentSupply {
         self.lock().has_room(bytes)
     }
 
-    /// Waits until a segment with enough room is ready, or until an attempt that included this request has ended. With
-    /// 0 bytes, always waits for such an attempt.
+    /// Waits until a segment with enough room is ready, or until the segment thread has tried to prepare one for this
+    /// request. If `wanted.bytes` is 0, always waits for that attempt.
     ///
     /// # Errors
     /// The error of the attempt, or the error with which the log ended.
@@ -88,7 +88,7 @@ impl SegmentSupply {
             Some(earlier) if earlier.for_removal == wanted.for_removal => {
                 Wanted { bytes: wanted.bytes.max(earlier.bytes), ..wanted }
             }
-            // Keep the request for a removal: the disk may have space for removals only.
+            // A waiting removal takes priority over other requests, because the disk may have space only for removals.
             Some(earlier) if earlier.for_removal => earlier,
             _ => wanted,
         });

@@ -1,12 +1,12 @@
-//! `SegmentTable`: maps slots to segments. Readers use an immutable copy, a `View`.
+//! `SegmentTable` maps slots to segments. Readers use an immutable copy, a `View`.
 //!
 //! Invariants: as long as the index refers to a slot, the slot holds the same segment; a view needs no lock.
 
 use super::segment::Segment;
 use crate::sync::{Arc, StdArc};
 
-/// Slots are reused only when there are at least this many. So a stale index entry in a reader never refers to another
-/// segment.
+/// A free slot is reused only after the table has grown to this many slots. So a stale index entry in a reader never
+/// refers to another segment.
 const MIN_SLOTS: usize = 1024;
 
 /// Every segment by its slot. A slot is a small number that the index stores instead of the segment number.
@@ -18,7 +18,8 @@ pub(crate) struct SegmentTable {
 }
 
 /// The segments at one moment, by slot. They stay readable while the view exists, even if their files were deleted.
-/// Keep a view only for one read, or for one prefetched batch: a view prevents the file system from freeing the space.
+/// Keep a view only for one read or one prefetched batch, because the disk space of a deleted segment is not freed
+/// while a view refers to it.
 pub(crate) type View = arc_swap::Guard<StdArc<SegmentTable>>;
 
 impl SegmentTable {

@@ -1,7 +1,7 @@
-//! The content of one in-memory file: its current bytes, and all versions that a crash may leave.
+//! Tracks the content of one in-memory file: its current bytes, and all versions that a crash may leave.
 //!
-//! Invariants: an edit is dropped only by an fsync, whether successful or not; the contents of a sector are kept as a
-//! whole, because the disk may have any version of it.
+//! Invariants: an edit is dropped only by an fsync, whether successful or not; each edit stores the whole sector,
+//! because after a power loss the disk may have any version of that sector.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! `FaultyStorage`: a storage in which one chosen call fails, or that call and all later ones.
+//! `FaultyStorage` wraps another storage and injects errors for tests. It makes one chosen call fail, and optionally
+//! all later calls too.
 //!
 //! Invariants: calls are counted over all files, in their order, so that a test can repeat a workload and make each
 //! call fail in turn; a failing call has no effect, except for a short write, which writes half.

@@ -1,4 +1,4 @@
-//! A mutex and a condition variable without a clock, for the concurrency model tests.
+//! Provides a mutex and a condition variable for the concurrency model tests, which have no clock.
 //!
 //! Invariants: a short wait is a poll, and times out whenever the scheduler chooses; a long wait never times out. The
 //! engine's long waits have time limits only as a safeguard, for example against a lost wake-up. So the model reports a

@@ -1,4 +1,4 @@
-//! Two keys with the same hash: the store must always distinguish them.
+//! Tests that the store distinguishes two keys with the same hash.
 //!
 //! With a random secret, one pair of keys in 10^12 collides. Here a checkpoint sets the secret, and the tests use two
 //! keys that collide under it.
@@ -44,8 +44,8 @@ enum Step {
     Compact,
     /// Writes until the checkpoint has another part.
     Checkpoint,
-    /// Opens the store again: with `true` after a clean shutdown with a checkpoint, otherwise after a crash and without
-    /// one.
+    /// Reopens the store. With `true`, it reopens after a clean shutdown, using the checkpoint. With `false`, it
+    /// reopens after a crash, without a checkpoint.
     Reopen(bool),
     /// Opens the store again after a crash, with the existing checkpoint.
     Kill,
@@ -153,8 +153,8 @@ proptest! {
     }
 }
 
-/// The keys of this batch have different hashes, so they are in one line. With a secret under which they collide, one
-/// index entry would refer to both keys.
+/// The keys of this batch have different hashes, so they are in one line. If the store is reopened with a secret under
+/// which the keys collide, one index entry would refer to both keys.
 #[test]
 fn a_collision_within_a_line_replaces_the_hash_key() {
     let disk = MemoryStorage::new();

@@ -1,4 +1,4 @@
-//! The parts of a checkpoint: an opening uses all parts before the first incomplete one.
+//! Tests that opening a store uses all parts of a checkpoint before the first incomplete one.
 
 use crate::kvs::checkpoint::writer::Writer;
 use crate::kvs::checkpoint::{CHECKPOINT_NAME, Covered, read};

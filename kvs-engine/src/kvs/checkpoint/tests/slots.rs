@@ -1,4 +1,5 @@
-//! The slots by which a checkpoint refers to segments, and segments that are not in the checkpoint.
+//! Tests how a checkpoint's slots are mapped to segments, and how segments that are missing from the checkpoint get
+//! their slots.
 
 use std::sync::Arc;
 
@@ -119,7 +120,7 @@ fn a_reused_segment_number_makes_a_checkpoint_unusable() {
 /// A checkpoint with valid checksums and invalid numbers: the store must open without it, work, and open again.
 #[test]
 fn out_of_range_numbers_make_a_checkpoint_unusable() {
-    // The correct length: a wrong one would make the checkpoint unusable by itself.
+    // Use the correct length, because a wrong length would make the checkpoint unusable by itself.
     let sealed_bytes = folder(0).open(&name_of(2)).unwrap().length().ok();
     let known = |id, kept_bytes| Covered { slot: 1, id, sealed_bytes, kept_bytes };
     for known in [known(u64::MAX, 0), known(MAX_NUMBER + 1, 0), known(2, u64::MAX), known(2, MAX_FILE_BYTES + 1)] {

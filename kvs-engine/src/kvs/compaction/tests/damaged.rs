@@ -1,4 +1,4 @@
-//! A damaged segment is reported again after a while, and does not cause useless compactions.
+//! Tests that a damaged segment is reported again after a while, and does not cause useless compactions.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,7 @@ fn a_damaged_segment_is_reported_again_after_the_retry_delay() {
     let overwrite = || (0..30).for_each(|number| store.set(format!("key-{number}"), "x".repeat(300)).unwrap());
     store.set("twice", "again").unwrap();
     overwrite();
-    // In the first record, after the header of 114 bytes.
+    // Damage the first record, which follows the header of 114 bytes.
     disk.flip_bit("00000001.log", 150 * 8);
     let deadline = Instant::now() + Duration::from_secs(30);
     let until_failures = |failures| {

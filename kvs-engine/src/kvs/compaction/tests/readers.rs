@@ -1,4 +1,4 @@
-//! Reads segments whose files a compaction deletes or overwrites.
+//! Tests that readers can still use a segment while a compaction deletes or reuses files.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -62,7 +62,8 @@ fn a_file_with_readers_is_not_reused() {
     }
 }
 
-/// The files of all segments: name, inode number, and the open file, so that the inode number is not reused.
+/// Returns the name, inode number and open file of each segment. Keeping the file open prevents the reuse of its inode
+/// number.
 fn files(folder: &Path) -> Vec<(OsString, u64, File)> {
     let names = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     let segments = names.filter(|path| path.extension().is_some_and(|end| end == "log"));

@@ -1,4 +1,5 @@
-//! Compares a shard with a model and checks its order after every step, and the removals that it records.
+//! Tests a shard against a simple model. The tests check the order of the entries after every step, and the list of
+//! recorded removals.
 
 use super::*;
 use proptest::prelude::*;
