@@ -24,15 +24,15 @@
 //! ```
 //! use kvs_engine::{KvStore, KvsEngine, backup, verify};
 //!
-//! let folder = tempfile::tempdir()?;
-//! let store = KvStore::open(folder.path().join("data"))?;
+//! let dir = tempfile::tempdir()?;
+//! let store = KvStore::open(dir.path().join("data"))?;
 //! store.set("key", "value")?;
-//! store.backup(folder.path().join("monday"), &[])?;
+//! store.backup(dir.path().join("monday"), &[])?;
 //! store.remove("key")?;
 //!
-//! assert!(verify::verify(folder.path().join("monday"))?.is_sound());
-//! backup::restore(folder.path().join("monday"), folder.path().join("again"))?;
-//! let again = KvStore::open(folder.path().join("again"))?;
+//! assert!(verify::verify(dir.path().join("monday"))?.is_sound());
+//! backup::restore(dir.path().join("monday"), dir.path().join("again"))?;
+//! let again = KvStore::open(dir.path().join("again"))?;
 //! assert_eq!(again.get("key")?, Some(b"value".to_vec()));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```

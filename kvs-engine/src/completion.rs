@@ -18,7 +18,7 @@ pub trait Complete: Send + Sync + 'static {
 
 /// Delivers the result of one operation, once.
 pub struct Completion {
-    /// `None` after the result was delivered.
+    /// The receiver of the result; `None` after the result was delivered.
     sink: Option<Arc<dyn Complete>>,
     token: u64,
 }
@@ -97,7 +97,7 @@ impl<T> Slot<T> {
     }
 
     /// Whether the result has arrived.
-    pub(crate) fn is_answered(&self) -> bool {
+    pub(crate) fn has_result(&self) -> bool {
         self.lock().is_some()
     }
 
@@ -122,7 +122,7 @@ mod tests {
     fn a_dropped_completion_delivers_closed() {
         let (completion, waiter) = Completion::awaited();
         drop(completion);
-        assert!(waiter.is_answered());
+        assert!(waiter.has_result());
         assert!(matches!(waiter.wait(), Err(Error::Closed)));
     }
 }

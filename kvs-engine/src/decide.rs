@@ -284,7 +284,7 @@ mod tests {
     use super::*;
     use crate::limits::{DEFAULT_MAX_VALUE_BYTES, MAX_BATCH_BYTES};
 
-    /// Each operation is short, but writes a long value.
+    /// Each operation in this transaction is a small request, but rewrites a long value.
     #[test]
     fn a_transaction_over_the_batch_limit_changes_nothing() {
         let keys: Vec<Vec<u8>> = (0..=MAX_BATCH_BYTES / DEFAULT_MAX_VALUE_BYTES).map(|key| vec![b'k'; key]).collect();

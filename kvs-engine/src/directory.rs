@@ -12,35 +12,33 @@ use crate::storage::{RealStorage, Storage};
 pub(crate) const UNFINISHED_NAME: &str = "UNFINISHED";
 
 /// Opens a directory that must exist.
-pub(crate) fn existing(folder: &Path) -> Result<RealStorage> {
-    RealStorage::existing(folder)
-        .map_err(|error| Error::io(format!("opening the directory {}", folder.display()), error))
+pub(crate) fn existing(dir: &Path) -> Result<RealStorage> {
+    RealStorage::existing(dir).map_err(|error| Error::io(format!("opening the directory {}", dir.display()), error))
 }
 
 /// Opens a directory, and creates it if it is missing.
-pub(crate) fn existing_or_new(folder: &Path) -> Result<RealStorage> {
-    RealStorage::create(folder)
-        .map_err(|error| Error::io(format!("creating the directory {}", folder.display()), error))
+pub(crate) fn existing_or_new(dir: &Path) -> Result<RealStorage> {
+    RealStorage::create(dir).map_err(|error| Error::io(format!("creating the directory {}", dir.display()), error))
 }
 
 /// Opens a directory for a copy of the data in `source`, and creates it if it is missing.
-pub(crate) fn new_copy_of(source: &Path, folder: &Path) -> Result<RealStorage> {
-    RealStorage::create_copy_of(source, folder)
-        .map_err(|error| Error::io(format!("creating the directory {}", folder.display()), error))
+pub(crate) fn new_copy_of(source: &Path, dir: &Path) -> Result<RealStorage> {
+    RealStorage::create_copy_of(source, dir)
+        .map_err(|error| Error::io(format!("creating the directory {}", dir.display()), error))
 }
 
 /// Locks a directory for writing.
 pub(crate) fn lock_to_write(storage: &dyn Storage) -> Result<Box<dyn Send + Sync>> {
-    let folder = storage.path("");
-    let lock = storage.lock().map_err(|error| Error::io(format!("locking {}", folder.display()), error))?;
-    lock.ok_or(Error::Locked { folder })
+    let dir = storage.path("");
+    let lock = storage.lock().map_err(|error| Error::io(format!("locking {}", dir.display()), error))?;
+    lock.ok_or(Error::Locked { folder: dir })
 }
 
 /// Locks a directory for reading.
 pub(crate) fn lock_to_read(storage: &dyn Storage) -> Result<Box<dyn Send + Sync>> {
-    let folder = storage.path("");
-    let lock = storage.lock_to_read().map_err(|error| Error::io(format!("locking {}", folder.display()), error))?;
-    lock.ok_or(Error::Locked { folder })
+    let dir = storage.path("");
+    let lock = storage.lock_to_read().map_err(|error| Error::io(format!("locking {}", dir.display()), error))?;
+    lock.ok_or(Error::Locked { folder: dir })
 }
 
 /// As [`lock_to_read`], for a directory that must contain files of a store.

@@ -28,8 +28,8 @@ pub fn line_of(entry: &Entry) -> Vec<u8> {
 /// ```
 /// use kvs_engine::{KvStore, KvsEngine, dump};
 ///
-/// let folder = tempfile::tempdir()?;
-/// let store = KvStore::open(folder.path())?;
+/// let dir = tempfile::tempdir()?;
+/// let store = KvStore::open(dir.path())?;
 /// store.set("k", "v")?;
 /// let mut lines = Vec::new();
 /// assert_eq!(dump::write_lines(&store, b"", &mut lines)?, 1);

@@ -31,8 +31,8 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// ```
     /// use kvs_engine::{Completion, KvStore, KvsEngine, Operation, Outcome};
     ///
-    /// let folder = tempfile::tempdir()?;
-    /// let store = KvStore::open(folder.path())?;
+    /// let dir = tempfile::tempdir()?;
+    /// let store = KvStore::open(dir.path())?;
     /// let (sender, answer) = std::sync::mpsc::channel();
     /// let set = Operation::Set { key: b"key".to_vec(), value: b"value".to_vec() };
     /// store.submit(set, Completion::call(move |result| drop(sender.send(result)))); // Returns at once.
@@ -70,8 +70,8 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// ```
     /// use kvs_engine::{KvStore, KvsEngine};
     ///
-    /// let folder = tempfile::tempdir()?;
-    /// let store = KvStore::open(folder.path())?;
+    /// let dir = tempfile::tempdir()?;
+    /// let store = KvStore::open(dir.path())?;
     /// store.set("key", "value")?;
     /// let mut bytes = Vec::new();
     /// store.show_values(&[b"key", b"missing"], &mut |value| {
@@ -237,8 +237,8 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     ///
     /// use kvs_engine::{KvStore, KvsEngine};
     ///
-    /// let folder = tempfile::tempdir()?;
-    /// let store = KvStore::open(folder.path())?;
+    /// let dir = tempfile::tempdir()?;
+    /// let store = KvStore::open(dir.path())?;
     /// let in_an_hour = SystemTime::now() + Duration::from_secs(3600);
     /// store.set_until("session", "ann", in_an_hour.duration_since(UNIX_EPOCH)?.as_millis().try_into()?)?;
     /// store.set_until("expired", "bob", 1)?;
@@ -291,8 +291,8 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// ```
     /// use kvs_engine::{KvStore, KvsEngine};
     ///
-    /// let folder = tempfile::tempdir()?;
-    /// let store = KvStore::open(folder.path())?;
+    /// let dir = tempfile::tempdir()?;
+    /// let store = KvStore::open(dir.path())?;
     /// store.set("user/ann", "1")?;
     /// store.set("group/all", "2")?;
     /// for entry in store.entries("user/") {
@@ -314,8 +314,8 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// ```
     /// use kvs_engine::{KvStore, KvsEngine, Mutation};
     ///
-    /// let folder = tempfile::tempdir()?;
-    /// let store = KvStore::open(folder.path())?;
+    /// let dir = tempfile::tempdir()?;
+    /// let store = KvStore::open(dir.path())?;
     /// store.set("old name", "value")?;
     /// store.write_batch(vec![
     ///     Mutation::Remove { key: "old name".into() },

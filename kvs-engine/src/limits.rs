@@ -124,7 +124,7 @@ mod tests {
         Mutation::Set { key: vec![0; key_bytes], value: vec![0; value_bytes] }
     }
 
-    /// A repair writes everything that it saves in batches.
+    /// A repair depends on this, because it writes all saved entries in batches.
     #[test]
     fn the_largest_key_and_value_fit_into_a_batch() {
         for value_bytes in [DEFAULT_MAX_VALUE_BYTES, HIGHEST_MAX_VALUE_BYTES] {

@@ -158,7 +158,7 @@ impl<W: Waiter> Log<W> {
     }
 
     /// Whether the last attempt to seal a segment failed and has not been retried yet.
-    pub(crate) fn is_seal_put_off(&self) -> bool {
+    pub(crate) fn is_seal_deferred(&self) -> bool {
         self.supply.is_seal_deferred()
     }
 
@@ -172,7 +172,7 @@ impl<W: Waiter> Log<W> {
     }
 
     /// Immediately retries the steps that failed on a full disk. Call it when space may have been freed.
-    pub(crate) fn look_for_space(&self) {
+    pub(crate) fn retry_after_freeing_space(&self) {
         self.supply.retry_now();
     }
 

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::{self, Builder, available_parallelism};
 
-/// With more threads than this, memory becomes the bottleneck.
+/// The maximum number of threads. With more threads, memory access becomes the bottleneck.
 const MAX_THREADS: usize = 4;
 
 /// How many threads work in parallel on this machine.

@@ -18,16 +18,16 @@
 //! ```
 //! use kvs_engine::{KvStore, KvsEngine, repair};
 //!
-//! let folder = tempfile::tempdir()?;
-//! let damaged = folder.path().join("data");
+//! let dir = tempfile::tempdir()?;
+//! let damaged = dir.path().join("data");
 //! KvStore::open(&damaged)?.set("key", "value")?;
 //!
 //! let plan = repair::plan(&damaged)?;
 //! for loss in &plan.losses {
 //!     println!("{}", loss.finding);
 //! }
-//! plan.save_into(folder.path().join("saved"))?;
-//! assert_eq!(KvStore::open(folder.path().join("saved"))?.get("key")?, Some(b"value".to_vec()));
+//! plan.save_into(dir.path().join("saved"))?;
+//! assert_eq!(KvStore::open(dir.path().join("saved"))?.get("key")?, Some(b"value".to_vec()));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
@@ -53,11 +53,11 @@ use crate::scan::Entry;
 use crate::storage::Storage;
 use crate::verify::{self, Finding, FindingKind};
 
-/// The most bytes of keys and values in one batch of the new store.
+/// The size limit for the keys and values in one batch that is written to the new store, in bytes.
 const BATCH_BYTES: usize = MAX_BATCH_BYTES / 16;
 /// The new store's log is split into at least this many segments, unless they would be too small.
 const FEWEST_SEGMENTS: u64 = 16;
-/// Smaller segments would save too little space.
+/// The minimum segment size of the new store. Smaller segments would save too little space.
 const SMALLEST_SEGMENT_BYTES: u64 = 1024 * 1024;
 
 /// The data that a repair would save and lose.
@@ -93,8 +93,8 @@ pub struct Repaired {
 ///
 /// # Errors
 /// [`Error::Locked`], [`Error::WrongFolder`], I/O errors.
-pub fn plan(folder: impl AsRef<Path>) -> Result<Plan> {
-    plan_storage(Arc::new(existing(folder.as_ref())?))
+pub fn plan(dir: impl AsRef<Path>) -> Result<Plan> {
+    plan_storage(Arc::new(existing(dir.as_ref())?))
 }
 
 /// As [`plan`], for any [`Storage`].
@@ -104,7 +104,7 @@ pub fn plan(folder: impl AsRef<Path>) -> Result<Plan> {
 pub fn plan_storage(storage: Arc<dyn Storage>) -> Result<Plan> {
     let lock = lock_store(storage.as_ref())?;
     let names = sorted_names(storage.as_ref())?;
-    let (report, manifest) = verify::check_folder(storage.as_ref(), &names)?;
+    let (report, manifest) = verify::check_directory(storage.as_ref(), &names)?;
     // If a listed file is missing, the manifest may be outdated, and an unlisted file may have the records.
     let is_missing = |finding: &Finding| finding.kind == FindingKind::MissingFile;
     let reads_all = manifest.is_none() || report.findings.iter().any(is_missing);
@@ -120,7 +120,7 @@ pub fn plan_storage(storage: Arc<dyn Storage>) -> Result<Plan> {
     let mut log_bytes = 0;
     for name in names.iter().filter(|name| id_of(name).is_some()) {
         log_bytes += match storage.open_to_read(name).and_then(|file| file.length()) {
-            // A dangling link.
+            // A dangling symbolic link has no size.
             Err(error) if absence(&error).is_some() => 0,
             length => length.map_err(|error| Error::io(format!("reading {}", storage.path(name).display()), error))?,
         };
@@ -144,7 +144,7 @@ fn segment_bytes_beside(log_bytes: u64) -> u64 {
     (log_bytes / FEWEST_SEGMENTS).clamp(SMALLEST_SEGMENT_BYTES, Options::default().segment_bytes)
 }
 
-/// Operations that are written with one fsync.
+/// Wraps operations in a transaction, so that they are written with one fsync.
 fn one_batch(operations: Vec<Operation>) -> Operation {
     Operation::Transaction { conditions: Vec::new(), operations, stops_at_error: false }
 }
@@ -186,8 +186,8 @@ impl Plan {
     ///
     /// # Errors
     /// [`Error::WrongFolder`] if the directory is not empty, and the errors of [`KvStore::open_with`] and `set`.
-    pub fn save_into(&self, folder: impl AsRef<Path>) -> Result<Repaired> {
-        self.save_into_storage(Arc::new(new_copy_of(&self.storage.path(""), folder.as_ref())?))
+    pub fn save_into(&self, dir: impl AsRef<Path>) -> Result<Repaired> {
+        self.save_into_storage(Arc::new(new_copy_of(&self.storage.path(""), dir.as_ref())?))
     }
 
     /// As [`save_into`](Self::save_into), into any [`Storage`].

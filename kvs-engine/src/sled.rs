@@ -71,7 +71,7 @@ pub struct SledEngine {
 struct LastHandle(Arc<Inner>);
 
 struct Inner {
-    folder: PathBuf,
+    dir: PathBuf,
     options: Options,
     /// The open database; `None` after the store is closed. An operation holds the read lock while it is applied and
     /// queued. Only `close` takes the write lock, so nothing is queued after a close. This lock is taken before a
@@ -105,8 +105,8 @@ impl SledEngine {
     ///
     /// # Errors
     /// As [`open_with`](Self::open_with).
-    pub fn open(folder: impl AsRef<Path>) -> Result<Self> {
-        Self::open_with(folder, Options::default())
+    pub fn open(dir: impl AsRef<Path>) -> Result<Self> {
+        Self::open_with(dir, Options::default())
     }
 
     /// Opens or creates the store in a directory. The options for compaction and segments are ignored.
@@ -115,33 +115,33 @@ impl SledEngine {
     /// [`Error::Locked`] if another process, or another handle in this one, has opened the directory;
     /// [`Error::WrongFolder`] if it has data of the `kvs` engine; [`Error::Corruption`] and [`Error::Sled`] if sled
     /// can't open its files; [`Error::Io`].
-    pub fn open_with(folder: impl AsRef<Path>, options: Options) -> Result<Self> {
-        let folder = folder.as_ref();
-        Self::open_with_barrier(folder, options, || {
-            let files = Files::open(folder);
-            let context = || format!("cannot make the files of {} durable", folder.display());
+    pub fn open_with(dir: impl AsRef<Path>, options: Options) -> Result<Self> {
+        let dir = dir.as_ref();
+        Self::open_with_barrier(dir, options, || {
+            let files = Files::open(dir);
+            let context = || format!("cannot make the files of {} durable", dir.display());
             Ok(Box::new(files.map_err(|error| Error::io(context(), error))?))
         })
     }
 
     /// Whether a directory has data of this engine.
     #[must_use]
-    pub fn has_data(folder: impl AsRef<Path>) -> bool {
-        let folder = folder.as_ref();
-        folder.join("db").is_file() && folder.join("blobs").is_dir()
+    pub fn has_data(dir: impl AsRef<Path>) -> bool {
+        let dir = dir.as_ref();
+        dir.join("db").is_file() && dir.join("blobs").is_dir()
     }
 
     /// Opens a store. `barrier` is called after sled has opened its files.
     fn open_with_barrier(
-        folder: &Path,
+        dir: &Path,
         options: Options,
         barrier: impl FnOnce() -> Result<Box<dyn Barrier>>,
     ) -> Result<Self> {
-        let lock = files::lock(folder)?;
-        files::remove_unfinished_snapshots(folder)?;
-        let db = open_sled(folder, options.sled_cache_bytes)?;
-        let expiry = db.open_tree(EXPIRY_TREE).map_err(|error| from_sled(folder, error))?;
-        let (storage, named_files) = files::open_named(folder)?;
+        let lock = files::lock(dir)?;
+        files::remove_unfinished_snapshots(dir)?;
+        let db = open_sled(dir, options.sled_cache_bytes)?;
+        let expiry = db.open_tree(EXPIRY_TREE).map_err(|error| from_sled(dir, error))?;
+        let (storage, named_files) = files::open_named(dir)?;
         let queue = Arc::new(Queue::new());
         let committer = Committer {
             queue: Arc::clone(&queue),
@@ -156,7 +156,7 @@ impl SledEngine {
             .spawn(move || committer.run())
             .map_err(|error| Error::io("cannot start the committer thread", error))?;
         let inner = Arc::new(Inner {
-            folder: folder.to_owned(),
+            dir: dir.to_owned(),
             options,
             has_expiry: AtomicBool::new(!expiry.is_empty()),
             opened: RwLock::new(Some(Opened { db, expiry, _lock: lock })),
@@ -260,7 +260,7 @@ impl KvsEngine for SledEngine {
 
 impl std::fmt::Debug for SledEngine {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("SledEngine").field("folder", &self.inner.folder).finish_non_exhaustive()
+        formatter.debug_struct("SledEngine").field("folder", &self.inner.dir).finish_non_exhaustive()
     }
 }
 
@@ -283,7 +283,7 @@ impl Inner {
             Ok(Err(error @ (::sled::Error::Io(_) | ::sled::Error::ReportableBug(_)))) => {
                 Err(self.queue.set_poison(format!("sled failed: {error}")))
             }
-            Ok(Err(error)) => Err(from_sled(&self.folder, error)),
+            Ok(Err(error)) => Err(from_sled(&self.dir, error)),
             Err(panic) => Err(self.queue.set_poison(format!("sled panicked: {}", panic_message(&*panic)))),
         }
     }
@@ -314,7 +314,7 @@ impl Inner {
 impl Drop for LastHandle {
     fn drop(&mut self) {
         if let Err(error) = self.0.close() {
-            tracing::error!(folder = %self.0.folder.display(), %error, "the store was closed after a failure");
+            tracing::error!(folder = %self.0.dir.display(), %error, "the store was closed after a failure");
         }
     }
 }

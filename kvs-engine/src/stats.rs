@@ -20,9 +20,9 @@ pub struct Stats {
     pub is_partial: bool,
     /// Number of keys.
     pub keys: u64,
-    /// Bytes of the log that the index refers to.
+    /// The size in bytes of the live records, which hold the current values of keys.
     pub live_bytes: u64,
-    /// Bytes of all other records in the log.
+    /// The size in bytes of all other records in the log, such as overwritten values and removals.
     pub dead_bytes: u64,
     /// Size of the files on disk in bytes, including the ballast, the checkpoint and preallocated space.
     pub disk_bytes: u64,
@@ -39,7 +39,7 @@ pub struct Stats {
     pub syncs: u64,
     /// Number of successful compactions since the store was opened.
     pub compactions: u64,
-    /// Duration of these compactions, in microseconds.
+    /// Total duration of the successful compactions, in microseconds.
     pub compaction_us: u64,
     /// Bytes that compactions have freed.
     pub compaction_reclaimed_bytes: u64,

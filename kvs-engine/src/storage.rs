@@ -26,7 +26,7 @@ pub use real::RealStorage;
 pub use testing::faulty::{Fault, FaultKind, FaultyStorage};
 
 pub use names::check_file;
-pub(crate) use names::{is_no_file, length_by_name};
+pub(crate) use names::{is_not_regular_file, length_by_name};
 pub(crate) use overlay::Overlay;
 #[cfg(feature = "sled")]
 pub(crate) use owner::give_to_owner;
@@ -262,7 +262,7 @@ pub(crate) fn reserve_all(file: &dyn StorageFile, bytes: u64) -> io::Result<()> 
 ///
 /// # Errors
 /// I/O errors.
-pub(crate) fn remove_if_there(storage: &dyn Storage, name: &str) -> io::Result<()> {
+pub(crate) fn remove_if_exists(storage: &dyn Storage, name: &str) -> io::Result<()> {
     match storage.remove(name) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         done => done,

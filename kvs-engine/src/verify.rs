@@ -22,7 +22,7 @@ use crate::kvs::checkpoint::{self, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME};
 use crate::log::ballast;
 use crate::log::format::manifest::{Holds, MANIFEST_NAME, Manifest, NEW_MANIFEST_NAME, needs_manifest};
 use crate::log::format::{absence, id_of};
-use crate::log::recovery::Folder;
+use crate::log::recovery::StoredManifest;
 use crate::log::recovery::orphans::{self, Orphan};
 use crate::storage::{Storage, read_exact_at};
 
@@ -38,8 +38,8 @@ const KNOWN_NAMES: [&str; 4] = ["LOCK", "identity.json", "restored.json", "last-
 /// # Errors
 /// [`Error::Locked`], [`Error::WrongFolder`] if the directory has no store of this engine and version, and I/O errors.
 /// Damage is returned in the report, not as an error.
-pub fn verify(folder: impl AsRef<Path>) -> Result<Report> {
-    verify_storage(&existing(folder.as_ref())?)
+pub fn verify(dir: impl AsRef<Path>) -> Result<Report> {
+    verify_storage(&existing(dir.as_ref())?)
 }
 
 /// As [`verify`], for any [`Storage`].
@@ -48,18 +48,18 @@ pub fn verify(folder: impl AsRef<Path>) -> Result<Report> {
 /// As [`verify`].
 pub fn verify_storage(storage: &dyn Storage) -> Result<Report> {
     let _lock = lock_store(storage)?;
-    check_folder(storage, &sorted_names(storage)?).map(|(report, _)| report)
+    check_directory(storage, &sorted_names(storage)?).map(|(report, _)| report)
 }
 
 /// As [`verify_storage`], for a caller that has locked the directory. Also returns the manifest if it exists, is
 /// intact, and belongs to these files.
-pub(crate) fn check_folder(storage: &dyn Storage, names: &[String]) -> Result<(Report, Option<Manifest>)> {
+pub(crate) fn check_directory(storage: &dyn Storage, names: &[String]) -> Result<(Report, Option<Manifest>)> {
     let mut report = Report::default();
     let mut manifest = read_manifest(storage, names, &mut report)?;
     if let Some(found) = &mut manifest {
         let durable = found.durable;
         // As in recovery, every record that the checkpoint covers was durable.
-        found.durable = durable.max(checkpoint::durable_sequence(storage, &Folder::of(found.clone())));
+        found.durable = durable.max(checkpoint::durable_sequence(storage, &StoredManifest::of(found.clone())));
         check_segments(storage, found, &mut report)?;
         if let Some(reason) = unlisted_data(storage, names, found, report.last_sequence.max(durable))? {
             // The manifest does not match this directory, so discard the findings that were based on it.
@@ -161,7 +161,7 @@ fn check_other_files(
             }
             None if name == CHECKPOINT_NAME => {
                 let Some(manifest) = manifest else { continue };
-                let checked = checkpoint::check(storage, &Folder::of(manifest.clone()));
+                let checked = checkpoint::check(storage, &StoredManifest::of(manifest.clone()));
                 let failed = |error| Error::io(format!("reading {}", storage.path(name).display()), error);
                 if let Some((bytes, flaw)) = checked.map_err(failed)? {
                     report.count_file(bytes);

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
 use crate::log::format::frame;
-use crate::storage::{Storage, StorageFile, is_no_file, read_all, read_exact_at, write_all_at};
+use crate::storage::{Storage, StorageFile, is_not_regular_file, read_all, read_exact_at, write_all_at};
 
 /// The file's name.
 pub(crate) const BACKUP_NAME: &str = "BACKUP";
@@ -109,7 +109,7 @@ impl Contents {
         let file = match storage.open_to_read(BACKUP_NAME) {
             Ok(file) => file,
             // A subdirectory named `BACKUP` belongs to the user and does not mark a backup.
-            Err(error) if error.kind() == io::ErrorKind::NotFound || is_no_file(&error) => return Ok(None),
+            Err(error) if error.kind() == io::ErrorKind::NotFound || is_not_regular_file(&error) => return Ok(None),
             Err(error) => return Err(failed(error)),
         };
         let length = file.length().map_err(failed)?;
@@ -140,7 +140,7 @@ mod tests {
     use super::*;
     use crate::storage::MemoryStorage;
 
-    /// Otherwise, restoring a manipulated backup could overwrite any file.
+    /// Without this check, restoring a manipulated backup could overwrite any file.
     #[test]
     fn file_names_with_a_path_are_refused() {
         for (name, is_taken) in [("x", true), ("../x", false), ("/etc/x", false), ("a/b", false)] {

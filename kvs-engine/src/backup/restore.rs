@@ -40,12 +40,12 @@ pub struct Restored {
 /// [`Error::Corruption`] names the damaged file of the backup; [`Error::WrongFolder`] if there is no backup or the
 /// directory is not empty; [`Error::Locked`]; I/O errors. After an error, the files that were copied so far are
 /// deleted.
-pub fn restore(backup: impl AsRef<Path>, folder: impl AsRef<Path>) -> Result<Restored> {
-    let (backup, folder) = (backup.as_ref(), folder.as_ref());
+pub fn restore(backup: impl AsRef<Path>, dir: impl AsRef<Path>) -> Result<Restored> {
+    let (backup, dir) = (backup.as_ref(), dir.as_ref());
     let from = existing(backup)?;
     // Refuse a source that is not a backup before creating the target directory.
     contents_of(&from)?;
-    restore_storage(&from, &new_copy_of(backup, folder)?)
+    restore_storage(&from, &new_copy_of(backup, dir)?)
 }
 
 /// As [`restore`], between any two [`Storage`]s.

@@ -26,8 +26,8 @@ impl KvStore {
     /// # Errors
     /// [`Error::WrongFolder`] if the directory is not empty, [`Error::Corruption`] if this store is damaged,
     /// [`Error::Poisoned`], [`Error::Closed`], and I/O errors. After an error, the incomplete backup can't be opened.
-    pub fn backup(&self, folder: impl AsRef<Path>, also: &[&str]) -> Result<Backup> {
-        self.backup_storage(&existing_or_new(folder.as_ref())?, also)
+    pub fn backup(&self, dir: impl AsRef<Path>, also: &[&str]) -> Result<Backup> {
+        self.backup_storage(&existing_or_new(dir.as_ref())?, also)
     }
 
     /// As [`backup`](Self::backup), but uses hard links to the store's files where the file system allows it. Such a
@@ -36,8 +36,8 @@ impl KvStore {
     ///
     /// # Errors
     /// As [`backup`](Self::backup).
-    pub fn backup_linked(&self, folder: impl AsRef<Path>, also: &[&str]) -> Result<Backup> {
-        self.back_up(&existing_or_new(folder.as_ref())?, also, true)
+    pub fn backup_linked(&self, dir: impl AsRef<Path>, also: &[&str]) -> Result<Backup> {
+        self.back_up(&existing_or_new(dir.as_ref())?, also, true)
     }
 
     /// As [`backup`](Self::backup), into any [`Storage`].

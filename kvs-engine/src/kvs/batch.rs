@@ -96,7 +96,7 @@ impl Core {
                 }
                 let hash = lines.hashes[place];
                 let shard = shards.binary_search_by_key(&hash.shard, |(shard, _)| *shard).expect("it was locked");
-                self.point(&mut shards[shard].1, hash, places.next().flatten(), new, placed.sequence);
+                self.update_index(&mut shards[shard].1, hash, places.next().flatten(), new, placed.sequence);
             }
         }
         drop(shards);
@@ -143,7 +143,7 @@ impl Core {
             for (slot, hash) in found.iter_mut().zip(hashes) {
                 let place = shards.binary_search_by_key(&hash.shard, |(shard, _)| *shard).expect("it was locked");
                 let shard = &shards[place].1;
-                if slot.as_ref().is_some_and(|found| !found.candidates.are_those_of(shard, *hash)) {
+                if slot.as_ref().is_some_and(|found| !found.candidates.are_unchanged_in(shard, *hash)) {
                     *slot = None;
                 }
             }

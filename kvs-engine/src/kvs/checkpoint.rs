@@ -35,7 +35,7 @@
 //! Version 3, which has no deltas, is also readable.
 
 mod block;
-mod changes;
+mod delta;
 mod last_checkpoint;
 mod lines;
 mod reader;
@@ -48,7 +48,7 @@ use std::io;
 
 use super::index::{HashKey, Index, SHARDS, Shard};
 use super::location::MAX_SLOTS;
-use crate::log::recovery::Folder;
+use crate::log::recovery::StoredManifest;
 use crate::log::recovery::checkpoint_state::{CheckpointState, CoveredSegment};
 use crate::parallel;
 use crate::storage::Storage;
@@ -73,9 +73,9 @@ pub(super) struct Start {
     pub(super) known: CheckpointState,
     /// For each segment number, the size in bytes of the removal records that a compaction could not drop.
     pub(super) kept_bytes: BTreeMap<u64, u64>,
-    /// Bytes of the checkpoint's first part, which has all entries; 0 without a checkpoint.
-    pub(super) whole_bytes: u64,
-    /// Bytes of all complete parts.
+    /// The size in bytes of the checkpoint's first part, which has all entries; 0 without a checkpoint.
+    pub(super) full_bytes: u64,
+    /// The total size of the checkpoint's complete parts, in bytes.
     pub(super) bytes: u64,
     /// The size in bytes of an incomplete part at the end of the file.
     pub(super) torn_bytes: u64,
@@ -88,7 +88,7 @@ impl Start {
             index: Index::new(HashKey::random()),
             known: CheckpointState::default(),
             kept_bytes: BTreeMap::new(),
-            whole_bytes: 0,
+            full_bytes: 0,
             bytes: 0,
             torn_bytes: 0,
         }
@@ -99,7 +99,7 @@ impl Start {
 ///
 /// # Errors
 /// The reason why there is no usable checkpoint.
-pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unusable> {
+pub(super) fn read(storage: &dyn Storage, stored: &StoredManifest) -> Result<Start, Unusable> {
     let file = match storage.open_to_read(CHECKPOINT_NAME) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Unusable::Missing),
         opened => opened?,
@@ -112,7 +112,7 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
     if !(OLDEST_VERSION..=VERSION).contains(&version) {
         return Err(Unusable::Damaged("it has an unsupported version"));
     }
-    if log != folder.log() {
+    if log != stored.log() {
         return Err(Unusable::OtherLog);
     }
     let hash_key = u128::from_str_radix(&hash_key, 16).map_err(|_| Unusable::Damaged("its hash key"))?;
@@ -120,8 +120,8 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
     if whole.sequence != sequence {
         return Err(Unusable::Damaged("its first and last lines have different sequences"));
     }
-    let whole_bytes = reader.offset;
-    let (mut parts, mut bytes) = (vec![whole], whole_bytes);
+    let full_bytes = reader.offset;
+    let (mut parts, mut bytes) = (vec![whole], full_bytes);
     while bytes < file_bytes {
         match reader.part().and_then(|part| part.check(file.as_ref()).map(|()| part)) {
             Ok(part) => parts.push(part),
@@ -132,7 +132,7 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
         bytes = reader.offset;
     }
     let index = Index::new(HashKey(hash_key.to_be_bytes()));
-    let mut start = Start { index, whole_bytes, bytes, torn_bytes: file_bytes - bytes, ..Start::empty() };
+    let mut start = Start { index, full_bytes, bytes, torn_bytes: file_bytes - bytes, ..Start::empty() };
     let newest = parts.last().expect("the first is there");
     start.known.sequence = newest.sequence;
     // Count the segments of older parts too. If a later crash damages the newest part, recovery uses an older part, so
@@ -144,9 +144,9 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
     let mut alive = vec![false; MAX_SLOTS as usize];
     // Skip a segment whose records are all newer than the checkpoint. When the checkpoint was written, that segment
     // number belonged to an empty or a deleted segment.
-    let is_known = |known: &&Covered| folder.lists(known.id) && !folder.begins_behind(known.id, newest.sequence);
+    let is_known = |known: &&Covered| stored.lists(known.id) && !stored.begins_after(known.id, newest.sequence);
     for Covered { slot, id, sealed_bytes, kept_bytes } in newest.segments.iter().filter(is_known).copied() {
-        if !folder.is_still(id, sealed_bytes) {
+        if !stored.matches_checkpoint(id, sealed_bytes) {
             return Err(Unusable::Damaged("it refers to an earlier segment with a reused number"));
         }
         let is_alive = alive.get_mut(slot as usize).ok_or(Unusable::Damaged("a segment has an invalid slot"))?;
@@ -160,14 +160,14 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
     }
     // Every record after the checkpoint may add a key. Reserve room for these keys, but make each shard's table at most
     // an eighth larger.
-    let more = usize::try_from(folder.records_behind(newest.sequence)).unwrap_or(usize::MAX) / SHARDS;
+    let more = usize::try_from(stored.records_after(newest.sequence)).unwrap_or(usize::MAX) / SHARDS;
     // The thread that builds a shard also reads its blocks. Reading all blocks first would need 50 % more memory than
     // the index.
     parallel::share(SHARDS, parallel::threads(), |numbers| {
         let mut buffer = Vec::new();
         for number in numbers {
             let entries = parts.iter().map(|part| part.blocks[number].entries(file.as_ref(), &mut buffer));
-            let mut entries = changes::merge(entries.collect::<Result<_, Unusable>>()?);
+            let mut entries = delta::merge(entries.collect::<Result<_, Unusable>>()?);
             entries.retain(|(_, place)| !place.is_tombstone() && alive[place.slot() as usize]);
             let more = more.min(entries.len() / 8);
             *start.index.lock_shard(number) = Shard::from_sorted(entries.into_iter(), more);
@@ -178,8 +178,8 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
 }
 
 /// The highest sequence that was durable according to the checkpoint of a directory; 0 without a usable checkpoint.
-pub(crate) fn durable_sequence(storage: &dyn Storage, folder: &Folder) -> u64 {
-    read(storage, folder).map_or(0, |start| start.known.sequence)
+pub(crate) fn durable_sequence(storage: &dyn Storage, stored: &StoredManifest) -> u64 {
+    read(storage, stored).map_or(0, |start| start.known.sequence)
 }
 
 /// A problem of a checkpoint: its kind and a description.
@@ -190,12 +190,12 @@ pub(crate) type Flaw = (FindingKind, &'static str);
 ///
 /// # Errors
 /// I/O errors.
-pub(crate) fn check(storage: &dyn Storage, folder: &Folder) -> io::Result<Option<(u64, Option<Flaw>)>> {
+pub(crate) fn check(storage: &dyn Storage, stored: &StoredManifest) -> io::Result<Option<(u64, Option<Flaw>)>> {
     let bytes = match storage.open_to_read(CHECKPOINT_NAME) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         opened => opened?.length()?,
     };
-    let flaw = match read(storage, folder) {
+    let flaw = match read(storage, stored) {
         // A torn part and a damaged part are indistinguishable.
         Ok(start) if start.torn_bytes > 0 => Some((FindingKind::TornTail, "its last part is incomplete")),
         Ok(_) | Err(Unusable::Missing) => None,
@@ -237,9 +237,9 @@ mod tests {
     }
 
     /// A checkpoint of 300 keys in two segments. The log lists only the first segment.
-    fn example() -> (MemoryStorage, Folder, Vec<u8>) {
+    fn example() -> (MemoryStorage, StoredManifest, Vec<u8>) {
         let storage = MemoryStorage::new();
-        let folder = Folder::read(&storage).unwrap();
+        let stored = StoredManifest::read(&storage).unwrap();
         let index = Index::new(HashKey([7; 16]));
         for number in 0..300_u64 {
             let hash = index.hash(&number.to_le_bytes());
@@ -247,7 +247,7 @@ mod tests {
             index.lock(hash).insert(hash, Location::new(slot, 100 + number, false, 50));
         }
         let file = storage.create(CHECKPOINT_NAME).unwrap();
-        let mut writer = Writer::begin(file.as_ref(), 300, folder.log(), index.hash_key());
+        let mut writer = Writer::begin(file.as_ref(), 300, stored.log(), index.hash_key());
         index.for_each_shard(|shard| {
             writer.block(&shard.entries_from(0).collect::<Vec<_>>()).unwrap();
         });
@@ -255,34 +255,34 @@ mod tests {
         let bytes = writer.finish(vec![covered(0, 1), covered(1, 2)]).unwrap();
         let mut content = vec![0; usize::try_from(bytes).unwrap()];
         read_exact_at(file.as_ref(), &mut content, 0).unwrap();
-        (storage, folder, content)
+        (storage, stored, content)
     }
 
     #[test]
     fn entries_of_deleted_segments_are_dropped() {
-        let (storage, mut folder, _) = example();
-        folder.manifest_for_tests(&[1, 2]);
-        let start = read(&storage, &folder).unwrap();
+        let (storage, mut stored, _) = example();
+        stored.manifest_for_tests(&[1, 2]);
+        let start = read(&storage, &stored).unwrap();
         assert_eq!((start.index.size().0, start.known.sequence), (300, 300));
         assert_eq!(start.index.hash(b"key"), Index::new(HashKey([7; 16])).hash(b"key"));
-        folder.manifest_for_tests(&[1]);
-        assert_eq!(read(&storage, &folder).unwrap().index.size().0, 150);
-        assert!(matches!(read(&MemoryStorage::new(), &folder), Err(Unusable::Missing)));
+        stored.manifest_for_tests(&[1]);
+        assert_eq!(read(&storage, &stored).unwrap().index.size().0, 150);
+        assert!(matches!(read(&MemoryStorage::new(), &stored), Err(Unusable::Missing)));
     }
 
     #[test]
     fn any_bit_flip_or_truncation_makes_a_checkpoint_unusable() {
-        let (storage, folder, content) = example();
+        let (storage, stored, content) = example();
         for bit in 0..content.len() as u64 * 8 {
             storage.flip_bit(CHECKPOINT_NAME, bit);
-            assert!(read(&storage, &folder).is_err(), "bit {bit} was not noticed");
+            assert!(read(&storage, &stored).is_err(), "bit {bit} was not noticed");
             storage.flip_bit(CHECKPOINT_NAME, bit);
         }
-        assert!(read(&storage, &folder).is_ok());
+        assert!(read(&storage, &stored).is_ok());
         let file = storage.open(CHECKPOINT_NAME).unwrap();
         for bytes in (0..content.len() as u64).rev().step_by(7) {
             file.set_length(bytes).unwrap();
-            assert!(read(&storage, &folder).is_err(), "cut to {bytes} bytes");
+            assert!(read(&storage, &stored).is_err(), "cut to {bytes} bytes");
         }
     }
 }

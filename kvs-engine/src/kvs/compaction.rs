@@ -233,7 +233,7 @@ impl Core {
         let Some(segment) = self.log.retire_active() else { return false };
         let asked = Instant::now();
         while segment.sealed.get().is_none() {
-            let is_blocked = self.log.is_seal_put_off() || self.log.commit.poisoned().is_some();
+            let is_blocked = self.log.is_seal_deferred() || self.log.commit.poisoned().is_some();
             if is_blocked || asked.elapsed() > longest || self.compaction.pause(SEAL_POLL) {
                 return false;
             }
@@ -253,7 +253,7 @@ impl Core {
             done = self.compact_once(inputs);
             self.log.space.end_loan();
         }
-        self.log.look_for_space();
+        self.log.retry_after_freeing_space();
         self.compaction.compacting.store(false, Ordering::Relaxed);
         let (read_bytes, written_bytes) = done.inspect_err(|_| self.counters().compaction_failures += 1)?;
         let (took, reclaimed_bytes) = (started.elapsed(), read_bytes.saturating_sub(written_bytes));

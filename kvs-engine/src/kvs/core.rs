@@ -91,7 +91,7 @@ impl Core {
     pub(super) fn wait(&self, begin: impl FnOnce(Completion)) -> Result<Outcome> {
         let (completion, waiter) = Completion::awaited();
         begin(completion);
-        if !waiter.is_answered() {
+        if !waiter.has_result() {
             self.log.commit.commit();
         }
         waiter.wait()
@@ -119,7 +119,7 @@ impl Core {
         self.log.close();
     }
 
-    /// Bytes of records that the index does not refer to: dead records, and removals.
+    /// The size in bytes of the records that the index does not refer to, which are obsolete values and removals.
     pub(super) fn unused_bytes(&self) -> u64 {
         self.record_bytes.load(Ordering::Relaxed).saturating_sub(self.live_bytes.load(Ordering::Relaxed))
     }

@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn a_segment_is_not_read_again_for_each_key_that_expires() {
-        // Few enough for one segment.
+        // Write few keys, so that they fit into one segment.
         const KEYS: u64 = 40;
         let now = Arc::new(AtomicU64::new(0));
         let store = open(&MemoryStorage::new(), &now);
@@ -195,7 +195,8 @@ mod tests {
         assert!(!store.core().segments_to_search(least).is_empty());
     }
 
-    /// Otherwise, the search would miss the keys in the compaction's output, to which the index does not refer yet.
+    /// If the search did not wait, it would miss the keys in the compaction's output, to which the index does not refer
+    /// yet.
     #[test]
     fn a_search_waits_for_a_compaction_on_another_thread() {
         let now = Arc::new(AtomicU64::new(0));

@@ -64,7 +64,7 @@ impl Core {
         let (found, shard) = self.find_and_lock(&key)?;
         if found.place.is_none() {
             drop(shard);
-            self.answer_when_visible(found.sequence, Err(Error::KeyNotFound), completion.take().expect(PENDING));
+            self.respond_when_visible(found.sequence, Err(Error::KeyNotFound), completion.take().expect(PENDING));
             return Ok(());
         }
         let result = if found.is_expired(&self.options.clock) { Err(Error::KeyNotFound) } else { Ok(Outcome::Done) };
@@ -87,7 +87,7 @@ impl Core {
         let placed = self.append(payload, purpose, result, completion)?;
         let is_set = matches!(purpose, Purpose::Grow);
         let new = is_set.then(|| Location::new(placed.segment.slot(), placed.offset, false, placed.bytes));
-        self.point(&mut shard, found.hash, found.place, new, placed.sequence);
+        self.update_index(&mut shard, found.hash, found.place, new, placed.sequence);
         drop(shard);
         self.count_appended(placed.bytes);
         Ok(())
@@ -100,7 +100,7 @@ impl Core {
             // Do not hold the shard's lock during the lookup, because the lookup may read from the disk.
             let found = self.find(hash, key, false)?;
             let shard = self.index.lock(hash);
-            if found.candidates.are_those_of(&shard, hash) {
+            if found.candidates.are_unchanged_in(&shard, hash) {
                 return Ok((found, shard));
             }
         }
@@ -122,7 +122,7 @@ impl Core {
     }
 
     /// Replaces a key's old record by its new one in the index, and updates the totals.
-    pub(super) fn point(
+    pub(super) fn update_index(
         &self,
         shard: &mut Shard,
         hash: KeyHash,

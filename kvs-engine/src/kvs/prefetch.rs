@@ -89,7 +89,7 @@ mod tests {
         let options = Options { segment_bytes: 4 * 1024, ..Options::default() };
         let store = KvStore::open_storage(Arc::new(MemoryStorage::new()), options).unwrap();
         let keys: Vec<String> = (0..300).map(|number| format!("key {number}")).collect();
-        // Long values in sealed segments, batches, and records in the active segment.
+        // Cover three cases: long values in sealed segments, batches, and records in the active segment.
         for (number, key) in keys.iter().enumerate().skip(1) {
             match number % 3 {
                 0 => store.set(key.as_str(), "x".repeat(number * 10)).unwrap(),

@@ -50,7 +50,7 @@ impl Candidates {
     }
 
     /// Whether the index still has the same candidates.
-    pub(super) fn are_those_of(&self, shard: &Shard, hash: KeyHash) -> bool {
+    pub(super) fn are_unchanged_in(&self, shard: &Shard, hash: KeyHash) -> bool {
         shard.candidates(hash).eq(self.iter())
     }
 }
@@ -155,7 +155,7 @@ impl Core {
     /// Sends the response to a get once the data that it depends on is durable.
     pub(super) fn get(&self, key: Vec<u8>, completion: Completion) {
         match self.look(&key) {
-            Ok(Some((value, sequence))) => self.answer_when_visible(sequence, Ok(Outcome::Value(value)), completion),
+            Ok(Some((value, sequence))) => self.respond_when_visible(sequence, Ok(Outcome::Value(value)), completion),
             Ok(None) => {
                 self.read_expired(Operation::Get { key }, completion);
                 self.log.commit.request_commit();
@@ -173,7 +173,7 @@ impl Core {
         if sequence <= self.log.commit.visible_sequence() {
             return Ok(outcome);
         }
-        self.wait(|completion| self.answer_when_visible(sequence, Ok(outcome), completion))
+        self.wait(|completion| self.respond_when_visible(sequence, Ok(outcome), completion))
     }
 
     /// The value of a key, and the sequence up to which everything must be durable before the value may be returned to
@@ -192,7 +192,7 @@ impl Core {
     }
 
     /// Sends a response once everything up to a sequence is visible.
-    pub(super) fn answer_when_visible(&self, sequence: u64, result: Result<Outcome>, completion: Completion) {
+    pub(super) fn respond_when_visible(&self, sequence: u64, result: Result<Outcome>, completion: Completion) {
         if let Some(visible) = self.log.commit.wait_for_sequence(sequence, PendingResponse { completion, result }) {
             visible.completion.complete(visible.result);
         }

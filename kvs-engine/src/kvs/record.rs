@@ -176,7 +176,7 @@ pub(crate) fn check(payload: &[u8]) -> Result<(), RecordError> {
 }
 
 /// Whether a record has a mutation of a key. Copies no value.
-pub(crate) fn is_about(payload: &[u8], key: &[u8]) -> Result<bool, RecordError> {
+pub(crate) fn has_key(payload: &[u8], key: &[u8]) -> Result<bool, RecordError> {
     Ok(last_element(payload, key)?.is_some())
 }
 

@@ -25,7 +25,7 @@ use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
 pub(super) struct Replay<'a> {
     index: &'a Index,
     storage: &'a dyn Storage,
-    /// Bytes of removals, by segment number.
+    /// For each segment number, the size of its removal records in bytes.
     removal_bytes: Mutex<BTreeMap<u64, u64>>,
     /// Whether the index has tombstones, which must be removed at the end.
     tombstones: AtomicBool,
@@ -124,11 +124,11 @@ impl<'a> Replay<'a> {
         read_line_at(segment.file.as_ref(), place, segment.capacity, &mut buffer)
             .map_err(|error| Error::io("reading a record for a second time", error))?;
         let line = frame::read_line(&buffer).map_err(|defect| corrupt(defect.reason()))?;
-        let is_about = match record::is_about(line.payload, key) {
+        let has_key = match record::has_key(line.payload, key) {
             Ok(false) => check_collision(self.index, key, line.payload).map(|()| false),
-            is_about => is_about,
+            has_key => has_key,
         };
-        Ok(is_about.map_err(|error| corrupt(&error.to_string()))?.then_some(line.sequence))
+        Ok(has_key.map_err(|error| corrupt(&error.to_string()))?.then_some(line.sequence))
     }
 
     /// Removes the tombstones, and sets the live and kept bytes of all segments. Returns the replayed bytes.

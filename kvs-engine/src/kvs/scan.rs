@@ -18,8 +18,9 @@ use crate::scan::{Cursor, Entry, Page, PageBuilder, Scan};
 
 /// How many entries of a shard are copied at once under its lock, which takes some microseconds.
 const SLICE_ENTRIES: usize = 256;
-/// A page may read only a limited number of records. Each this many bytes that are read count as one additional record.
-/// Every record is read completely, even if its key does not match, so a page ends after about 20 MB of long records.
+/// A page may read only a limited number of records. For that limit, a record counts as one, plus its size divided by
+/// this number. Every record is read completely, even if its key does not match, so a page ends after about 20 MB of
+/// long records.
 const COUNTED_BYTES: u64 = 1024;
 
 impl Core {
@@ -109,7 +110,7 @@ impl Core {
 
     /// Blocks until everything up to a sequence is visible.
     fn await_visible(&self, sequence: u64) -> Result<()> {
-        self.wait(|completion| self.answer_when_visible(sequence, Ok(Outcome::Done), completion)).map(drop)
+        self.wait(|completion| self.respond_when_visible(sequence, Ok(Outcome::Done), completion)).map(drop)
     }
 }
 
@@ -128,8 +129,8 @@ mod tests {
     use crate::sync::Arc;
     use crate::{Entries, KvStore, KvsEngine as _, Mutation, Options};
 
-    /// This needs a large store: more records before the wanted ones than the limit of a page, and a shard with more
-    /// entries than one slice.
+    /// This test needs a large store. The matching keys must come after more records than one page may read, and a
+    /// shard must have more entries than one slice.
     #[test]
     fn a_scan_resumes_across_page_and_slice_boundaries() {
         let store = KvStore::open_storage(Arc::new(MemoryStorage::new()), Options::default()).unwrap();

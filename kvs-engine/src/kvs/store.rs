@@ -31,12 +31,12 @@ use crate::threads;
 /// ```
 /// use kvs_engine::{KvStore, KvsEngine};
 ///
-/// let folder = tempfile::tempdir()?;
-/// let store = KvStore::open(folder.path())?;
+/// let dir = tempfile::tempdir()?;
+/// let store = KvStore::open(dir.path())?;
 /// store.set("key", "value")?;
 /// assert_eq!(store.get("key")?, Some(b"value".to_vec()));
 /// drop(store);
-/// assert_eq!(KvStore::open(folder.path())?.get("key")?, Some(b"value".to_vec()));
+/// assert_eq!(KvStore::open(dir.path())?.get("key")?, Some(b"value".to_vec()));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone)]
@@ -77,8 +77,8 @@ impl KvStore {
     /// ```
     /// use kvs_engine::{KvStore, Limits, Operation, Outcome};
     ///
-    /// let folder = tempfile::tempdir()?;
-    /// let store = KvStore::open(folder.path())?;
+    /// let dir = tempfile::tempdir()?;
+    /// let store = KvStore::open(dir.path())?;
     /// let set = Operation::Set { key: b"key".to_vec(), value: b"value".to_vec() };
     /// let get = Operation::Get { key: b"key".to_vec() };
     /// let results = store.apply(vec![set, get], 0, Limits::default())?;

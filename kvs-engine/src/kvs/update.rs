@@ -85,7 +85,7 @@ impl Core {
         if writes.is_empty() || self.access == Access::Read {
             drop(shards);
             let sequence = found.iter().map(|found| found.sequence).max().unwrap_or(0);
-            self.answer_when_visible(sequence, result, completion.take().expect(PENDING));
+            self.respond_when_visible(sequence, result, completion.take().expect(PENDING));
             return Ok(());
         }
         if writes.iter().any(|write| write.expires_at.is_some()) {

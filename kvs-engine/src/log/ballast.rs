@@ -8,7 +8,7 @@ use std::io;
 
 use crate::error::{Error, is_full};
 use crate::log::segments::preallocation;
-use crate::storage::{Storage, StorageFile, is_no_file};
+use crate::storage::{Storage, StorageFile, is_not_regular_file};
 use crate::sync::Arc;
 
 /// The name of the ballast file. It is part of the stored format, although removals use the file as well.
@@ -53,7 +53,7 @@ pub(crate) fn has_name(name: &str) -> bool {
 /// never create the ballast then, so a user must move that entry away.
 pub(super) fn length(storage: &dyn Storage) -> io::Result<u64> {
     match storage.open_to_read(NAME).and_then(|file| file.length()) {
-        Err(error) if is_no_file(&error) => Err(error),
+        Err(error) if is_not_regular_file(&error) => Err(error),
         length => Ok(length.unwrap_or(0)),
     }
 }
@@ -94,7 +94,7 @@ fn open(storage: &dyn Storage) -> io::Result<Arc<dyn StorageFile>> {
     match storage.open(NAME) {
         Ok(file) => return Ok(file),
         // The error is temporary, so keep the file.
-        Err(error) if Error::passing(&error).is_some() => return Err(error),
+        Err(error) if Error::transient(&error).is_some() => return Err(error),
         Err(_) => {}
     }
     // A file that can't be opened, or a dangling symbolic link, blocks the name.

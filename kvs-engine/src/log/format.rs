@@ -8,7 +8,7 @@ pub(crate) mod manifest;
 
 use std::io;
 
-use crate::storage::is_no_file;
+use crate::storage::is_not_regular_file;
 
 /// The format version of a new log: of its manifest, and of the headers of its segments. Version 2 added groups of
 /// lines and the checkpoint, and version 3 added the short form of a set.
@@ -44,7 +44,7 @@ pub(crate) fn absence(error: &io::Error) -> Option<&'static str> {
     if error.kind() == io::ErrorKind::NotFound {
         return Some("the manifest lists this file, but it is missing");
     }
-    is_no_file(error).then_some("the manifest lists this file, but it is not a regular file")
+    is_not_regular_file(error).then_some("the manifest lists this file, but it is not a regular file")
 }
 
 #[cfg(test)]

@@ -33,8 +33,8 @@ use waiters::Listener;
 /// ```
 /// use kvs_engine::log::{FramedLog, LogOptions, ReadLimits};
 ///
-/// let folder = tempfile::tempdir()?;
-/// let log = FramedLog::open(folder.path(), LogOptions::default())?;
+/// let dir = tempfile::tempdir()?;
+/// let log = FramedLog::open(dir.path(), LogOptions::default())?;
 /// assert_eq!(log.append(br#"{"term":1,"set":"a"}"#)?, 1); // Durable when it returns.
 /// log.submit(br#"{"term":1,"set":"b"}"#, |durable| assert_eq!(durable.unwrap(), 2))?; // Returns at once.
 /// log.submit(br#"{"term":1,"set":"c"}"#, |_| {})?;
@@ -44,7 +44,7 @@ use waiters::Listener;
 /// assert_eq!(log.append(br#"{"term":2,"set":"x"}"#)?, 2);
 /// drop(log);
 ///
-/// let log = FramedLog::open(folder.path(), LogOptions::default())?;
+/// let log = FramedLog::open(dir.path(), LogOptions::default())?;
 /// let entries = log.read(1, ReadLimits::default())?;
 /// assert_eq!(entries.len(), 2);
 /// assert_eq!(entries[1].payload, br#"{"term":2,"set":"x"}"#);
@@ -69,7 +69,7 @@ struct Handle {
     core: Arc<Core>,
     /// Locked during `close`, so that a concurrent `close` waits.
     threads: Mutex<Vec<JoinHandle<()>>>,
-    /// The result of closing the log, returned again by later calls.
+    /// The result of the first `close`. Later calls of `close` return the same result.
     closed: OnceLock<Result<()>>,
 }
 
@@ -79,8 +79,8 @@ impl FramedLog {
     /// # Errors
     /// [`Error::Locked`] if another process has opened it, [`Error::Corruption`] if a durable entry is damaged,
     /// [`Error::WrongFolder`] if the directory has other data, and I/O errors.
-    pub fn open(folder: impl AsRef<Path>, options: LogOptions) -> Result<Self> {
-        Self::open_storage(Arc::new(existing_or_new(folder.as_ref())?), options)
+    pub fn open(dir: impl AsRef<Path>, options: LogOptions) -> Result<Self> {
+        Self::open_storage(Arc::new(existing_or_new(dir.as_ref())?), options)
     }
 
     /// Opens the log in a [`Storage`], for example one that injects faults.

@@ -3,11 +3,11 @@
 
 mod begin;
 pub(crate) mod checkpoint_state;
+mod directory;
 mod end;
-mod folder;
 pub(crate) mod open;
 pub(crate) mod orphans;
 pub(crate) mod reader;
 pub(crate) mod scan;
 
-pub(crate) use folder::{Folder, read_or_create};
+pub(crate) use directory::{StoredManifest, read_or_create};

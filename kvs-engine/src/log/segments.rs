@@ -127,7 +127,7 @@ impl SegmentManager {
         // disk. The exception: if another program removed the staged manifest, the previous manifest is still the
         // current one.
         Manifest::commit(self.storage.as_ref()).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound if !next.is_in_force(self.storage.as_ref()) => {
+            io::ErrorKind::NotFound if !next.is_current(self.storage.as_ref()) => {
                 self.failure("replacing the manifest", &error)
             }
             _ => Error::Poisoned { reason: format!("replacing the manifest failed: {error}") },
@@ -159,8 +159,8 @@ impl SegmentManager {
         // `NotFound` means that another program is removing the data directory. The open files may become the last copy
         // of the data, so reads and backups must still work.
         let is_last_copy = error.kind() == io::ErrorKind::NotFound;
-        let passing = Error::passing(error).or_else(|| is_last_copy.then_some(Error::NoSpace));
-        passing.unwrap_or_else(|| Error::Poisoned { reason: format!("{context} failed: {error}") })
+        let transient = Error::transient(error).or_else(|| is_last_copy.then_some(Error::NoSpace));
+        transient.unwrap_or_else(|| Error::Poisoned { reason: format!("{context} failed: {error}") })
     }
 
     /// Whether the data directory was removed: it has no links left, and no file can be created in it.

@@ -48,7 +48,7 @@ pub(crate) struct SpaceManager {
     loan_warnings: Repeated,
 }
 
-/// The exclusive right to reserve disk space.
+/// A lock guard. Only the thread that holds it may reserve disk space.
 pub(super) struct SpaceGuard<'a> {
     space: &'a SpaceManager,
     is_lent: MutexGuard<'a, bool>,
@@ -106,7 +106,7 @@ impl SpaceManager {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for the exclusive right to reserve disk space.
+    /// Takes the lock that a thread must hold to reserve disk space.
     pub(super) fn lock(&self) -> SpaceGuard<'_> {
         SpaceGuard { space: self, is_lent: self.is_lent.lock().unwrap_or_else(PoisonError::into_inner) }
     }
@@ -136,7 +136,7 @@ impl SpaceManager {
         }
     }
 
-    /// Ends a compaction's use of the ballast, so that the ballast can be restored.
+    /// Records that a compaction has finished using the ballast's space, so that the ballast can be restored.
     pub(crate) fn end_loan(&self) {
         *self.lock().is_lent = false;
     }

@@ -271,7 +271,7 @@ fn are_lines(mut bytes: &[u8]) -> bool {
     bytes.is_empty()
 }
 
-/// A batch has several keys in one record. They can be counted if only keys and values are damaged.
+/// Counts the keys in a damaged line. The keys of a batch can be counted only if its JSON structure is intact.
 fn count_keys_of_line(line: &[u8]) -> Option<u64> {
     let Some(start) = memchr::memmem::find(line, record::BEFORE_BATCH) else { return Some(1) };
     record::parts(&line[start..]).ok().map(|(parts, _)| parts.len() as u64)
@@ -305,8 +305,8 @@ mod tests {
     #[test]
     fn oversized_file_is_not_loaded_whole() {
         const NAME: &str = "00000001.log";
-        let folder = tempfile::tempdir().unwrap();
-        let storage = RealStorage::create(folder.path()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let storage = RealStorage::create(dir.path()).unwrap();
         storage.create(NAME).unwrap().set_length(1 << 40).unwrap();
         // Fail after the file was opened and its length read: the test measures how much memory is allocated.
         let fault = Fault { call: 2, kind: FaultKind::Errno(5), for_ever: true };

@@ -1,11 +1,11 @@
 //! Locks the directory of a sled store and fsyncs its files, which sled itself does not do reliably.
 //!
 //! ```text
-//! <folder>/LOCK       created by this engine; locked while the store is open
-//! <folder>/conf       sled's parameters
-//! <folder>/db         sled's log and pages
-//! <folder>/blobs/N    one item (a large value, or a page of them) too large for a segment, named by its log position
-//! <folder>/snap.X     a snapshot that speeds up the next opening; recreated from `db` if it is missing
+//! <dir>/LOCK       created by this engine; locked while the store is open
+//! <dir>/conf       sled's parameters
+//! <dir>/db         sled's log and pages
+//! <dir>/blobs/N    one item (a large value, or a page of them) too large for a segment, named by its log position
+//! <dir>/snap.X     a snapshot that speeds up the next opening; recreated from `db` if it is missing
 //! ```
 //!
 //! Invariants: after [`Barrier::prepare`], sled's flush and [`Barrier::sync`], in this order, everything that was
@@ -36,44 +36,44 @@ pub(super) trait Barrier: Send + 'static {
 }
 
 /// Locks the directory for this process, and creates it if it is missing. Refuses the data of another engine.
-pub(super) fn lock(folder: &Path) -> Result<Box<dyn Send + Sync>> {
-    refuse_other_engine(folder)?;
-    let storage = RealStorage::create(folder).map_err(failed("create", folder))?;
-    storage.lock().map_err(failed("lock", folder))?.ok_or_else(|| Error::Locked { folder: folder.to_owned() })
+pub(super) fn lock(dir: &Path) -> Result<Box<dyn Send + Sync>> {
+    refuse_other_engine(dir)?;
+    let storage = RealStorage::create(dir).map_err(failed("create", dir))?;
+    storage.lock().map_err(failed("lock", dir))?.ok_or_else(|| Error::Locked { folder: dir.to_owned() })
 }
 
 /// Converts the I/O error of an action on the directory.
-fn failed(action: &str, folder: &Path) -> impl FnOnce(io::Error) -> Error {
-    move |error| Error::io(format!("cannot {action} {}", folder.display()), error)
+fn failed(action: &str, dir: &Path) -> impl FnOnce(io::Error) -> Error {
+    move |error| Error::io(format!("cannot {action} {}", dir.display()), error)
 }
 
 /// The paths of all entries of a directory.
-fn paths_in(folder: &Path) -> io::Result<Vec<PathBuf>> {
-    fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect()
+fn paths_in(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect()
 }
 
 /// Refuses a directory with data of the `kvs` engine, before any write to it.
-fn refuse_other_engine(folder: &Path) -> Result<()> {
-    let paths = match paths_in(folder) {
+fn refuse_other_engine(dir: &Path) -> Result<()> {
+    let paths = match paths_in(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        paths => paths.map_err(failed("read", folder))?,
+        paths => paths.map_err(failed("read", dir))?,
     };
     let is_of_kvs = |path: &&PathBuf| path.ends_with("MANIFEST") || path.extension().is_some_and(|end| end == "log");
     let Some(name) = paths.iter().find(is_of_kvs).and_then(|path| path.file_name()) else { return Ok(()) };
     let name = name.display();
     let reason =
         format!("holds data of the kvs engine ({name}); open it with --engine kvs, or choose another --data-dir");
-    Err(Error::WrongFolder { folder: folder.to_owned(), reason })
+    Err(Error::WrongFolder { folder: dir.to_owned(), reason })
 }
 
 /// Deletes incomplete snapshots. sled would treat such a snapshot as complete and refuse to open; without it, sled
 /// creates a new one from its log. The directory's lock must be held.
-pub(super) fn remove_unfinished_snapshots(folder: &Path) -> Result<()> {
-    for path in paths_in(folder).map_err(failed("clean", folder))? {
+pub(super) fn remove_unfinished_snapshots(dir: &Path) -> Result<()> {
+    for path in paths_in(dir).map_err(failed("clean", dir))? {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         if name.starts_with("snap.") && name.ends_with(".generating") {
             tracing::warn!(file = %path.display(), "removing a snapshot that sled did not finish");
-            fs::remove_file(&path).map_err(failed("clean", folder))?;
+            fs::remove_file(&path).map_err(failed("clean", dir))?;
         }
     }
     Ok(())
@@ -83,14 +83,14 @@ pub(super) fn remove_unfinished_snapshots(folder: &Path) -> Result<()> {
 pub(super) type NamedFile = (&'static str, Arc<dyn StorageFile>);
 
 /// Opens the files that sled keeps under fixed names while it is open. Blobs are created and deleted all the time.
-pub(super) fn open_named(folder: &Path) -> Result<(RealStorage, Vec<NamedFile>)> {
+pub(super) fn open_named(dir: &Path) -> Result<(RealStorage, Vec<NamedFile>)> {
     let open = || {
-        let storage = RealStorage::existing(folder)?;
+        let storage = RealStorage::existing(dir)?;
         let files = ["conf", "db"].into_iter().map(|name| Ok((name, storage.open_to_read(name)?)));
         let files = files.collect::<io::Result<_>>()?;
         Ok((storage, files))
     };
-    open().map_err(failed("open the files of", folder))
+    open().map_err(failed("open the files of", dir))
 }
 
 /// The engine's own handles for sled's files, opened before the first write. So the kernel reports every failed write
@@ -116,15 +116,15 @@ struct Blob {
 
 impl Files {
     /// Opens the files of a directory that sled has just opened, and makes their names and contents durable.
-    pub(super) fn open(folder: &Path) -> io::Result<Self> {
-        let db = File::open(folder.join("db"))?;
-        File::open(folder.join("conf"))?.sync_all()?;
+    pub(super) fn open(dir: &Path) -> io::Result<Self> {
+        let db = File::open(dir.join("db"))?;
+        File::open(dir.join("conf"))?.sync_all()?;
         db.sync_all()?;
-        let blobs = folder.join("blobs");
+        let blobs = dir.join("blobs");
         let mut files = Self { db, blobs, durable_blobs: HashMap::new(), last_modified: None, is_idle: false };
         files.prepare()?;
-        sync_directory(folder)?;
-        if let Some(parent) = folder.canonicalize()?.parent() {
+        sync_directory(dir)?;
+        if let Some(parent) = dir.canonicalize()?.parent() {
             File::open(parent)?.sync_all()?;
         }
         Ok(files)
@@ -200,19 +200,19 @@ fn is_complete(modified: SystemTime, now: SystemTime) -> bool {
 mod tests {
     use super::*;
 
-    fn folder_of_sled() -> tempfile::TempDir {
-        let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join("db"), "").unwrap();
-        fs::write(folder.path().join("conf"), "segment_size: 1").unwrap();
-        fs::create_dir(folder.path().join("blobs")).unwrap();
-        folder
+    fn sled_directory() -> tempfile::TempDir {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("db"), "").unwrap();
+        fs::write(dir.path().join("conf"), "segment_size: 1").unwrap();
+        fs::create_dir(dir.path().join("blobs")).unwrap();
+        dir
     }
 
     #[test]
     fn a_blob_is_synced_again_when_it_grows() {
-        let folder = folder_of_sled();
-        let blob = folder.path().join("blobs/4096");
-        let mut files = Files::open(folder.path()).unwrap();
+        let dir = sled_directory();
+        let blob = dir.path().join("blobs/4096");
+        let mut files = Files::open(dir.path()).unwrap();
         assert!(files.durable_blobs.is_empty());
 
         fs::write(&blob, "half").unwrap();
@@ -231,13 +231,13 @@ mod tests {
 
     #[test]
     fn an_old_blob_directory_is_idle_until_it_changes() {
-        let folder = folder_of_sled();
-        let blobs = folder.path().join("blobs");
+        let dir = sled_directory();
+        let blobs = dir.path().join("blobs");
         let old = SystemTime::now() - COMPLETE_AFTER * 2;
         fs::write(blobs.join("1"), "old").unwrap();
         File::open(blobs.join("1")).unwrap().set_modified(old).unwrap();
         File::open(&blobs).unwrap().set_modified(old).unwrap();
-        let mut files = Files::open(folder.path()).unwrap();
+        let mut files = Files::open(dir.path()).unwrap();
         assert!(files.is_idle);
 
         fs::write(blobs.join("2"), "new").unwrap();
@@ -248,11 +248,11 @@ mod tests {
 
     #[test]
     fn only_unfinished_snapshots_are_deleted() {
-        let folder = folder_of_sled();
-        fs::write(folder.path().join("snap.000A.generating"), "half").unwrap();
-        fs::write(folder.path().join("snap.0009"), "whole").unwrap();
-        remove_unfinished_snapshots(folder.path()).unwrap();
-        assert!(!folder.path().join("snap.000A.generating").exists());
-        assert!(folder.path().join("snap.0009").exists());
+        let dir = sled_directory();
+        fs::write(dir.path().join("snap.000A.generating"), "half").unwrap();
+        fs::write(dir.path().join("snap.0009"), "whole").unwrap();
+        remove_unfinished_snapshots(dir.path()).unwrap();
+        assert!(!dir.path().join("snap.000A.generating").exists());
+        assert!(dir.path().join("snap.0009").exists());
     }
 }

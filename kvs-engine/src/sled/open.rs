@@ -14,18 +14,18 @@ const SLED_LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 const SLED_LOCK_RETRY: Duration = Duration::from_millis(20);
 
 /// Opens sled's own files with a page cache of this size. The directory's lock must be held.
-pub(super) fn open_sled(folder: &Path, cache_bytes: u64) -> Result<::sled::Db> {
+pub(super) fn open_sled(dir: &Path, cache_bytes: u64) -> Result<::sled::Db> {
     let deadline = Instant::now() + SLED_LOCK_TIMEOUT;
     loop {
-        let config = ::sled::Config::new().path(folder).cache_capacity(cache_bytes);
+        let config = ::sled::Config::new().path(dir).cache_capacity(cache_bytes);
         // sled uses assertions instead of checks while opening, so convert panics to errors.
         match catch_unwind(AssertUnwindSafe(|| config.open())) {
             Ok(Ok(db)) => return Ok(db),
-            Ok(Err(error)) if !is_lock_failure(&error) => return Err(from_sled(folder, error)),
+            Ok(Err(error)) if !is_lock_failure(&error) => return Err(from_sled(dir, error)),
             Ok(Err(_)) if Instant::now() < deadline => thread::sleep(SLED_LOCK_RETRY),
-            Ok(Err(_)) => return Err(Error::Locked { folder: folder.to_owned() }),
+            Ok(Err(_)) => return Err(Error::Locked { folder: dir.to_owned() }),
             Err(panic) => {
-                let reason = format!("cannot open {}: it panicked: {}", folder.display(), panic_message(&*panic));
+                let reason = format!("cannot open {}: it panicked: {}", dir.display(), panic_message(&*panic));
                 return Err(Error::Sled(reason));
             }
         }
@@ -39,11 +39,11 @@ fn is_lock_failure(error: &::sled::Error) -> bool {
 }
 
 /// Converts an error of sled.
-pub(super) fn from_sled(folder: &Path, error: ::sled::Error) -> Error {
+pub(super) fn from_sled(dir: &Path, error: ::sled::Error) -> Error {
     match error {
-        ::sled::Error::Io(source) => Error::io(format!("sled in {}", folder.display()), source),
+        ::sled::Error::Io(source) => Error::io(format!("sled in {}", dir.display()), source),
         ::sled::Error::Corruption { at, .. } => Error::Corruption {
-            file: folder.join("db"),
+            file: dir.join("db"),
             offset: at.map_or(0, |pointer| pointer.lid()),
             sequence: 0,
             reason: "sled cannot read its own data (it has no sequence numbers)".into(),

@@ -39,18 +39,18 @@ struct Gated {
     results: Sender<io::Result<()>>,
     reached: Receiver<()>,
     engine: SledEngine,
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
 impl Gated {
     fn new(policy: SyncPolicy) -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let (reached_sender, reached) = mpsc::channel();
         let (results, results_receiver) = mpsc::channel();
         let options = Options { sync: policy, ..Options::default() };
         let gate = Gate { reached: reached_sender, results: results_receiver };
-        let engine = SledEngine::open_with_barrier(folder.path(), options, || Ok(Box::new(gate))).unwrap();
-        Self { engine, reached, results, folder }
+        let engine = SledEngine::open_with_barrier(dir.path(), options, || Ok(Box::new(gate))).unwrap();
+        Self { engine, reached, results, dir }
     }
 
     fn submit(&self, operation: Operation) -> Receiver<Result<Outcome>> {
@@ -225,9 +225,9 @@ impl Barrier for Unprepared {
 
 #[test]
 fn a_failed_blob_fsync_poisons_the_store() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let options = Options::default();
-    let engine = SledEngine::open_with_barrier(folder.path(), options, || Ok(Box::new(Unprepared))).unwrap();
+    let engine = SledEngine::open_with_barrier(dir.path(), options, || Ok(Box::new(Unprepared))).unwrap();
     assert!(matches!(engine.set("key", "value"), Err(Error::Poisoned { .. })));
 }
 
@@ -241,68 +241,68 @@ fn closing_fsyncs_under_every_policy() {
         store.engine.close().unwrap();
         assert_eq!(store.engine.stats().syncs, 1, "{policy:?}");
 
-        let engine = SledEngine::open(store.folder.path()).unwrap();
+        let engine = SledEngine::open(store.dir.path()).unwrap();
         assert_eq!(engine.get("key").unwrap(), Some(b"value".to_vec()), "{policy:?}");
     }
 }
 
 #[test]
 fn a_directory_cannot_be_opened_twice() {
-    let folder = tempfile::tempdir().unwrap();
-    let engine = SledEngine::open(folder.path()).unwrap();
-    let error = SledEngine::open(folder.path()).unwrap_err();
-    assert!(matches!(&error, Error::Locked { folder: locked } if locked == folder.path()), "{error}");
+    let dir = tempfile::tempdir().unwrap();
+    let engine = SledEngine::open(dir.path()).unwrap();
+    let error = SledEngine::open(dir.path()).unwrap_err();
+    assert!(matches!(&error, Error::Locked { folder: locked } if locked == dir.path()), "{error}");
     drop(engine);
-    SledEngine::open(folder.path()).unwrap();
+    SledEngine::open(dir.path()).unwrap();
 }
 
 #[test]
 fn a_directory_locked_by_plain_sled_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    let _foreign = ::sled::open(folder.path()).unwrap();
-    assert!(matches!(SledEngine::open(folder.path()), Err(Error::Locked { .. })));
+    let dir = tempfile::tempdir().unwrap();
+    let _foreign = ::sled::open(dir.path()).unwrap();
+    assert!(matches!(SledEngine::open(dir.path()), Err(Error::Locked { .. })));
 }
 
 #[test]
 fn a_kvs_directory_is_refused_and_left_unchanged() {
     for name in ["MANIFEST", "0000000000000001.log"] {
-        let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join(name), "precious").unwrap();
-        let error = SledEngine::open(folder.path()).unwrap_err();
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(name), "precious").unwrap();
+        let error = SledEngine::open(dir.path()).unwrap_err();
         assert!(matches!(error, Error::WrongFolder { .. }), "{error}");
         assert!(error.to_string().contains("--engine kvs"), "{error}");
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1, "nothing was written");
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "nothing was written");
     }
 }
 
 #[test]
 fn has_data_detects_a_sled_directory() {
-    let folder = tempfile::tempdir().unwrap();
-    assert!(!SledEngine::has_data(folder.path()));
-    drop(SledEngine::open(folder.path()).unwrap());
-    assert!(SledEngine::has_data(folder.path()));
+    let dir = tempfile::tempdir().unwrap();
+    assert!(!SledEngine::has_data(dir.path()));
+    drop(SledEngine::open(dir.path()).unwrap());
+    assert!(SledEngine::has_data(dir.path()));
 }
 
 #[test]
 fn a_damaged_conf_file_returns_an_error() {
-    let folder = tempfile::tempdir().unwrap();
-    drop(SledEngine::open(folder.path()).unwrap());
-    fs::write(folder.path().join("conf"), "segment_size: none of your business\n").unwrap();
-    let error = SledEngine::open(folder.path()).unwrap_err();
+    let dir = tempfile::tempdir().unwrap();
+    drop(SledEngine::open(dir.path()).unwrap());
+    fs::write(dir.path().join("conf"), "segment_size: none of your business\n").unwrap();
+    let error = SledEngine::open(dir.path()).unwrap_err();
     assert!(matches!(error, Error::Corruption { .. } | Error::Sled(_)), "{error}");
 }
 
 #[test]
 fn large_values_in_blobs_survive_reopening() {
-    let folder = tempfile::tempdir().unwrap();
-    let engine = SledEngine::open(folder.path()).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let engine = SledEngine::open(dir.path()).unwrap();
     let value = vec![0xA5; 1024 * 1024];
     for number in 0..8_u8 {
         engine.set([number], value.clone()).unwrap();
     }
-    assert!(fs::read_dir(folder.path().join("blobs")).unwrap().count() > 0, "the test must reach the blobs");
+    assert!(fs::read_dir(dir.path().join("blobs")).unwrap().count() > 0, "the test must reach the blobs");
     drop(engine);
-    let engine = SledEngine::open(folder.path()).unwrap();
+    let engine = SledEngine::open(dir.path()).unwrap();
     for number in 0..8_u8 {
         assert_eq!(engine.get([number]).unwrap().as_deref(), Some(&value[..]));
     }
@@ -310,10 +310,10 @@ fn large_values_in_blobs_survive_reopening() {
 
 #[test]
 fn a_completion_may_drop_the_last_handle() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let (sender, receiver) = mpsc::channel();
     {
-        let engine = SledEngine::open(folder.path()).unwrap();
+        let engine = SledEngine::open(dir.path()).unwrap();
         let last = engine.clone();
         let completion = Completion::call(move |result| {
             drop(last);
@@ -324,7 +324,7 @@ fn a_completion_may_drop_the_last_handle() {
     receiver.recv_timeout(DEADLINE).unwrap().unwrap();
     let begin = Instant::now();
     let engine = loop {
-        match SledEngine::open(folder.path()) {
+        match SledEngine::open(dir.path()) {
             Ok(engine) => break engine,
             Err(error) => assert!(begin.elapsed() < DEADLINE, "{error}"),
         }

@@ -14,10 +14,10 @@ use super::{Storage, StorageFile};
 /// # Errors
 /// I/O errors.
 pub(crate) fn length_by_name(storage: &dyn Storage, name: &str, file: &dyn StorageFile) -> io::Result<Option<u64>> {
-    let (Some(folder), Some(open)) = (storage.descriptor(), file.descriptor()) else {
+    let (Some(dir), Some(open)) = (storage.descriptor(), file.descriptor()) else {
         return file.length().map(Some);
     };
-    let named = match statat(folder, name, AtFlags::empty()).map_err(io::Error::from) {
+    let named = match statat(dir, name, AtFlags::empty()).map_err(io::Error::from) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         found => found?,
     };
@@ -29,7 +29,7 @@ pub(crate) fn length_by_name(storage: &dyn Storage, name: &str, file: &dyn Stora
 /// The error for a name that does not belong to a regular file.
 #[derive(Debug, thiserror::Error)]
 #[error("{0} is not a regular file; move it away")]
-struct NoFile(String);
+struct NotRegularFile(String);
 
 /// Returns an error if the path exists and is not a regular file. Opening a pipe, for example, would block until
 /// another program opens its other end.
@@ -41,20 +41,20 @@ pub fn check_file(path: &Path) -> io::Result<()> {
 }
 
 /// As [`check_file`], for a path relative to this directory.
-pub(super) fn check_file_in(folder: impl AsFd, path: &Path) -> io::Result<()> {
-    match statat(folder, path, AtFlags::empty()) {
-        Ok(file) if !FileType::from_raw_mode(file.st_mode).is_file() => Err(no_file(path)),
+pub(super) fn check_file_in(dir: impl AsFd, path: &Path) -> io::Result<()> {
+    match statat(dir, path, AtFlags::empty()) {
+        Ok(file) if !FileType::from_raw_mode(file.st_mode).is_file() => Err(not_regular_file(path)),
         _ => Ok(()),
     }
 }
 
-pub(super) fn no_file(path: &Path) -> io::Error {
-    io::Error::other(NoFile(path.file_name().unwrap_or_default().to_string_lossy().into_owned()))
+pub(super) fn not_regular_file(path: &Path) -> io::Error {
+    io::Error::other(NotRegularFile(path.file_name().unwrap_or_default().to_string_lossy().into_owned()))
 }
 
 /// Whether an error says that a name does not belong to a regular file.
-pub(crate) fn is_no_file(error: &io::Error) -> bool {
-    error.get_ref().is_some_and(|cause| cause.is::<NoFile>())
+pub(crate) fn is_not_regular_file(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|cause| cause.is::<NotRegularFile>())
 }
 
 /// The parent directory of a path.
@@ -71,18 +71,18 @@ mod tests {
 
     #[test]
     fn length_by_name_detects_a_moved_or_replaced_file() {
-        let folder = tempfile::tempdir().unwrap();
-        let storage = RealStorage::create(folder.path()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let storage = RealStorage::create(dir.path()).unwrap();
         let file = storage.create("file").unwrap();
         write_all_at(file.as_ref(), b"text", 0).unwrap();
         let length = || length_by_name(&storage, "file", file.as_ref()).unwrap();
         assert_eq!(length(), Some(4));
-        let path = folder.path().join("file");
-        fs::rename(&path, folder.path().join("moved")).unwrap();
+        let path = dir.path().join("file");
+        fs::rename(&path, dir.path().join("moved")).unwrap();
         assert_eq!(length(), None, "the name is missing");
         fs::write(&path, "text").unwrap();
         assert_eq!(length(), None, "the name refers to a copy, which does not receive later writes");
-        fs::rename(folder.path().join("moved"), &path).unwrap();
+        fs::rename(dir.path().join("moved"), &path).unwrap();
         assert_eq!(length(), Some(4));
     }
 }

@@ -17,7 +17,7 @@ use rustix::fs::{
 };
 use rustix::io::{Errno, retry_on_intr};
 
-use super::names::{check_file_in, no_file, parent_of};
+use super::names::{check_file_in, not_regular_file, parent_of};
 use super::owner::{create_directory, inherit_owner, owner_for_new};
 use super::{Mapped, Storage, StorageFile};
 
@@ -30,7 +30,7 @@ const FILE_MODE: Mode = Mode::from_raw_mode(0o600);
 #[derive(Debug, Clone)]
 pub struct RealStorage {
     /// The path at the time of opening, for messages. Absolute, because the process may change its working directory.
-    folder: PathBuf,
+    dir: PathBuf,
     /// The open directory. Files are opened relative to it, because the directory may be moved and another store may
     /// take its path. Locks and fsyncs of the directory use this handle, so they need no new file descriptor.
     handle: Arc<File>,
@@ -41,10 +41,10 @@ impl RealStorage {
     ///
     /// # Errors
     /// I/O errors.
-    pub fn create(folder: impl Into<PathBuf>) -> io::Result<Self> {
-        let folder = std::path::absolute(folder.into())?;
-        create_durably(&folder, None)?;
-        Self::existing(folder)
+    pub fn create(dir: impl Into<PathBuf>) -> io::Result<Self> {
+        let dir = std::path::absolute(dir.into())?;
+        create_durably(&dir, None)?;
+        Self::existing(dir)
     }
 
     /// As [`create`](Self::create), for a copy of the data in `source`. If the parent of a new directory belongs to
@@ -52,24 +52,24 @@ impl RealStorage {
     ///
     /// # Errors
     /// As [`create`](Self::create).
-    pub(crate) fn create_copy_of(source: &Path, folder: &Path) -> io::Result<Self> {
-        let folder = std::path::absolute(folder)?;
-        create_durably(&folder, Some(source))?;
-        Self::existing(folder)
+    pub(crate) fn create_copy_of(source: &Path, dir: &Path) -> io::Result<Self> {
+        let dir = std::path::absolute(dir)?;
+        create_durably(&dir, Some(source))?;
+        Self::existing(dir)
     }
 
     /// Opens a directory that must exist.
     ///
     /// # Errors
     /// `NotFound`, `NotADirectory`, and other I/O errors.
-    pub fn existing(folder: impl Into<PathBuf>) -> io::Result<Self> {
-        let folder = std::path::absolute(folder.into())?;
+    pub fn existing(dir: impl Into<PathBuf>) -> io::Result<Self> {
+        let dir = std::path::absolute(dir.into())?;
         // Check this first: opening a pipe would block.
-        if !std::fs::metadata(&folder)?.is_dir() {
+        if !std::fs::metadata(&dir)?.is_dir() {
             return Err(io::ErrorKind::NotADirectory.into());
         }
-        let handle = Arc::new(File::open(&folder)?);
-        Ok(Self { folder, handle })
+        let handle = Arc::new(File::open(&dir)?);
+        Ok(Self { dir, handle })
     }
 
     /// Opens a file in the directory.
@@ -88,10 +88,10 @@ impl RealStorage {
 
 /// Creates a directory and its missing parents. Fsyncs the parent of each new directory. `source` is the directory
 /// whose data will be copied there, if there is one.
-fn create_durably(folder: &Path, source: Option<&Path>) -> io::Result<()> {
-    let parent = parent_of(folder);
-    if folder.is_dir() {
-        if std::fs::read_dir(folder).is_ok_and(|mut files| files.next().is_none()) {
+fn create_durably(dir: &Path, source: Option<&Path>) -> io::Result<()> {
+    let parent = parent_of(dir);
+    if dir.is_dir() {
+        if std::fs::read_dir(dir).is_ok_and(|mut files| files.next().is_none()) {
             // A crash may have interrupted its creation before its name was durable. If this process can't open the
             // parent, another user created the directory and is responsible for its durability.
             let _ = File::open(parent).and_then(|parent| parent.sync_all());
@@ -99,7 +99,7 @@ fn create_durably(folder: &Path, source: Option<&Path>) -> io::Result<()> {
         return Ok(());
     }
     create_durably(parent, source)?;
-    match create_directory(folder, owner_for_new(parent, source)) {
+    match create_directory(dir, owner_for_new(parent, source)) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         _ => {}
     }
@@ -153,8 +153,8 @@ impl Storage for RealStorage {
     }
 
     fn link_from(&self, source: &dyn Storage, name: &str) -> io::Result<()> {
-        let folder = source.descriptor().ok_or(io::ErrorKind::Unsupported)?;
-        Ok(linkat(folder, name, &self.handle, name, AtFlags::empty())?)
+        let dir = source.descriptor().ok_or(io::ErrorKind::Unsupported)?;
+        Ok(linkat(dir, name, &self.handle, name, AtFlags::empty())?)
     }
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
@@ -187,7 +187,7 @@ impl Storage for RealStorage {
 
     fn remove(&self, name: &str) -> io::Result<()> {
         unlinkat(&self.handle, name, AtFlags::empty()).map_err(|error| match error.kind() {
-            io::ErrorKind::IsADirectory => no_file(name.as_ref()),
+            io::ErrorKind::IsADirectory => not_regular_file(name.as_ref()),
             _ => error.into(),
         })
     }
@@ -201,7 +201,7 @@ impl Storage for RealStorage {
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.folder.join(name)
+        self.dir.join(name)
     }
 }
 
@@ -277,15 +277,15 @@ mod tests {
     use std::time::SystemTime;
 
     use super::*;
-    use crate::storage::is_no_file;
+    use crate::storage::is_not_regular_file;
 
     #[test]
     fn read_does_not_update_the_access_time() {
-        let folder = tempfile::tempdir().unwrap();
-        let storage = RealStorage::create(folder.path()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let storage = RealStorage::create(dir.path()).unwrap();
         for file in [storage.create("file").unwrap(), storage.open("file").unwrap()] {
             assert_eq!(file.write_at(b"x", 0).unwrap(), 1);
-            // Old enough that even `relatime` would update it.
+            // Make the access time so old that a read would update it even with `relatime`.
             let long_ago = FileTimes::new().set_accessed(SystemTime::UNIX_EPOCH);
             let path = storage.path("file");
             File::options().write(true).open(&path).unwrap().set_times(long_ago).unwrap();
@@ -301,8 +301,8 @@ mod tests {
 
     #[test]
     fn files_are_created_exclusively_with_mode_0600() {
-        let folder = tempfile::tempdir().unwrap();
-        let storage = RealStorage::create(folder.path()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let storage = RealStorage::create(dir.path()).unwrap();
         let _lock = storage.lock().unwrap();
         Storage::create(&storage, "file").unwrap();
         let again = Storage::create(&storage, "file");
@@ -314,21 +314,21 @@ mod tests {
 
     #[test]
     fn directory_or_pipe_in_place_of_a_file_is_refused() {
-        let folder = tempfile::tempdir().unwrap();
-        let storage = RealStorage::create(folder.path()).unwrap();
-        std::fs::create_dir(folder.path().join("folder")).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let storage = RealStorage::create(dir.path()).unwrap();
+        std::fs::create_dir(dir.path().join("subdirectory")).unwrap();
         let pipes = ["pipe", LOCK_NAME];
-        let made = std::process::Command::new("mkfifo").args(pipes).current_dir(folder.path()).status().unwrap();
+        let made = std::process::Command::new("mkfifo").args(pipes).current_dir(dir.path()).status().unwrap();
         assert!(made.success());
-        for name in ["folder", "pipe"] {
+        for name in ["subdirectory", "pipe"] {
             for opened in [storage.open(name), storage.open_to_read(name)] {
                 let error = opened.err().expect("it is not a file");
-                assert!(is_no_file(&error) && error.to_string().contains(name), "{name}: {error}");
+                assert!(is_not_regular_file(&error) && error.to_string().contains(name), "{name}: {error}");
             }
         }
         assert!(storage.lock().is_err());
-        assert!(storage.remove("folder").is_err_and(|error| is_no_file(&error)));
-        std::os::unix::fs::symlink("nowhere", folder.path().join("link")).unwrap();
+        assert!(storage.remove("subdirectory").is_err_and(|error| is_not_regular_file(&error)));
+        std::os::unix::fs::symlink("nowhere", dir.path().join("link")).unwrap();
         assert_eq!(storage.list().unwrap(), ["link"]);
     }
 

@@ -68,7 +68,7 @@ pub fn check_line(bytes: &[u8]) {
 
 /// Checks that a record stays the same when it is written and read again, in its short form as well.
 pub fn check_record(payload: &[u8], key: &[u8]) {
-    let _ = (record::is_about(payload, key), record::last_element(payload, key), record::check(payload));
+    let _ = (record::has_key(payload, key), record::last_element(payload, key), record::check(payload));
     let Some(wanted) = writes(payload) else { return };
     let written = canonical(payload).expect("it is a record");
     let shortest: Vec<_> = Elements::of(&written).map(|element| element.expect("it was written").shortest()).collect();

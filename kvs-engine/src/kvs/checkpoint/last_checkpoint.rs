@@ -16,11 +16,11 @@ const MAX_DELTAS: u32 = 32;
 #[derive(Debug, Default)]
 pub(super) struct LastCheckpoint {
     /// Size of the first part, which has the whole index.
-    pub(super) whole_bytes: u64,
+    pub(super) full_bytes: u64,
     /// Size of all parts.
     pub(super) bytes: u64,
     /// How many deltas this process has appended.
-    pub(super) changes: u32,
+    pub(super) deltas: u32,
     /// For each segment number, the offset at which the visible records ended when the last part was started. The
     /// checkpoint includes the index entries of all records before that offset. The map is empty if an earlier process
     /// wrote the checkpoint: a delta is impossible then, because the shards have not recorded the removals after that
@@ -31,14 +31,14 @@ pub(super) struct LastCheckpoint {
 impl LastCheckpoint {
     /// Whether the file has at least one delta.
     pub(super) fn has_deltas(&self) -> bool {
-        self.bytes > self.whole_bytes
+        self.bytes > self.full_bytes
     }
 
     /// Whether the next part is appended as a delta, instead of a new checkpoint.
     pub(super) fn takes_delta(&self) -> bool {
         !self.ends.is_empty()
-            && self.changes < MAX_DELTAS
-            && self.bytes - self.whole_bytes < self.whole_bytes / DELTA_DIVISOR
+            && self.deltas < MAX_DELTAS
+            && self.bytes - self.full_bytes < self.full_bytes / DELTA_DIVISOR
     }
 
     /// For each slot, the offset in its segment from which the records are not in the checkpoint yet.
@@ -57,14 +57,14 @@ mod tests {
 
     #[test]
     fn deltas_are_limited_by_size_and_count() {
-        let takes_delta = |bytes, changes| {
-            LastCheckpoint { whole_bytes: 1_000_000, bytes, changes, ends: BTreeMap::from([(1, 100)]) }.takes_delta()
+        let takes_delta = |bytes, deltas| {
+            LastCheckpoint { full_bytes: 1_000_000, bytes, deltas, ends: BTreeMap::from([(1, 100)]) }.takes_delta()
         };
         assert!(takes_delta(1_000_000, 0) && takes_delta(1_499_999, MAX_DELTAS - 1));
         assert!(!takes_delta(1_500_000, 1), "the deltas are half as long as the first part");
         assert!(!takes_delta(1_000_000 + 2_500 * u64::from(MAX_DELTAS), MAX_DELTAS), "there are too many deltas");
         assert!(
-            !LastCheckpoint { whole_bytes: 1_000_000, bytes: 1_000_000, ..LastCheckpoint::default() }.takes_delta(),
+            !LastCheckpoint { full_bytes: 1_000_000, bytes: 1_000_000, ..LastCheckpoint::default() }.takes_delta(),
             "another process wrote the checkpoint"
         );
     }

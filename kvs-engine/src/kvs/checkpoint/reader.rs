@@ -112,7 +112,7 @@ pub(super) struct Block {
     layout: BodyLayout,
     /// Where the body begins in the file.
     start: u64,
-    /// Bytes of the body.
+    /// The size of the block's body, in bytes.
     bytes: usize,
 }
 

@@ -29,14 +29,14 @@ impl CheckpointScheduler {
     /// Creates the scheduler for a store that was opened with this checkpoint. `unknown_bytes` is the size of the
     /// records that are newer than the checkpoint.
     pub(in crate::kvs) fn new(min_bytes: u64, checkpoint: &Start, unknown_bytes: u64) -> Self {
-        let Start { whole_bytes, bytes, .. } = *checkpoint;
+        let Start { full_bytes, bytes, .. } = *checkpoint;
         let min_bytes = min_bytes.max(1);
         Self {
             min_bytes,
             grown_bytes: AtomicU64::new(unknown_bytes),
-            due_bytes: AtomicU64::new(min_bytes.max(whole_bytes / GROWTH_DIVISOR)),
+            due_bytes: AtomicU64::new(min_bytes.max(full_bytes / GROWTH_DIVISOR)),
             file_bytes: AtomicU64::new(bytes),
-            last: Mutex::new(LastCheckpoint { whole_bytes, bytes, ..LastCheckpoint::default() }),
+            last: Mutex::new(LastCheckpoint { full_bytes, bytes, ..LastCheckpoint::default() }),
         }
     }
 
@@ -64,7 +64,7 @@ impl CheckpointScheduler {
     pub(super) fn finish(&self, grown_bytes: u64, written: LastCheckpoint) {
         self.file_bytes.store(written.bytes, Ordering::Relaxed);
         self.grown_bytes.fetch_sub(grown_bytes, Ordering::Relaxed);
-        self.due_bytes.store(self.min_bytes.max(written.whole_bytes / GROWTH_DIVISOR), Ordering::Relaxed);
+        self.due_bytes.store(self.min_bytes.max(written.full_bytes / GROWTH_DIVISOR), Ordering::Relaxed);
         *self.last() = written;
     }
 

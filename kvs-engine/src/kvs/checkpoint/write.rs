@@ -27,17 +27,17 @@ use crate::kvs::compaction::state::microseconds;
 use crate::kvs::core::Core;
 use crate::kvs::index::SHARDS;
 use crate::kvs::location::Location;
-use crate::storage::{StorageFile, remove_if_there};
+use crate::storage::{StorageFile, remove_if_exists};
 use crate::sync::atomic::Ordering;
 
 /// At a clean shutdown, no checkpoint is written if the log has grown by less than this: replaying that much takes only
 /// a few milliseconds.
 const MIN_BYTES_AT_CLOSE: u64 = 1024 * 1024;
 /// While the rate limit pauses a checkpoint, the growth of the log is checked at this interval.
-const PACE_STEP: Duration = Duration::from_millis(5);
+const THROTTLE_STEP: Duration = Duration::from_millis(5);
 
 fn failed(error: std::io::Error) -> Error {
-    Error::passing(&error).unwrap_or_else(|| Error::io("writing a checkpoint", error))
+    Error::transient(&error).unwrap_or_else(|| Error::io("writing a checkpoint", error))
 }
 
 impl Core {
@@ -82,7 +82,7 @@ impl Core {
                 self.checkpoints.postpone(grown_bytes);
                 if !matches!(error, Error::Poisoned { .. }) {
                     let _ = self.storage.remove(NEW_CHECKPOINT_NAME);
-                    self.log.look_for_space();
+                    self.log.retry_after_freeing_space();
                 }
             }
         }
@@ -109,7 +109,7 @@ impl Core {
                 limiter.cancel_delay();
                 break;
             }
-            let step = pause.min(PACE_STEP);
+            let step = pause.min(THROTTLE_STEP);
             if self.compaction.pause(step) {
                 return Err(Error::Closed);
             }
@@ -130,7 +130,7 @@ impl Core {
             let file = self.storage.open(CHECKPOINT_NAME).map_err(failed)?;
             match self.write_part(file.as_ref(), Some(last), counted, &mut limiter) {
                 Ok(Some(written)) => {
-                    return Ok(LastCheckpoint { whole_bytes: last.whole_bytes, changes: last.changes + 1, ..written });
+                    return Ok(LastCheckpoint { full_bytes: last.full_bytes, deltas: last.deltas + 1, ..written });
                 }
                 done => {
                     // An incomplete part is never read, but it takes space.
@@ -139,7 +139,7 @@ impl Core {
                 }
             }
         }
-        remove_if_there(self.storage.as_ref(), NEW_CHECKPOINT_NAME).map_err(failed)?;
+        remove_if_exists(self.storage.as_ref(), NEW_CHECKPOINT_NAME).map_err(failed)?;
         let file = self.storage.create(NEW_CHECKPOINT_NAME).map_err(failed)?;
         let written = self.write_part(file.as_ref(), None, counted, &mut limiter)?;
         // If the rename or its fsync fails, the state of the directory is unknown. So poison the log, as for a
@@ -194,7 +194,7 @@ impl Core {
                 (Some(new_from), Some(removed)) => {
                     // If a segment was added after the previous part, all its records are new.
                     let new_from = |place: Location| new_from.get(place.slot() as usize).copied().unwrap_or(0);
-                    shard.changes(removed, |place| place.offset() >= new_from(place))
+                    shard.delta(removed, |place| place.offset() >= new_from(place))
                 }
             };
             drop(shard);
@@ -206,7 +206,7 @@ impl Core {
         }
         self.log.commit.wait_until_synced()?;
         let bytes = writer.finish(segments).map_err(failed)?;
-        Ok(Some(LastCheckpoint { whole_bytes: bytes, bytes, changes: 0, ends }))
+        Ok(Some(LastCheckpoint { full_bytes: bytes, bytes, deltas: 0, ends }))
     }
 }
 
@@ -221,7 +221,7 @@ mod tests {
     use crate::storage::{MemoryStorage, Storage as _};
     use crate::{KvStore, KvsEngine as _, Mutation, Options};
 
-    /// The checkpoint begins when the log has 1 MiB, and is far smaller than that itself.
+    /// The checkpoint starts when the log has 1 MiB. The checkpoint file is far smaller than 1 MiB.
     const MAX_BYTES: u64 = 16 * 1024 * 1024;
 
     #[test]
@@ -298,7 +298,7 @@ mod tests {
     fn the_log_grows_by_half_a_checkpoint_before_the_next_part() {
         let disk = MemoryStorage::new();
         let store = open_with_checkpoint(&disk);
-        let whole_bytes = disk.open(CHECKPOINT_NAME).unwrap().length().unwrap();
+        let full_bytes = disk.open(CHECKPOINT_NAME).unwrap().length().unwrap();
         let before = store.stats();
         for key in 0..100 {
             store.set(format!("key {key}"), "x".repeat(4_000)).unwrap();
@@ -308,12 +308,12 @@ mod tests {
         let after = store.stats();
         let grown_bytes = after.appended_bytes - before.appended_bytes;
         assert!(
-            grown_bytes > 3 * whole_bytes,
-            "the log grew by only {grown_bytes} bytes, the checkpoint has {whole_bytes}"
+            grown_bytes > 3 * full_bytes,
+            "the log grew by only {grown_bytes} bytes, the checkpoint has {full_bytes}"
         );
         // One part may have been in progress, and another one due.
-        let most = 2 + grown_bytes * GROWTH_DIVISOR / whole_bytes;
+        let most = 2 + grown_bytes * GROWTH_DIVISOR / full_bytes;
         let written = after.checkpoints - before.checkpoints;
-        assert!(written <= most, "{written} parts after {whole_bytes} bytes while the log grew by {grown_bytes}");
+        assert!(written <= most, "{written} parts after {full_bytes} bytes while the log grew by {grown_bytes}");
     }
 }

@@ -28,7 +28,7 @@ pub(super) fn choose(
     if let Some(damaged) = segments.iter().find(|segment| segment.is_damaged() && !is_recently_damaged(segment)) {
         return vec![Arc::clone(damaged)];
     }
-    segments.retain(|segment| !segment.is_damaged() && segment.staying_bytes() <= room_bytes);
+    segments.retain(|segment| !segment.is_damaged() && segment.retained_bytes() <= room_bytes);
     let share = |segment: &Segment| segment.dead_bytes() * 1000 / segment.record_bytes().max(1);
     segments.sort_by_key(|segment| std::cmp::Reverse(share(segment)));
     segments.truncate(fitting(&segments, segment_bytes));
@@ -53,7 +53,7 @@ pub(super) fn gain_bytes(segments: &[Arc<Segment>], min_percent: u64, ballast_by
         segment.sealed.get().is_some()
             && is_worth_compacting(segment, min_percent)
             && !segment.is_damaged()
-            && segment.staying_bytes() <= ballast_bytes
+            && segment.retained_bytes() <= ballast_bytes
     };
     segments.iter().filter(is_eligible).map(|segment| segment.dead_bytes()).sum()
 }
@@ -73,11 +73,11 @@ pub(super) fn damage_pins_removals(segments: &[Arc<Segment>]) -> bool {
 /// size of the kept removals is unknown in advance.
 pub(super) fn fitting(segments: &[Arc<Segment>], segment_bytes: u64) -> usize {
     let max_bytes = segment_bytes.saturating_mul(MAX_INPUT_SEGMENTS).min(MAX_FILE_BYTES - MAX_HEADER_BYTES as u64);
-    let (mut staying_bytes, mut read_bytes) = (0, 0);
+    let (mut retained_bytes, mut read_bytes) = (0, 0);
     let count = segments.iter().take_while(|segment| {
-        staying_bytes += segment.staying_bytes();
+        retained_bytes += segment.retained_bytes();
         read_bytes += segment.record_bytes();
-        staying_bytes <= segment_bytes && read_bytes <= max_bytes
+        retained_bytes <= segment_bytes && read_bytes <= max_bytes
     });
     count.count().max(1).min(segments.len())
 }

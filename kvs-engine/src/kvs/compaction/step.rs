@@ -43,7 +43,7 @@ use crate::sync::atomic::Ordering;
 /// The output buffer is written when it has this many bytes.
 const WRITE_BYTES: usize = 256 * 1024;
 /// How many bytes of input are read between two updates of the rate limiter.
-const PACED_BYTES: u64 = 256 * 1024;
+const THROTTLE_BYTES: u64 = 256 * 1024;
 
 /// The move of a live record from an input to the output.
 #[derive(Clone, Copy)]
@@ -67,7 +67,7 @@ struct Output {
     written_bytes: u64,
     sealed: Sealed,
     moves: Vec<Move>,
-    /// Bytes of removals that could not be dropped.
+    /// The size in bytes of the removal records that had to be copied to the output.
     kept_bytes: u64,
 }
 
@@ -118,7 +118,7 @@ impl Core {
     }
 
     fn output_failed(&self, step: &str, error: std::io::Error) -> Error {
-        Error::passing(&error).unwrap_or_else(|| Error::io(format!("{step} the output of a compaction"), error))
+        Error::transient(&error).unwrap_or_else(|| Error::io(format!("{step} the output of a compaction"), error))
     }
 
     /// Copies the live records to the output and fsyncs it.
@@ -172,7 +172,7 @@ impl Core {
                 if output.buffer.len() >= WRITE_BYTES {
                     output.write_buffer().map_err(|error| self.output_failed("writing", error))?;
                 }
-                if offset - paced > PACED_BYTES {
+                if offset - paced > THROTTLE_BYTES {
                     let pause = rate_limiter.count(offset - paced, self.background_bytes_per_second());
                     paced = offset;
                     self.counters().compaction_throttled_us += microseconds(pause);

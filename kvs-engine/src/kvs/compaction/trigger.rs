@@ -7,7 +7,7 @@ use crate::options::Options;
 
 /// The rate doubles each time the backlog grows by this share of the log, in parts per 1,000.
 const DOUBLING_PERMILLE: u64 = 5;
-/// With ten doublings, the rate is higher than that of any disk.
+/// The rate is doubled at most this many times. After ten doublings, it is higher than the speed of any disk.
 const MAX_DOUBLINGS: u64 = 10;
 
 /// Whether enough space is reclaimable for a compaction to be worthwhile.

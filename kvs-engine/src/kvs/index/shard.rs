@@ -117,20 +117,20 @@ impl Shard {
 
     /// Returns this shard's delta for a checkpoint, sorted by hash. A hash has changed if it has a new entry or is in
     /// `removed`, and the delta has all entries of each changed hash. A hash without entries gets a tombstone.
-    pub(crate) fn changes(&self, removed: Vec<u32>, is_new: impl Fn(Location) -> bool) -> Vec<(u32, Location)> {
+    pub(crate) fn delta(&self, removed: Vec<u32>, is_new: impl Fn(Location) -> bool) -> Vec<(u32, Location)> {
         let new = self.entries_from(0).filter(|(_, place)| is_new(*place)).map(|(bits, _)| bits);
         let mut hashes: Vec<u32> = new.chain(removed).collect();
         hashes.sort_unstable();
         hashes.dedup();
-        let mut changes = Vec::with_capacity(hashes.len());
+        let mut delta = Vec::with_capacity(hashes.len());
         for bits in hashes {
-            let before = changes.len();
-            changes.extend(self.candidates(KeyHash::at(0, bits)).map(|place| (bits, place)));
-            if changes.len() == before {
-                changes.push((bits, Location::tombstone(0, 1, false)));
+            let before = delta.len();
+            delta.extend(self.candidates(KeyHash::at(0, bits)).map(|place| (bits, place)));
+            if delta.len() == before {
+                delta.push((bits, Location::tombstone(0, 1, false)));
             }
         }
-        changes
+        delta
     }
 
     /// Adds an entry after those with the same hash. Does not check whether the key has an entry already.

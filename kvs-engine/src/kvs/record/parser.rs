@@ -40,11 +40,11 @@ pub(crate) enum RecordError {
 /// A string in a record, in its encoded form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Text<'a> {
-    /// Without escapes.
+    /// A JSON string without escapes.
     Plain(&'a [u8]),
-    /// With JSON escapes.
+    /// A JSON string with escapes.
     Escaped(&'a [u8]),
-    /// In base64.
+    /// Bytes that are encoded in base64.
     Base64(&'a [u8]),
 }
 
@@ -104,7 +104,7 @@ impl<'a> Text<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Element<'a> {
     pub(crate) key: Text<'a>,
-    /// `None` for a removal.
+    /// The new value; `None` for a removal.
     pub(crate) value: Option<Text<'a>>,
     /// When the key expires, in milliseconds since 1970; `None` if the key never expires.
     pub(crate) expires_at: Option<u64>,
@@ -194,7 +194,7 @@ fn value<'a, const E: usize>(
 /// Iterates over the mutations of a record. Ends after the first error.
 #[derive(Debug, Clone)]
 pub(crate) struct Elements<'a> {
-    /// `None` after the last one.
+    /// The bytes that are not parsed yet; `None` after the last mutation.
     rest: Option<&'a [u8]>,
     pub(crate) is_batch: bool,
 }

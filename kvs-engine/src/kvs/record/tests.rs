@@ -135,7 +135,7 @@ proptest! {
                     Mutation::Set { value, .. } => Some(value.clone()),
                     Mutation::Remove { .. } => None,
                 });
-                prop_assert_eq!(is_about(&payload, key).unwrap(), value.is_some());
+                prop_assert_eq!(has_key(&payload, key).unwrap(), value.is_some());
                 let found = last_element(&payload, key).unwrap();
                 let text = |value: Text<'_>| value.to_bytes().unwrap().into_owned();
                 prop_assert_eq!(&found.map(|element| element.value.map(text)), &value);

@@ -19,13 +19,13 @@ use crate::kvs::replay;
 use crate::limits::{self, HIGHEST_MAX_VALUE_BYTES, MAX_KEY_BYTES};
 use crate::log::format::id_of;
 use crate::log::format::manifest::{MANIFEST_NAME, needs_manifest};
-use crate::log::recovery::Folder;
+use crate::log::recovery::StoredManifest;
 use crate::log::recovery::open::open;
 use crate::log::segments::segment::Segment;
 use crate::options::Options;
 use crate::parallel;
 use crate::stats::Stats;
-use crate::storage::{Overlay, Storage, remove_if_there};
+use crate::storage::{Overlay, Storage, remove_if_exists};
 use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::sync::{Arc, Mutex, OnceLock, StdArc};
 use crate::threads;
@@ -39,9 +39,9 @@ const MAX_HASHES: u32 = 16;
 impl KvStore {
     /// Whether a directory has a store, or segments of a store whose manifest is missing.
     #[must_use]
-    pub fn is_in(folder: &Path) -> bool {
+    pub fn is_in(dir: &Path) -> bool {
         let is_part = |name: &str| name == MANIFEST_NAME || id_of(name).is_some();
-        std::fs::read_dir(folder)
+        std::fs::read_dir(dir)
             .is_ok_and(|files| files.flatten().any(|file| file.file_name().to_str().is_some_and(is_part)))
     }
 
@@ -49,12 +49,12 @@ impl KvStore {
     ///
     /// # Errors
     /// I/O errors.
-    pub fn remove_from(folder: &Path) -> Result<()> {
-        let storage = existing(folder)?;
+    pub fn remove_from(dir: &Path) -> Result<()> {
+        let storage = existing(dir)?;
         let is_part = |name: &String| {
             needs_manifest(name) || [MANIFEST_NAME, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME].contains(&name.as_str())
         };
-        let failed = |error| Error::io(format!("removing the store in {}", folder.display()), error);
+        let failed = |error| Error::io(format!("removing the store in {}", dir.display()), error);
         let names = storage.list().map_err(failed)?;
         names.into_iter().filter(is_part).try_for_each(|name| storage.remove(&name).map_err(failed))
     }
@@ -63,8 +63,8 @@ impl KvStore {
     ///
     /// # Errors
     /// As [`open_with`](Self::open_with).
-    pub fn open(folder: impl AsRef<Path>) -> Result<Self> {
-        Self::open_with(folder, Options::default())
+    pub fn open(dir: impl AsRef<Path>) -> Result<Self> {
+        Self::open_with(dir, Options::default())
     }
 
     /// Opens the store in a directory, which is created if it is missing.
@@ -72,8 +72,8 @@ impl KvStore {
     /// # Errors
     /// [`Error::Locked`] if another process has opened it, [`Error::Corruption`] if acknowledged data is damaged,
     /// [`Error::WrongFolder`] if the directory belongs to another engine or version, and I/O errors.
-    pub fn open_with(folder: impl AsRef<Path>, options: Options) -> Result<Self> {
-        Self::open_storage(Arc::new(existing_or_new(folder.as_ref())?), options)
+    pub fn open_with(dir: impl AsRef<Path>, options: Options) -> Result<Self> {
+        Self::open_storage(Arc::new(existing_or_new(dir.as_ref())?), options)
     }
 
     /// Opens the store in a [`Storage`], for example one that injects faults.
@@ -93,10 +93,10 @@ impl KvStore {
     /// ```
     /// use kvs_engine::{KvStore, KvsEngine, Options};
     ///
-    /// let folder = tempfile::tempdir()?;
-    /// KvStore::open(folder.path())?.set("key", "value")?;
+    /// let dir = tempfile::tempdir()?;
+    /// KvStore::open(dir.path())?.set("key", "value")?;
     ///
-    /// let store = KvStore::open_to_read(folder.path(), Options::default())?;
+    /// let store = KvStore::open_to_read(dir.path(), Options::default())?;
     /// assert_eq!(store.get("key")?, Some(b"value".to_vec()));
     /// assert!(store.set("key", "other").is_err());
     /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -104,8 +104,8 @@ impl KvStore {
     ///
     /// # Errors
     /// As [`open_with`](Self::open_with); [`Error::WrongFolder`] also if there is no store.
-    pub fn open_to_read(folder: impl AsRef<Path>, options: Options) -> Result<Self> {
-        Self::open_storage_to_read(Arc::new(existing(folder.as_ref())?), options)
+    pub fn open_to_read(dir: impl AsRef<Path>, options: Options) -> Result<Self> {
+        Self::open_storage_to_read(Arc::new(existing(dir.as_ref())?), options)
     }
 
     /// As [`open_to_read`](Self::open_to_read), for any [`Storage`].
@@ -145,7 +145,7 @@ impl KvStore {
         let options = checked(options)?;
         let lock = lock_to_write(storage.as_ref())?;
         check(storage.as_ref())?;
-        let mut manifest = Folder::read(storage.as_ref())?;
+        let mut manifest = StoredManifest::read(storage.as_ref())?;
         let mut start = start_of(storage.as_ref(), &manifest)?;
         // Delete the checkpoint that a crash interrupted. The next checkpoint would replace the file, but possibly much
         // later, and recovery may need the space if the disk is full.
@@ -175,7 +175,7 @@ impl KvStore {
             remove(storage.as_ref(), CHECKPOINT_NAME)?;
             start = Start::empty();
             // Read the manifest again, because the failed attempt has changed it.
-            manifest = Folder::read(storage.as_ref())?;
+            manifest = StoredManifest::read(storage.as_ref())?;
         };
         let segments = log.segments.all();
         if log.segments.may_have_expiry() {
@@ -225,8 +225,8 @@ impl KvStore {
 }
 
 /// The state from which the index is built: the checkpoint, or an empty index.
-fn start_of(storage: &dyn Storage, folder: &Folder) -> Result<Start> {
-    match checkpoint::read(storage, folder) {
+fn start_of(storage: &dyn Storage, stored: &StoredManifest) -> Result<Start> {
+    match checkpoint::read(storage, stored) {
         Ok(start) => {
             let bytes = start.torn_bytes;
             if bytes > 0 {
@@ -259,7 +259,7 @@ fn truncate_checkpoint(storage: &dyn Storage, bytes: u64) -> Result<()> {
 
 /// Deletes a checkpoint if it exists.
 fn remove(storage: &dyn Storage, name: &str) -> Result<()> {
-    remove_if_there(storage, name)
+    remove_if_exists(storage, name)
         .map_err(|error| Error::io(format!("removing {}", storage.path(name).display()), error))
 }
 

@@ -21,9 +21,9 @@
 //! Invariants: no line with a flipped bit is accepted; the position of a line's newline agrees with the length in its
 //! prefix.
 
-/// Bytes before the payload.
+/// The size of the prefix before the payload, in bytes.
 pub(crate) const PREFIX_BYTES: usize = 40;
-/// Bytes of a line that are not payload.
+/// The size of a line without its payload, in bytes.
 pub(crate) const OVERHEAD_BYTES: usize = PREFIX_BYTES + 1;
 /// The largest value of the lag field. It means that the line gives no information about which sequence was durable.
 pub(crate) const LAG_UNKNOWN: u16 = u16::MAX;

@@ -44,7 +44,7 @@ pub(crate) fn is_of_another(bytes: &[u8], log: &str) -> bool {
     log_of(bytes).is_some_and(|named| named != log)
 }
 
-/// The beginning of a file that has the name of a segment.
+/// What the first bytes contain in a file that has the name of a segment.
 pub(crate) enum Beginning {
     /// A valid header.
     Header {
@@ -55,7 +55,7 @@ pub(crate) enum Beginning {
     },
     /// The file is empty or has only a part of this segment's header, because a crash interrupted its creation.
     Unfinished,
-    /// Anything else.
+    /// The file begins with bytes that are not a header.
     Other,
 }
 

@@ -14,7 +14,7 @@ use super::{EXPIRY_VERSION, FORMAT_VERSION, MAX_FILE_BYTES, MAX_NUMBER, OLDEST_V
 use crate::backup::BACKUP_NAME;
 use crate::error::{Error, Result};
 use crate::log::ballast;
-use crate::storage::{Storage, is_no_file, read_all, remove_if_there, write_all_at};
+use crate::storage::{Storage, is_not_regular_file, read_all, remove_if_exists, write_all_at};
 
 /// The manifest's name in the directory.
 pub(crate) const MANIFEST_NAME: &str = "MANIFEST";
@@ -145,7 +145,7 @@ impl Manifest {
         let file = match storage.open_to_read(MANIFEST_NAME) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) if is_no_file(&error) => return Err(corrupt("MANIFEST is not a regular file")),
+            Err(error) if is_not_regular_file(&error) => return Err(corrupt("MANIFEST is not a regular file")),
             Err(error) => return Err(Error::io(context(), error)),
         };
         let length = file.length().map_err(|error| Error::io(context(), error))?;
@@ -248,7 +248,7 @@ impl Manifest {
     /// I/O errors. The old manifest remains the current one.
     pub(crate) fn stage(&self, storage: &dyn Storage) -> io::Result<()> {
         let bytes = self.to_line();
-        remove_if_there(storage, NEW_MANIFEST_NAME)?;
+        remove_if_exists(storage, NEW_MANIFEST_NAME)?;
         let file = storage.create(NEW_MANIFEST_NAME)?;
         write_all_at(file.as_ref(), &bytes, 0)?;
         file.sync_data()
@@ -256,7 +256,7 @@ impl Manifest {
 
     /// Whether the directory's `MANIFEST` file contains this manifest. Compares the bytes, because every change creates
     /// a new file.
-    pub(crate) fn is_in_force(&self, storage: &dyn Storage) -> bool {
+    pub(crate) fn is_current(&self, storage: &dyn Storage) -> bool {
         let line = self.to_line();
         let found = storage.open_to_read(MANIFEST_NAME).and_then(|file| {
             let is_as_long = file.length()? == line.len() as u64;

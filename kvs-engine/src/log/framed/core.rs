@@ -12,7 +12,7 @@ use crate::log::format::manifest::Holds;
 use crate::log::format::{frame, group};
 use crate::log::recovery::checkpoint_state::CheckpointState;
 use crate::log::recovery::open::open;
-use crate::log::recovery::{Folder, read_or_create};
+use crate::log::recovery::{StoredManifest, read_or_create};
 use crate::log::segments::segment::Segment;
 use crate::log::space::Purpose;
 use crate::storage::Storage;
@@ -61,11 +61,11 @@ impl Core {
     pub(super) fn open(storage: Arc<dyn Storage>, options: &LogOptions) -> Result<Self> {
         let log_options = options.checked()?;
         let lock = lock_to_write(storage.as_ref())?;
-        let folder = Folder::of(read_or_create(storage.as_ref(), Holds::Entries)?);
+        let stored = StoredManifest::of(read_or_create(storage.as_ref(), Holds::Entries)?);
         let index: Mutex<Option<SparseIndex>> = Mutex::new(None);
         let no_checkpoint = CheckpointState::default();
         let (log, torn_bytes) =
-            open(Arc::clone(&storage), &log_options, folder, &no_checkpoint, 1, &|_, segment, records| {
+            open(Arc::clone(&storage), &log_options, stored, &no_checkpoint, 1, &|_, segment, records| {
                 let mut index = index.lock().unwrap_or_else(PoisonError::into_inner);
                 for (offset, line) in records {
                     let index = index.get_or_insert_with(|| SparseIndex::new(line.sequence));
@@ -118,7 +118,7 @@ impl Core {
 
     /// Blocks until the slot has a result. Commits on this thread first, unless the result is there already.
     pub(super) fn wait(&self, slot: &Slot<u64>) -> Result<u64> {
-        if !slot.is_answered() {
+        if !slot.has_result() {
             self.log.commit.commit();
         }
         slot.wait()

@@ -145,7 +145,7 @@ fn with_ballast(core: &Core, attempt: impl Fn(bool) -> Result<()>) -> Result<()>
             core.log.space.lend_ballast();
             let result = attempt(true);
             core.log.space.end_loan();
-            core.log.look_for_space();
+            core.log.retry_after_freeing_space();
             result
         }
         result => result,
@@ -168,7 +168,7 @@ fn move_end(core: &Core, end: &NewEnd) -> Result<()> {
 }
 
 fn copy_failed(error: std::io::Error) -> Error {
-    Error::passing(&error).unwrap_or_else(|| Error::io("copying the kept part of a truncated segment", error))
+    Error::transient(&error).unwrap_or_else(|| Error::io("copying the kept part of a truncated segment", error))
 }
 
 /// Creates a segment with room for the lines to keep. The manifest does not list it yet.

@@ -37,7 +37,7 @@ impl Listener {
 /// The waiter for one appended entry.
 pub(super) struct EntryWaiter {
     sequence: u64,
-    /// `None` after the notification.
+    /// How to deliver the result; `None` after it was delivered.
     listener: Option<Listener>,
     waiters: Arc<DurabilityWaiters>,
 }
@@ -98,7 +98,7 @@ struct Watches {
     waiting: Vec<Watch>,
     /// Number of watches that were ever registered.
     registered: u64,
-    /// The error for all watches once the log has ended.
+    /// Set when the log is closed or poisoned. All later watches get this error.
     ended: Option<Error>,
 }
 
@@ -108,7 +108,7 @@ impl DurabilityWaiters {
     /// the notification may have been sent before the registration.
     ///
     /// # Errors
-    /// [`Error::TooLarge`] if too many callers wait; the error with which the log ended.
+    /// [`Error::TooLarge`] if too many callers wait; the error that was set when the log was closed or poisoned.
     pub(super) fn watch(&self, sequence: u64, listener: Listener) -> Result<u64> {
         let mut watches = locked(&self.watches);
         if let Some(error) = &watches.ended {
@@ -143,7 +143,7 @@ impl DurabilityWaiters {
         }
     }
 
-    /// Notifies all watches, present and future, that the log has ended.
+    /// Fails all registered watches with this error, and refuses new ones. Called when the log is closed or poisoned.
     pub(super) fn end(&self, error: &Error) {
         locked(&self.watches).ended.get_or_insert_with(|| error.clone());
         self.notify(0, &Err(error.clone()));

@@ -13,7 +13,8 @@ use crate::storage::write_all_at;
 /// How many records of an unsealed segment one reader takes at a time.
 const SHARED_RECORDS: usize = 32 * VISIT_RECORDS;
 
-/// Where a log is cut: an index into the list of unsealed segments, and an offset in that segment.
+/// The position at which recovery truncates the log. It consists of an index into the list of unsealed segments, and an
+/// offset in that segment.
 #[derive(Debug, Clone, Copy)]
 struct Cut {
     index: usize,

@@ -7,8 +7,8 @@
 
 use super::begin::begin;
 use super::checkpoint_state::CheckpointState;
+use super::directory::{StoredManifest, remove_orphans};
 use super::end::recover_end;
-use super::folder::{Folder, remove_orphans};
 use super::reader::{Opening, Visit, last_sequence};
 use crate::error::{Error, Result};
 use crate::log::commit::{GroupCommit, Waiter};
@@ -31,12 +31,12 @@ use crate::sync::{Arc, Mutex};
 pub(crate) fn open<W: Waiter>(
     storage: Arc<dyn Storage>,
     options: &Options,
-    folder: Folder,
+    stored: StoredManifest,
     known: &CheckpointState,
     readers: usize,
     visit: &Visit<'_>,
 ) -> Result<(Log<W>, u64)> {
-    let Folder { mut manifest } = folder;
+    let StoredManifest { mut manifest } = stored;
     let ballast_bytes = || {
         let failed = |error| Error::io(format!("opening {}", storage.path("").display()), error);
         ballast::length(storage.as_ref()).map_err(failed)

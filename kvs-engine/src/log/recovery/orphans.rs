@@ -14,7 +14,7 @@ use crate::log::format::manifest::{Holds, Manifest};
 use crate::log::format::name_of;
 use crate::storage::Storage;
 
-/// The origin of a segment file that the manifest does not list.
+/// The classification of a segment file that the manifest does not list.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Orphan {
     /// A crash left the file.

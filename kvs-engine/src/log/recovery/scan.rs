@@ -34,11 +34,11 @@ pub(crate) struct Found {
 /// How the lines of an unsealed segment end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum End {
-    /// With zeros, or with the end of the file.
+    /// The valid lines are followed only by zeros, or by the end of the file.
     Clean,
-    /// With bytes that are not a valid line.
+    /// The valid lines are followed by bytes that are not a valid line.
     Damaged(Defect),
-    /// With a valid line whose sequence is not the next one.
+    /// The next line is valid, but does not have the expected sequence.
     OutOfOrder,
 }
 
@@ -258,7 +258,8 @@ mod tests {
         assert_eq!(scan.durable, 2, "according to the third line");
     }
 
-    /// Otherwise, a client could write a value that prevents the store from opening after a power loss.
+    /// If such a value counted as a line, a client could write a value that prevents the store from opening after a
+    /// power loss.
     #[test]
     fn a_torn_value_that_quotes_a_line_is_torn() {
         let mut quoted = Vec::new();

@@ -22,7 +22,7 @@ pub(crate) fn missing_files(segments: &SegmentManager, is_active: impl Fn(u64) -
     let manifest = segments.manifest();
     let listed = missing.iter().filter(|segment| manifest.lists(segment.id));
     let mut paths: Vec<_> = listed.map(|segment| segment.path(storage)).collect();
-    if !manifest.is_in_force(storage) {
+    if !manifest.is_current(storage) {
         paths.push(storage.path(MANIFEST_NAME));
     }
     paths

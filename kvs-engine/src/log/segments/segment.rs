@@ -268,19 +268,20 @@ impl Segment {
         self.live_bytes.load(Ordering::Relaxed) < self.record_bytes() || self.kept_bytes() > 0
     }
 
-    /// Bytes of removals that a compaction kept, because an older segment may still hold their key.
+    /// The size in bytes of the removal records that a compaction kept in this segment, because another segment may
+    /// still have an older value of the removed key.
     pub(crate) fn kept_bytes(&self) -> u64 {
         self.kept_bytes.load(Ordering::Relaxed)
     }
 
     /// Estimated size of the output if this segment is compacted, in bytes.
-    pub(crate) fn staying_bytes(&self) -> u64 {
+    pub(crate) fn retained_bytes(&self) -> u64 {
         self.live_bytes.load(Ordering::Relaxed) + self.kept_bytes()
     }
 
     /// Estimated space that a compaction of this segment would free, in bytes.
     pub(crate) fn dead_bytes(&self) -> u64 {
-        self.record_bytes().saturating_sub(self.staying_bytes())
+        self.record_bytes().saturating_sub(self.retained_bytes())
     }
 
     /// Records that a compaction found the segment damaged or unreadable.
@@ -323,8 +324,8 @@ mod tests {
 
     #[test]
     fn oversized_file_is_refused_without_reading_it() {
-        let folder = tempfile::tempdir().unwrap();
-        let storage = crate::storage::RealStorage::create(folder.path()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let storage = crate::storage::RealStorage::create(dir.path()).unwrap();
         Segment::create(&storage, "aaaa", 1, 4096, Preallocation::Zeros).unwrap();
         storage.open(&name_of(1)).unwrap().set_length(MAX_FILE_BYTES + 1).unwrap();
         let error = Segment::open(&storage, "aaaa", 1).unwrap_err().to_string();

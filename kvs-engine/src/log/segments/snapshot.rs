@@ -23,7 +23,7 @@ const TABLE_POLL: Duration = Duration::from_millis(1);
 pub(crate) struct Snapshot {
     /// The manifest at that moment; it lists the segments of `parts`.
     pub(crate) manifest: Manifest,
-    /// Sorted by segment number.
+    /// The segments, sorted by their number.
     pub(crate) parts: Vec<Part>,
     /// Every sequence up to this one is included.
     pub(crate) last_sequence: u64,

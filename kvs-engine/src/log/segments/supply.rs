@@ -11,7 +11,7 @@ use crate::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 /// How often the idle segment thread checks for free space and for a removed directory.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Requirements for the next segment.
+/// What a waiting append needs from the next segment.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Wanted {
     pub(crate) bytes: u64,
@@ -40,7 +40,7 @@ pub(crate) struct SegmentSupply {
 #[derive(Default)]
 struct State {
     ready: Option<Unsealed>,
-    /// The requirements of the waiting appends.
+    /// What the waiting appends need from the next segment.
     wanted: Option<Wanted>,
     /// Number of attempts to prepare a segment, including the current one. `failure` is the error of the last one.
     attempts: u64,
@@ -52,7 +52,7 @@ struct State {
     retired: VecDeque<Unsealed>,
     /// Sealing the oldest retired segment failed, and is retried later.
     is_seal_deferred: bool,
-    /// The error for all callers once the log has ended.
+    /// Set when the log is closed or poisoned. All later waits return this error.
     ended: Option<Error>,
 }
 
@@ -81,7 +81,7 @@ impl SegmentSupply {
     /// request. If `wanted.bytes` is 0, always waits for that attempt.
     ///
     /// # Errors
-    /// The error of the attempt, or the error with which the log ended.
+    /// The error of the attempt, or the error that was set when the log was closed or poisoned.
     pub(crate) fn wait_for(&self, wanted: Wanted) -> Result<()> {
         let mut state = self.lock();
         state.wanted = Some(match state.wanted {

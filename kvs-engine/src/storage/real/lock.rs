@@ -10,13 +10,13 @@ struct DirectoryLock {
     file: Option<File>,
     /// The directory is locked as well: a user may delete the lock file while a process uses the directory, and the
     /// next process would create a new one.
-    folder: Arc<File>,
+    dir: Arc<File>,
 }
 
 impl Drop for DirectoryLock {
     fn drop(&mut self) {
         // Unlock in reverse order. If that fails, closing the files releases the locks.
-        let _ = self.folder.unlock();
+        let _ = self.dir.unlock();
         let _ = self.file.as_ref().map(File::unlock);
     }
 }
@@ -25,15 +25,15 @@ impl Drop for DirectoryLock {
 ///
 /// # Errors
 /// I/O errors.
-pub(super) fn lock(folder: &Arc<File>, file: Option<File>) -> io::Result<Option<Box<dyn Send + Sync>>> {
+pub(super) fn lock(dir: &Arc<File>, file: Option<File>) -> io::Result<Option<Box<dyn Send + Sync>>> {
     match file.as_ref().map(File::try_lock) {
         None | Some(Ok(())) => {}
         Some(Err(TryLockError::WouldBlock)) => return Ok(None),
         Some(Err(TryLockError::Error(error))) => return Err(error),
     }
     // Create the guard first, so that the file is unlocked explicitly even if the directory is already locked.
-    let lock = DirectoryLock { file, folder: Arc::clone(folder) };
-    match folder.try_lock() {
+    let lock = DirectoryLock { file, dir: Arc::clone(dir) };
+    match dir.try_lock() {
         Err(TryLockError::WouldBlock) => Ok(None),
         // Some file systems can't lock directories.
         Ok(()) | Err(TryLockError::Error(_)) => Ok(Some(Box::new(lock))),
@@ -50,13 +50,13 @@ mod tests {
 
     #[test]
     fn lock_is_released_even_if_a_duplicate_descriptor_is_open() {
-        let folder = tempfile::tempdir().unwrap();
-        let storage = RealStorage::create(folder.path()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let storage = RealStorage::create(dir.path()).unwrap();
         let file =
-            OpenOptions::new().create(true).truncate(false).write(true).open(folder.path().join(LOCK_NAME)).unwrap();
+            OpenOptions::new().create(true).truncate(false).write(true).open(dir.path().join(LOCK_NAME)).unwrap();
         // A child process has such a copy until it calls `exec`.
         let _copy = file.try_clone().unwrap();
-        let lock = lock(&Arc::new(File::open(folder.path()).unwrap()), Some(file)).unwrap().unwrap();
+        let lock = lock(&Arc::new(File::open(dir.path()).unwrap()), Some(file)).unwrap().unwrap();
         assert!(storage.lock().unwrap().is_none(), "the directory is locked");
         drop(lock);
         assert!(storage.lock().unwrap().is_some(), "the directory is unlocked");
@@ -64,10 +64,10 @@ mod tests {
 
     #[test]
     fn directory_stays_locked_when_the_lock_file_is_deleted() {
-        let folder = tempfile::tempdir().unwrap();
-        let lock = || RealStorage::create(folder.path()).unwrap().lock().unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let lock = || RealStorage::create(dir.path()).unwrap().lock().unwrap();
         let taken = lock().expect("the directory is not locked");
-        std::fs::remove_file(folder.path().join(LOCK_NAME)).unwrap();
+        std::fs::remove_file(dir.path().join(LOCK_NAME)).unwrap();
         assert!(lock().is_none(), "two processes would write the same files");
         drop(taken);
         assert!(lock().is_some(), "the directory is unlocked");

@@ -4,7 +4,7 @@ use crate::kvs::checkpoint::writer::Writer;
 use crate::kvs::checkpoint::{CHECKPOINT_NAME, Covered, read};
 use crate::kvs::index::{HashKey, Index};
 use crate::kvs::location::Location;
-use crate::log::recovery::Folder;
+use crate::log::recovery::StoredManifest;
 use crate::storage::{MemoryStorage, Storage};
 
 const KEYS: [&[u8]; 3] = [b"stays", b"changes", b"goes"];
@@ -20,15 +20,15 @@ fn covered(slot: u32, id: u64) -> Covered {
 #[test]
 fn a_torn_or_damaged_delta_is_ignored() {
     let storage = MemoryStorage::new();
-    let mut folder = Folder::read(&storage).unwrap();
-    folder.manifest_for_tests(&[1]);
+    let mut stored = StoredManifest::read(&storage).unwrap();
+    stored.manifest_for_tests(&[1]);
     let index = Index::new(HashKey([7; 16]));
     for (key, offset) in KEYS.into_iter().zip([100, 200, 300]) {
         let hash = index.hash(key);
         index.lock(hash).insert(hash, place(offset));
     }
     let file = storage.create(CHECKPOINT_NAME).unwrap();
-    let mut writer = Writer::begin(file.as_ref(), 3, folder.log(), index.hash_key());
+    let mut writer = Writer::begin(file.as_ref(), 3, stored.log(), index.hash_key());
     index.for_each_shard(|shard| {
         shard.take_removed();
         writer.block(&shard.entries_from(0).collect::<Vec<_>>()).unwrap();
@@ -40,15 +40,15 @@ fn a_torn_or_damaged_delta_is_ignored() {
     let mut writer = Writer::append_at(first_bytes, file.as_ref(), 5);
     index.for_each_shard(|shard| {
         let removed = shard.take_removed().unwrap();
-        writer.block(&shard.changes(removed, |place| place.offset() >= 400)).unwrap();
+        writer.block(&shard.delta(removed, |place| place.offset() >= 400)).unwrap();
     });
     let bytes = writer.finish(vec![covered(0, 1)]).unwrap();
 
     // The sequence of the checkpoint, and the offsets that it has for each key.
     let says = || {
-        let start = read(&storage, &folder).unwrap();
+        let start = read(&storage, &stored).unwrap();
         assert_eq!(start.known.highest_segment, 9, "the number is not assigned again");
-        assert_eq!((start.whole_bytes, start.bytes + start.torn_bytes), (first_bytes, file.length().unwrap()));
+        assert_eq!((start.full_bytes, start.bytes + start.torn_bytes), (first_bytes, file.length().unwrap()));
         let offsets = KEYS.map(|key| {
             let hash = start.index.hash(key);
             let shard = start.index.lock(hash);

@@ -15,7 +15,7 @@ use crate::log::format::frame;
 use crate::log::format::header::header_line;
 use crate::log::format::manifest::{Holds, Manifest, Sealed, SegmentEntry};
 use crate::log::format::{FORMAT_VERSION, MAX_FILE_BYTES, MAX_NUMBER, name_of};
-use crate::log::recovery::Folder;
+use crate::log::recovery::StoredManifest;
 use crate::operation::Mutation;
 use crate::options::Options;
 use crate::storage::{MemoryStorage, Storage, write_all_at};
@@ -37,7 +37,7 @@ fn segment(storage: &MemoryStorage, id: u64, sequence: u64, key: &str) -> (u64, 
 }
 
 /// A directory whose checkpoint has segment 2 in this slot. Segment 1 is newer than the checkpoint.
-fn folder(slot: u32) -> MemoryStorage {
+fn storage_with_slot(slot: u32) -> MemoryStorage {
     let storage = MemoryStorage::new();
     segment(&storage, 1, 2, "new");
     let (offset, bytes) = segment(&storage, 2, 1, "old");
@@ -66,8 +66,8 @@ fn folder(slot: u32) -> MemoryStorage {
 
 #[test]
 fn a_new_segment_does_not_take_a_checkpointed_slot() {
-    let storage = folder(0);
-    let unusable = read(&storage, &Folder::read(&storage).unwrap()).err();
+    let storage = storage_with_slot(0);
+    let unusable = read(&storage, &StoredManifest::read(&storage).unwrap()).err();
     assert!(unusable.is_none(), "the checkpoint must be usable for this test: {unusable:?}");
     let store = KvStore::open_storage(Arc::new(storage), Options::default()).unwrap();
     for key in ["old", "new"] {
@@ -77,18 +77,18 @@ fn a_new_segment_does_not_take_a_checkpointed_slot() {
 
 #[test]
 fn an_out_of_range_slot_makes_a_checkpoint_unusable() {
-    let storage = folder(MAX_SLOTS - 1);
-    assert!(read(&storage, &Folder::read(&storage).unwrap()).is_ok());
-    let storage = folder(0);
+    let storage = storage_with_slot(MAX_SLOTS - 1);
+    assert!(read(&storage, &StoredManifest::read(&storage).unwrap()).is_ok());
+    let storage = storage_with_slot(0);
     let sealed_bytes = storage.open(&name_of(2)).unwrap().length().ok();
     put_empty(&storage, 1, LOG, HashKey([7; 16]), vec![Covered { slot: u32::MAX, id: 2, sealed_bytes, kept_bytes: 0 }]);
-    let unusable = read(&storage, &Folder::read(&storage).unwrap()).err();
+    let unusable = read(&storage, &StoredManifest::read(&storage).unwrap()).err();
     assert!(matches!(unusable, Some(Unusable::Damaged(_))), "{unusable:?}");
 }
 
 #[test]
 fn a_duplicate_segment_makes_a_checkpoint_unusable() {
-    let storage = folder(0);
+    let storage = storage_with_slot(0);
     let bytes = storage.open(&name_of(2)).unwrap().length().unwrap();
     let index = Index::new(HashKey([7; 16]));
     let hash = index.hash(b"new");
@@ -110,7 +110,7 @@ fn a_duplicate_segment_makes_a_checkpoint_unusable() {
 #[test]
 fn a_reused_segment_number_makes_a_checkpoint_unusable() {
     for sealed_bytes in [None, Some(7)] {
-        let storage = folder(0);
+        let storage = storage_with_slot(0);
         put_empty(&storage, 1, LOG, HashKey([7; 16]), vec![Covered { slot: 0, id: 2, sealed_bytes, kept_bytes: 0 }]);
         let store = KvStore::open_storage(Arc::new(storage), Options::default()).unwrap();
         assert_eq!(store.get("old").unwrap(), Some("old".into()), "{sealed_bytes:?}");
@@ -121,17 +121,17 @@ fn a_reused_segment_number_makes_a_checkpoint_unusable() {
 #[test]
 fn out_of_range_numbers_make_a_checkpoint_unusable() {
     // Use the correct length, because a wrong length would make the checkpoint unusable by itself.
-    let sealed_bytes = folder(0).open(&name_of(2)).unwrap().length().ok();
+    let sealed_bytes = storage_with_slot(0).open(&name_of(2)).unwrap().length().ok();
     let known = |id, kept_bytes| Covered { slot: 1, id, sealed_bytes, kept_bytes };
     for known in [known(u64::MAX, 0), known(MAX_NUMBER + 1, 0), known(2, u64::MAX), known(2, MAX_FILE_BYTES + 1)] {
-        let storage = folder(0);
+        let storage = storage_with_slot(0);
         put_empty(&storage, 1, LOG, HashKey([7; 16]), vec![known]);
         let open = || KvStore::open_storage(Arc::new(storage.clone()), Options::default()).unwrap();
         let store = open();
         store.set("new", "newer").unwrap();
         store.compact().unwrap();
         store.close().unwrap();
-        let unusable = read(&storage, &Folder::read(&storage).unwrap()).err();
+        let unusable = read(&storage, &StoredManifest::read(&storage).unwrap()).err();
         assert!(!matches!(unusable, Some(Unusable::Damaged(_))), "{known:?} is still in the checkpoint: {unusable:?}");
         let store = open();
         assert_eq!(store.get("old").unwrap(), Some("old".into()), "{known:?}");

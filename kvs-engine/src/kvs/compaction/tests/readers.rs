@@ -43,8 +43,8 @@ fn hold(store: &KvStore) -> Vec<Held> {
 
 #[test]
 fn a_file_with_readers_is_not_reused() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = KvStore::open_with(folder.path(), options()).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let store = KvStore::open_with(dir.path(), options()).unwrap();
     fill(&store, 0..KEYS, 0);
     let held = hold(&store);
     assert!(held.len() > 3, "the compaction must need several steps");
@@ -64,8 +64,8 @@ fn a_file_with_readers_is_not_reused() {
 
 /// Returns the name, inode number and open file of each segment. Keeping the file open prevents the reuse of its inode
 /// number.
-fn files(folder: &Path) -> Vec<(OsString, u64, File)> {
-    let names = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+fn files(dir: &Path) -> Vec<(OsString, u64, File)> {
+    let names = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     let segments = names.filter(|path| path.extension().is_some_and(|end| end == "log"));
     let open = |path: PathBuf| {
         let file = File::open(&path).unwrap();
@@ -76,20 +76,20 @@ fn files(folder: &Path) -> Vec<(OsString, u64, File)> {
 
 #[test]
 fn a_file_without_readers_is_reused() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = KvStore::open_with(folder.path(), options()).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let store = KvStore::open_with(dir.path(), options()).unwrap();
     fill(&store, 0..KEYS, 0);
     let mut again = 0;
     for round in 1..4 {
         // The other half of the keys stays, so that the compactions have an output.
         fill(&store, (0..KEYS).step_by(2), round);
         drop(hold(&store));
-        let before = files(folder.path());
+        let before = files(dir.path());
         store.compact().unwrap();
         let was_another = |(name, number, _): &&(_, _, _)| {
             before.iter().any(|(old_name, old_number, _)| old_number == number && old_name != name)
         };
-        again += files(folder.path()).iter().filter(was_another).count();
+        again += files(dir.path()).iter().filter(was_another).count();
         for number in 0..KEYS {
             let wanted = value(number, if number % 2 == 0 { round } else { 0 });
             assert_eq!(store.get(format!("key-{number}")).unwrap().unwrap(), wanted.into_bytes(), "round {round}");

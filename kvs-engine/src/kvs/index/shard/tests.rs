@@ -4,7 +4,8 @@
 use super::*;
 use proptest::prelude::*;
 
-/// One of only eight hashes, so that there are many collisions and long runs, some of them at the end of the table.
+/// Returns one of only eight hashes, so that there are many collisions and long runs, some of them at the end of the
+/// table.
 fn crowded(number: u64) -> KeyHash {
     KeyHash { shard: 0, bits: u32::try_from(number % 8).unwrap() * 613_566_756 + 1 }
 }
@@ -27,7 +28,7 @@ fn check_order(shard: &Shard) {
 }
 
 proptest! {
-    /// The shard is a multimap from hash to place.
+    /// The shard must behave like a multimap from hashes to locations.
     #[test]
     fn collisions_lose_no_entries(steps in proptest::collection::vec((any::<bool>(), 0_u64..200), 0..400)) {
         let mut shard = Shard::default();

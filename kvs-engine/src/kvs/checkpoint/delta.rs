@@ -55,7 +55,7 @@ mod tests {
                 match (step, places.get(&key).copied()) {
                     (0, _) => {
                         let removed = shard.take_removed().unwrap();
-                        parts.push(shard.changes(removed, |place| place.offset() >= known));
+                        parts.push(shard.delta(removed, |place| place.offset() >= known));
                         known = next;
                     }
                     (1 | 2, Some(old)) => {

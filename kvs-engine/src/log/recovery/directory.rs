@@ -13,12 +13,12 @@ use crate::log::format::manifest::{Holds, MANIFEST_NAME, Manifest, NEW_MANIFEST_
 use crate::log::format::{FORMAT_VERSION, MAX_NUMBER, id_of};
 use crate::storage::Storage;
 
-/// The manifest of a directory, for code that needs it before the log is opened.
-pub(crate) struct Folder {
+/// A directory's manifest as it was read from disk. The checkpoint is validated against it before the log is opened.
+pub(crate) struct StoredManifest {
     pub(super) manifest: Manifest,
 }
 
-impl Folder {
+impl StoredManifest {
     /// Reads the manifest of a store's directory; creates a new log without segments if the directory is empty.
     ///
     /// # Errors
@@ -38,7 +38,7 @@ impl Folder {
     }
 
     /// A lower bound for the number of records after a sequence.
-    pub(crate) fn records_behind(&self, sequence: u64) -> u64 {
+    pub(crate) fn records_after(&self, sequence: u64) -> u64 {
         self.manifest.durable.max(self.manifest.sealed_through).saturating_sub(sequence)
     }
 
@@ -55,7 +55,7 @@ impl Folder {
     }
 
     /// Whether all records of a listed segment come after a sequence.
-    pub(crate) fn begins_behind(&self, id: u64, sequence: u64) -> bool {
+    pub(crate) fn begins_after(&self, id: u64, sequence: u64) -> bool {
         let before = self.manifest.sealed(id).map_or(self.manifest.sealed_through, |sealed| sealed.first - 1);
         before >= sequence
     }
@@ -66,7 +66,7 @@ impl Folder {
     /// A segment number can be reused after newer checkpoints have dropped it. If the new segment received appends, the
     /// reuse is harmless: its records are newer than the checkpoint, so recovery reads them anyway. If the new segment
     /// is the output of a compaction, its length differs from `sealed_bytes`, which reveals the reuse.
-    pub(crate) fn is_still(&self, id: u64, sealed_bytes: Option<u64>) -> bool {
+    pub(crate) fn matches_checkpoint(&self, id: u64, sealed_bytes: Option<u64>) -> bool {
         self.manifest
             .sealed(id)
             .is_none_or(|sealed| sealed.compacted_at.is_none() || sealed_bytes == Some(sealed.bytes))
