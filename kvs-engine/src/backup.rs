@@ -1,12 +1,12 @@
-//! Backups: copies of a store, each in a directory of its own, taken while the store serves requests. This module also
-//! restores them.
+//! Defines and restores backups. A backup is a copy of a store in a separate directory, taken while the store serves
+//! requests.
 //!
-//! A backup has every mutation that was acknowledged before the call, perhaps some later ones, and never a part of a
-//! batch. Its files are copies, which share their blocks with the source if the file system has reflinks.
-//! [`KvStore::backup_linked`](crate::KvStore::backup_linked) makes hard links to sealed segments instead, because those
-//! files never change. The last segment is copied, because the next opening may append to it. Every byte is read and
-//! verified during the backup, so that damage is found while the source still exists. `BACKUP` lists every file with
-//! its checksum.
+//! A backup has every mutation that was acknowledged before the call, and may have some later ones. A batch is included
+//! completely or not at all. Its files are copies, which share their blocks with the source if the file system has
+//! reflinks. [`KvStore::backup_linked`](crate::KvStore::backup_linked) makes hard links to sealed segments instead,
+//! because those files never change. The last segment is copied, because the next opening may append to it. Every byte
+//! is read and verified during the backup, so that damage is found while the source still exists. `BACKUP` lists every
+//! file with its checksum.
 //!
 //! Invariants: the manifest is written last, so that an incomplete backup can't be opened; a file that the backup
 //! shares with its source is never written again.
@@ -24,15 +24,15 @@
 //! ```
 //! use kvs_engine::{KvStore, KvsEngine, backup, verify};
 //!
-//! let folder = tempfile::tempdir()?;
-//! let store = KvStore::open(folder.path().join("data"))?;
+//! let dir = tempfile::tempdir()?;
+//! let store = KvStore::open(dir.path().join("data"))?;
 //! store.set("key", "value")?;
-//! store.backup(folder.path().join("monday"), &[])?;
+//! store.backup(dir.path().join("monday"), &[])?;
 //! store.remove("key")?;
 //!
-//! assert!(verify::verify(folder.path().join("monday"))?.is_sound());
-//! backup::restore(folder.path().join("monday"), folder.path().join("again"))?;
-//! let again = KvStore::open(folder.path().join("again"))?;
+//! assert!(verify::verify(dir.path().join("monday"))?.is_sound());
+//! backup::restore(dir.path().join("monday"), dir.path().join("again"))?;
+//! let again = KvStore::open(dir.path().join("again"))?;
 //! assert_eq!(again.get("key")?, Some(b"value".to_vec()));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```

@@ -1,4 +1,4 @@
-//! Dumps: a store as lines of JSON, which `kvs-client import` and other programs can read. Each key appears once, and
+//! Exports a store as lines of JSON, which `kvs-client import` and other programs can read. Each key appears once, and
 //! the lines are not sorted. Text is in JSON strings, other bytes are in base64 (RFC 4648 section 4).
 //!
 //! ```text
@@ -28,8 +28,8 @@ pub fn line_of(entry: &Entry) -> Vec<u8> {
 /// ```
 /// use kvs_engine::{KvStore, KvsEngine, dump};
 ///
-/// let folder = tempfile::tempdir()?;
-/// let store = KvStore::open(folder.path())?;
+/// let dir = tempfile::tempdir()?;
+/// let store = KvStore::open(dir.path())?;
 /// store.set("k", "v")?;
 /// let mut lines = Vec::new();
 /// assert_eq!(dump::write_lines(&store, b"", &mut lines)?, 1);

@@ -3,12 +3,12 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::{self, Builder, available_parallelism};
 
-/// With more threads than this, memory becomes the bottleneck.
+/// The maximum number of threads. With more threads, memory access becomes the bottleneck.
 const MAX_THREADS: usize = 4;
 
 /// How many threads work in parallel on this machine.
 pub(crate) fn threads() -> usize {
-    // The concurrency model tests have enough threads to schedule without these.
+    // The concurrency model tests use one thread here, because more threads would multiply the schedules to explore.
     if cfg!(shuttle) { 1 } else { available_parallelism().map_or(1, |count| count.get().min(MAX_THREADS)) }
 }
 

@@ -1,24 +1,27 @@
-//! `SledEngine`: the `sled` crate behind [`KvsEngine`].
+//! `SledEngine` implements [`KvsEngine`] on top of the `sled` crate.
 //!
-//! Invariants: those of the trait. sled itself guarantees less, so the result of a write is not returned directly.
-//! Writes are applied at once, and their results are queued. One committer thread flushes sled, fsyncs its files, and
-//! then returns all results that were queued before. The result of a read that saw such a write is queued as well.
+//! The invariants of the trait apply. sled alone does not guarantee durability, so a write is applied to sled at once,
+//! but its result is queued. A committer thread flushes sled, fsyncs sled's files, and then returns the results that
+//! were queued before the flush. If a read sees a write that is not durable yet, the result of the read is queued as
+//! well.
 //!
 //! # What sled does and does not guarantee
-//! * sled's `flush` writes the data without a barrier: after a power loss, data in the disk's cache, a new file size
-//!   and blobs can be missing. So the engine fsyncs sled's files through its own file handles, on which the kernel also
-//!   reports write errors.
+//! * sled's `flush` does not do a full fsync. A power loss can still lose data in the disk's cache, a change of the
+//!   file size, and the separate files (blobs) in which sled stores large values. So the engine fsyncs sled's files
+//!   through its own file handles, on which the kernel also reports write errors.
 //! * sled buffers writes in user space. So with the policies [`Interval`](crate::SyncPolicy::Interval) and
-//!   [`Os`](crate::SyncPolicy::Os), a result still waits for a flush, without the barrier. A crash of the process loses
-//!   no acknowledged write.
+//!   [`Os`](crate::SyncPolicy::Os), the engine still calls sled's `flush` before it acknowledges a write, and skips
+//!   only the fsync. This ensures that a crash of the process loses no acknowledged write.
 //! * sled's background thread writes, collects garbage and fsyncs twice a second, whatever the policy. When that thread
-//!   moves a page of more than 128 KiB (values of several KiB and more), the copy becomes durable only with the next
-//!   fsync of a write, or when the kernel writes its cache. A power loss in between can lose that page.
+//!   moves a page of more than 128 KiB (values of several KiB and more), the copy becomes durable only when the engine
+//!   fsyncs the next write, or when the kernel writes its cache. A power loss in between can lose that page.
 //! * sled does not distinguish a torn tail from earlier damage, and may silently truncate unreadable data. The `kvs`
 //!   engine distinguishes them and refuses to open damaged data.
-//! * A full disk or any other failed write poisons the store. With `kvs`, reads still work.
-//! * Keys are not counted, because that would read the whole store, including values, at each opening. sled does not
-//!   report reclaimable bytes and compactions. So its statistics are [partial](Stats::is_partial).
+//! * A full disk or any other failed write poisons the store, so reads fail too. The `kvs` engine still serves reads on
+//!   a full disk.
+//! * Keys are not counted, because counting would read the whole store, including the values, each time the store is
+//!   opened. sled does not report reclaimable bytes and compactions. So its statistics are
+//!   [partial](Stats::is_partial).
 //! * sled needs more disk space and memory than the size of the data, and its format may change between versions.
 //! * sled does its own file I/O, so the fault injection tests do not cover it.
 
@@ -68,14 +71,16 @@ pub struct SledEngine {
 struct LastHandle(Arc<Inner>);
 
 struct Inner {
-    folder: PathBuf,
+    dir: PathBuf,
     options: Options,
-    /// `None` once closed. Locked for reading while an operation is applied and queued, and for writing only to close
-    /// the store, after which nothing more is queued. Rank: before a shard's lock.
+    /// The open database; `None` after the store is closed. An operation holds the read lock while it is applied and
+    /// queued. Only `close` takes the write lock, so nothing is queued after a close. This lock is taken before a
+    /// shard's lock.
     opened: RwLock<Option<Opened>>,
     pending: PendingKeys,
     queue: Arc<Queue>,
-    /// The files that sled keeps under fixed names while it is open, to detect their removal by other programs.
+    /// The directory and the files in it that have fixed names. The engine keeps them open to detect if another program
+    /// removes them.
     storage: RealStorage,
     named_files: Vec<NamedFile>,
     /// Whether `expiry` may have entries.
@@ -91,7 +96,7 @@ struct Opened {
     db: ::sled::Db,
     /// When keys expire, in milliseconds since 1970, as eight bytes in big-endian order.
     expiry: ::sled::Tree,
-    /// Released after `db`, because of the order of fields.
+    /// The directory lock. It is the last field, so that it is released after `db` is dropped.
     _lock: Box<dyn Send + Sync>,
 }
 
@@ -100,8 +105,8 @@ impl SledEngine {
     ///
     /// # Errors
     /// As [`open_with`](Self::open_with).
-    pub fn open(folder: impl AsRef<Path>) -> Result<Self> {
-        Self::open_with(folder, Options::default())
+    pub fn open(dir: impl AsRef<Path>) -> Result<Self> {
+        Self::open_with(dir, Options::default())
     }
 
     /// Opens or creates the store in a directory. The options for compaction and segments are ignored.
@@ -110,33 +115,33 @@ impl SledEngine {
     /// [`Error::Locked`] if another process, or another handle in this one, has opened the directory;
     /// [`Error::WrongFolder`] if it has data of the `kvs` engine; [`Error::Corruption`] and [`Error::Sled`] if sled
     /// can't open its files; [`Error::Io`].
-    pub fn open_with(folder: impl AsRef<Path>, options: Options) -> Result<Self> {
-        let folder = folder.as_ref();
-        Self::open_with_barrier(folder, options, || {
-            let files = Files::open(folder);
-            let context = || format!("cannot make the files of {} durable", folder.display());
+    pub fn open_with(dir: impl AsRef<Path>, options: Options) -> Result<Self> {
+        let dir = dir.as_ref();
+        Self::open_with_barrier(dir, options, || {
+            let files = Files::open(dir);
+            let context = || format!("cannot make the files of {} durable", dir.display());
             Ok(Box::new(files.map_err(|error| Error::io(context(), error))?))
         })
     }
 
     /// Whether a directory has data of this engine.
     #[must_use]
-    pub fn has_data(folder: impl AsRef<Path>) -> bool {
-        let folder = folder.as_ref();
-        folder.join("db").is_file() && folder.join("blobs").is_dir()
+    pub fn has_data(dir: impl AsRef<Path>) -> bool {
+        let dir = dir.as_ref();
+        dir.join("db").is_file() && dir.join("blobs").is_dir()
     }
 
     /// Opens a store. `barrier` is called after sled has opened its files.
     fn open_with_barrier(
-        folder: &Path,
+        dir: &Path,
         options: Options,
         barrier: impl FnOnce() -> Result<Box<dyn Barrier>>,
     ) -> Result<Self> {
-        let lock = files::lock(folder)?;
-        files::remove_unfinished_snapshots(folder)?;
-        let db = open_sled(folder, options.sled_cache_bytes)?;
-        let expiry = db.open_tree(EXPIRY_TREE).map_err(|error| from_sled(folder, error))?;
-        let (storage, named_files) = files::open_named(folder)?;
+        let lock = files::lock(dir)?;
+        files::remove_unfinished_snapshots(dir)?;
+        let db = open_sled(dir, options.sled_cache_bytes)?;
+        let expiry = db.open_tree(EXPIRY_TREE).map_err(|error| from_sled(dir, error))?;
+        let (storage, named_files) = files::open_named(dir)?;
         let queue = Arc::new(Queue::new());
         let committer = Committer {
             queue: Arc::clone(&queue),
@@ -151,7 +156,7 @@ impl SledEngine {
             .spawn(move || committer.run())
             .map_err(|error| Error::io("cannot start the committer thread", error))?;
         let inner = Arc::new(Inner {
-            folder: folder.to_owned(),
+            dir: dir.to_owned(),
             options,
             has_expiry: AtomicBool::new(!expiry.is_empty()),
             opened: RwLock::new(Some(Opened { db, expiry, _lock: lock })),
@@ -255,7 +260,7 @@ impl KvsEngine for SledEngine {
 
 impl std::fmt::Debug for SledEngine {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("SledEngine").field("folder", &self.inner.folder).finish_non_exhaustive()
+        formatter.debug_struct("SledEngine").field("folder", &self.inner.dir).finish_non_exhaustive()
     }
 }
 
@@ -278,7 +283,7 @@ impl Inner {
             Ok(Err(error @ (::sled::Error::Io(_) | ::sled::Error::ReportableBug(_)))) => {
                 Err(self.queue.set_poison(format!("sled failed: {error}")))
             }
-            Ok(Err(error)) => Err(from_sled(&self.folder, error)),
+            Ok(Err(error)) => Err(from_sled(&self.dir, error)),
             Err(panic) => Err(self.queue.set_poison(format!("sled panicked: {}", panic_message(&*panic)))),
         }
     }
@@ -297,6 +302,10 @@ impl Inner {
             // Leak sled's handle, as the committer does: dropping it would fsync again after a failure. The directory
             // stays locked until the process exits.
             std::mem::forget(opened);
+        } else {
+            // Drop sled and the directory lock while `committer` is locked, so that a concurrent `close` returns only
+            // after the directory lock has been released.
+            drop(opened);
         }
         self.queue.check()
     }
@@ -305,7 +314,7 @@ impl Inner {
 impl Drop for LastHandle {
     fn drop(&mut self) {
         if let Err(error) = self.0.close() {
-            tracing::error!(folder = %self.0.folder.display(), %error, "the store was closed after a failure");
+            tracing::error!(folder = %self.0.dir.display(), %error, "the store was closed after a failure");
         }
     }
 }

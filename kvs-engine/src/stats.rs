@@ -1,4 +1,4 @@
-//! `Stats`: the statistics of an engine; and `Observer`, which an engine notifies of events.
+//! Defines `Stats`, the statistics of an engine, and `Observer`, which receives an engine's events.
 //!
 //! The engine uses no metrics library: the server exports these as Prometheus metrics.
 
@@ -15,14 +15,14 @@ const OF_EVERY_ENGINE: [&str; 4] = ["appendedBytes", "diskBytes", "readOnly", "s
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Stats {
-    /// Whether the engine has only `appended_bytes`, `disk_bytes`, `read_only` and `syncs`.
+    /// Whether the engine reports only `appended_bytes`, `disk_bytes`, `read_only` and `syncs`.
     #[serde(skip)]
     pub is_partial: bool,
     /// Number of keys.
     pub keys: u64,
-    /// Bytes of the log that the index refers to.
+    /// The size in bytes of the live records, which hold the current values of keys.
     pub live_bytes: u64,
-    /// Bytes of all other records in the log.
+    /// The size in bytes of all other records in the log, such as overwritten values and removals.
     pub dead_bytes: u64,
     /// Size of the files on disk in bytes, including the ballast, the checkpoint and preallocated space.
     pub disk_bytes: u64,
@@ -39,7 +39,7 @@ pub struct Stats {
     pub syncs: u64,
     /// Number of successful compactions since the store was opened.
     pub compactions: u64,
-    /// Duration of these compactions, in microseconds.
+    /// Total duration of the successful compactions, in microseconds.
     pub compaction_us: u64,
     /// Bytes that compactions have freed.
     pub compaction_reclaimed_bytes: u64,
@@ -47,7 +47,7 @@ pub struct Stats {
     pub compaction_failures: u64,
     /// Whether a compaction is running.
     pub compacting: bool,
-    /// Reclaimable bytes beyond the amount that starts a compaction.
+    /// The number of reclaimable bytes above the threshold at which a compaction starts.
     pub compaction_backlog_bytes: u64,
     /// How long compactions have waited because of their rate limit, in microseconds.
     pub compaction_throttled_us: u64,
@@ -64,8 +64,8 @@ pub struct Stats {
 }
 
 impl Stats {
-    /// The available statistics as members of a JSON object. Others are omitted, because a zero would look as if all
-    /// data were lost.
+    /// Returns the statistics as the fields of a JSON object. Statistics that the engine does not provide are omitted,
+    /// because a zero would look as if all data were lost.
     #[must_use]
     pub fn figures(&self) -> Map<String, Value> {
         let Ok(Value::Object(mut figures)) = serde_json::to_value(self) else {

@@ -1,4 +1,4 @@
-//! Verification: reads and checks every byte of every file of a store, and changes nothing.
+//! Verifies a store by reading and checking every byte of its files. It never changes a file.
 //!
 //! Invariants: [`verify`] reports damage in every directory that can't be opened because of corruption. It also reports
 //! damage that recovery does not detect: in records that a checkpoint covers, and in an unused checkpoint. It continues
@@ -21,14 +21,13 @@ use crate::error::{Error, Result};
 use crate::kvs::checkpoint::{self, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME};
 use crate::log::ballast;
 use crate::log::format::manifest::{Holds, MANIFEST_NAME, Manifest, NEW_MANIFEST_NAME, needs_manifest};
-use crate::log::format::{MAX_FILE_BYTES, absence, id_of};
-use crate::log::recovery::Folder;
+use crate::log::format::{absence, id_of};
+use crate::log::recovery::StoredManifest;
 use crate::log::recovery::orphans::{self, Orphan};
-use crate::log::segments::used::read_used;
-use crate::storage::Storage;
+use crate::storage::{Storage, read_exact_at};
 
-/// The most bytes of a ballast file that are read: more than the ballast for the largest segment size.
-const MAX_BALLAST_BYTES: u64 = 2 * MAX_FILE_BYTES;
+/// A ballast file is read in chunks of this many bytes, which limits the memory that the check needs.
+const CHUNK_BYTES: usize = 1024 * 1024;
 /// Files that are expected in the directory, but do not belong to the engine: the lock file and three files of the
 /// server.
 const KNOWN_NAMES: [&str; 4] = ["LOCK", "identity.json", "restored.json", "last-failure.json"];
@@ -39,8 +38,8 @@ const KNOWN_NAMES: [&str; 4] = ["LOCK", "identity.json", "restored.json", "last-
 /// # Errors
 /// [`Error::Locked`], [`Error::WrongFolder`] if the directory has no store of this engine and version, and I/O errors.
 /// Damage is returned in the report, not as an error.
-pub fn verify(folder: impl AsRef<Path>) -> Result<Report> {
-    verify_storage(&existing(folder.as_ref())?)
+pub fn verify(dir: impl AsRef<Path>) -> Result<Report> {
+    verify_storage(&existing(dir.as_ref())?)
 }
 
 /// As [`verify`], for any [`Storage`].
@@ -49,21 +48,21 @@ pub fn verify(folder: impl AsRef<Path>) -> Result<Report> {
 /// As [`verify`].
 pub fn verify_storage(storage: &dyn Storage) -> Result<Report> {
     let _lock = lock_store(storage)?;
-    check_folder(storage, &sorted_names(storage)?).map(|(report, _)| report)
+    check_directory(storage, &sorted_names(storage)?).map(|(report, _)| report)
 }
 
 /// As [`verify_storage`], for a caller that has locked the directory. Also returns the manifest if it exists, is
 /// intact, and belongs to these files.
-pub(crate) fn check_folder(storage: &dyn Storage, names: &[String]) -> Result<(Report, Option<Manifest>)> {
+pub(crate) fn check_directory(storage: &dyn Storage, names: &[String]) -> Result<(Report, Option<Manifest>)> {
     let mut report = Report::default();
     let mut manifest = read_manifest(storage, names, &mut report)?;
     if let Some(found) = &mut manifest {
         let durable = found.durable;
         // As in recovery, every record that the checkpoint covers was durable.
-        found.durable = durable.max(checkpoint::durable_sequence(storage, &Folder::of(found.clone())));
+        found.durable = durable.max(checkpoint::durable_sequence(storage, &StoredManifest::of(found.clone())));
         check_segments(storage, found, &mut report)?;
         if let Some(reason) = unlisted_data(storage, names, found, report.last_sequence.max(durable))? {
-            // The manifest's entries for the other files are unreliable too, so discard their findings.
+            // The manifest does not match this directory, so discard the findings that were based on it.
             (manifest, report) = (None, Report::default());
             report.add(Finding::of(FindingKind::DamagedManifest, storage.path(MANIFEST_NAME), reason));
         }
@@ -162,7 +161,7 @@ fn check_other_files(
             }
             None if name == CHECKPOINT_NAME => {
                 let Some(manifest) = manifest else { continue };
-                let checked = checkpoint::check(storage, &Folder::of(manifest.clone()));
+                let checked = checkpoint::check(storage, &StoredManifest::of(manifest.clone()));
                 let failed = |error| Error::io(format!("reading {}", storage.path(name).display()), error);
                 if let Some((bytes, flaw)) = checked.map_err(failed)? {
                     report.count_file(bytes);
@@ -197,8 +196,17 @@ fn first_not_zero(storage: &dyn Storage, name: &str, report: &mut Report) -> io:
     let file = storage.open_to_read(name)?;
     let length = file.length()?;
     report.count_file(length);
-    let used = read_used(file.as_ref(), length.min(MAX_BALLAST_BYTES))?;
-    Ok(used.iter().position(|byte| *byte != 0).map(|offset| offset as u64))
+    let mut chunk = vec![0; CHUNK_BYTES];
+    let mut offset = 0;
+    while offset < length {
+        let count = usize::try_from(length - offset).unwrap_or(usize::MAX).min(CHUNK_BYTES);
+        read_exact_at(file.as_ref(), &mut chunk[..count], offset)?;
+        if let Some(position) = chunk[..count].iter().position(|byte| *byte != 0) {
+            return Ok(Some(offset + position as u64));
+        }
+        offset += count as u64;
+    }
+    Ok(None)
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! `CHECKPOINT`: a copy of the index. Opening a store reads the checkpoint and the newest part of the log, instead of
-//! the whole log.
+//! Reads the file `CHECKPOINT`, which is a copy of the index on disk. Opening a store reads the checkpoint and the
+//! newest part of the log, instead of the whole log.
 //!
 //! ```text
 //! line    {"checkpoint":{"version":4,"log":"…","hash_key":"…"}} in the log's frame, sequence S of the first part
@@ -11,29 +11,31 @@
 //! line    {"covered":{"entries":…,"segments":[{"slot":0,"id":1,"sealed_bytes":…,"kept_bytes":…}]}}, sequence S
 //! ```
 //!
-//! Each later part is a delta. For every changed hash, a delta has all index entries, or a tombstone if none are left.
-//! The sequence S and the segment list of the last part apply to the whole checkpoint. A new checkpoint replaces the
-//! file after 32 deltas, or when the deltas reach half the size of the first part. To build a delta, the writer
-//! searches the whole index for new entries. The shards record removals, in 4 bytes each.
+//! The first part has the whole index, and each later part is a delta. For every hash that changed, a delta has all
+//! current index entries of that hash, or a tombstone if the hash has no entries left. The last part's sequence S and
+//! segment list apply to the whole checkpoint. A new checkpoint replaces the file after 32 deltas, or when the deltas
+//! reach half the size of the first part. To build a delta, the writer searches the whole index for new entries.
+//! Removed entries can't be found in that way, so each shard records their hashes, using 4 bytes for each.
 //!
 //! The shards are copied one after another while writes continue, so the copy is not a snapshot. Recovery can still use
 //! it, because:
-//! * a part has every mutation up to its S, and all its entries are durable in the log before its last line is written;
-//! * recovery replays everything that the checkpoint lacks: records above S, and segments that it does not list or that
-//!   begin above S;
+//! * a part includes every mutation up to its sequence S, and the log is fsynced before the part's last line is
+//!   written;
+//! * recovery replays everything that the checkpoint lacks: records with a sequence above S, segments that the
+//!   checkpoint does not list, and segments whose first sequence is above S;
 //! * recovery drops an entry whose segment no longer exists. Either a compaction moved the record to a segment that
-//!   recovery replays, or the record was dead;
+//!   recovery replays, or the record had been overwritten or removed;
 //! * removed keys do not come back: a compaction keeps a removal as long as any segment can hold an older value of its
 //!   key.
 //!
-//! So any earlier checkpoint of a log is still valid, also without its last parts. If a delta is incomplete or damaged,
-//! the file is truncated before that delta, and recovery replays more of the log. If the first part is damaged or
-//! belongs to another log, the file is removed and the whole log is read.
+//! So an older checkpoint of the same log is still valid, even if its last deltas are missing. If a delta is incomplete
+//! or damaged, the file is truncated before that delta, and recovery replays more of the log. If the first part is
+//! damaged or belongs to another log, the file is removed and the whole log is read.
 //!
 //! Version 3, which has no deltas, is also readable.
 
 mod block;
-mod changes;
+mod delta;
 mod last_checkpoint;
 mod lines;
 mod reader;
@@ -46,7 +48,7 @@ use std::io;
 
 use super::index::{HashKey, Index, SHARDS, Shard};
 use super::location::MAX_SLOTS;
-use crate::log::recovery::Folder;
+use crate::log::recovery::StoredManifest;
 use crate::log::recovery::checkpoint_state::{CheckpointState, CoveredSegment};
 use crate::parallel;
 use crate::storage::Storage;
@@ -64,17 +66,18 @@ const VERSION: u32 = 4;
 /// The oldest version that this program can read.
 const OLDEST_VERSION: u32 = 3;
 
-/// The state from which a store is opened.
+/// The index and the other data that were loaded from the checkpoint. Recovery replays the newer records on top of
+/// them.
 pub(super) struct Start {
     pub(super) index: Index,
     pub(super) known: CheckpointState,
-    /// Bytes of removals that compactions kept, by segment.
+    /// For each segment number, the size in bytes of the removal records that a compaction could not drop.
     pub(super) kept_bytes: BTreeMap<u64, u64>,
-    /// Bytes of the checkpoint's first part, which has all entries; 0 without a checkpoint.
-    pub(super) whole_bytes: u64,
-    /// Bytes of all complete parts.
+    /// The size in bytes of the checkpoint's first part, which has all entries; 0 without a checkpoint.
+    pub(super) full_bytes: u64,
+    /// The total size of the checkpoint's complete parts, in bytes.
     pub(super) bytes: u64,
-    /// Bytes in the file after the complete parts.
+    /// The size in bytes of an incomplete part at the end of the file.
     pub(super) torn_bytes: u64,
 }
 
@@ -85,7 +88,7 @@ impl Start {
             index: Index::new(HashKey::random()),
             known: CheckpointState::default(),
             kept_bytes: BTreeMap::new(),
-            whole_bytes: 0,
+            full_bytes: 0,
             bytes: 0,
             torn_bytes: 0,
         }
@@ -96,7 +99,7 @@ impl Start {
 ///
 /// # Errors
 /// The reason why there is no usable checkpoint.
-pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unusable> {
+pub(super) fn read(storage: &dyn Storage, stored: &StoredManifest) -> Result<Start, Unusable> {
     let file = match storage.open_to_read(CHECKPOINT_NAME) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Unusable::Missing),
         opened => opened?,
@@ -109,7 +112,7 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
     if !(OLDEST_VERSION..=VERSION).contains(&version) {
         return Err(Unusable::Damaged("it has an unsupported version"));
     }
-    if log != folder.log() {
+    if log != stored.log() {
         return Err(Unusable::OtherLog);
     }
     let hash_key = u128::from_str_radix(&hash_key, 16).map_err(|_| Unusable::Damaged("its hash key"))?;
@@ -117,31 +120,33 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
     if whole.sequence != sequence {
         return Err(Unusable::Damaged("its first and last lines have different sequences"));
     }
-    let whole_bytes = reader.offset;
-    let (mut parts, mut bytes) = (vec![whole], whole_bytes);
+    let full_bytes = reader.offset;
+    let (mut parts, mut bytes) = (vec![whole], full_bytes);
     while bytes < file_bytes {
         match reader.part().and_then(|part| part.check(file.as_ref()).map(|()| part)) {
             Ok(part) => parts.push(part),
             Err(error @ Unusable::Io(_)) => return Err(error),
-            // An incomplete part: use the checkpoint as it was before that part.
+            // This part is incomplete, so use only the parts before it.
             Err(_) => break,
         }
         bytes = reader.offset;
     }
     let index = Index::new(HashKey(hash_key.to_be_bytes()));
-    let mut start = Start { index, whole_bytes, bytes, torn_bytes: file_bytes - bytes, ..Start::empty() };
+    let mut start = Start { index, full_bytes, bytes, torn_bytes: file_bytes - bytes, ..Start::empty() };
     let newest = parts.last().expect("the first is there");
     start.known.sequence = newest.sequence;
-    // Include the segments of older parts: after a later crash, one of them may be the last intact part.
+    // Count the segments of older parts too. If a later crash damages the newest part, recovery uses an older part, so
+    // the segment numbers in that part must not be reused either.
     let known = parts.iter().flat_map(|part| &part.segments);
     start.known.highest_segment = known.map(|known| known.id).max().unwrap_or(0);
-    // Whether the segment of a slot still exists. This is a vector, because every entry is checked against it.
+    // For each slot, whether its segment still exists. A vector makes the lookup fast, which matters because every
+    // entry is checked against it.
     let mut alive = vec![false; MAX_SLOTS as usize];
-    // Skip a segment whose records begin after the checkpoint: when the checkpoint was written, its number belonged to
-    // an empty or deleted segment.
-    let is_known = |known: &&Covered| folder.lists(known.id) && !folder.begins_behind(known.id, newest.sequence);
+    // Skip a segment whose records are all newer than the checkpoint. When the checkpoint was written, that segment
+    // number belonged to an empty or a deleted segment.
+    let is_known = |known: &&Covered| stored.lists(known.id) && !stored.begins_after(known.id, newest.sequence);
     for Covered { slot, id, sealed_bytes, kept_bytes } in newest.segments.iter().filter(is_known).copied() {
-        if !folder.is_still(id, sealed_bytes) {
+        if !stored.matches_checkpoint(id, sealed_bytes) {
             return Err(Unusable::Damaged("it refers to an earlier segment with a reused number"));
         }
         let is_alive = alive.get_mut(slot as usize).ok_or(Unusable::Damaged("a segment has an invalid slot"))?;
@@ -153,16 +158,16 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
         }
         start.kept_bytes.insert(id, kept_bytes);
     }
-    // Every record after the checkpoint may add a key. Reserve room for these keys, but at most one growth step of a
-    // table.
-    let more = usize::try_from(folder.records_behind(newest.sequence)).unwrap_or(usize::MAX) / SHARDS;
+    // Every record after the checkpoint may add a key. Reserve room for these keys, but make each shard's table at most
+    // an eighth larger.
+    let more = usize::try_from(stored.records_after(newest.sequence)).unwrap_or(usize::MAX) / SHARDS;
     // The thread that builds a shard also reads its blocks. Reading all blocks first would need 50 % more memory than
     // the index.
     parallel::share(SHARDS, parallel::threads(), |numbers| {
         let mut buffer = Vec::new();
         for number in numbers {
             let entries = parts.iter().map(|part| part.blocks[number].entries(file.as_ref(), &mut buffer));
-            let mut entries = changes::merge(entries.collect::<Result<_, Unusable>>()?);
+            let mut entries = delta::merge(entries.collect::<Result<_, Unusable>>()?);
             entries.retain(|(_, place)| !place.is_tombstone() && alive[place.slot() as usize]);
             let more = more.min(entries.len() / 8);
             *start.index.lock_shard(number) = Shard::from_sorted(entries.into_iter(), more);
@@ -173,8 +178,8 @@ pub(super) fn read(storage: &dyn Storage, folder: &Folder) -> Result<Start, Unus
 }
 
 /// The highest sequence that was durable according to the checkpoint of a directory; 0 without a usable checkpoint.
-pub(crate) fn durable_sequence(storage: &dyn Storage, folder: &Folder) -> u64 {
-    read(storage, folder).map_or(0, |start| start.known.sequence)
+pub(crate) fn durable_sequence(storage: &dyn Storage, stored: &StoredManifest) -> u64 {
+    read(storage, stored).map_or(0, |start| start.known.sequence)
 }
 
 /// A problem of a checkpoint: its kind and a description.
@@ -185,12 +190,12 @@ pub(crate) type Flaw = (FindingKind, &'static str);
 ///
 /// # Errors
 /// I/O errors.
-pub(crate) fn check(storage: &dyn Storage, folder: &Folder) -> io::Result<Option<(u64, Option<Flaw>)>> {
+pub(crate) fn check(storage: &dyn Storage, stored: &StoredManifest) -> io::Result<Option<(u64, Option<Flaw>)>> {
     let bytes = match storage.open_to_read(CHECKPOINT_NAME) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         opened => opened?.length()?,
     };
-    let flaw = match read(storage, folder) {
+    let flaw = match read(storage, stored) {
         // A torn part and a damaged part are indistinguishable.
         Ok(start) if start.torn_bytes > 0 => Some((FindingKind::TornTail, "its last part is incomplete")),
         Ok(_) | Err(Unusable::Missing) => None,
@@ -201,7 +206,8 @@ pub(crate) fn check(storage: &dyn Storage, folder: &Folder) -> io::Result<Option
     Ok(Some((bytes, flaw)))
 }
 
-/// The block of a shard, for fuzzing with checkpoints that this program never writes.
+/// Encodes arbitrary entries as the block of a shard, so that fuzz tests can build checkpoints that this program would
+/// never write.
 #[cfg(fuzzing)]
 pub(crate) fn block_of(entries: &[(u32, u64)]) -> Vec<u8> {
     let entry = |(hash, bits): &(u32, u64)| Some((*hash, super::location::Location::from_bits(*bits)?));
@@ -231,9 +237,9 @@ mod tests {
     }
 
     /// A checkpoint of 300 keys in two segments. The log lists only the first segment.
-    fn example() -> (MemoryStorage, Folder, Vec<u8>) {
+    fn example() -> (MemoryStorage, StoredManifest, Vec<u8>) {
         let storage = MemoryStorage::new();
-        let folder = Folder::read(&storage).unwrap();
+        let stored = StoredManifest::read(&storage).unwrap();
         let index = Index::new(HashKey([7; 16]));
         for number in 0..300_u64 {
             let hash = index.hash(&number.to_le_bytes());
@@ -241,7 +247,7 @@ mod tests {
             index.lock(hash).insert(hash, Location::new(slot, 100 + number, false, 50));
         }
         let file = storage.create(CHECKPOINT_NAME).unwrap();
-        let mut writer = Writer::begin(file.as_ref(), 300, folder.log(), index.hash_key());
+        let mut writer = Writer::begin(file.as_ref(), 300, stored.log(), index.hash_key());
         index.for_each_shard(|shard| {
             writer.block(&shard.entries_from(0).collect::<Vec<_>>()).unwrap();
         });
@@ -249,34 +255,34 @@ mod tests {
         let bytes = writer.finish(vec![covered(0, 1), covered(1, 2)]).unwrap();
         let mut content = vec![0; usize::try_from(bytes).unwrap()];
         read_exact_at(file.as_ref(), &mut content, 0).unwrap();
-        (storage, folder, content)
+        (storage, stored, content)
     }
 
     #[test]
     fn entries_of_deleted_segments_are_dropped() {
-        let (storage, mut folder, _) = example();
-        folder.manifest_for_tests(&[1, 2]);
-        let start = read(&storage, &folder).unwrap();
+        let (storage, mut stored, _) = example();
+        stored.manifest_for_tests(&[1, 2]);
+        let start = read(&storage, &stored).unwrap();
         assert_eq!((start.index.size().0, start.known.sequence), (300, 300));
         assert_eq!(start.index.hash(b"key"), Index::new(HashKey([7; 16])).hash(b"key"));
-        folder.manifest_for_tests(&[1]);
-        assert_eq!(read(&storage, &folder).unwrap().index.size().0, 150);
-        assert!(matches!(read(&MemoryStorage::new(), &folder), Err(Unusable::Missing)));
+        stored.manifest_for_tests(&[1]);
+        assert_eq!(read(&storage, &stored).unwrap().index.size().0, 150);
+        assert!(matches!(read(&MemoryStorage::new(), &stored), Err(Unusable::Missing)));
     }
 
     #[test]
     fn any_bit_flip_or_truncation_makes_a_checkpoint_unusable() {
-        let (storage, folder, content) = example();
+        let (storage, stored, content) = example();
         for bit in 0..content.len() as u64 * 8 {
             storage.flip_bit(CHECKPOINT_NAME, bit);
-            assert!(read(&storage, &folder).is_err(), "bit {bit} was not noticed");
+            assert!(read(&storage, &stored).is_err(), "bit {bit} was not noticed");
             storage.flip_bit(CHECKPOINT_NAME, bit);
         }
-        assert!(read(&storage, &folder).is_ok());
+        assert!(read(&storage, &stored).is_ok());
         let file = storage.open(CHECKPOINT_NAME).unwrap();
         for bytes in (0..content.len() as u64).rev().step_by(7) {
             file.set_length(bytes).unwrap();
-            assert!(read(&storage, &folder).is_err(), "cut to {bytes} bytes");
+            assert!(read(&storage, &stored).is_err(), "cut to {bytes} bytes");
         }
     }
 }

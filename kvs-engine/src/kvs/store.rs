@@ -1,5 +1,5 @@
-//! `KvStore`: the handle that programs use. It provides the operations and statistics of a store, and closes it;
-//! `store/open.rs` opens it.
+//! Defines `KvStore`, the public handle of a store, with its operations, statistics and shutdown. The code that opens a
+//! store is in `store/open.rs`.
 //!
 //! Invariant: when a store is closed, or its last handle is dropped, its threads are stopped first and the log is
 //! sealed last.
@@ -31,12 +31,12 @@ use crate::threads;
 /// ```
 /// use kvs_engine::{KvStore, KvsEngine};
 ///
-/// let folder = tempfile::tempdir()?;
-/// let store = KvStore::open(folder.path())?;
+/// let dir = tempfile::tempdir()?;
+/// let store = KvStore::open(dir.path())?;
 /// store.set("key", "value")?;
 /// assert_eq!(store.get("key")?, Some(b"value".to_vec()));
 /// drop(store);
-/// assert_eq!(KvStore::open(folder.path())?.get("key")?, Some(b"value".to_vec()));
+/// assert_eq!(KvStore::open(dir.path())?.get("key")?, Some(b"value".to_vec()));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone)]
@@ -77,8 +77,8 @@ impl KvStore {
     /// ```
     /// use kvs_engine::{KvStore, Limits, Operation, Outcome};
     ///
-    /// let folder = tempfile::tempdir()?;
-    /// let store = KvStore::open(folder.path())?;
+    /// let dir = tempfile::tempdir()?;
+    /// let store = KvStore::open(dir.path())?;
     /// let set = Operation::Set { key: b"key".to_vec(), value: b"value".to_vec() };
     /// let get = Operation::Get { key: b"key".to_vec() };
     /// let results = store.apply(vec![set, get], 0, Limits::default())?;
@@ -93,7 +93,7 @@ impl KvStore {
         self.core().apply(operations, now, limits)
     }
 
-    /// Whether the disk is full, so that the store refuses to grow.
+    /// Whether the store refuses writes that add data, because the disk is full.
     #[must_use]
     pub fn is_read_only(&self) -> bool {
         self.core().log.space.is_read_only()

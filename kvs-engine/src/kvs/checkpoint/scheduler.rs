@@ -1,12 +1,13 @@
-//! `CheckpointScheduler`: decides when the next part of the checkpoint is due.
+//! `CheckpointScheduler` decides when the next part of the checkpoint is due.
 
 use super::Start;
 use super::last_checkpoint::LastCheckpoint;
 use crate::sync::atomic::{AtomicU64, Ordering};
 use crate::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Between two parts, the log must grow by at least the size of a full checkpoint divided by this number. So a large
-/// store writes parts less often: each part searches the whole index, and such a store is slow to open in any case.
+/// The next part is written only after the log has grown by the size of a full checkpoint divided by this number. So a
+/// large store writes parts less often. That saves work, because writing a part searches the whole index, and adds
+/// little to the time that a large store needs to open.
 pub(super) const GROWTH_DIVISOR: u64 = 2;
 
 #[derive(Debug)]
@@ -19,22 +20,23 @@ pub(in crate::kvs) struct CheckpointScheduler {
     due_bytes: AtomicU64,
     /// Size of the checkpoint file.
     file_bytes: AtomicU64,
-    /// Changed only under the compaction lock. No other lock is taken while this one is held, and it is never held
-    /// across I/O.
+    /// The state of the checkpoint file. It is changed only under the compaction lock. No other lock is taken while
+    /// this one is held, and it is never held across I/O.
     last: Mutex<LastCheckpoint>,
 }
 
 impl CheckpointScheduler {
-    /// For a store that was opened with this checkpoint. `unknown_bytes` is the size of the records after it.
+    /// Creates the scheduler for a store that was opened with this checkpoint. `unknown_bytes` is the size of the
+    /// records that are newer than the checkpoint.
     pub(in crate::kvs) fn new(min_bytes: u64, checkpoint: &Start, unknown_bytes: u64) -> Self {
-        let Start { whole_bytes, bytes, .. } = *checkpoint;
+        let Start { full_bytes, bytes, .. } = *checkpoint;
         let min_bytes = min_bytes.max(1);
         Self {
             min_bytes,
             grown_bytes: AtomicU64::new(unknown_bytes),
-            due_bytes: AtomicU64::new(min_bytes.max(whole_bytes / GROWTH_DIVISOR)),
+            due_bytes: AtomicU64::new(min_bytes.max(full_bytes / GROWTH_DIVISOR)),
             file_bytes: AtomicU64::new(bytes),
-            last: Mutex::new(LastCheckpoint { whole_bytes, bytes, ..LastCheckpoint::default() }),
+            last: Mutex::new(LastCheckpoint { full_bytes, bytes, ..LastCheckpoint::default() }),
         }
     }
 
@@ -62,7 +64,7 @@ impl CheckpointScheduler {
     pub(super) fn finish(&self, grown_bytes: u64, written: LastCheckpoint) {
         self.file_bytes.store(written.bytes, Ordering::Relaxed);
         self.grown_bytes.fetch_sub(grown_bytes, Ordering::Relaxed);
-        self.due_bytes.store(self.min_bytes.max(written.whole_bytes / GROWTH_DIVISOR), Ordering::Relaxed);
+        self.due_bytes.store(self.min_bytes.max(written.full_bytes / GROWTH_DIVISOR), Ordering::Relaxed);
         *self.last() = written;
     }
 

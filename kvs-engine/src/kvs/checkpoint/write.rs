@@ -1,4 +1,5 @@
-//! Writes the next part of the checkpoint while the store serves requests. What a crash leaves:
+//! Writes the next part of the checkpoint while the store serves requests. A crash at each step leaves the following
+//! state:
 //!
 //! | crash after …                                | leaves …                                                 |
 //! |----------------------------------------------|----------------------------------------------------------|
@@ -11,8 +12,8 @@
 //!   segments that the checkpoint lacks;
 //! * the log is fsynced between the last copied shard and the last line of a part, so that everything in the part is
 //!   durable;
-//! * the first checkpoint after an opening or a failure is a full one. So a delta never follows a torn part, and never
-//!   lacks a removal.
+//! * the first checkpoint after the store was opened, or after a failed write, is a full checkpoint. So a delta never
+//!   follows a torn part, and never lacks a removal.
 
 use std::time::{Duration, Instant};
 
@@ -26,17 +27,17 @@ use crate::kvs::compaction::state::microseconds;
 use crate::kvs::core::Core;
 use crate::kvs::index::SHARDS;
 use crate::kvs::location::Location;
-use crate::storage::{StorageFile, remove_if_there};
+use crate::storage::{StorageFile, remove_if_exists};
 use crate::sync::atomic::Ordering;
 
 /// At a clean shutdown, no checkpoint is written if the log has grown by less than this: replaying that much takes only
 /// a few milliseconds.
 const MIN_BYTES_AT_CLOSE: u64 = 1024 * 1024;
-/// The longest pause of a checkpoint before it checks again how far the log has grown.
-const PACE_STEP: Duration = Duration::from_millis(5);
+/// While the rate limit pauses a checkpoint, the growth of the log is checked at this interval.
+const THROTTLE_STEP: Duration = Duration::from_millis(5);
 
 fn failed(error: std::io::Error) -> Error {
-    Error::passing(&error).unwrap_or_else(|| Error::io("writing a checkpoint", error))
+    Error::transient(&error).unwrap_or_else(|| Error::io("writing a checkpoint", error))
 }
 
 impl Core {
@@ -45,16 +46,16 @@ impl Core {
     pub(in crate::kvs) fn checkpoint_when_due(&self) {
         if self.checkpoints.is_due() && !self.compaction.is_stopping() {
             if !self.checkpoints.last().takes_delta() {
-                // Delete the file that is kept for reuse: together with two checkpoints, it would raise the peak disk
-                // usage.
+                // The old and the new checkpoint will be on disk at the same time. To limit the peak disk usage, delete
+                // the segment file that is kept for reuse.
                 self.log.segments.delete_reusable();
             }
             self.checkpoint(Some(RateLimiter::new()));
         }
     }
 
-    /// Writes a checkpoint after the log was sealed, if it shortens the next opening. The caller must hold the
-    /// compaction lock.
+    /// Writes a checkpoint after the log was sealed, if that makes the store open faster next time. The caller must
+    /// hold the compaction lock.
     pub(in crate::kvs) fn checkpoint_at_close(&self) {
         let min_bytes = self.options.checkpoint_bytes.min(MIN_BYTES_AT_CLOSE);
         let has_deltas = self.checkpoints.last().has_deltas();
@@ -81,7 +82,7 @@ impl Core {
                 self.checkpoints.postpone(grown_bytes);
                 if !matches!(error, Error::Poisoned { .. }) {
                     let _ = self.storage.remove(NEW_CHECKPOINT_NAME);
-                    self.log.look_for_space();
+                    self.log.retry_after_freeing_space();
                 }
             }
         }
@@ -97,17 +98,18 @@ impl Core {
         written_bytes: u64,
         counted: u64,
     ) -> Result<()> {
-        // Compactions wait for the checkpoint, so the checkpoint uses their rate, which rises with the backlog.
+        // No compaction can run until the checkpoint is written. So the checkpoint uses the compaction rate limit,
+        // which rises when compactions fall behind.
         let mut pause = limiter.count(bytes, self.background_bytes_per_second());
         while !pause.is_zero() {
-            // A crash replays all records that are appended meanwhile. Stop pausing if they outgrow the checkpoint
-            // itself.
+            // After a crash, recovery must replay all records that were appended during the checkpoint. So stop pausing
+            // once the log has grown by more bytes than the checkpoint has written.
             let grown_bytes = self.checkpoints.grown_bytes().saturating_sub(counted);
             if grown_bytes > written_bytes {
                 limiter.cancel_delay();
                 break;
             }
-            let step = pause.min(PACE_STEP);
+            let step = pause.min(THROTTLE_STEP);
             if self.compaction.pause(step) {
                 return Err(Error::Closed);
             }
@@ -128,7 +130,7 @@ impl Core {
             let file = self.storage.open(CHECKPOINT_NAME).map_err(failed)?;
             match self.write_part(file.as_ref(), Some(last), counted, &mut limiter) {
                 Ok(Some(written)) => {
-                    return Ok(LastCheckpoint { whole_bytes: last.whole_bytes, changes: last.changes + 1, ..written });
+                    return Ok(LastCheckpoint { full_bytes: last.full_bytes, deltas: last.deltas + 1, ..written });
                 }
                 done => {
                     // An incomplete part is never read, but it takes space.
@@ -137,7 +139,7 @@ impl Core {
                 }
             }
         }
-        remove_if_there(self.storage.as_ref(), NEW_CHECKPOINT_NAME).map_err(failed)?;
+        remove_if_exists(self.storage.as_ref(), NEW_CHECKPOINT_NAME).map_err(failed)?;
         let file = self.storage.create(NEW_CHECKPOINT_NAME).map_err(failed)?;
         let written = self.write_part(file.as_ref(), None, counted, &mut limiter)?;
         // If the rename or its fsync fails, the state of the directory is unknown. So poison the log, as for a
@@ -158,7 +160,8 @@ impl Core {
         counted: u64,
         limiter: &mut Option<RateLimiter>,
     ) -> Result<Option<LastCheckpoint>> {
-        // Get the segments before the sequence: then a segment that is sealed now has no record above the sequence.
+        // Read the segment list before the sequence. This order guarantees that a segment which is listed as sealed has
+        // no record above the sequence.
         let segments = self.log.segments.all();
         // For a visible record, the index entry exists already, or its writer still holds the shard's lock. So the
         // shard copies below include the entry.
@@ -182,7 +185,8 @@ impl Core {
         let mut written_bytes = 0;
         for number in 0..SHARDS {
             let mut shard = self.index.lock_shard(number);
-            // A full checkpoint takes the list too, because that makes the shard record removals for the next part.
+            // A full checkpoint does not need the list of removals. It calls `take_removed` anyway, because the call
+            // makes the shard start recording removals for the next delta.
             let removed = shard.take_removed();
             let entries: Vec<(u32, Location)> = match (&new_from, removed) {
                 (None, _) => shard.entries_from(0).collect(),
@@ -190,7 +194,7 @@ impl Core {
                 (Some(new_from), Some(removed)) => {
                     // If a segment was added after the previous part, all its records are new.
                     let new_from = |place: Location| new_from.get(place.slot() as usize).copied().unwrap_or(0);
-                    shard.changes(removed, |place| place.offset() >= new_from(place))
+                    shard.delta(removed, |place| place.offset() >= new_from(place))
                 }
             };
             drop(shard);
@@ -202,7 +206,7 @@ impl Core {
         }
         self.log.commit.wait_until_synced()?;
         let bytes = writer.finish(segments).map_err(failed)?;
-        Ok(Some(LastCheckpoint { whole_bytes: bytes, bytes, changes: 0, ends }))
+        Ok(Some(LastCheckpoint { full_bytes: bytes, bytes, deltas: 0, ends }))
     }
 }
 
@@ -217,7 +221,7 @@ mod tests {
     use crate::storage::{MemoryStorage, Storage as _};
     use crate::{KvStore, KvsEngine as _, Mutation, Options};
 
-    /// The checkpoint begins when the log has 1 MiB, and is far smaller than that itself.
+    /// The checkpoint starts when the log has 1 MiB. The checkpoint file is far smaller than 1 MiB.
     const MAX_BYTES: u64 = 16 * 1024 * 1024;
 
     #[test]
@@ -233,8 +237,8 @@ mod tests {
         let deadline = Instant::now() + Duration::from_secs(60);
         let mut keys = 0_u64;
         while store.stats().checkpoints == 0 {
-            // Half of the limit is more than the checkpoint needs. After that, the log grows slowly, in case the
-            // checkpoint's thread is delayed.
+            // Appending half of the limit should be enough for the checkpoint to finish. After that, append slowly, in
+            // case the checkpoint's thread is delayed.
             let is_enough = store.stats().appended_bytes > MAX_BYTES / 2;
             let pause = if is_enough { Duration::from_millis(1) } else { Duration::ZERO };
             for _ in 0..100 {
@@ -294,7 +298,7 @@ mod tests {
     fn the_log_grows_by_half_a_checkpoint_before_the_next_part() {
         let disk = MemoryStorage::new();
         let store = open_with_checkpoint(&disk);
-        let whole_bytes = disk.open(CHECKPOINT_NAME).unwrap().length().unwrap();
+        let full_bytes = disk.open(CHECKPOINT_NAME).unwrap().length().unwrap();
         let before = store.stats();
         for key in 0..100 {
             store.set(format!("key {key}"), "x".repeat(4_000)).unwrap();
@@ -304,12 +308,12 @@ mod tests {
         let after = store.stats();
         let grown_bytes = after.appended_bytes - before.appended_bytes;
         assert!(
-            grown_bytes > 3 * whole_bytes,
-            "the log grew by only {grown_bytes} bytes, the checkpoint has {whole_bytes}"
+            grown_bytes > 3 * full_bytes,
+            "the log grew by only {grown_bytes} bytes, the checkpoint has {full_bytes}"
         );
         // One part may have been in progress, and another one due.
-        let most = 2 + grown_bytes * GROWTH_DIVISOR / whole_bytes;
+        let most = 2 + grown_bytes * GROWTH_DIVISOR / full_bytes;
         let written = after.checkpoints - before.checkpoints;
-        assert!(written <= most, "{written} parts after {whole_bytes} bytes while the log grew by {grown_bytes}");
+        assert!(written <= most, "{written} parts after {full_bytes} bytes while the log grew by {grown_bytes}");
     }
 }

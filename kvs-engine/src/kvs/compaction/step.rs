@@ -1,7 +1,8 @@
-//! One step of a compaction: copies the live records of some sealed segments into a new segment, which replaces them.
+//! Runs one step of a compaction: copies the live records of some sealed segments into a new segment, which replaces
+//! them.
 //!
-//! The records keep their sequences and get their shortest form. A step needs a small read buffer, and 48 bytes of
-//! memory for each live record. What a crash leaves:
+//! The copied records keep their sequence numbers, and are rewritten in the shortest JSON form. A step needs a small
+//! read buffer, and 48 bytes of memory for each live record. A crash at each step leaves the following state:
 //!
 //! | crash after …                                 | leaves …                                               |
 //! |-----------------------------------------------|--------------------------------------------------------|
@@ -15,8 +16,8 @@
 //! Invariants:
 //! * a record is dropped only if the record that replaced it is durable. Therefore the log is fsynced before the
 //!   manifest changes;
-//! * a removal is dropped only if no other segment can hold an older value of its key. That holds for a segment that
-//!   begins with a higher sequence, or that was compacted after the removal;
+//! * a removal is dropped only if no other segment can hold an older value of its key. A segment can't hold such a
+//!   value if its first sequence is higher than the removal's, or if it was compacted after the removal;
 //! * an index entry is moved only if it still points at the old position, so a concurrent write wins;
 //! * a segment is deleted only if the compaction found all records that the index refers to in that segment.
 
@@ -42,7 +43,7 @@ use crate::sync::atomic::Ordering;
 /// The output buffer is written when it has this many bytes.
 const WRITE_BYTES: usize = 256 * 1024;
 /// How many bytes of input are read between two updates of the rate limiter.
-const PACED_BYTES: u64 = 256 * 1024;
+const THROTTLE_BYTES: u64 = 256 * 1024;
 
 /// The move of a live record from an input to the output.
 #[derive(Clone, Copy)]
@@ -51,13 +52,13 @@ struct Move {
     old: Location,
     /// Where its line begins in the output.
     offset: u64,
-    /// Its charge in the output, in bytes.
+    /// The size that the record counts for in the output's live bytes.
     bytes: u64,
     /// Whether that line is a batch.
     batch: bool,
 }
 
-/// The new segment, as far as it is written.
+/// The output segment while it is being written.
 struct Output {
     segment: Segment,
     /// Lines that are not in the file yet.
@@ -66,7 +67,7 @@ struct Output {
     written_bytes: u64,
     sealed: Sealed,
     moves: Vec<Move>,
-    /// Bytes of removals that could not be dropped.
+    /// The size in bytes of the removal records that had to be copied to the output.
     kept_bytes: u64,
 }
 
@@ -96,7 +97,7 @@ impl Core {
         });
         let output = match written {
             Ok(output) => output,
-            // The manifest in force after a crash may list the output, so its file must stay.
+            // It is unknown whether the manifest on disk lists the output, so the output file must not be deleted.
             Err(error @ Error::Poisoned { .. }) => return Err(error),
             Err(error) => {
                 let _ = self.storage.remove(&name);
@@ -117,7 +118,7 @@ impl Core {
     }
 
     fn output_failed(&self, step: &str, error: std::io::Error) -> Error {
-        Error::passing(&error).unwrap_or_else(|| Error::io(format!("{step} the output of a compaction"), error))
+        Error::transient(&error).unwrap_or_else(|| Error::io(format!("{step} the output of a compaction"), error))
     }
 
     /// Copies the live records to the output and fsyncs it.
@@ -171,7 +172,7 @@ impl Core {
                 if output.buffer.len() >= WRITE_BYTES {
                     output.write_buffer().map_err(|error| self.output_failed("writing", error))?;
                 }
-                if offset - paced > PACED_BYTES {
+                if offset - paced > THROTTLE_BYTES {
                     let pause = rate_limiter.count(offset - paced, self.background_bytes_per_second());
                     paced = offset;
                     self.counters().compaction_throttled_us += microseconds(pause);
@@ -194,7 +195,7 @@ impl Core {
         Ok(output)
     }
 
-    /// Copies the live part of a line.
+    /// Copies a line to the output, without the mutations that are obsolete.
     fn copy_line(
         &self,
         input: &Segment,

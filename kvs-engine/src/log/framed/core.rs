@@ -1,4 +1,4 @@
-//! `Core`: the state that the handles and threads of a [`FramedLog`](super::FramedLog) share.
+//! Defines `Core`, the state that the handles and threads of a [`FramedLog`](super::FramedLog) share.
 
 use super::lines::Lines;
 use super::options::{Entry, LogOptions, ReadLimits};
@@ -12,7 +12,7 @@ use crate::log::format::manifest::Holds;
 use crate::log::format::{frame, group};
 use crate::log::recovery::checkpoint_state::CheckpointState;
 use crate::log::recovery::open::open;
-use crate::log::recovery::{Folder, read_or_create};
+use crate::log::recovery::{StoredManifest, read_or_create};
 use crate::log::segments::segment::Segment;
 use crate::log::space::Purpose;
 use crate::storage::Storage;
@@ -25,7 +25,7 @@ use crate::threads;
 pub(super) struct Core {
     storage: Arc<dyn Storage>,
     pub(super) log: Log<EntryWaiter>,
-    /// Rank 3, below the write buffer. No I/O under it.
+    /// In the lock order, this lock has rank 3: it is taken after the write buffer's lock. It is never held across I/O.
     index: Mutex<SparseIndex>,
     pub(super) waiters: Arc<DurabilityWaiters>,
     payload_bytes: usize,
@@ -61,11 +61,11 @@ impl Core {
     pub(super) fn open(storage: Arc<dyn Storage>, options: &LogOptions) -> Result<Self> {
         let log_options = options.checked()?;
         let lock = lock_to_write(storage.as_ref())?;
-        let folder = Folder::of(read_or_create(storage.as_ref(), Holds::Entries)?);
+        let stored = StoredManifest::of(read_or_create(storage.as_ref(), Holds::Entries)?);
         let index: Mutex<Option<SparseIndex>> = Mutex::new(None);
         let no_checkpoint = CheckpointState::default();
         let (log, torn_bytes) =
-            open(Arc::clone(&storage), &log_options, folder, &no_checkpoint, 1, &|_, segment, records| {
+            open(Arc::clone(&storage), &log_options, stored, &no_checkpoint, 1, &|_, segment, records| {
                 let mut index = index.lock().unwrap_or_else(PoisonError::into_inner);
                 for (offset, line) in records {
                     let index = index.get_or_insert_with(|| SparseIndex::new(line.sequence));
@@ -108,8 +108,8 @@ impl Core {
 
     pub(super) fn watch(&self, sequence: u64, listener: Listener) -> Result<()> {
         let watch = self.waiters.watch(sequence, listener)?;
-        // Read under the buffer's lock: the thread that commits a group notifies waiters only after the group is
-        // visible.
+        // The sequence may have become durable before the waiter was registered. Check that under the buffer's lock: if
+        // the sequence is not visible yet, its notification is certain to come later.
         if sequence <= self.log.commit.visible_sequence_now() {
             self.waiters.notify_one(watch);
         }
@@ -118,7 +118,7 @@ impl Core {
 
     /// Blocks until the slot has a result. Commits on this thread first, unless the result is there already.
     pub(super) fn wait(&self, slot: &Slot<u64>) -> Result<u64> {
-        if !slot.is_answered() {
+        if !slot.has_result() {
             self.log.commit.commit();
         }
         slot.wait()

@@ -1,8 +1,8 @@
-//! `DurabilityWaiters`: runs callbacks when entries are durable, for threads that appended an entry and for callers
-//! that wait for a sequence.
+//! `DurabilityWaiters` runs callbacks when entries are durable, for threads that appended an entry and for callers that
+//! wait for a sequence.
 //!
-//! Invariants: every callback is called exactly once, with [`Error::Closed`] or the reason of the failure if the entry
-//! can't become durable; no lock is held during a callback.
+//! Invariants: every callback is called exactly once. If the entry can't become durable, the callback gets
+//! [`Error::Closed`] or the cause of the failure. No lock is held during a callback.
 
 use crate::completion::Slot;
 use crate::error::{Error, Result};
@@ -37,7 +37,7 @@ impl Listener {
 /// The waiter for one appended entry.
 pub(super) struct EntryWaiter {
     sequence: u64,
-    /// `None` after the notification.
+    /// How to deliver the result; `None` after it was delivered.
     listener: Option<Listener>,
     waiters: Arc<DurabilityWaiters>,
 }
@@ -89,7 +89,7 @@ pub(super) struct DurabilityWaiters {
     /// Number of threads that wait until no notification is pending.
     draining_threads: AtomicUsize,
     drained: Condvar,
-    /// Rank 4, the last: no callback runs and no lock is taken while it is held.
+    /// This lock is the last in the lock order (rank 4). No callback runs and no lock is taken while it is held.
     watches: Mutex<Watches>,
 }
 
@@ -98,7 +98,7 @@ struct Watches {
     waiting: Vec<Watch>,
     /// Number of watches that were ever registered.
     registered: u64,
-    /// The error for all watches once the log has ended.
+    /// Set when the log is closed or poisoned. All later watches get this error.
     ended: Option<Error>,
 }
 
@@ -108,7 +108,7 @@ impl DurabilityWaiters {
     /// the notification may have been sent before the registration.
     ///
     /// # Errors
-    /// [`Error::TooLarge`] if too many callers wait; the error with which the log ended.
+    /// [`Error::TooLarge`] if too many callers wait; the error that was set when the log was closed or poisoned.
     pub(super) fn watch(&self, sequence: u64, listener: Listener) -> Result<u64> {
         let mut watches = locked(&self.watches);
         if let Some(error) = &watches.ended {
@@ -143,7 +143,7 @@ impl DurabilityWaiters {
         }
     }
 
-    /// Notifies all watches, present and future, that the log has ended.
+    /// Fails all registered watches with this error, and refuses new ones. Called when the log is closed or poisoned.
     pub(super) fn end(&self, error: &Error) {
         locked(&self.watches).ended.get_or_insert_with(|| error.clone());
         self.notify(0, &Err(error.clone()));

@@ -1,12 +1,14 @@
-//! `open`: the steps of opening a log, from the manifest to a log that takes appends.
+//! Runs the steps of opening a log: reads the segments, cuts off a torn tail, deletes orphaned files, and prepares a
+//! segment for appends.
 //!
-//! Invariants when it returns: every acknowledged record was visited, or an error names the damaged one; every visited
-//! record is durable; records that were cut off cannot reappear.
+//! Invariants after `open` returns: every acknowledged record that the checkpoint lacks was passed to `visit`, or an
+//! error names the damaged record; every record that was passed to `visit` is durable; records that were cut off cannot
+//! reappear.
 
 use super::begin::begin;
 use super::checkpoint_state::CheckpointState;
+use super::directory::{StoredManifest, remove_orphans};
 use super::end::recover_end;
-use super::folder::{Folder, remove_orphans};
 use super::reader::{Opening, Visit, last_sequence};
 use crate::error::{Error, Result};
 use crate::log::commit::{GroupCommit, Waiter};
@@ -29,12 +31,12 @@ use crate::sync::{Arc, Mutex};
 pub(crate) fn open<W: Waiter>(
     storage: Arc<dyn Storage>,
     options: &Options,
-    folder: Folder,
+    stored: StoredManifest,
     known: &CheckpointState,
     readers: usize,
     visit: &Visit<'_>,
 ) -> Result<(Log<W>, u64)> {
-    let Folder { mut manifest } = folder;
+    let StoredManifest { mut manifest } = stored;
     let ballast_bytes = || {
         let failed = |error| Error::io(format!("opening {}", storage.path("").display()), error);
         ballast::length(storage.as_ref()).map_err(failed)

@@ -16,8 +16,8 @@ use crate::parallel;
 use crate::storage::{Storage, read_exact_at};
 use crate::sync::Arc;
 
-/// Receives all records except group announcements, in batches from one segment each. The table has all listed
-/// segments.
+/// A callback that receives all records except group announcements. Each call passes a batch of records from one
+/// segment, and a table of all listed segments.
 pub(crate) type Visit<'a> = dyn Fn(&SegmentTable, &Arc<Segment>, &[Record<'_>]) -> Result<()> + Sync + 'a;
 /// A line and its offset in the segment.
 pub(crate) type Record<'a> = (u64, Line<'a>);
@@ -124,7 +124,8 @@ impl Opening<'_> {
         let corrupt = |offset, sequence, reason: &str| segment.corruption(self.storage, offset, sequence, reason);
         let mut expected = sealed.first;
         let mut batch = Vec::with_capacity(VISIT_RECORDS);
-        // Only for the output of a compaction, which has gaps: the sequence and offset of each record.
+        // The sequence and offset of each record, for finding duplicates. They are collected only for the output of a
+        // compaction, whose sequences are not consecutive.
         let mut records = Vec::new();
         let mut found = Sealed { bytes: segment.header_bytes, compacted_at: sealed.compacted_at, ..Sealed::default() };
         while found.bytes < sealed.bytes {
@@ -176,20 +177,20 @@ mod tests {
     use super::scan::End;
     use super::*;
     use crate::log::format::name_of;
-    use crate::log::recovery::Folder;
+    use crate::log::recovery::StoredManifest;
     use crate::log::segments::preallocation::Preallocation;
     use crate::storage::MemoryStorage;
 
     #[test]
     fn trailing_zeros_of_an_unsealed_segment_are_not_loaded() {
         let storage = MemoryStorage::new();
-        let mut folder = Folder::read(&storage).unwrap();
-        folder.manifest_for_tests(&[1]);
-        Segment::create(&storage, folder.log(), 1, 4096, Preallocation::Zeros).unwrap();
+        let mut stored = StoredManifest::read(&storage).unwrap();
+        stored.manifest_for_tests(&[1]);
+        Segment::create(&storage, stored.log(), 1, 4096, Preallocation::Zeros).unwrap();
         storage.open(&name_of(1)).unwrap().set_length(4 * 1024 * 1024).unwrap();
         let (known, table) = (CheckpointState::default(), SegmentTable::default());
         let mut opening = Opening { storage: &storage, known: &known, readers: 1, visit: &|_, _, _| Ok(()), table };
-        let open = opening.read_segments(&folder.manifest).unwrap();
+        let open = opening.read_segments(&stored.manifest).unwrap();
         assert_eq!(open[0].scan.end, End::Clean);
         assert!(open[0].bytes.len() < 4096, "{} bytes", open[0].bytes.len());
     }

@@ -1,4 +1,4 @@
-//! `SegmentSupply`: provides the next segment for appends, and collects the full ones for sealing. One thread prepares
+//! `SegmentSupply` provides the next segment for appends, and collects the full ones for sealing. One thread prepares
 //! and seals them ([`Log::run_segments`](crate::log::Log::run_segments)).
 
 use std::collections::VecDeque;
@@ -11,7 +11,7 @@ use crate::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 /// How often the idle segment thread checks for free space and for a removed directory.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Requirements for the next segment.
+/// What a waiting append needs from the next segment.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Wanted {
     pub(crate) bytes: u64,
@@ -29,7 +29,7 @@ pub(crate) enum Task {
 
 #[derive(Default)]
 pub(crate) struct SegmentSupply {
-    /// Rank 3, below the write buffer. Never held across I/O.
+    /// In the lock order, this lock has rank 3: it is taken after the write buffer's lock. It is never held across I/O.
     state: Mutex<State>,
     /// Wakes the segment thread.
     work: Condvar,
@@ -40,7 +40,7 @@ pub(crate) struct SegmentSupply {
 #[derive(Default)]
 struct State {
     ready: Option<Unsealed>,
-    /// The requirements of the waiting appends.
+    /// What the waiting appends need from the next segment.
     wanted: Option<Wanted>,
     /// Number of attempts to prepare a segment, including the current one. `failure` is the error of the last one.
     attempts: u64,
@@ -52,7 +52,7 @@ struct State {
     retired: VecDeque<Unsealed>,
     /// Sealing the oldest retired segment failed, and is retried later.
     is_seal_deferred: bool,
-    /// The error for all callers once the log has ended.
+    /// Set when the log is closed or poisoned. All later waits return this error.
     ended: Option<Error>,
 }
 
@@ -77,18 +77,18 @@ impl SegmentSupply {
         self.lock().has_room(bytes)
     }
 
-    /// Waits until a segment with enough room is ready, or until an attempt that included this request has ended. With
-    /// 0 bytes, always waits for such an attempt.
+    /// Waits until a segment with enough room is ready, or until the segment thread has tried to prepare one for this
+    /// request. If `wanted.bytes` is 0, always waits for that attempt.
     ///
     /// # Errors
-    /// The error of the attempt, or the error with which the log ended.
+    /// The error of the attempt, or the error that was set when the log was closed or poisoned.
     pub(crate) fn wait_for(&self, wanted: Wanted) -> Result<()> {
         let mut state = self.lock();
         state.wanted = Some(match state.wanted {
             Some(earlier) if earlier.for_removal == wanted.for_removal => {
                 Wanted { bytes: wanted.bytes.max(earlier.bytes), ..wanted }
             }
-            // Keep the request for a removal: the disk may have space for removals only.
+            // A waiting removal takes priority over other requests, because the disk may have space only for removals.
             Some(earlier) if earlier.for_removal => earlier,
             _ => wanted,
         });
