@@ -13,6 +13,7 @@ use std::fmt;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, from_value};
 
 pub use backup::{BackupEnd, BackupPart};
 pub use info::Info;
@@ -188,23 +189,24 @@ impl TryFrom<Fields> for Response {
 struct ObjectFields {
     entries: Option<Vec<Entry>>,
     cursor: Option<String>,
-    file: Option<String>,
-    data64: Option<Base64>,
-    end: Option<BackupEnd>,
-    /// The sections of `info`, which therefore can't have the names above. A page ignores these fields.
+    // The three fields of a backup part accept any JSON type here, because a page must ignore fields of these names.
+    file: Option<Value>,
+    data64: Option<Value>,
+    end: Option<Value>,
+    /// All other fields. They are the sections of `info`, so no section can have one of the names above.
     #[serde(flatten)]
-    others: serde_json::Map<String, serde_json::Value>,
+    others: serde_json::Map<String, Value>,
 }
 
 impl ObjectFields {
     fn into_answer(self) -> serde_json::Result<Answer> {
         let no_others = self.others.is_empty();
         Ok(match (self.entries, self.cursor, self.file, self.data64, self.end) {
-            (Some(entries), cursor, None, None, None) => Answer::Page(Page { entries, cursor }),
-            (None, None, Some(name), None, None) if no_others => Answer::Part(BackupPart::File(name)),
-            (None, None, None, Some(Base64(bytes)), None) if no_others => Answer::Part(BackupPart::Data(bytes)),
-            (None, None, None, None, Some(end)) if no_others => Answer::Part(BackupPart::End(end)),
-            (None, None, None, None, None) => Answer::Info(serde_json::from_value(self.others.into())?),
+            (Some(entries), cursor, ..) => Answer::Page(Page { entries, cursor }),
+            (None, None, Some(name), None, None) if no_others => Answer::Part(BackupPart::File(from_value(name)?)),
+            (None, None, None, Some(data), None) if no_others => Answer::Part(BackupPart::Data(from_value::<Base64>(data)?.0)),
+            (None, None, None, None, Some(end)) if no_others => Answer::Part(BackupPart::End(from_value(end)?)),
+            (None, None, None, None, None) => Answer::Info(from_value(self.others.into())?),
             _ => return Err(Error::custom("the object is not a page, a part of a backup or the result of `info`")),
         })
     }

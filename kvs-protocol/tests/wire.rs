@@ -439,6 +439,20 @@ fn info_round_trips_exactly_and_refuses_reserved_section_names() {
 }
 
 #[test]
+fn a_page_ignores_unknown_fields_that_are_named_like_backup_fields() {
+    let page = Answer::Page(Page { entries: Vec::new(), cursor: Some("abc".into()) });
+    let known = r#""entries":[],"cursor":"abc""#;
+    for name in ["file", "data64", "end", "other"] {
+        for value in ["\"AQI=\"", "\"not base64\"", "true", "7", "{}"] {
+            for fields in [format!("{known},\"{name}\":{value}"), format!("\"{name}\":{value},{known}")] {
+                let line = format!("{{\"ok\":{{{fields}}}}}");
+                assert_eq!(Response::decode(line.as_bytes()).unwrap().body, Ok(page.clone()), "{line}");
+            }
+        }
+    }
+}
+
+#[test]
 fn unknown_error_codes_and_fields_are_accepted() {
     let line = b"{\"error\":{\"code\":\"not_leader\",\"message\":\"ask another\",\"leader\":\"b\"},\"term\":3}";
     let error = Response::decode(line).unwrap().body.unwrap_err();

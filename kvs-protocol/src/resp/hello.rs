@@ -94,10 +94,15 @@ pub(super) fn config(mut words: Words<'_>) -> DecodeResult {
     if lower(subcommand) != "get" || words.left() == 0 {
         return CONFIG.help_or_refuse(subcommand, &words);
     }
-    // A word that is too long for a pattern matches nothing.
-    let patterns: Vec<_> = words.filter_map(|word| Pattern::new(&word.to_ascii_lowercase())).collect();
-    let is_wanted = |name: &str| patterns.iter().any(|pattern| pattern.matches(name.as_bytes()));
-    let found: Vec<_> = CONFIGURED.iter().filter(|(name, _)| is_wanted(name)).collect();
+    // A command can have a million words, so only one parsed pattern is kept at a time. A word that is too long for a
+    // pattern matches nothing.
+    let mut wanted = [false; CONFIGURED.len()];
+    for pattern in words.filter_map(|word| Pattern::new(&word.to_ascii_lowercase())) {
+        for (wanted, (name, _)) in wanted.iter_mut().zip(CONFIGURED) {
+            *wanted |= pattern.matches(name.as_bytes());
+        }
+    }
+    let found: Vec<_> = CONFIGURED.iter().zip(wanted).filter_map(|(pair, wanted)| wanted.then_some(pair)).collect();
     let mut raw = Vec::new();
     write_map(&mut raw, found.len());
     found.iter().for_each(|(name, value)| write_pair(&mut raw, name, value));

@@ -61,6 +61,8 @@ impl Pattern {
             rest = after;
         }
         elements.dedup_by(|one, other| *one == Element::Any && *other == Element::Any);
+        // `held_bytes` counts only the remaining elements, so free the memory of the removed ones.
+        elements.shrink_to_fit();
         Some(Self { elements })
     }
 

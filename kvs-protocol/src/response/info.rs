@@ -20,9 +20,31 @@ impl Info {
         self.sections.get(section)?.get(field)
     }
 
-    /// The size as JSON, in bytes.
+    /// Estimates the size of the sections as JSON, in bytes, without allocating memory.
     #[must_use]
     pub fn payload_bytes(&self) -> usize {
-        serde_json::to_vec(self).map_or(0, |json| json.len())
+        let fields = self.sections.iter().flat_map(|(name, fields)| {
+            let fields = fields.iter().map(|(field, value)| field.len() + value_bytes(value) + PUNCTUATION_BYTES);
+            fields.chain([name.len() + PUNCTUATION_BYTES])
+        });
+        fields.sum()
+    }
+}
+
+/// Size of the punctuation around a field, in bytes.
+const PUNCTUATION_BYTES: usize = 4;
+/// Maximum size of a number as text, in bytes.
+const NUMBER_BYTES: usize = 20;
+
+/// Estimates the size of a value as JSON, in bytes. Recursion is safe, because the server creates the values itself.
+fn value_bytes(value: &Value) -> usize {
+    match value {
+        Value::Null | Value::Bool(_) => 5,
+        Value::Number(_) => NUMBER_BYTES,
+        Value::String(text) => text.len(),
+        Value::Array(values) => values.iter().map(|value| value_bytes(value) + PUNCTUATION_BYTES).sum(),
+        Value::Object(fields) => {
+            fields.iter().map(|(name, value)| name.len() + value_bytes(value) + PUNCTUATION_BYTES).sum()
+        }
     }
 }
