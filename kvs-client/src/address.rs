@@ -1,4 +1,4 @@
-//! `Address`: where a server listens, as IP:PORT or HOST:PORT.
+//! Parses the address of a server, given as IP:PORT or HOST:PORT, and opens a TCP connection to it.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -21,7 +21,7 @@ pub(crate) struct Address {
 }
 
 impl Address {
-    /// Connects, trying every address of a host.
+    /// Opens a TCP connection. If the host name resolves to several IP addresses, they are tried in turn.
     pub(crate) async fn connect(&self) -> std::io::Result<TcpStream> {
         let stream = TcpStream::connect(&self.host_and_port).await?;
         // Each request is a single write, so Nagle's algorithm would only delay it.
@@ -40,7 +40,8 @@ impl FromStr for Address {
             return Ok(Self { host: socket.ip().to_string(), host_and_port: socket.to_string() });
         }
         let is_name = host.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_'));
-        // Digits and dots that are not a valid IP address are a typing error. This check also rejects an empty host.
+        // A host that has only digits and dots but is not a valid IP address is a typo. This check also rejects an
+        // empty host.
         let is_broken_ip = host.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
         if !is_name || is_broken_ip || host.len() > MAX_HOST_BYTES {
             return Err(INVALID);

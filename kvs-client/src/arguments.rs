@@ -1,4 +1,4 @@
-//! The command line: the command, its flags, and the server or store to connect to.
+//! Defines and parses the command line: the command, its flags, and the server or store to connect to.
 //!
 //! Invariants: a wrong command line is reported in one line on standard error, with exit code 2, before any connection
 //! is opened. A flag takes precedence over its environment variable, and the variable over the default. An empty
@@ -85,11 +85,12 @@ fn plugin_command() -> clap::Command {
     command.name(PLUGIN).bin_name("kubectl kvs").about("Manage KvsStores")
 }
 
-/// The output format for an error in the command line itself: from the arguments, else from `KVS_OUTPUT`.
+/// Selects the output format for the error about a command line that can't be parsed. The format comes from the raw
+/// arguments, or else from `KVS_OUTPUT`.
 pub(crate) fn error_format(words: &[OsString], variable: impl Fn(&str) -> Option<String>) -> Output {
     let words: Vec<&str> = words.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--").collect();
     let value = words.iter().enumerate().find_map(|(place, word)| match *word {
-        // The flag of `bench`.
+        // `bench --json` is the same as `bench -o json`.
         "--json" => Some("json"),
         "--output" | "-o" => words.get(place + 1).copied(),
         word => {

@@ -1,9 +1,9 @@
 //! `backup`: receives a backup of a running store into a directory, from which `kvs-server restore` creates a store.
 //!
-//! Invariants: a directory gets the requested name only when its backup is complete, matches the server's checksums and
-//! is durable, with its own checksum file beside it. Until then its name is DIR.partial. The server chooses the
-//! names of the files, but no name can lead out of the directory. An older backup is removed only after the new one is
-//! complete.
+//! Invariants: the backup is written into DIR.partial. That directory is renamed to DIR only when the backup is
+//! complete, matches the server's checksums and is durable, and when DIR.sha256 is written. The server chooses the
+//! names of the files, but a name that points outside the directory is refused. An older backup is removed only after
+//! the new backup is complete.
 //!
 //! | killed after                 | leaves                                                                      |
 //! |------------------------------|-----------------------------------------------------------------------------|
@@ -87,8 +87,8 @@ async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBac
 }
 
 async fn receive(session: &mut Session, incoming: &mut PartialBackup) -> Result<BackupEnd, Error> {
-    // The ping waits for a store that is starting. If the server closes the connection, the ping's error says what the
-    // server may require, such as TLS.
+    // The ping waits until a starting store is ready. If the server closes the connection, the ping's error also
+    // suggests a likely cause, such as missing TLS.
     session.call(Verb::Ping).await?;
     let retry = session.retry();
     let limit = retry.limit;
@@ -177,7 +177,8 @@ impl PartialBackup {
         Ok(())
     }
 
-    /// Checks the totals that the server sent, writes the checksum file and renames the directory.
+    /// Compares the received files with the totals that the server sent, writes the checksum file and renames the
+    /// directory.
     fn finish(&mut self, end: &BackupEnd) -> Result<BackupReport, Error> {
         self.end_file()?;
         let files = u64::try_from(self.checksums.len()).expect("a count fits 64 bits");
@@ -195,7 +196,8 @@ impl PartialBackup {
         write_atomically(&checksum_file, checksums.as_bytes()).map_err(|error| cannot_write(&checksum_file, &error))?;
         let named = fs::remove_file(self.partial.join(LOCK_NAME))
             .and_then(|()| sync(&self.partial))
-            // The checksum file's name must be durable before the backup's name.
+            // Fsync the parent directory before the rename, so that a crash can't leave a backup without its checksum
+            // file.
             .and_then(|()| sync(parent_of(&self.directory)))
             .and_then(|()| fs::rename(&self.partial, &self.directory))
             .and_then(|()| sync(parent_of(&self.directory)));

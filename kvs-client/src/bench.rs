@@ -32,7 +32,7 @@ use plan::Requests;
 use stats::Stats;
 use worker::Worker;
 
-/// The interval between updates of the live line.
+/// The interval between updates of the progress line on a terminal.
 const LIVE: Duration = Duration::from_secs(1);
 
 /// Runs a benchmark and prints its result.
@@ -43,13 +43,13 @@ pub(crate) async fn run(session: &mut Session, flags: BenchFlags, output: Output
     }
     session.call(Verb::Ping).await?;
     let filled = if flags.reads > 0 { call_all(session, plan::set_batches(&flags)).await } else { Ok(()) };
-    // During the measurement, only the measured connections are open.
+    // Close the setup connection, so that only the measured connections are open during the measurement.
     session.disconnect();
     let measured = match filled {
         Ok(()) => LocalSet::new().run_until(measure(session, &flags)).await,
         Err(error) => Err(error),
     };
-    // Remove the keys even after an error, so that a store that was too small for them does not stay full.
+    // Remove the keys even after an error. Otherwise a store that ran out of space for these keys would stay full.
     let removed = if flags.keep { Ok(()) } else { call_all(session, plan::remove_batches(&flags)).await };
     let (stats, place) = (measured?, session.place());
     output.report(&report::text(&place, &flags, &stats), &report::json(&place, &flags, &stats))?;
@@ -90,7 +90,7 @@ async fn measure(session: &mut Session, flags: &BenchFlags) -> Result<Stats, Err
     let unsent = tokio::select! {
         unsent = rate_limiting => unsent,
         () = draw_live_line(&stats) => unreachable!("the live line is redrawn until the end"),
-        // Before the end, a worker returns only because its connection broke.
+        // If a worker returns before the benchmark ends, its connection has broken.
         (ended, ..) = futures::future::select_all(tasks.iter_mut()) => {
             ended.map_err(panicked)??;
             return Err(Error::Data("a connection of the benchmark ended early".into()));

@@ -1,4 +1,4 @@
-//! `Cluster`: a namespace of a Kubernetes cluster, with all calls that the client makes to its API server.
+//! Makes all calls of the client to the Kubernetes API server. A `Cluster` is bound to one namespace.
 //!
 //! Invariants: each call names the permission that it needs, and has a time limit. A proxy from the environment is used
 //! only where kubectl would use it. No error contains the URL of a proxy, which may include a password.
@@ -110,8 +110,8 @@ impl Cluster {
         format!("kubectl kvs {verb} {name} --namespace {}", self.namespace)
     }
 
-    /// Custom resources of this project, without their Rust types: the client depends only on the fields that it reads,
-    /// not on the operator's crate.
+    /// Returns an untyped API for a custom resource of this project. The client reads the fields as JSON, so that it
+    /// does not depend on the operator's crate.
     fn objects(&self, Kind(kind, plural): Kind) -> (Api<DynamicObject>, ApiResource) {
         let resource = ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(GROUP, "v1alpha1", kind), plural);
         (Api::namespaced_with(self.client.clone(), &self.namespace, &resource), resource)
@@ -142,7 +142,7 @@ impl Cluster {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    /// Lists objects as JSON: those of a namespace or of the whole cluster, as `api` selects.
+    /// Lists objects as JSON. `api` determines whether the list covers one namespace or the whole cluster.
     pub(crate) async fn list<K>(&self, api: Api<K>, parameters: ListParams) -> Result<Vec<Value>, ClusterError>
     where
         K: k8s_openapi::Resource + Resource + Clone + Debug + DeserializeOwned + Serialize,
@@ -159,8 +159,8 @@ impl Cluster {
         Ok(pods)
     }
 
-    /// Forwards a port of a pod. The API server may accept this for a pod that has just died; then the stream ends or
-    /// fails.
+    /// Opens a stream to a port of a pod. This can succeed even if the pod has just died, in which case the stream ends
+    /// or fails later.
     pub(crate) async fn forward(&self, pod: &str, port: u16) -> Result<Box<dyn Stream>, ClusterError> {
         let forwarded = self.call(Permission::FORWARD, self.api::<Pod>().portforward(pod, &[port])).await;
         let failed = |cause| ClusterError::Forward { pod: pod.to_owned(), cause };
@@ -203,8 +203,9 @@ impl Cluster {
     }
 }
 
-/// Removes a proxy that the environment names and that kubectl would not use for this cluster. By itself, kube 5.0.0
-/// would use the proxy even for a cluster on this machine, and it compares `NO_PROXY` with the address of the proxy.
+/// Removes a proxy from the configuration if it comes from the environment and kubectl would not use it for this
+/// cluster. kube 5.0.0 would use the proxy even for a local cluster, and it wrongly compares `NO_PROXY` with the
+/// proxy's address.
 fn remove_needless_proxy(config: &mut Config) {
     let is_of_environment =
         |proxy: &_| PROXY_VARIABLES.iter().any(|name| std::env::var(name).is_ok_and(|value| *proxy == *value));
@@ -231,7 +232,7 @@ fn from_api(permission: Permission, namespace: &str, error: kube::Error) -> Clus
     };
     match status.code {
         401 | 403 => forbidden(status.message.clone()),
-        // Errors from the API server have a reason, except for an unknown resource type.
+        // A 404 for a missing object has the reason `NotFound`. A 404 for an unknown resource type has no reason.
         404 if status.reason == "NotFound" => {
             let name = status.details.as_ref().map(|details| details.name.as_str()).unwrap_or_default();
             let what = format!("{} {name}", permission.kind());
@@ -293,7 +294,8 @@ impl Condition {
         })
     }
 
-    /// Finds a condition that describes the current spec. Otherwise returns the reason for waiting.
+    /// Finds a condition by its type. If the condition is missing or describes an older spec, returns a message that
+    /// explains the wait.
     pub(crate) fn current(store: &Value, name: &str) -> Result<Self, String> {
         match Self::find(store, name) {
             None => Err("the operator has not reported about it yet (is kvs-operator running?)".to_owned()),

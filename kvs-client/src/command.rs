@@ -138,7 +138,8 @@ pub(crate) async fn check(session: &mut Session, output: Output) -> Result<(), E
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let name = format!("kvs-client/check/{}/{}", std::process::id(), since_epoch.as_nanos());
     let key = name.clone().into_bytes();
-    // Bytes that a text protocol could corrupt: control characters, quotes, invalid UTF-8.
+    // The value has every possible byte, including control characters, quotes and invalid UTF-8, which a text protocol
+    // could corrupt.
     let value: Vec<u8> = (0..=255).chain(name.bytes()).collect();
 
     session.call(Verb::Set { key: key.clone(), value: value.clone() }).await?;

@@ -1,4 +1,4 @@
-//! `Connection`: requests and responses over one stream: TCP, TLS or a forwarded port.
+//! Sends requests and receives responses over one stream, which is TCP, TLS or a forwarded port.
 //!
 //! Invariants: after an error the connection is unusable, because the next response could belong to any request.
 
@@ -35,7 +35,8 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Opens a connection over a stream to this host: sets up TLS and authenticates, as the options require.
+    /// Opens a connection over an existing stream. If the options require it, performs the TLS handshake and
+    /// authenticates.
     pub(crate) async fn open(
         stream: impl Stream + 'static,
         host: &str,
@@ -56,7 +57,7 @@ impl Connection {
         let exchange = self.exchange(&Verb::Auth { token }.into()).await;
         let response = exchange.map_err(|error| broken(self.place.clone(), &error, "try again"))?;
         response.body.map(|_| ()).map_err(|error| match error.code {
-            // A server without tokens responds with Redis' error for this case.
+            // A server that has no tokens configured refuses `auth` with `invalid_request`.
             ErrorCode::InvalidRequest => Error::Security(format!(
                 "{} requires no token; leave --token-file and KVS_TOKEN_FILE out, or check the address",
                 self.place
@@ -100,13 +101,13 @@ fn is_ca_certificate(cause: &io::Error) -> bool {
     matches!(cause.downcast_ref::<webpki::Error>(), Some(webpki::Error::CaUsedAsEndEntity))
 }
 
-/// Converts an error of a connection.
+/// Converts a failure of the connection to the error that the user sees.
 pub(crate) fn broken(place: String, error: &ClientError, advice: &'static str) -> Error {
     match error {
         ClientError::NotAResponse(cause) => {
             Error::NotAServer { place, cause: format!("unexpected response ({cause})") }
         }
-        // An alert after the handshake is about the client's certificate, or about its absence.
+        // A TLS alert after the handshake means that the client's certificate is missing or was refused.
         ClientError::Io(cause) if matches!(tls_error(cause), Some(AlertReceived(_))) => Error::Security(format!(
             "{place} does not accept this client: {cause}; present a certificate with --tls-cert and --tls-key"
         )),

@@ -1,5 +1,4 @@
-//! The error type of the client. Each message says what happened, where, and what to do next. Each variant has an exit
-//! code.
+//! Defines the errors of the client and their exit codes. Each message says what happened, where, and what to do next.
 
 use std::io;
 use std::path::Path;
@@ -66,7 +65,8 @@ pub(crate) enum Error {
     #[error("no response from {place} within {} s; {advice}", limit.as_secs())]
     Timeout { place: String, limit: std::time::Duration, advice: &'static str },
 
-    /// The final error of a change that an earlier attempt had sent without getting a response.
+    /// A change failed with the inner error, but an earlier attempt got no response, so the change may have been
+    /// applied.
     #[error("{0}; an earlier attempt sent the change, which may have been applied")]
     AfterSending(Box<Self>),
 
@@ -74,7 +74,7 @@ pub(crate) enum Error {
     #[error("{place} refused: {error} ({}){}", error.code, advice_of(error.code))]
     Refused { place: String, error: WireError },
 
-    /// Input or data is invalid; the message names the place.
+    /// The input or the data is invalid. The message says where the problem is.
     #[error("{0}")]
     Data(String),
 
@@ -147,13 +147,14 @@ pub(crate) fn cannot_write(name: impl AsRef<Path>, cause: &io::Error) -> Error {
     Error::Data(format!("cannot write {name}: {cause}; check its directory, the free space there and the permissions"))
 }
 
-/// Whether the request's data, or the data on disk, caused the refusal.
+/// Whether an error code reports a problem with the data in the request or with the data on disk.
 pub(crate) fn is_about_data(code: ErrorCode) -> bool {
     use ErrorCode::{Corruption, InvalidRequest, Malformed, TooLarge, WrongValue};
     matches!(code, TooLarge | InvalidRequest | Malformed | WrongValue | Corruption)
 }
 
-/// Advice that the server's message lacks, because the advice depends on the client's flags.
+/// Returns advice to append to the server's error message. The server can't give this advice, because it depends on the
+/// client's flags.
 const fn advice_of(code: ErrorCode) -> &'static str {
     match code {
         ErrorCode::Unauthenticated => "; give the server's token with --token-file FILE",
@@ -175,12 +176,12 @@ mod tests {
         match error {
             Error::Data(_) | Error::Connect { .. } | Error::Broken { .. } | Error::NotAServer { .. } => true,
             Error::Timeout { .. } | Error::Refused { .. } | Error::Output(_) | Error::Runtime(_) => true,
-            // The message of the inner error, with an addition.
+            // This variant repeats the message of its inner error and appends a warning.
             Error::AfterSending(error) => has_row(error),
             // These errors need no advice.
             Error::KeyNotFound | Error::KeysNotFound(_) | Error::Condition(_) => false,
             Error::Reported(_) | Error::Interrupted => false,
-            // Their messages are written where the errors are created.
+            // These variants contain a complete message, which the code that creates the error writes.
             Error::Usage(_) | Error::Security(_) | Error::Cluster(_) => false,
         }
     }

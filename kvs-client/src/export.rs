@@ -28,7 +28,7 @@ use crate::resume::Checkpoint;
 use crate::scan::Scan;
 use crate::session::Session;
 
-/// How often an export into a file starts again after a restart of the server.
+/// The maximum number of attempts of an export into a file. Each restart of the server causes another attempt.
 const MAX_ATTEMPTS: u32 = 5;
 /// The first record of a CSV file.
 const COLUMNS: [&str; 3] = ["key", "value", "encoding"];
@@ -53,7 +53,8 @@ pub(crate) async fn run(session: &mut Session, flags: ExportFlags, output: Outpu
         }
         target
     };
-    // Counting the keys of a prefix takes as long as exporting them, so only a full export has a total.
+    // Counting the keys with a prefix takes as long as exporting them, so the progress shows a total only if all keys
+    // are exported.
     let total = if prefix.is_empty() { Some(Scan::new(Vec::new(), false).count(session).await?) } else { None };
     let mut progress = Progress::new("exported", target.keys, total);
     // A bar would overwrite the entries on the terminal.
@@ -85,7 +86,7 @@ impl Export {
     async fn run(&mut self, session: &mut Session) -> Result<(), Error> {
         for _ in 0..MAX_ATTEMPTS {
             match self.scan(session).await {
-                // The server rejects a cursor that its predecessor issued.
+                // After a restart, the server rejects the cursors that it issued before the restart.
                 Err(error @ Error::Refused { error: WireError { code: ErrorCode::InvalidRequest, .. }, .. }) => {
                     if self.target.file.is_none() {
                         let advice = "export into a file, which can start again";
@@ -150,7 +151,8 @@ fn encode(format: FileFormat, entries: &[Entry], is_first: bool) -> Vec<u8> {
     written
 }
 
-/// Entries as text for a terminal, without control characters. JSON lines keep their meaning.
+/// Escapes the control characters in encoded entries for a terminal. Escaped JSON lines still decode to the same
+/// entries.
 fn harmless(format: FileFormat, entries: &str) -> String {
     match format {
         FileFormat::Jsonl => entries.lines().map(|line| escape::json(line) + "\n").collect(),
@@ -166,7 +168,7 @@ struct Target {
     file: Option<PathBuf>,
     /// The number of keys that were written.
     keys: u64,
-    /// Present with `--resume`.
+    /// The checkpoint; `None` without `--resume`.
     checkpoint: Option<Checkpoint>,
 }
 
@@ -179,7 +181,7 @@ impl Target {
         Ok(Self { output, is_terminal: io::stdout().is_terminal(), file: None, keys: 0, checkpoint: None })
     }
 
-    /// Creates FILE.partial, unless the file exists.
+    /// Creates FILE.partial. Fails if FILE exists.
     fn partial(file: PathBuf) -> Result<Self, Error> {
         if file.try_exists().map_err(|error| cannot_write(&file, &error))? {
             let name = file.display();
@@ -210,8 +212,8 @@ impl Target {
             (checkpoint.state.bytes, checkpoint.state.lines, checkpoint.state.cursor) = (0, 0, None);
         }
         if let Some(file) = &self.file {
-            // Delete an old checkpoint even without --resume: a later run would continue at its position in a different
-            // file.
+            // Delete an old checkpoint even without --resume. Otherwise a later run with --resume would apply the old
+            // position to the new file.
             let path = Checkpoint::path_beside(file);
             crate::files::remove(&path).map_err(|error| cannot_write(&path, &error))?;
         }
@@ -259,8 +261,8 @@ impl Target {
         self.checkpoint.as_ref().map_or(Ok(()), Checkpoint::remove)
     }
 
-    /// The error for a failed write. Without a checkpoint, the partial file is useless and takes space on a disk that
-    /// may be full, so it is deleted.
+    /// Returns the error for a failed write. If there is no checkpoint, also deletes the partial file, because it can't
+    /// be resumed and the disk may be full.
     fn failed(&self, error: io::Error) -> Error {
         let Some(file) = &self.file else { return Error::Output(error) };
         let partial = with_suffix(file, ".partial");

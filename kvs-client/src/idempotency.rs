@@ -1,13 +1,14 @@
-//! `Idempotency`: whether a request can be retried safely, and the advice for a request without a response.
+//! Classifies requests by whether they can be retried safely, and provides the advice for a request that got no
+//! response.
 
 use kvs_protocol::{Action, Change, Expected, Update, Verb};
 
 /// The result of sending a request twice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Idempotency {
-    /// A read: no change.
+    /// The request only reads, so it changes nothing.
     ReadOnly,
-    /// Idempotent: repeating the request has the same result. If it is applied late, it overwrites newer writes.
+    /// Repeating the request has the same result. However, a copy that the server applies late overwrites newer writes.
     Idempotent,
     /// Not idempotent: the result depends on the current state of the store.
     NotIdempotent,

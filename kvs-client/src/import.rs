@@ -1,9 +1,10 @@
 //! `import`: stores the entries of a file or of a Redis server, pipelined over one connection.
 //!
 //! Invariants:
-//! * Keys are set in the order of the lines, so the last line of a key wins. After a `busy` response, all lines from
-//!   there on are sent again, once every response has arrived. A server that stops responding may still store the
-//!   lines that it received, so nothing is sent again until the connection closes or a new server has started.
+//! * Keys are set in the order of the lines, so the last line for a key wins. If a line is refused with `busy`, the
+//!   import waits for all pending responses, and then sends that line and all later lines again. A server that stops
+//!   responding may still store the lines that it received, so nothing is sent again until the connection closes or a
+//!   new server has started.
 //! * A line is counted when its response has arrived. Everything before a checkpoint is stored.
 //! * Responses are read while the import waits for input, so a refusal is reported at once. Waiting for input does not
 //!   count towards the time limit.
@@ -48,7 +49,7 @@ struct Import {
     at_end: bool,
     /// The first permanent error. It is reported with the final count, after all responses have arrived.
     failure: Option<Error>,
-    /// Present with `--resume`.
+    /// The checkpoint; `None` without `--resume`.
     checkpoint: Option<Checkpoint>,
     /// Whether a line was refused. The checkpoint then stays before that line, so that the next run sends it again.
     was_refused: bool,
@@ -64,7 +65,7 @@ impl Import {
         let result = loop {
             let error = match self.attempt(session, &mut connection, &mut retry).await {
                 Ok(()) => break self.failure.take().map_or(Ok(()), Err),
-                // Everything was answered, so no new connection is needed.
+                // The input has ended and every line has its response, so the import does not need to reconnect.
                 Err(_) if self.at_end && self.window.is_empty() => break self.failure.take().map_or(Ok(()), Err),
                 Err(error) => error,
             };
@@ -73,13 +74,14 @@ impl Import {
             if !matches!(error, Error::Refused { .. } | Error::Timeout { .. }) {
                 connection = None;
             }
-            // A server closes idle connections, and the input may pause for any time. Such a pause does not count
-            // towards the time limit.
+            // The input can pause for so long that the server closes the idle connection. So always reconnect after a
+            // broken connection.
             let again = matches!(error, Error::Broken { .. }) || session.should_retry(&error, true);
             if !again || !retry.pause().await {
                 break Err(error);
             }
-            // If a node vanishes, its connections are never closed. So check whether a new server has started.
+            // The connections to a node that has failed are never closed. After a timeout, check whether a new server
+            // has replaced the old server.
             if matches!(error, Error::Timeout { .. })
                 && let Some(silent) = &connection
                 && session.has_started_since(&silent.place, silent.opened, &retry).await
@@ -123,7 +125,8 @@ impl Import {
         let limit = session.response_timeout(retry, true);
         let whole_limit = session.response_timeout(&session.retry(), true);
         let mut link = Link { connection, limit, whole_limit, due: None, retry };
-        // After a `busy`, the server may have stopped responding before all responses arrived.
+        // If the previous attempt timed out after a `busy` response, first receive the responses that are still
+        // pending.
         if self.window.is_postponed() {
             self.receive_all(&mut link).await?;
             self.window.unsend();
@@ -135,7 +138,8 @@ impl Import {
             if self.window.is_empty() {
                 return Ok(());
             }
-            // Keep half of the window in flight while the other half is read and sent.
+            // Receive responses until half of the window is left, so that the server has work while the import reads
+            // more lines.
             let until = if self.at_end { 0 } else { self.window.len() / 2 };
             while self.window.is_awaiting() && self.window.len() > until {
                 self.take(link.receive().await?, &mut link).await?;
@@ -148,7 +152,8 @@ impl Import {
         loop {
             if let Some(entry) = self.window.next_unsent() {
                 let sent = link.send(&entry.request).await;
-                // Mark the line even after an error: the server may have received and answered some of the requests.
+                // Mark the line as sent even if sending failed, because the server may already have received it and
+                // responded.
                 self.window.mark_sent();
                 sent?;
                 continue;
@@ -172,9 +177,9 @@ impl Import {
         }
     }
 
-    /// Reads the responses that arrived before sending failed. A server that stops reading because a line is too long
-    /// reports this before it closes the connection. Without that response, the import would send the same line until
-    /// the time limit.
+    /// Reads the responses that arrived before sending failed. If a line is too long, the server sends an error and
+    /// then closes the connection. Without reading that error, the import would resend the same line until the time
+    /// limit.
     async fn drain_responses(&mut self, error: Error, link: &mut Link<'_>) -> Error {
         if matches!(error, Error::Broken { .. }) {
             while self.window.is_awaiting()
@@ -187,8 +192,8 @@ impl Import {
         error
     }
 
-    /// Waits for the next line of the input, and handles responses in the meantime. Also returns `None` if a response
-    /// ends the reading.
+    /// Waits for the next line of the input, and handles responses in the meantime. Returns `None` at the end of the
+    /// input, or if a response has a permanent error.
     async fn wait(&mut self, link: &mut Link<'_>) -> Result<Result<Option<Entry>, Error>, Error> {
         while !self.at_end {
             let is_awaiting = self.window.is_awaiting();
@@ -207,8 +212,8 @@ impl Import {
         Ok(Ok(None))
     }
 
-    /// Handles a response. After a `busy`, waits for all other responses, because all lines from there on are sent
-    /// again.
+    /// Handles a response. If the response is `busy`, also receives all pending responses, so that the refused line and
+    /// all later lines can be sent again.
     async fn take(&mut self, response: Response, link: &mut Link<'_>) -> Result<(), Error> {
         let Some(busy) = self.apply_response(response, link) else { return Ok(()) };
         self.receive_all(link).await?;
@@ -273,7 +278,8 @@ impl Import {
             Error::Refused { place, error } => {
                 Error::Refused { place, error: WireError { message: add_count(&error.message), ..error } }
             }
-            // Other errors say that it is safe to import again, and the last progress line shows the count.
+            // Other errors stay unchanged. They already say that it is safe to import again, and the last progress line
+            // shows the count.
             error => error,
         }
     }

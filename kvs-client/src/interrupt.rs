@@ -1,4 +1,4 @@
-//! Ctrl-C: an interrupted command stops at once, reports the interruption, and exits with code 130.
+//! Handles Ctrl-C. An interrupted command stops at once, reports the interruption, and exits with code 130.
 
 use std::future::Future;
 

@@ -1,4 +1,5 @@
-//! `kubectl kvs`: manages the KvsStores of a cluster through its API server. The same as `kvs-client kubectl`.
+//! Runs the commands of `kubectl kvs`, which manage the KvsStores of a cluster through its API server. `kvs-client
+//! kubectl` runs the same commands.
 //!
 //! Invariants: the commands use the permissions of the calling user, and each command needs only the permissions for
 //! its own calls. An error names the missing permission. No output contains the value of a Secret.

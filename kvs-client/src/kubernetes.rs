@@ -1,5 +1,5 @@
-//! The types for Kubernetes that need no Kubernetes library: names, permissions and errors. They are always compiled,
-//! so that a client without Kubernetes support has the same command line and errors.
+//! Defines the names, permissions and errors of the Kubernetes commands, without using a Kubernetes library. This
+//! module is always compiled, so that a client without Kubernetes support has the same command line and errors.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -47,7 +47,7 @@ pub(crate) struct ClusterAccess {
     pub(crate) context: Option<String>,
 }
 
-/// The permission for a call, as an administrator grants it.
+/// The RBAC permission that an API call needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Permission {
     pub(crate) verb: &'static str,
@@ -173,12 +173,12 @@ impl ClusterError {
         matches!(self, Self::NotReady { .. } | Self::Forward { .. })
     }
 
-    /// Whether this error can be temporary, if an earlier call succeeded.
+    /// Whether a retry may succeed, given that an earlier call to the same cluster succeeded.
     pub(crate) fn may_be_temporary(&self) -> bool {
         self.is_interruption() || matches!(self, Self::Api { .. } | Self::Timeout { .. })
     }
 
-    /// A short reason why a part could not be read, for a result that omits the part.
+    /// A short form of the error, which `doctor` and `report` show for an object that they could not read.
     pub(crate) fn short(&self) -> String {
         match self {
             Self::Forbidden { permission, place, .. } => format!("this needs {permission} {place}"),

@@ -1,4 +1,4 @@
-//! The command line of Aryavarth KVS.
+//! Implements `kvs-client` and `kubectl kvs`, the command-line clients of Aryavarth KVS.
 //!
 //! A command passes through these modules: `arguments` (parses the command line) -> `command` (creates the requests) ->
 //! `session` (one connection at a time, retries) -> `connection` (requests and responses). The connection uses TCP, or
@@ -78,8 +78,8 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
 }
 
-/// The arguments for a prompt, if the command line has no command and runs on a terminal. In a script, a
-/// missing command is an error. The kubectl plugin has no prompt.
+/// If the command line has no command and runs on a terminal, returns the arguments that open the prompt. Returns
+/// `None` in a script and for the kubectl plugin, where a missing command is an error.
 fn prompt_of(mut words: Vec<OsString>) -> Option<Arguments> {
     if !io::stdin().is_terminal() || !io::stdout().is_terminal() {
         return None;
@@ -136,7 +136,7 @@ fn history_file(flag: Option<PathBuf>) -> Option<PathBuf> {
     Some(state.join("kvs-client/history"))
 }
 
-/// Prints an error, unless the error is that the reader of standard output has closed it.
+/// Prints an error and returns its exit code. A closed output pipe is not reported.
 fn report(error: &Error, format: Output) -> ExitCode {
     match error {
         Error::Output(cause) if cause.kind() == io::ErrorKind::BrokenPipe => return ExitCode::SUCCESS,

@@ -1,4 +1,4 @@
-//! `kvs-client`: see `lib.rs`.
+//! Starts `kvs-client`. The implementation is in `lib.rs`.
 
 use std::process::ExitCode;
 

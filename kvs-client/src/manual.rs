@@ -10,8 +10,8 @@ use crate::arguments::Arguments;
 use crate::error::{Error, cannot_write};
 use crate::output;
 
-/// Replaces the last of these lines in the script for bash. Bash splits `--output=js` into three words, and the script
-/// of clap_complete 4.6 mistakes the `=` for the flag whose value is being typed.
+/// A patch for the bash completion script, which replaces the script's line `cmd=""`. Bash splits `--output=js` into
+/// three words, and the script of clap_complete 4.6 mistakes the `=` for the flag whose value is being typed.
 const EQUALS_SIGN: &str = r#"    if [[ ${cur} == "=" ]]; then
         cur=""
     elif [[ ${prev} == "=" ]]; then
@@ -26,7 +26,8 @@ pub(crate) fn completion(shell: Shell) -> Result<(), Error> {
     clap_complete::generate(shell, &mut Arguments::command(), "kvs-client", &mut script);
     let mut script = String::from_utf8(script).expect("our commands are called by plain words");
     if shell == Shell::Bash {
-        // clap_complete 4.6 uses two spellings for a program name with a hyphen, so its script finds no flags.
+        // clap_complete 4.6 encodes the hyphen in the program's name in two different ways, so the unpatched script
+        // completes no flags.
         script = script.replace("kvs__subcmd__client", "kvs__client").replacen("    cmd=\"\"\n", EQUALS_SIGN, 1);
     }
     output::write(&[script.as_bytes()])

@@ -148,8 +148,8 @@ pub(crate) fn is_redrawable(output: &impl IsTerminal) -> bool {
     output.is_terminal() && std::env::var_os("TERM").is_none_or(|term| term != "dumb")
 }
 
-/// Prepares lines that will be redrawn: the terminal truncates long lines instead of wrapping them. The result is one
-/// string, so that an interruption can't leave the terminal in that mode.
+/// Surrounds lines with the control sequences that turn line wrapping off and on again, so that the lines can be
+/// redrawn. The result is one string, so that an interruption can't leave wrapping turned off.
 pub(crate) fn cut(lines: &str) -> String {
     format!("\x1b[?7l{lines}\x1b[?7h")
 }

@@ -17,7 +17,8 @@ use crate::output::{self, Output};
 const REDRAW: Duration = Duration::from_millis(200);
 /// The interval between plain lines.
 const PLAIN: Duration = Duration::from_secs(10);
-/// The number of keys between two reads of the clock: small enough for values of a megabyte each.
+/// The clock is read once per this many keys. The number is small, so that the display stays current even with values
+/// of a megabyte.
 const KEYS_PER_CLOCK_READ: u64 = 16;
 /// The width of the bar in characters. With its numbers it fits 80 columns.
 const BAR_CHARACTERS: u64 = 20;
@@ -46,7 +47,7 @@ struct Share {
 }
 
 impl Progress {
-    /// Starts the clock, with `start` of `total` already done.
+    /// Starts measuring. `start` is the part of `total` that earlier runs completed.
     pub(crate) fn new(verb: &'static str, start: u64, total: Option<u64>) -> Self {
         let begin = Instant::now();
         let has_bar = output::is_redrawable(&std::io::stderr());

@@ -1,8 +1,8 @@
 //! `repl`: reads commands line by line and runs them over one connection.
 //!
-//! Invariants on a terminal: the connection is served while the user edits a line, because a forwarded port needs this.
-//! After an error, the prompt continues. Ctrl-C cancels the running command and discards all further input that was
-//! typed before it, but does not end the prompt.
+//! Invariants on a terminal: the async runtime keeps running while the user edits a line, because a forwarded port
+//! needs it. After an error, the prompt continues. Ctrl-C cancels the running command and discards the input that was
+//! typed ahead, but does not end the prompt.
 
 mod completion;
 mod editor;
@@ -35,8 +35,8 @@ use editor::{Editor, Read};
 const QUIT_COMMANDS: [&str; 2] = ["quit", "exit"];
 /// The commands that change the store.
 const CHANGES: [&str; 6] = ["set", "rm", "expire", "add", "clear", "batch"];
-/// After a failure to write a result, the time limit for finding changes in the remaining lines. The input may pause,
-/// or be endless.
+/// If a result can't be written, the prompt searches the remaining input for commands that change the store. This time
+/// limit ends the search, because the input may pause or be endless.
 const LOOKAHEAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Reads and runs lines until the input ends.
@@ -64,7 +64,7 @@ struct Prompt {
     output: Output,
     /// The exit code of the first line that failed.
     exit: Option<u8>,
-    /// Whether the next prompt is drawn on the line where the output ends.
+    /// Whether the prompt and the results appear on the same terminal.
     is_drawn: bool,
 }
 
@@ -161,7 +161,8 @@ impl Prompt {
         let parsed = parsed.inspect_err(|error| self.fail(error, self.output));
         let Ok(Some(PromptLine { output, command })) = parsed else { return Ok(Next::Line) };
         let output = output.unwrap_or(self.output);
-        // Raw output has no final newline, and the editor clears the line on which it starts.
+        // Raw output has no final newline. Add one on a terminal, because the editor would otherwise erase the last
+        // line of the output.
         let is_raw = output == Output::Raw && matches!(command, DataCommand::Get { .. } | DataCommand::Scan { .. });
         match command::run(command, session, Input::Prompt, output).await {
             Ok(()) if is_raw && self.is_drawn => output::write(&[b"\n"])?,
@@ -178,7 +179,8 @@ impl Prompt {
     }
 }
 
-/// The error for a line that is not UTF-8. `others` is the end of the message about the other pasted lines.
+/// The error for a line that is not UTF-8. `others` is added to the message to say what happened to the other pasted
+/// lines.
 fn no_text(others: &str) -> Error {
     Error::Usage(format!("the line is not UTF-8{others}; write each invalid byte as \\xNN"))
 }

@@ -1,4 +1,5 @@
-//! `Checkpoint`: the progress of an import or export, in a file beside the data, from which another run continues.
+//! Saves the progress of an import or export in a checkpoint file beside the data file, so that `--resume` can continue
+//! there.
 //!
 //! Invariants: the checkpoint never claims more than was done, and the work after the checkpoint is safe to repeat. The
 //! file is complete or absent, even after a crash. A checkpoint is refused if it belongs to another store or if the
@@ -35,8 +36,9 @@ pub(crate) struct State {
     pub(crate) bytes: u64,
     /// The completed part of the data file, in lines.
     pub(crate) lines: u64,
-    /// Import: the CRC-32C of the completed part. Older clients write the field `file` instead. Their export
-    /// checkpoints have null there and are accepted; their import checkpoints have another type and are rejected.
+    /// For an import, the CRC-32C of the completed part. Older clients write the field `file` instead. In their export
+    /// checkpoints that field is null, which is accepted. In their import checkpoints it has a different type, so those
+    /// checkpoints are rejected.
     #[serde(alias = "file")]
     pub(crate) checksum: Option<u32>,
     /// Export: the cursor of the next page.

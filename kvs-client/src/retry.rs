@@ -1,4 +1,4 @@
-//! `Retry`: the deadline and the pauses between attempts of a command.
+//! Tracks the deadline of a command, and pauses between its attempts with exponential backoff.
 
 use std::time::{Duration, Instant};
 

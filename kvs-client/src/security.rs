@@ -1,4 +1,4 @@
-//! `Security`: TLS and authentication, from files or from a store's Secrets.
+//! Builds the TLS and authentication options of a connection from the files that flags name, or from a store's Secrets.
 //!
 //! Invariants: a flag takes precedence over a Secret. No error or output contains any part of a token or a private key.
 

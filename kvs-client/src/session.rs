@@ -1,4 +1,5 @@
-//! `Session`: a connection to one target, opened on demand and reopened after it broke.
+//! Sends requests to one server or store, and retries them when that is safe. The connection is opened on demand and
+//! reopened if it breaks.
 //!
 //! Invariants:
 //! * A call takes the connection out of the session until its response has arrived. Cancelling a call closes the
@@ -58,7 +59,8 @@ pub(crate) struct Session {
     has_ever_responded: bool,
     /// Whether the last request was sent but not answered, so that the server may have applied it, or may still do so.
     is_unanswered: bool,
-    /// Whether a connection was opened before. After that, an API error counts as temporary, not as a wrong name.
+    /// Whether a connection has succeeded before. If so, the store's name is correct, and errors of the Kubernetes API
+    /// are retried.
     was_connected: bool,
     /// The time to wait for a response through a forwarded port. It doubles after each timeout; otherwise a large value
     /// could never arrive over a slow connection.
@@ -204,8 +206,8 @@ impl Session {
             let is_change_unanswered = self.is_unanswered && idempotency != Idempotency::ReadOnly;
             let is_closed = matches!(error, Error::Broken { .. }) && self.connection.is_none();
             if is_reused && is_closed && is_repeatable {
-                // The server may have closed the idle connection. The next connection is new, so this happens only
-                // once.
+                // The server may have closed the reused connection while it was idle. Retry at once on a new
+                // connection. This can happen only once per call.
                 may_be_applied |= is_change_unanswered;
                 continue;
             }
@@ -232,9 +234,9 @@ impl Session {
         }
     }
 
-    /// Drops a connection on which a request could be lost: one that the server has closed, or one that was idle for
-    /// too long. An idle connection to a pod is still used for reads: they are retried within seconds, and tab
-    /// completion can't wait for another forwarded port.
+    /// Drops the connection if the server has closed it or if it was idle for too long, because a request on it could
+    /// be lost. For a read from a pod, an idle connection is kept: a lost read is retried within seconds, and opening
+    /// another forwarded port is too slow for tab completion.
     fn drop_stale_connection(&mut self, idempotency: Idempotency) {
         let may_be_idle = idempotency == Idempotency::ReadOnly && matches!(self.target, Target::Store(_));
         let is_old = !may_be_idle && self.last_response.elapsed() > MAX_IDLE_TIME;
@@ -244,8 +246,8 @@ impl Session {
         }
     }
 
-    /// Pings a pod before a request that can't be repeated. The API server also forwards the port of a pod that has
-    /// just died; a removal that is lost there would be indistinguishable from a removal that was applied.
+    /// Pings the pod on a new connection before a request that is not idempotent. The API server forwards a port even
+    /// if the pod has just died. If a removal got no response there, the client could not tell whether it was applied.
     async fn ping_if_unverified(&mut self, idempotency: Idempotency, retry: &Retry) -> Result<(), Error> {
         let is_known = self.connection.is_some() && self.is_verified;
         if idempotency.is_repeatable() || is_known || matches!(self.target, Target::Address { .. }) {
@@ -281,7 +283,8 @@ impl Session {
         result
     }
 
-    /// Sends a request and waits for its response; `None` after the time limit, or if another server should be tried.
+    /// Sends a request and waits for its response. Returns `None` if the time limit expires, or if another server
+    /// should be tried.
     async fn exchange(
         &mut self,
         connection: &mut Connection,
@@ -299,8 +302,8 @@ impl Session {
         if idempotency != Idempotency::Idempotent {
             return None;
         }
-        // A server that stopped responding may still apply the change after newer writes. This is impossible once
-        // another server has replaced it.
+        // A server that stopped responding may still apply the change later and overwrite newer writes. So keep waiting
+        // for the response until a new server has replaced the old one.
         let mut other = self.another();
         tokio::select! {
             answered = exchange => Some(answered),
@@ -317,13 +320,13 @@ impl Session {
         }
     }
 
-    /// Whether the server at `place` started after this moment, so that requests to its predecessor can't have any
-    /// further effect. Returns `false` if no server responds, or only another member of the store.
+    /// Whether the server at `place` has restarted since `moment`. If so, requests that were sent before the restart
+    /// can't be applied any more. Returns `false` if that server does not respond, even if another member does.
     pub(crate) async fn has_started_since(&mut self, place: &str, moment: Instant, retry: &Retry) -> bool {
         let request = Request::from(Verb::Info { section: Some("server".to_owned()) });
         self.drop_stale_connection(Idempotency::ReadOnly);
-        // Read the clock before the request, so that a server that was running at that moment never seems to be
-        // younger.
+        // Measure the elapsed time before sending the request. Then a slow response can't make an old server look as if
+        // it had restarted.
         let age_s = moment.elapsed().as_secs();
         let Ok(Answer::Info(info)) = self.attempt(&request, Idempotency::ReadOnly, retry).await else { return false };
         if self.connection.take_if(|connection| connection.place != place).is_some() {
@@ -333,7 +336,7 @@ impl Session {
         uptime_s.is_some_and(|uptime_s| uptime_s < age_s)
     }
 
-    /// Waits for a server that started after this moment; `false` if there is none before the time limit.
+    /// Waits until the server has restarted since `moment`. Returns `false` if the time limit expires first.
     async fn wait_for_successor(&mut self, place: &str, moment: Instant, mut retry: Retry) -> bool {
         while !self.has_started_since(place, moment, &retry).await {
             if !retry.pause().await {
@@ -350,7 +353,7 @@ impl Session {
             Error::Refused { error, .. } => match error.code {
                 ErrorCode::Busy | ErrorCode::NoLeader => true,
                 ErrorCode::OutcomeUnknown => idempotent,
-                // A store's pod is replaced; at a plain address there may be no successor.
+                // Kubernetes replaces the pod of a store, but a server at a plain address may never come back.
                 ErrorCode::ShuttingDown => is_store,
                 _ => false,
             },

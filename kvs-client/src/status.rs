@@ -30,7 +30,7 @@ pub(crate) async fn run(session: &mut Session, output: Output) -> Result<(), Err
     output.report(&text, &json!({"ok": true, "place": place, "milliseconds": milliseconds, "info": info}))
 }
 
-/// A line for each section, each after a newline: `server: engine kvs, pool inline, ...`.
+/// Formats each section as a newline followed by a line such as `server: engine kvs, pool inline, ...`.
 fn describe(info: &Info) -> String {
     let mut text = String::new();
     for (section, fields) in &info.sections {

@@ -1,4 +1,4 @@
-//! `Store`: a KvsStore in a cluster, and the connections to its pod.
+//! Connects to a KvsStore in a Kubernetes cluster through a forwarded port of one of its pods.
 //!
 //! Invariants: the cluster is not changed, and no local port is opened: the forwarded port of the pod is used directly
 //! as a stream. Each new connection looks up the store and its pod again, so the death of a pod breaks only the current
@@ -26,7 +26,7 @@ pub(crate) struct Store {
     pub(crate) name: StoreName,
     access: ClusterAccess,
     security: Security,
-    /// Created with the first connection.
+    /// The client for the API server; `None` until the first connection is opened.
     #[cfg(feature = "kubernetes")]
     cluster: Option<Cluster>,
     /// The last printed reason for waiting, so that each reason is printed once.

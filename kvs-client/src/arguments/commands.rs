@@ -1,4 +1,4 @@
-//! `Command`: the commands of `kvs-client` and their flags.
+//! Defines the commands of `kvs-client` and their flags.
 //!
 //! Invariant: every flag has an environment variable, named `KVS_FLAG`, or `KVS_COMMAND_FLAG` if only one command has
 //! the flag.

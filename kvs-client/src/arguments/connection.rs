@@ -1,4 +1,4 @@
-//! `ConnectionFlags`: the server or store to connect to, and the timeout.
+//! Defines the flags that select the server or store to connect to, and the timeout.
 //!
 //! Invariants: a flag takes precedence over an environment variable, and the variable over the default. `--addr` and
 //! `--store` exclude each other, but an environment variable never conflicts with a flag.
@@ -53,7 +53,7 @@ impl ConnectionFlags {
         let conflict = |text: &str| Err(Error::Usage(text.to_owned()));
         let variable = |name: &str| variable(name).filter(|value| !value.is_empty());
         let store = match (&self.addr, &self.store, variable("KVS_ADDR"), variable("KVS_STORE")) {
-            // clap detects this conflict only between flags on the same side of the command.
+            // clap misses this conflict if one flag is before the command's name and the other flag is after it.
             (Some(_), Some(_), ..) => {
                 return conflict("--addr and --store name two different servers; use one of them");
             }

@@ -1,4 +1,4 @@
-//! `DataCommand`: the commands about keys, which are also available at the prompt.
+//! Defines the commands that read and change keys, with their flags. The prompt accepts these commands too.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt as _;

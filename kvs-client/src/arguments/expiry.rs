@@ -1,4 +1,4 @@
-//! Durations as users type and read them, such as `15m` and `14m 59s`.
+//! Parses durations that users type, such as `15m`, and formats durations for output, such as `14m 59s`.
 
 use jiff::{Span, SpanRelativeTo};
 use kvs_protocol::Expiry;
@@ -23,7 +23,7 @@ pub(crate) fn time_left(milliseconds: u64) -> String {
     let (unit, length) = UNITS[first];
     let whole = format!("{}{unit}", milliseconds / length);
     match UNITS.get(first + 1) {
-        // Seconds are precise enough.
+        // If the duration is a second or longer, its milliseconds are not printed.
         Some((unit, shorter)) if *unit != "ms" && milliseconds % length >= *shorter => {
             format!("{whole} {}{unit}", milliseconds % length / shorter)
         }

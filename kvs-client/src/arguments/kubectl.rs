@@ -1,4 +1,4 @@
-//! `KubectlCommand`: the commands of `kubectl kvs` and their flags.
+//! Defines the commands of `kubectl kvs` and their flags.
 //!
 //! Invariants: `kubectl kvs` and `kvs-client kubectl` take the same arguments; every flag has an environment variable.
 

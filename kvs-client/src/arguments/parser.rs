@@ -43,19 +43,18 @@ pub(super) fn parse<P: Parser>(command: impl Fn() -> clap::Command, words: &[OsS
     Err(Error::Usage(format!("{line} (see --help)")))
 }
 
-/// The argument that clap mistook for a request for help or the version: clap parses `-hello` as `-h` and more flags.
-/// Without this check, setting such a value would print the help with exit code 0.
+/// Finds an argument that clap mistook for `-h` or `-V`. For example, clap parses the value `-hello` as `-h` followed
+/// by more flags. Without this check, `set` with such a value would print the help and exit with code 0.
 fn taken_for_help(words: &[OsString]) -> Option<&OsString> {
     let mut flags = words.iter().take_while(|word| *word != "--");
     let is_flag = |word: &&OsString| ["-h", "-V", "--help", "--version"].iter().any(|flag| *word == flag);
     let has_flag_prefix =
         |word: &&OsString| [b"-h", b"-V"].iter().any(|flag| word.as_encoded_bytes().starts_with(*flag));
-    // clap acts on the first such argument.
+    // clap stops at the first argument that looks like the help or version flag, so only that argument matters.
     flags.find(|word| is_flag(word) || has_flag_prefix(word)).filter(|word| !is_flag(word))
 }
 
-/// The command without the environment variables that are empty, because many scripts unset a variable by making it
-/// empty.
+/// Makes clap ignore environment variables that are empty, because many scripts unset a variable by making it empty.
 fn without_empty_variables(command: clap::Command) -> clap::Command {
     let command = command.mut_args(|argument| {
         let value = argument.get_env().and_then(std::env::var_os);
@@ -66,8 +65,8 @@ fn without_empty_variables(command: clap::Command) -> clap::Command {
     command.mut_subcommands(without_empty_variables)
 }
 
-/// Lists the subcommands of the innermost command in the arguments that has any. For `delete get` this is the top
-/// level.
+/// Lists the commands that are valid where the user typed an unknown command or omitted the command. For `delete get`,
+/// these are the top-level commands.
 fn command_names(command: &clap::Command, words: &[OsString]) -> String {
     let innermost = words.iter().fold(command, |command, word| {
         command.find_subcommand(word).filter(|found| found.has_subcommands()).unwrap_or(command)
@@ -75,8 +74,8 @@ fn command_names(command: &clap::Command, words: &[OsString]) -> String {
     innermost.get_subcommands().map(clap::Command::get_name).collect::<Vec<_>>().join(", ")
 }
 
-/// Replaces the flag in the message by its environment variable if the wrong value comes from the variable: clap names
-/// the flag in both cases.
+/// If an invalid value comes from an environment variable, puts the variable's name into the error message. clap's own
+/// message always names the flag.
 fn with_variable(
     line: String,
     error: &clap::Error,
@@ -136,7 +135,8 @@ mod tests {
                 with_variable(line, &error, &command, words, |name| name == set)
             };
             assert!(message(&words).contains(expected), "{}", message(&words));
-            // clap reports the same for an environment variable; only the arguments lack the flag.
+            // clap reports the same error for an invalid environment variable. The only difference is that the flag is
+            // not among the arguments.
             let without = message(&words[..1]);
             assert_eq!(without.contains(&format!("'x' in {set}")), !set.is_empty(), "{without}");
         }

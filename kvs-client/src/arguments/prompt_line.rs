@@ -1,4 +1,4 @@
-//! `PromptLine`: a line at the prompt, which is a command without the program's name.
+//! Parses a line at the prompt, which is a command line without the program's name.
 //!
 //! Invariant: a quoted word is never a flag, even if it begins with a hyphen.
 
@@ -26,8 +26,9 @@ pub(crate) struct PromptLine {
     pub(crate) command: DataCommand,
 }
 
-/// Marks a quoted word that begins with a hyphen, because clap never receives the quotes. Unicode reserves this
-/// character for internal use by programs. A typed word that begins with this character is marked too.
+/// A character that is put before a quoted word with a leading hyphen, so that clap does not parse the word as a flag.
+/// Unicode reserves this character for internal use by programs. If a typed word already begins with this character,
+/// the word is marked too.
 const QUOTED: &str = "\u{fdd0}";
 
 impl PromptLine {
@@ -41,7 +42,7 @@ impl PromptLine {
         });
         let accept_marks = |command: clap::Command| {
             command.mut_args(|argument| {
-                // Numbers and times are never marked.
+                // Only text arguments can have the mark, so the parsers for numbers and times stay unchanged.
                 let is_text = argument.get_value_parser().type_id() == TypeId::of::<OsString>();
                 match argument.is_positional() && is_text {
                     true => argument.value_parser(OsStringValueParser::new().map(without_mark)),

@@ -1,4 +1,4 @@
-//! The arguments of `import` and `export`.
+//! Defines the arguments of `import` and `export`.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ pub(crate) enum FileFormat {
 }
 
 impl FileFormat {
-    /// The value of the flag.
+    /// The name of the format, as `--format` accepts it.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Jsonl => "jsonl",

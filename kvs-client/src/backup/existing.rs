@@ -1,4 +1,4 @@
-//! Complete backups: verifies an existing one, and removes an old one.
+//! Verifies a backup that already exists on disk, and removes old backups.
 //!
 //! Invariants: a backup is reported only if all its files match their checksums. Only a directory that is a backup and
 //! lies beside the new backup is ever removed.
@@ -52,7 +52,7 @@ impl CompletedBackup {
     }
 }
 
-/// Verifies an existing backup and reports it. Only the backup's file list contains the last sequence number.
+/// Verifies an existing backup and returns its report. The last sequence number is read from the backup's file list.
 pub(super) fn report(directory: &Path) -> Result<BackupReport, Error> {
     let path = with_suffix(directory, CHECKSUMS_SUFFIX);
     let mut text = String::new();
@@ -82,7 +82,7 @@ pub(super) fn report(directory: &Path) -> Result<BackupReport, Error> {
     })
 }
 
-/// Removes the backup of this name beside a new one. A backup that does not exist is not an error.
+/// Removes the backup `name` from the directory that also contains the backup `new`. Succeeds if no such backup exists.
 pub(super) fn remove(new: &Path, name: &str) -> Result<(), Error> {
     if !is_plain(name) || new.file_name() == Some(name.as_ref()) {
         return Err(Error::Usage(format!("--remove {name}: want the name of another directory beside the backup")));
@@ -90,7 +90,7 @@ pub(super) fn remove(new: &Path, name: &str) -> Result<(), Error> {
     let old = parent_of(new).join(name);
     let (checksums, removing) = (with_suffix(&old, CHECKSUMS_SUFFIX), with_suffix(&old, REMOVING_SUFFIX));
     if old.exists() {
-        // Only backups contain this list.
+        // A directory counts as a backup only if it has a file list or a checksum file.
         if !old.join(LIST_NAME).is_file() && !checksums.is_file() {
             let old = old.display();
             return Err(Error::Data(format!("--remove {name}: {old} is not a backup, and was not changed")));
@@ -110,7 +110,7 @@ pub(super) fn is_of_another_store(new: &Path, name: &str, store_id: Option<&str>
     old.exists() && !is_same
 }
 
-/// Whether a name is a plain file name, which can't lead out of the directory.
+/// Whether a name is a plain file name, so that it can't refer to a path outside the directory.
 pub(super) fn is_plain(name: &str) -> bool {
     !name.is_empty() && name.len() <= MAX_NAME_BYTES && !matches!(name, "." | "..") && !name.contains(['/', '\0'])
 }
@@ -126,8 +126,8 @@ fn checksum_of(path: &Path) -> io::Result<(String, u64)> {
     Ok((to_hex(context.finish().as_ref()), file.stream_position()?))
 }
 
-/// The sequence number in the first line of a file list: `crc32c SP length SP sequence SP ..`, in hexadecimal digits
-/// (FORMAT.md).
+/// Reads the sequence number from a backup's file list. The number is the third field of the first line, in hexadecimal
+/// digits (see FORMAT.md).
 fn sequence_of(list: &Path) -> io::Result<u64> {
     let mut head = String::new();
     File::open(list)?.take(34).read_to_string(&mut head)?;

@@ -1,10 +1,10 @@
-//! The options that the operator's Job sets for a backup, in addition to the flags.
+//! Reads the additional backup options that the operator's Job sets, and finds the backups of earlier Jobs.
 //!
 //! The Job passes these options as environment variables, because a store may run an older image, whose client ignores
 //! an unknown variable but rejects an unknown flag.
 //!
-//! Invariants: a backup that an earlier KvsBackup of the same name made is reported, never changed. With [`SAME_STORE`]
-//! a backup is removed only if its storeId is known and equal to the storeId of the new backup.
+//! Invariants: if an earlier KvsBackup of the same name left a backup, that backup is reported and never changed. With
+//! [`SAME_STORE`], an old backup is removed only if it has the same storeId as the new backup.
 
 use std::fs::{self, File};
 use std::io::Read as _;
@@ -25,11 +25,11 @@ const SAME_STORE: &str = "KVS_BACKUP_REMOVE_SAME_STORE";
 
 /// The list of files, which each backup contains.
 pub(super) const LIST_NAME: &str = "BACKUP";
-/// The number of digits of a KvsBackup's uid at the end of its directory's name.
+/// The name of a backup's directory ends with this many digits of the KvsBackup's uid.
 const UID_DIGITS: usize = 8;
 /// The file in a data directory that holds the id of the store.
 const IDENTITY_NAME: &str = "identity.json";
-/// The maximum size of that file, in bytes.
+/// The maximum size of [`IDENTITY_NAME`], in bytes.
 const MAX_IDENTITY_BYTES: u64 = 64 * 1024;
 
 /// The options of a Job. Without a Job they are all unset.
@@ -51,8 +51,8 @@ impl JobOptions {
         }
     }
 
-    /// The newest backup beside `directory` that an earlier KvsBackup of the same name made. The directories of these
-    /// backups are named `NAME-` followed by eight digits of a uid.
+    /// Finds the newest backup that an earlier KvsBackup of the same name made in the parent of `directory`. The
+    /// directory of such a backup is named `NAME-` followed by eight digits of a uid.
     pub(super) fn existing(&self, directory: &Path) -> Option<PathBuf> {
         let name = name_of(directory).filter(|_| self.report_existing)?;
         let entries = fs::read_dir(parent_of(directory)).ok()?;
@@ -100,7 +100,7 @@ mod tests {
     fn an_existing_backup_is_found_by_the_name_of_its_kvs_backup() {
         let here = tempfile::tempdir().unwrap();
         let path = |name: &str| here.path().join(name);
-        // In order: another KvsBackup, a backup without a uid, and an incomplete one.
+        // The directories below are a backup of another KvsBackup, a backup without a uid, and an incomplete backup.
         let others = ["monday-20261201-0a1b2c3d", "sunday-0a1b2c3d", "monday", "monday-0a1b2c3d.partial"];
         for name in others.into_iter().chain(["monday-0a1b2c3d"]) {
             fs::create_dir(path(name)).unwrap();

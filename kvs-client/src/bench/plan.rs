@@ -7,8 +7,9 @@ use crate::arguments::BenchFlags;
 
 /// The prefix of the benchmark's keys.
 const PREFIX: &str = "kvs-client/bench/";
-/// The maximum size of a batch that fills the store, unless a single value is larger. A batch is one line, and the
-/// server's limit for a line is little more than six times its largest value.
+/// The maximum size of a batch that writes the keys before the measurement, in bytes. A larger value gets its own
+/// batch. Batches are small because each is one line, and the server limits a line to about six times its largest
+/// value.
 const BATCH_BYTES: usize = 1024 * 1024;
 /// The estimated size of a change without its value, in bytes: the key and the JSON syntax.
 const CHANGE_BYTES: usize = 100;
@@ -38,7 +39,7 @@ fn key(number: u64) -> Vec<u8> {
     format!("{PREFIX}{number:012}").into_bytes()
 }
 
-/// Reads and sets in the planned proportion, with uniformly distributed keys.
+/// Generates reads and sets in the ratio of `--reads`, with uniformly distributed keys.
 pub(super) struct Requests {
     random: Random,
     reads_percent: u64,
@@ -75,7 +76,7 @@ impl Random {
         let mut mixed = self.0;
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        // For the bounds in use, the bias of the remainder towards small numbers is less than one in a billion.
+        // The modulo favours small numbers, but for the bounds used here the bias is less than one in a billion.
         (mixed ^ (mixed >> 31)) % bound
     }
 }

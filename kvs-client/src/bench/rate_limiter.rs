@@ -1,11 +1,12 @@
-//! The clock of an open loop: hands requests to connections when they are due, independent of the responses.
+//! Paces a benchmark with `--rate`: assigns each request to a connection at its scheduled time, without waiting for
+//! responses.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use super::worker::Worker;
 
-/// The timer fires up to a millisecond late, so the last stretch before a due time is a busy wait.
+/// The limiter busy-waits for this long before a request is due, because the timer can fire up to a millisecond late.
 const TIMER_GRAIN: Duration = Duration::from_millis(2);
 /// The maximum number of due, unsent requests on all connections together. Requests beyond this limit are counted and
 /// dropped. This bounds the memory on a machine that can't keep up, and the result reports the number.
@@ -27,12 +28,12 @@ pub(super) async fn run(rate: u64, begin: Instant, end: Instant, workers: &[Rc<W
             }
         }
         dropped += u64::from(!worker.push_due(due, limit));
-        // Responses must be processed even if this machine is behind schedule.
+        // Yield regularly, so that responses are processed even if the limiter is behind schedule and never sleeps.
         if number % 64 == 0 {
             tokio::task::yield_now().await;
         }
         if Instant::now() >= end {
-            // This machine is behind schedule, and the remaining requests were due as well.
+            // The time is over, but the limiter is behind schedule. Count the remaining requests as dropped.
             return dropped + (total - number - 1);
         }
     }

@@ -1,4 +1,4 @@
-//! `Stats`: the counters and latency histograms of a benchmark.
+//! Records the counters and latency histograms of a benchmark.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -25,18 +25,18 @@ pub(super) struct Stats {
     /// The start of the measurement. Requests that were due earlier belong to the warm-up.
     begin: Instant,
     end: Option<Instant>,
-    /// Latency of reads, from due to answered, in nanoseconds.
+    /// The latency of reads, from the scheduled time of the request to its response, in nanoseconds.
     pub(super) reads: Histogram<u64>,
-    /// Latency of sets, from due to answered, in nanoseconds.
+    /// The latency of sets, from the scheduled time of the request to its response, in nanoseconds.
     pub(super) sets: Histogram<u64>,
-    /// Latency of all requests, from sent to answered, in nanoseconds.
+    /// The latency of all requests, from the time of sending to the response, in nanoseconds.
     pub(super) service: Histogram<u64>,
-    /// The number of reads that were answered during the measurement. An overloaded server may answer requests that
-    /// were due before it.
+    /// The number of responses to reads that arrived during the measurement. With an overloaded server, this includes
+    /// responses to requests of the warm-up.
     pub(super) answered_reads: u64,
     /// The number of sets that were answered during the measurement.
     pub(super) answered_sets: u64,
-    /// Latency since the last live line, from due to answered, in nanoseconds.
+    /// The latencies since the last progress line, from the scheduled time to the response, in nanoseconds.
     interval: Histogram<u64>,
     interval_begin: Instant,
     pub(super) errors: BTreeMap<&'static str, u64>,
@@ -103,7 +103,7 @@ impl Stats {
         answered as f64 / self.elapsed().as_secs_f64().max(1e-9)
     }
 
-    /// Describes the last second in one line, and starts the next second.
+    /// Formats the figures of the last second as the progress line, and resets them for the next second.
     pub(super) fn live_line(&mut self) -> String {
         let now = Instant::now();
         let seconds = (now - self.interval_begin).as_secs_f64().max(0.001);

@@ -1,5 +1,4 @@
-//! `Worker`: one connection of a benchmark, with its due requests, its requests in flight, and the two loops that send
-//! and receive.
+//! Sends the requests of one benchmark connection and receives their responses, in two concurrent loops.
 //!
 //! Invariants: the sender waits for responses only if the window is full. The n-th response belongs to the n-th request
 //! in flight. No `RefCell` borrow is held across an `await`.
@@ -90,8 +89,8 @@ impl Worker {
                 let (request, reads) = requests.next();
                 sender.send(&request).await?;
                 self.in_flight.borrow_mut().push_back(Sent { due, sent: Instant::now(), reads });
-                // Notify after each request, not after the burst: a server stops reading while its responses are not
-                // read, so the burst would never end.
+                // Wake the receiver after each request, not after the whole burst. A server stops reading requests
+                // while its responses are unread, so the sender could otherwise block forever.
                 self.to_receive.notify_one();
                 has_sent = true;
             }

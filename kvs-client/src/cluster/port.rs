@@ -1,5 +1,4 @@
-//! `ForwardedPort`: a forwarded port of a pod as a stream. If forwarding fails, the stream returns the API server's
-//! error.
+//! Wraps the forwarded port of a pod as a stream. If forwarding fails, the stream returns the API server's error.
 
 use std::io;
 use std::pin::Pin;
@@ -23,7 +22,7 @@ impl<S> ForwardedPort<S> {
         Self { stream, failure: failure.fuse(), cause: None }
     }
 
-    /// Replaces an outcome by the port's error, if there is one.
+    /// Returns the forwarding error if there is one, and otherwise returns `outcome`.
     fn checked<T>(&mut self, context: &mut Context<'_>, outcome: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if let Poll::Ready(Some(cause)) = self.failure.poll_unpin(context) {
             self.cause = Some(cause.trim().to_owned());
@@ -36,7 +35,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for ForwardedPort<S> {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, space: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = space.filled().len();
         let outcome = Pin::new(&mut self.stream).poll_read(context, space);
-        // Return bytes that arrived before the failure first.
+        // If the read returned bytes, deliver them now. A later call reports the failure.
         if space.filled().len() > before { outcome } else { self.checked(context, outcome) }
     }
 }

@@ -1,4 +1,4 @@
-//! The commands that change keys: `set`, `rm`, `expire`, `add` and `clear`; and `ttl`.
+//! Runs the commands `set`, `rm`, `expire`, `ttl`, `add` and `clear`, and prints their results.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
@@ -26,7 +26,8 @@ pub(super) async fn set(
     output.done(&about(&key, "set", true))
 }
 
-/// Applies an update if its condition holds. `done` is the past participle for the error, such as `stored`.
+/// Applies an update if its condition holds. Otherwise returns an error that names the operation with `done`, such as
+/// `stored`.
 async fn update_if(session: &mut Session, update: Update, done: &str) -> Result<(), Error> {
     let cause = match update.condition {
         Expected::Missing => "the key exists already",

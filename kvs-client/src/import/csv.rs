@@ -44,7 +44,8 @@ impl Default for Records {
 }
 
 impl Records {
-    /// Parses more input. Returns how many bytes belong to the record, and whether the record is complete.
+    /// Parses the next chunk of input. Returns the number of consumed bytes, and whether the current record is
+    /// complete.
     pub(super) fn feed(&mut self, input: &[u8]) -> Result<(usize, bool), String> {
         let (space, ends) = (&mut self.bytes[self.length..], &mut self.ends[self.count..]);
         let (result, read, written, fields) = self.reader.read_record(input, space, ends);
@@ -81,7 +82,7 @@ impl Records {
             b"" | b"text" if std::str::from_utf8(key).is_ok() && std::str::from_utf8(value).is_ok() => {
                 Ok(Some((key.to_vec(), value.to_vec())))
             }
-            // A user could not type a key that is stored in another encoding.
+            // Refuse text in other encodings, because users could not type such a key to read its value.
             b"" | b"text" => Err("not UTF-8; convert the file (`iconv -f latin1 -t utf-8`) or use base64".into()),
             b"base64" => {
                 let decode = |name: &str, field: &[u8]| {

@@ -28,11 +28,11 @@ enum Record {
     Csv(Box<Records>),
 }
 
-/// An entry and its place in the input.
+/// An entry with its line number and position in the input.
 pub(super) struct Line {
-    /// The number of its first line, from 1.
+    /// The number of the line on which the entry begins, counted from 1.
     pub(super) line: u64,
-    /// The position after it.
+    /// The position in the input after the entry.
     pub(super) end: Position,
     pub(super) found: Found,
 }
@@ -58,7 +58,8 @@ impl<R: AsyncRead + Unpin> Lines<R> {
         Self { input, name, record, begun: None, read: Position::default() }
     }
 
-    /// Continues after a position that was imported before. Returns `false` if the input before it has changed.
+    /// Skips the input up to the position that an earlier run reached. Returns `false` if the skipped part has changed
+    /// since that run.
     pub(super) async fn resume_at(&mut self, from: Position) -> Result<bool, Error> {
         if matches!(self.record, Record::Csv(_)) {
             self.read_record().await?;
@@ -85,7 +86,7 @@ impl<R: AsyncRead + Unpin> Lines<R> {
         self.input.consume(length);
     }
 
-    /// The name of a line in errors.
+    /// Formats the name of the input and a line number for an error message.
     pub(super) fn place(&self, line: u64) -> String {
         format!("{}:{line}", self.name)
     }
@@ -100,8 +101,8 @@ impl<R: AsyncRead + Unpin> Lines<R> {
         Ok(None)
     }
 
-    /// The number of the next record's first line, with its entry unless the record is empty; `None` at the end of the
-    /// input.
+    /// Reads the next record. Returns the number of its first line, and its entry if it has one. Returns `None` at the
+    /// end of the input.
     async fn read_record(&mut self) -> Result<Option<(u64, Option<Found>)>, Error> {
         loop {
             let read = self.input.fill_buf().await.map_err(|error| cannot_read(&self.name, &error))?;
@@ -332,7 +333,7 @@ mod tests {
             let (expected, found) = (first.next().await.unwrap().unwrap(), second.next().await.unwrap().unwrap());
             assert_eq!((found.line, &found.found), (expected.line, &expected.found));
             assert!(second.next().await.unwrap().is_none());
-            // Another value, and an end of the input before the end of that line.
+            // The first input has a different value. The second input ends in the middle of the imported line.
             let end = usize::try_from(entry.end.bytes).unwrap();
             for other in [text.replacen('1', "2", 1), text[..end - 1].to_owned()] {
                 let mut other = Lines::new(other.as_bytes(), "input".into(), format);

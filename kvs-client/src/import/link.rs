@@ -1,4 +1,4 @@
-//! `Link`: a connection with a time limit for each send, flush and receive.
+//! Wraps the connection of an import, and applies a time limit to each send, flush and receive.
 //!
 //! Invariants: no step takes longer than its limit. Every success restarts the limits, so an import that makes progress
 //! has no time limit.
@@ -16,7 +16,8 @@ use crate::retry::Retry;
 /// A connection and its time limits.
 pub(super) struct Link<'a> {
     pub(super) connection: &'a mut Connection,
-    /// The time limit of a step. Until the first success, this is the time that earlier attempts have left.
+    /// The time limit of one send, flush or receive. Until the first success, the limit is reduced by the time that
+    /// earlier attempts used.
     pub(super) limit: Duration,
     pub(super) whole_limit: Duration,
     /// The deadline of the next response.

@@ -1,8 +1,8 @@
 //! `Redis`: reads the strings of a running Redis or Valkey server, with the time until they expire.
 //!
-//! Invariants: the value and expiry of a key come from one transaction. Each transaction has one key, as Redis Cluster
-//! requires. The server buffers replies of at most [`GROUP_BYTES`], or of one longer value. A key that exists
-//! during the whole import is read at least once.
+//! Invariants: the value and the expiry of a key are read in one transaction. Each transaction has one key, as Redis
+//! Cluster requires. Redis has to buffer at most [`GROUP_BYTES`] of replies at a time, unless a single value is larger.
+//! A key that exists during the whole import is read at least once.
 
 mod address;
 mod connection;
@@ -30,13 +30,13 @@ const SCAN_COUNT: &[u8] = b"5000";
 /// The maximum size of the values in one pipeline, in bytes.
 const GROUP_BYTES: usize = 4 * 1024 * 1024;
 
-/// Keys that can't be copied, by type.
+/// The number of keys that can't be copied, for each Redis type.
 type Skipped = BTreeMap<String, u64>;
 
 /// Strings that were read together, and the keys that were skipped before them.
 type Group = (Vec<Found>, Skipped);
 
-/// The strings of a Redis server. A task reads ahead.
+/// Returns the strings of a Redis server, which a background task reads ahead.
 pub(super) struct Redis {
     groups: Receiver<Result<Group, Error>>,
     group: std::vec::IntoIter<Found>,
@@ -48,7 +48,7 @@ pub(super) struct Redis {
 }
 
 impl Redis {
-    /// Connects and starts to read. Also returns the number of keys, unless a prefix selects some.
+    /// Connects and starts reading. If all keys are imported, also returns their number.
     pub(super) async fn open(url: &str, flags: &RedisFlags, limit: Duration) -> Result<(Self, Option<u64>), Error> {
         let address = RedisAddress::parse(url)?;
         let mut connection = connect(&address, flags, limit).await?;
@@ -71,7 +71,8 @@ impl Redis {
         Ok((Self { groups, group: Vec::new().into_iter(), seen: 0, skipped: Skipped::new(), other_databases }, total))
     }
 
-    /// The next string, with the number of keys so far as its position; `None` at the end. This call is cancel-safe.
+    /// Returns the next string, or `None` at the end. Its position is the number of keys read so far. This call is
+    /// cancel-safe.
     pub(super) async fn next(&mut self) -> Result<Option<Line>, Error> {
         loop {
             if let Some(found) = self.group.next() {
@@ -102,7 +103,7 @@ impl Redis {
     }
 }
 
-/// The numbers of the other databases that have keys; none if the user may not run INFO.
+/// Lists the other databases that have keys. The list is empty if the Redis user lacks the permission for INFO.
 async fn other_databases(connection: &mut RedisConnection, own: u32) -> Result<Vec<String>, Error> {
     let info = connection.all([vec![&b"INFO"[..], b"keyspace"]].into_iter()).await?;
     let [Reply::Bytes(info)] = &info[..] else { return Ok(Vec::new()) };
@@ -132,8 +133,8 @@ async fn connect(address: &RedisAddress, flags: &RedisFlags, limit: Duration) ->
     }
 }
 
-/// Authenticates and selects the database. The password in the URL takes precedence over the file, and the file over
-/// the variable of redis-cli.
+/// Authenticates and selects the database. The password comes from the URL, or else from the file, or else from
+/// `REDISCLI_AUTH`.
 async fn log_in(connection: &mut RedisConnection, address: RedisAddress, file: Option<&Path>) -> Result<(), Error> {
     let RedisAddress { user, password, database, .. } = address;
     let password = match (password, file) {
@@ -235,7 +236,7 @@ async fn read_strings(connection: &mut RedisConnection, keys: &[&[u8]]) -> Resul
         return Err(connection.refused(text));
     }
     let mut found = Vec::with_capacity(keys.len());
-    // Each fourth reply is that of EXEC.
+    // Each key has four replies: MULTI, GET, PTTL and EXEC. Only the reply to EXEC contains the results.
     for (key, reply) in keys.iter().zip(replies.into_iter().skip(3).step_by(4)) {
         if let Some([Reply::Bytes(value), Reply::Number(left)]) = reply.into_pair() {
             // PTTL is negative for a key that never expires. The store refuses a time of zero.

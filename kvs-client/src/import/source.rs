@@ -1,4 +1,4 @@
-//! `Source`: the entries to import, from a file or from a Redis server.
+//! Opens the file or Redis server to import from, and converts its entries to requests.
 
 use std::path::Path;
 use std::time::UNIX_EPOCH;
@@ -18,8 +18,8 @@ use crate::resume::Checkpoint;
 use crate::session::Session;
 use crate::value;
 
-/// `--resume` reads the imported part of the input again. Above this size, in bytes, a message announces the check: a
-/// slow disk reads this much in a second or two.
+/// `--resume` rereads the imported part of the input to verify it. If that part is larger than this many bytes, a
+/// message tells the user about the delay. A slow disk reads this much in a second or two.
 const SILENT_CHECK_BYTES: u64 = 256 * 1024 * 1024;
 
 /// Where entries come from.
@@ -105,8 +105,8 @@ async fn open_file(session: &mut Session, flags: &ImportFlags) -> Result<Opened<
     let mut lines = Lines::new(input, name.clone(), format);
     let total = metadata.as_ref().map(std::fs::Metadata::len);
     if !resume {
-        // Connect before the import: later, a broken connection counts as a temporary interruption, but a missing flag
-        // is permanent.
+        // Connect before the import starts, so that a missing flag such as --tls-ca fails at once. During the import, a
+        // broken connection would be retried.
         session.call(Verb::Ping).await?;
         return Ok((lines, Progress::new("imported", 0, total), None));
     }

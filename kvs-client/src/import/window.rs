@@ -1,17 +1,21 @@
-//! `Window`: the lines that were read and not yet completed, in order.
+//! Tracks the lines of an import from the time they are read until the server has stored them. This module does no I/O.
+//!
+//! The window keeps the lines in input order, and two indexes divide it into three parts:
 //!
 //! ```text
 //! [ answered, to be sent again | sent, awaiting response  | not sent on this connection ]
 //! 0 ............... answered ........................ sent ......................... len
 //! ```
-//! Answered lines leave the window at the front. After a `busy`, the refused line and all lines after it stay in the
-//! window. They are sent again in order, because a later line may set the same key.
+//! A line usually leaves the window when its response arrives. If the server refuses a line with `busy`, that line and
+//! all later lines stay in the window, even if the server stored the later lines. All of them are sent again in order,
+//! because a later line may set the same key as the refused line.
 
 use std::collections::VecDeque;
 
 use kvs_protocol::{Expiry, Request};
 
-/// The maximum number of lines in the window: twice the server's pipeline, so that the server always has input.
+/// The maximum number of lines in the window. It is twice the server's limit for pending requests, so that the server
+/// never waits for input.
 const MAX_LINES: usize = 2048;
 /// The maximum size of the keys and values in the window, in bytes. The line that exceeds the limit is still added.
 const MAX_BYTES: usize = 4 * 1024 * 1024;
@@ -39,7 +43,7 @@ pub(super) struct Entry {
     /// The position after the line.
     pub(super) end: Position,
     pub(super) request: Request,
-    /// The size of its key and value.
+    /// The size of the key and the value, in bytes.
     pub(super) bytes: usize,
 }
 
@@ -70,7 +74,7 @@ impl Window {
         self.sent > self.answered
     }
 
-    /// Whether answered lines must be sent again.
+    /// Whether the server refused a line temporarily, so that lines must be sent again.
     pub(super) fn is_postponed(&self) -> bool {
         self.answered > 0
     }
@@ -96,8 +100,8 @@ impl Window {
         self.sent = 0;
     }
 
-    /// Records a successful response for the next line. Returns the line if it left the window, which it does unless an
-    /// earlier line must be sent again.
+    /// Records a successful response for the oldest pending line, and removes and returns that line. If an earlier line
+    /// must be sent again, keeps the line and returns `None`.
     pub(super) fn confirm(&mut self) -> Option<Entry> {
         if self.answered > 0 {
             self.answered += 1;
@@ -106,12 +110,12 @@ impl Window {
         Some(self.take_answered())
     }
 
-    /// Records that the next answered line must be sent again.
+    /// Records that the oldest pending line was refused temporarily and must be sent again.
     pub(super) fn postpone(&mut self) {
         self.answered += 1;
     }
 
-    /// Removes and returns the next answered line, which is stored or was refused permanently.
+    /// Removes and returns the oldest pending line, after the server has stored it or refused it permanently.
     pub(super) fn take_answered(&mut self) -> Entry {
         let entry = self.entries.remove(self.answered).expect("a response belongs to a line that was sent");
         self.sent -= 1;

@@ -56,7 +56,7 @@ fn spec(flags: &KubectlBackupFlags) -> Value {
     json!({"storeRef": {"name": flags.store.name}, "target": {"persistentVolumeClaim": volume}})
 }
 
-/// `STORE-20260301-120000`, with the store's name truncated if necessary.
+/// Generates a backup name such as `STORE-20260301-120000`. A long store name is truncated.
 fn name_at(store: &str, now: Timestamp) -> String {
     let time = now.strftime("%Y%m%d-%H%M%S").to_string();
     let longest = LONGEST_NAME_BYTES - time.len() - 1;
@@ -72,7 +72,7 @@ pub(super) fn outcome(backup: &Value) -> Option<Result<(), String>> {
     Condition::find(backup, "Failed").filter(|failed| failed.holds).map(|failed| Err(failed.summary()))
 }
 
-/// The operator's message about a backup that was on the volume before this KvsBackup was created.
+/// If the KvsBackup reused a backup that was already on the volume, returns the operator's message about it.
 fn existing(backup: &Value) -> Option<String> {
     Condition::find(backup, "Complete").filter(|complete| complete.reason == "BackupFound").map(|found| found.message)
 }

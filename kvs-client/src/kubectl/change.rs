@@ -1,8 +1,8 @@
 //! `Change`: implements `hibernate`, `resume`, `pause` and `unpause`. Each sets one field of the spec and waits for one
 //! condition.
 //!
-//! Invariants: if the field has the wanted value, the store is not written. The condition counts only if it describes
-//! the spec that was written.
+//! Invariants: if the field already has the requested value, the store is not patched. The command ignores conditions
+//! that describe an older spec.
 
 use serde_json::{Value, json};
 

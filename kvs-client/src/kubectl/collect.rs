@@ -1,4 +1,4 @@
-//! `Collected`: a store and all objects related to it, read concurrently.
+//! Reads a store and all related objects from the cluster, for `doctor` and `report`. It changes nothing.
 //!
 //! Invariants: only the store itself must be readable. Any other part may be forbidden or missing; the rest is still
 //! collected. All parts are read concurrently, so the slowest call determines the duration.

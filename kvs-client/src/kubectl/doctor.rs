@@ -4,8 +4,8 @@
 //! detects problems that no condition can report: no operator is running, Kubernetes refuses a pod, the storage class
 //! does not exist, or a volume is full while the operator can't reach the server.
 //!
-//! Invariants: [`diagnose`] and [`from_status`] are pure. Each finding has evidence and the next command to type. Parts
-//! that could not be read are listed, so that an empty result is not mistaken for a healthy store.
+//! Invariants: [`diagnose`] and [`from_status`] do no I/O. Each finding has evidence and the next command to type.
+//! Objects that could not be read are listed, so that an empty result is not mistaken for a healthy store.
 
 mod crd;
 mod operator;
@@ -26,7 +26,7 @@ use crate::store::secrets::NamedSecrets;
 /// The exit code if a problem was found and printed.
 const FOUND: u8 = 8;
 
-/// The problems of a store, the root cause first. Pure.
+/// Returns the problems of a store, with the root cause first.
 pub(super) fn diagnose(view: &StoreView<'_>, collected: &Collected) -> Vec<Finding> {
     // Problems that the operator can't detect come first, because they explain what the operator reports.
     let unreported = [missing_class, refused_pod, full_volume].into_iter().filter_map(|find| find(view, collected));
@@ -38,12 +38,13 @@ pub(super) fn diagnose(view: &StoreView<'_>, collected: &Collected) -> Vec<Findi
     if findings.is_empty() { not_ready(view).into_iter().collect() } else { findings }
 }
 
-/// The problems that the store's own status reports. Pure.
+/// Returns the problems that the store's own status reports.
 pub(super) fn from_status(view: &StoreView<'_>) -> Vec<Finding> {
     in_order(view, Vec::new(), fault(view, &[]).into_iter().chain(refused_spec(view)).collect())
 }
 
-/// Orders the findings: faults first, unless the operator is not acting on the spec, which explains everything else.
+/// Orders the findings. Faults usually come first. If the operator is not applying the spec, that finding comes first,
+/// because it explains the others.
 fn in_order(view: &StoreView<'_>, mut management: Vec<Finding>, faults: Vec<Finding>) -> Vec<Finding> {
     management.extend(paused(view));
     let hibernated = Vec::from_iter(hibernated(view));
@@ -71,7 +72,7 @@ fn paused(view: &StoreView<'_>) -> Option<Finding> {
         .then(|| Finding::new("Paused", description, evidence, view.plugin("unpause")))
 }
 
-/// The condition Degraded, with the next command for its reason.
+/// Converts the condition Degraded to a finding. The reason of the condition determines the suggested command.
 fn fault(view: &StoreView<'_>, events: &[Value]) -> Option<Finding> {
     let degraded = view.condition("Degraded").filter(|degraded| degraded.holds)?;
     let poisoned = if degraded.reason == "ServerFailed" { poisoned_before(&degraded, events) } else { None };
@@ -104,8 +105,8 @@ fn replace_volume(view: &StoreView<'_>, message: &str) -> String {
     format!("{delete_claim} && {}", view.kubectl(&format!("delete pod {pod}")))
 }
 
-/// The message of a failed fsync since the store became degraded. After a restart, the server's own message may lack
-/// this cause.
+/// Finds an event about a failed fsync since the store became degraded, and returns its message. A restarted server may
+/// not report this cause any more.
 fn poisoned_before(degraded: &Condition, events: &[Value]) -> Option<String> {
     let since = degraded.since?;
     let event = events.iter().find(|event| {
@@ -191,7 +192,8 @@ pub(super) async fn run(cluster: &Cluster, name: &str, output: Output) -> Result
     let text = text(&collected, &findings, &format!("{}/{name}", cluster.namespace));
     let unknown: Vec<Value> = collected.unknown().iter().map(|(what, why)| json!({"what": what, "why": why})).collect();
     output.report(&text, &json!({"ok": findings.is_empty(), "findings": findings, "notLookedAt": unknown}))?;
-    // A hibernated or paused store also gives this exit code, because scripts check whether the store serves.
+    // A hibernated or paused store also exits with `FOUND`, because scripts use the exit code to check whether the
+    // store serves requests.
     if findings.is_empty() { Ok(()) } else { Err(Error::Reported(FOUND)) }
 }
 

@@ -33,7 +33,7 @@ pub(super) async fn run(cluster: &Cluster, flags: &LogsFlags) -> Result<(), Erro
     for pod in pods.iter().map(name_of) {
         for &is_previous in runs {
             let Some(text) = read(cluster, pod, is_previous, flags.tail).await? else { continue };
-            // The title differs from any log line.
+            // The arrows distinguish the title from the lines of the log.
             let title = format!("==> {pod}{} <==\n", if is_previous { ", the previous run" } else { "" });
             let text = shown(text);
             output::write(&[title.as_bytes(), text.as_bytes(), if text.ends_with('\n') { b"" } else { b"\n" }])?;

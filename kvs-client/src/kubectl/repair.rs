@@ -1,5 +1,5 @@
-//! `repair`: a Job on the volume of a hibernated store reports which keys can be saved and which are lost; with `--yes`
-//! a second Job saves them.
+//! Runs `repair` for a hibernated store. A first Job reads the store's volume and reports which keys can be saved and
+//! which are lost. With `--yes`, a second Job saves the keys.
 //!
 //! Invariants: nothing is written without `--yes`, and the losses are printed before anything is written. Only the
 //! volume of a hibernated store is used, and the server's lock file excludes a member that starts in the meantime. The
@@ -73,7 +73,7 @@ pub(super) async fn run(cluster: &Cluster, flags: &RepairFlags, output: Output) 
     output.report(&advice, &object(&place, &plan, Some(&done)))
 }
 
-/// The reason why a store's data can't be repaired now, with what to do first. Pure.
+/// Checks whether the store can be repaired now. If not, returns a message with the reason and the next step.
 fn precondition_error(store: &Value, pods: usize, namespace: &str, name: &str) -> Option<String> {
     let is_hibernated = Condition::find(store, "Available")
         .is_some_and(|available| available.is_current && available.reason == "Hibernated");

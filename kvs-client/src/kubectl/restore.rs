@@ -45,7 +45,7 @@ pub(super) async fn run(cluster: &Cluster, flags: &RestoreFlags, output: Output)
     output.report(&awaited, &object)
 }
 
-/// The spec of the new store. Pure.
+/// Builds the spec of the new store from the spec of `model`.
 fn spec(model: &Value, from: &str) -> Value {
     let mut spec = model["spec"].clone();
     if let Some(fields) = spec.as_object_mut() {

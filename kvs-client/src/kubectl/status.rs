@@ -1,4 +1,4 @@
-//! `status`: the state of a store as the operator reports it, and the next command.
+//! Runs `status`, which prints the state of a store as the operator reports it, and suggests the next command.
 
 use serde_json::{Value, json};
 

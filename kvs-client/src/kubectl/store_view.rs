@@ -1,4 +1,4 @@
-//! `StoreView`: a store, with accessors and suggested commands for a diagnosis.
+//! Reads the fields of a store for a diagnosis, and formats the commands that a finding suggests.
 
 use serde::Serialize;
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! Tab completion at the prompt: commands, their flags, and the keys of the store.
+//! Completes commands, flags and the keys of the store when the user presses the tab key at the prompt.
 //!
 //! Invariants: if the store is slow or unreachable, completion gives up after a short time and keeps the line. A
 //! suggested key is quoted so that it is parsed as the same key. Only the common prefix of all matching keys is
@@ -17,20 +17,20 @@ use crate::arguments::PromptLine;
 use crate::scan::Scan;
 use crate::session::Session;
 
-/// The maximum number of suggested keys. With [`MORE`] there are a hundred suggestions, which the editor lists without
-/// asking first.
+/// The maximum number of suggested keys. Together with [`MORE`], this makes 100 suggestions, which is the most that the
+/// editor lists without asking for confirmation.
 const MAX_KEYS: usize = 99;
 /// The last suggestion if there may be more keys. Selecting it leaves the typed word unchanged.
 const MORE: &str = "...";
-/// A suggestion that precedes [`MORE`] if no key was found in time, because the editor does not list a single
-/// suggestion.
+/// A placeholder that is shown before [`MORE`] if no key was found in time. The editor shows a list only if it has at
+/// least two suggestions.
 const NONE_YET: &str = "no key found yet";
 /// The page size of the scan for keys: small enough for a fast response over a slow connection.
 const PAGE_KEYS: u64 = 1_000;
 /// The time limit for a completion, so that the user does not notice a delay.
 const TIMEOUT: Duration = Duration::from_millis(700);
-/// The time after which no further page is requested. The rest of the time limit is for the last page: a timeout during
-/// a request would drop the connection.
+/// After this time, no further page is requested. This leaves time for the last page to arrive, because a timeout
+/// during a request would drop the connection.
 const PAGING_TIME: Duration = Duration::from_millis(500);
 
 /// A request for keys with a prefix, sent when the user presses the tab key.
@@ -63,10 +63,12 @@ impl KeyRequest {
                 keys.sort_unstable();
                 if keys.len() > MAX_KEYS {
                     is_truncated = true;
-                    // The first and the last key have the same common prefix as all of them.
+                    // Keep the first keys and the last key. In a sorted list, the first and the last key determine the
+                    // common prefix.
                     keys.drain(MAX_KEYS - 1..keys.len() - 1);
                     if keys[0].get(typed) != keys[MAX_KEYS - 1].get(typed) {
-                        // The common prefix can't be longer than the typed text, so more pages would not change it.
+                        // The keys already differ directly after the typed text, so more pages can't change their
+                        // common prefix.
                         break;
                     }
                 }
@@ -132,8 +134,8 @@ impl Suggester {
             return Vec::new();
         }
         let Ok(Found { keys, is_certain, is_truncated }) = answer.recv_timeout(TIMEOUT * 2) else { return Vec::new() };
-        // The editor inserts the common prefix of all suggestions. If the typed word is one of them, nothing is
-        // inserted.
+        // The editor inserts the common prefix of all suggestions. If the scan is incomplete, the typed word is added
+        // as a suggestion, so that the editor inserts nothing.
         let last = keys.last().filter(|_| is_certain).map_or_else(|| word.to_owned(), |key| words::quoted(key));
         let note = |text: &str| Pair { display: text.to_owned(), replacement: last.clone() };
         let none = (!is_certain && keys.is_empty()).then(|| note(NONE_YET));

@@ -21,7 +21,8 @@ use crate::output::print_info;
 
 /// The maximum number of lines in the history.
 const MAX_HISTORY_LINES: usize = 1_000;
-/// The silence that marks the end of a paste: longer than the pauses on a slow connection, and hardly noticeable.
+/// A paste counts as complete when no input arrives for this long. The time is longer than the gaps on a slow
+/// connection, but users hardly notice it.
 const SILENCE: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
 
 /// The result of reading.
@@ -76,7 +77,8 @@ impl Editor {
         }
     }
 
-    /// Discards the input that the editor has buffered after the last line. Only a new editor has an empty buffer.
+    /// Discards the input that the editor has buffered after the last line. The buffer can't be cleared, so the editor
+    /// is recreated.
     pub(super) fn discard_buffered_input(&mut self) -> Result<(), Error> {
         let config = self.lines.config_mut().clone();
         let history = std::mem::take(self.lines.history_mut());

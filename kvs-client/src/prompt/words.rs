@@ -13,8 +13,8 @@ use std::str::Chars;
 
 use crate::escape;
 
-/// Splits a line into words, each with whether it begins with a quote or a backslash. Returns a message if the line is
-/// invalid.
+/// Splits a line into words. Each word has a flag that is true if the word begins with a quote or a backslash. Returns
+/// an error message if the line is invalid.
 pub(super) fn split(line: &str) -> Result<Vec<(OsString, bool)>, String> {
     let mut words = Vec::new();
     let mut word: Option<(Vec<u8>, bool)> = None;
@@ -50,10 +50,11 @@ pub(super) fn lines(text: &str) -> Vec<&str> {
     lines
 }
 
-/// The end of the first line in a text; `None` if there is only one line. A quote can enclose newlines only if it
-/// begins a word and is closed: otherwise it may be an apostrophe.
+/// Finds the end of the first line in a text; `None` if there is only one line. A newline between quotes does not end
+/// the line, provided that the opening quote begins a word and is closed later. Any other quote may be an apostrophe.
 fn line_end(text: &str) -> Option<usize> {
-    // The open quote with whether it begins a word, and the first newline after it.
+    // `quote` is the open quote character and whether it begins a word. `held` is the position of the first newline
+    // inside that quote.
     let (mut quote, mut held) = (None, None);
     let (mut is_escaped, mut is_in_word) = (false, false);
     for (place, character) in text.char_indices() {

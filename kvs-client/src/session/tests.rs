@@ -271,7 +271,8 @@ async fn a_restart_of_another_member_is_not_taken_for_a_restart_of_the_stalled_o
 async fn polling_continues_until_a_new_server_has_started() {
     let (listener, target) = listen(ConnectOptions::default()).await;
     tokio::spawn(async move {
-        // First the server that only stopped responding, then its successor.
+        // The first connection reaches the server that stopped responding. The second connection reaches a restarted
+        // server.
         for uptime_s in [30, 0] {
             let (mut stream, _) = listener.accept().await.unwrap();
             stream.read_u8().await.unwrap();

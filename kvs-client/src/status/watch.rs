@@ -11,9 +11,9 @@
 //!   compaction 2 done   0 failed   idle   backlog 0 B
 //! ```
 //!
-//! Invariants: on a terminal each text replaces the previous one, so its lines fit 80 columns and never wrap. Elsewhere
-//! the texts follow each other; as JSON, each is one object on one line. Only numbers are taken from the server's
-//! response.
+//! Invariants: on a terminal, each update replaces the previous update, so its lines fit into 80 columns and never
+//! wrap. In a pipe or file, the updates are appended. In JSON, each update is one object on one line. Only numbers are
+//! taken from the server's response.
 
 use std::time::{Duration, Instant};
 
@@ -70,8 +70,8 @@ async fn snapshot(session: &mut Session) -> Result<Snapshot, Error> {
     Ok(Snapshot { at: Instant::now(), info })
 }
 
-/// The rates and latencies between two reads, and the state at the second one, as JSON. A figure that the engine does
-/// not report is null.
+/// Computes the rates and latencies between two snapshots, and returns them as JSON with the state in the second
+/// snapshot. A figure that the engine does not report is null.
 fn between(before: &Snapshot, now: &Snapshot, place: &str) -> Value {
     let seconds = now.at.duration_since(before.at).as_secs_f64().max(1e-3);
     let rate = |section: &str, field: &str| {
@@ -213,7 +213,7 @@ mod tests {
         assert_eq!([Some(0.0), Some(999.0), Some(4_100_000.0), None].map(size), ["0 B", "999 B", "4.1 MB", "-"]);
     }
 
-    /// Zeros would look as if all data were lost.
+    /// Figures that the server does not report must not be shown as zero, which would look like data loss.
     #[test]
     fn unreported_figures_are_printed_as_dashes() {
         let snapshot = || {

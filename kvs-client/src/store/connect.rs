@@ -14,8 +14,8 @@ use crate::error::Error;
 use crate::kubernetes::{ClusterError, StoreName};
 use crate::security::Security;
 
-/// How long a member may take to respond before the next one is tried. The pod on a lost node stays ready for about 40
-/// s.
+/// If a member does not respond within this time, the next member is tried. Kubernetes reports a pod on a failed node
+/// as ready for about 40 seconds.
 const NEXT_MEMBER_AFTER: Duration = Duration::from_secs(1);
 
 /// Connects to the first ready pod that responds.
@@ -35,7 +35,8 @@ pub(super) async fn connect(cluster: &Cluster, name: &StoreName, security: &Secu
         let (stream, place) = (cluster.forward(pod, CLIENT_PORT).await?, format!("store {name} (pod {pod})"));
         let mut connection = Connection::open(stream, &host, &options, place.clone()).await?;
         if ready.len() > 1 {
-            // A member that is cut off from the others responds to a read only after seconds.
+            // Test the member with a read. A member that is cut off from the others takes seconds to respond, so
+            // another member is chosen.
             let read = Verb::Exists { key: b"kvs-client".to_vec() };
             connection.exchange(&read.into()).await.map_err(|error| broken(place, &error, "try again"))?;
         }

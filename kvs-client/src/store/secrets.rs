@@ -1,4 +1,4 @@
-//! The Secrets that a KvsStore names for TLS and for tokens.
+//! Reads the Secrets that a KvsStore names for TLS and for tokens.
 //!
 //! Invariants: a Secret is read by its name, in the store's own namespace, and only if no flag replaces it. If the
 //! store names no Secrets, the connection uses plain TCP without a token.

@@ -1,6 +1,6 @@
-//! `RedisAddress`: the Redis server to import from, as HOST:PORT or as a URL.
+//! Parses the address of the Redis server to import from, given as HOST:PORT or as a URL.
 //!
-//! Invariant: no error shows any part of the text, which can contain a password.
+//! Invariant: errors never quote the address, because it can contain a password.
 
 use kvs_protocol::Token;
 
@@ -52,7 +52,7 @@ impl RedisAddress {
     }
 }
 
-/// Decodes `%40` and the like.
+/// Decodes the percent-encoding of a URL, such as `%40`.
 fn decode(text: &str) -> Option<Vec<u8>> {
     let mut parts = text.split('%');
     let mut decoded = parts.next()?.as_bytes().to_vec();

@@ -1,4 +1,4 @@
-//! `RedisConnection`: a minimal RESP client.
+//! Sends commands to a Redis server and parses its replies, as a minimal RESP client.
 //!
 //! Invariants: every exchange has a time limit. After an error of the stream, the connection is unusable.
 
@@ -10,7 +10,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use crate::connection::Stream;
 use crate::error::Error;
 
-/// The longest line of a reply, in bytes. Values are not lines.
+/// The maximum length of a line in a reply, in bytes. This limit does not apply to values, which have a length prefix.
 const MAX_LINE_BYTES: u64 = 64 * 1024;
 
 /// A reply.
@@ -115,7 +115,7 @@ async fn read_reply(stream: &mut BufReader<impl Stream>) -> io::Result<Reply> {
         "$" => {
             let length = number()?.unsigned_abs();
             let mut bytes = Vec::new();
-            // Reserve memory as bytes arrive, not as announced.
+            // Grow the buffer as bytes arrive, because the announced length may be wrong and very large.
             (&mut *stream).take(length).read_to_end(&mut bytes).await?;
             let mut end = [0; 2];
             stream.read_exact(&mut end).await?;

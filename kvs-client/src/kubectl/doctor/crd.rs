@@ -44,7 +44,7 @@ fn own() -> Option<Value> {
     documents.find(|document| document["spec"]["names"]["kind"] == "KvsStore")
 }
 
-/// The first field of one CRD that the other CRD lacks.
+/// Finds the first field that is in the schema `wanted` but not in the schema `found`.
 fn missing_field(wanted: &Value, found: &Value) -> Option<String> {
     missing_below("", wanted.pointer(SCHEMA)?, found.pointer(SCHEMA)?)
 }

@@ -7,8 +7,8 @@ use crate::cluster::name_of;
 use crate::kubectl::collect::Collected;
 use crate::kubectl::store_view::{Finding, StoreView};
 
-/// An operator renews its Lease every 2 s. This limit, in seconds, is much higher, because clocks differ between
-/// machines.
+/// A Lease that was not renewed for this many seconds counts as abandoned. An operator renews its Lease every 2 s, but
+/// the limit must allow for clock differences between machines.
 const LEASE_LIMIT_S: i64 = 300;
 /// An operator processes a change within seconds. If a change is unprocessed for longer than this, in seconds, no
 /// operator manages the store.
@@ -68,7 +68,8 @@ fn unseen(view: &StoreView<'_>, collected: &Collected) -> Option<String> {
     if store["status"]["observedGeneration"].as_i64() == store["metadata"]["generation"].as_i64() {
         return None;
     }
-    // The managed fields contain the time of each program's last change. A new store or a recent change proves nothing.
+    // Find the time of the last change in `managedFields`. If the store was created or changed recently, the operator
+    // may simply not have processed it yet.
     let created: Timestamp = view.text("/metadata/creationTimestamp").parse().ok()?;
     let fields = store.pointer("/metadata/managedFields").and_then(Value::as_array);
     let changes = fields.into_iter().flatten().filter(|entry| entry["subresource"].is_null());

@@ -11,10 +11,10 @@ use serde_json::Value;
 
 /// The replacement for a secret.
 const REMOVED: &str = "[removed]";
-/// The minimum length of a secret, in bytes. Shorter values are not secret and occur in any text.
+/// The minimum length of a value that is redacted, in bytes. Shorter values would match all over the report.
 const SHORTEST_VALUE_BYTES: usize = 3;
-/// The minimum length of a part of a secret, in bytes, such as a word in a list of tokens. Shorter words belong to the
-/// list's syntax.
+/// The minimum length of a single line or word of a secret that is redacted, in bytes. Shorter words are usually
+/// syntax, such as the field names in a token file.
 const SHORTEST_PART_BYTES: usize = 8;
 /// Matches text that looks like a secret: private keys in PEM, even if truncated; the word after `Bearer`; JSON Web
 /// Tokens.
@@ -27,7 +27,8 @@ const PATTERN: &str = concat!(
 /// The secrets to remove.
 #[derive(Default)]
 pub(super) struct Redaction {
-    /// In descending order of length, so that no part of a longer secret remains.
+    /// The secrets, with the longest first. Replacing a short secret first could leave parts of a longer secret in the
+    /// text.
     secrets: Vec<String>,
 }
 
