@@ -1,4 +1,4 @@
-//! The record of a completed backup: its checksum file, and the report for the program that started it.
+//! Defines the checksum file of a completed backup, and the report for the program that started the backup.
 //!
 //! `kvs-client backup` writes both, `kvs-server restore` checks the checksums, and the operator reads the report from
 //! the pod's termination message. The checksum file has the format of `sha256sum`, so an administrator can check it
@@ -28,8 +28,8 @@ pub struct Checksums(pub BTreeMap<String, String>);
 impl Checksums {
     /// The text of the checksum file, for a backup whose directory has this name.
     #[must_use]
-    pub fn to_text(&self, folder: &str) -> String {
-        self.0.iter().map(|(name, sum)| format!("{sum}  {folder}/{name}\n")).collect()
+    pub fn to_text(&self, directory: &str) -> String {
+        self.0.iter().map(|(name, sum)| format!("{sum}  {directory}/{name}\n")).collect()
     }
 
     /// Parses the text of a checksum file. The name of the directory is ignored, because a backup may have been moved.

@@ -31,7 +31,7 @@ pub fn validity(der: &[u8]) -> Option<Validity> {
     if let Some((_, rest)) = expect(fields, VERSION) {
         fields = rest;
     }
-    // Serial number, algorithm, issuer.
+    // Skip the serial number, the signature algorithm and the issuer.
     for _ in 0..3 {
         fields = element(fields)?.2;
     }
@@ -85,7 +85,8 @@ fn seconds(tag: u8, text: &[u8]) -> Option<i64> {
     Some(((days(year, month, day) * 24 + hour) * 60 + minute) * 60 + second)
 }
 
-/// Days since 1970 in the Gregorian calendar. Years begin in March, so that the leap day is the last day.
+/// Converts a Gregorian date to days since 1970. The calculation starts each year in March, so that a leap day is the
+/// last day of its year.
 fn days(year: i64, month: i64, day: i64) -> i64 {
     let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
     let days_before_month = (153 * month + 2) / 5;

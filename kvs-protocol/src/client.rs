@@ -70,10 +70,10 @@ impl<W: AsyncWrite + Unpin> RequestSender<W> {
         Self { writer, buffer: Cursor::default() }
     }
 
-    /// Sends a request, at the latest at the next [`flush`](Self::flush).
+    /// Buffers a request. It is sent when the buffer is full or when [`flush`](Self::flush) is called.
     ///
     /// # Errors
-    /// Every error of the connection.
+    /// Returns the I/O error of the connection.
     pub async fn send(&mut self, request: &Request) -> io::Result<()> {
         request.encode(self.buffer.get_mut());
         if self.buffer.get_ref().len() >= WRITE_BUFFER_BYTES {
@@ -85,7 +85,7 @@ impl<W: AsyncWrite + Unpin> RequestSender<W> {
     /// Sends the buffered requests.
     ///
     /// # Errors
-    /// Every error of the connection.
+    /// Returns the I/O error of the connection.
     pub async fn flush(&mut self) -> io::Result<()> {
         self.write_buffer().await?;
         self.writer.flush().await
@@ -95,7 +95,7 @@ impl<W: AsyncWrite + Unpin> RequestSender<W> {
     /// already have sent the reason before it closed the connection, so the response is still read.
     ///
     /// # Errors
-    /// Every [`ClientError`] except `Refused` and `Broken`.
+    /// Can return any [`ClientError`] except `Refused` and `Broken`.
     pub async fn exchange(
         &mut self,
         request: &Request,
@@ -137,7 +137,7 @@ impl<R: AsyncRead + Unpin> ResponseReceiver<R> {
     /// Waits for the next response. Can be cancelled without losing bytes.
     ///
     /// # Errors
-    /// Every [`ClientError`] except `Refused` and `Broken`.
+    /// Can return any [`ClientError`] except `Refused` and `Broken`.
     pub async fn receive(&mut self) -> Result<Response, ClientError> {
         loop {
             if let Some(line) = self.frames.next_line()? {
@@ -169,11 +169,11 @@ impl<S: AsyncRead + AsyncWrite> Client<S> {
     /// Sends one request and waits for its response.
     ///
     /// # Errors
-    /// Every [`ClientError`].
+    /// Can return any [`ClientError`].
     pub async fn call(&mut self, request: &Request) -> Result<Answer, ClientError> {
         self.begin()?;
         let response = self.sender.exchange(request, &mut self.receiver).await?;
-        // If a part of the request was not sent, the server has responded early and sends no further response.
+        // If the server responded before the whole request was sent, the connection can't be used again.
         self.is_idle = self.sender.buffer.get_ref().is_empty();
         Ok(response.body?)
     }
@@ -181,7 +181,7 @@ impl<S: AsyncRead + AsyncWrite> Client<S> {
     /// Sends all requests without waiting for each response, and returns the responses in order.
     ///
     /// # Errors
-    /// Every [`ClientError`] except `Refused`. A refusal is returned in the response to its request.
+    /// Can return any [`ClientError`] except `Refused`. A refusal is returned in the response to its request.
     pub async fn pipeline(&mut self, requests: &[Request]) -> Result<Vec<Response>, ClientError> {
         self.begin()?;
         let Self { sender, receiver, .. } = self;
@@ -207,7 +207,7 @@ impl<S: AsyncRead + AsyncWrite> Client<S> {
     /// Stores a value. When this returns, the value is as durable as the server's sync mode specifies.
     ///
     /// # Errors
-    /// Every [`ClientError`].
+    /// Can return any [`ClientError`].
     pub async fn set(&mut self, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Result<(), ClientError> {
         self.call(&Verb::Set { key: key.into(), value: value.into() }.into()).await.map(|_| ())
     }
@@ -215,7 +215,7 @@ impl<S: AsyncRead + AsyncWrite> Client<S> {
     /// The value of a key, or `None`.
     ///
     /// # Errors
-    /// Every [`ClientError`].
+    /// Can return any [`ClientError`].
     pub async fn get(&mut self, key: impl Into<Vec<u8>>) -> Result<Option<Vec<u8>>, ClientError> {
         match self.call(&Verb::Get { key: key.into() }.into()).await? {
             Answer::Null => Ok(None),
@@ -227,7 +227,7 @@ impl<S: AsyncRead + AsyncWrite> Client<S> {
     /// Whether a key has a value.
     ///
     /// # Errors
-    /// Every [`ClientError`].
+    /// Can return any [`ClientError`].
     pub async fn exists(&mut self, key: impl Into<Vec<u8>>) -> Result<bool, ClientError> {
         match self.call(&Verb::Exists { key: key.into() }.into()).await? {
             Answer::Bool(exists) => Ok(exists),
@@ -238,15 +238,15 @@ impl<S: AsyncRead + AsyncWrite> Client<S> {
     /// Removes a key, which must exist.
     ///
     /// # Errors
-    /// Every [`ClientError`]; a missing key is `Refused` with [`ErrorCode::KeyNotFound`].
+    /// Can return any [`ClientError`]; a missing key is `Refused` with [`ErrorCode::KeyNotFound`].
     pub async fn remove(&mut self, key: impl Into<Vec<u8>>) -> Result<(), ClientError> {
         self.call(&Verb::Remove { key: key.into() }.into()).await.map(|_| ())
     }
 
-    /// Applies all changes atomically: after a crash, all of them or none.
+    /// Applies all changes atomically. After a crash, either all changes are stored or none.
     ///
     /// # Errors
-    /// Every [`ClientError`].
+    /// Can return any [`ClientError`].
     pub async fn batch(&mut self, changes: Vec<Change>) -> Result<(), ClientError> {
         self.call(&Verb::Batch(changes).into()).await.map(|_| ())
     }
@@ -254,7 +254,7 @@ impl<S: AsyncRead + AsyncWrite> Client<S> {
     /// Authenticates this connection.
     ///
     /// # Errors
-    /// Every [`ClientError`]; an unknown token is `Refused` with [`ErrorCode::Unauthenticated`].
+    /// Can return any [`ClientError`]; an unknown token is `Refused` with [`ErrorCode::Unauthenticated`].
     pub async fn authenticate(&mut self, token: Token) -> Result<(), ClientError> {
         self.call(&Verb::Auth { token }.into()).await.map(|_| ())
     }
@@ -262,7 +262,7 @@ impl<S: AsyncRead + AsyncWrite> Client<S> {
     /// Checks that the server responds.
     ///
     /// # Errors
-    /// Every [`ClientError`].
+    /// Can return any [`ClientError`].
     pub async fn ping(&mut self) -> Result<(), ClientError> {
         self.call(&Verb::Ping.into()).await.map(|_| ())
     }

@@ -1,4 +1,4 @@
-//! The server's configuration file in YAML, written by users or by the operator.
+//! Defines the server's YAML configuration file, which users or the operator write.
 //!
 //! Invariants: fields have the same names as the flags and the fields of the KvsStore; unknown fields are refused;
 //! missing fields have the server's default, so a file from an older operator stays valid.

@@ -1,4 +1,4 @@
-//! `ConnectOptions`: the transport of a client, plain TCP or TLS, and its authentication.
+//! Opens a client connection over plain TCP or TLS, and authenticates it with a token.
 //!
 //! Invariants: a server is accepted only if its certificate has the expected name and is signed by one of the caller's
 //! CAs. A token is sent only after that check, and is never printed.
@@ -66,7 +66,7 @@ impl ClientTls {
     /// Reads the CA certificates, and optionally the client's certificate and key, from PEM files.
     ///
     /// # Errors
-    /// Every [`TlsError`].
+    /// Can return any [`TlsError`].
     pub fn from_files(ca_certificates: &Path, identity: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
         let read = |path: &Path| std::fs::read(path).map_err(|source| TlsError::File { path: path.to_owned(), source });
         let ca_certificates = read(ca_certificates)?;
@@ -79,7 +79,7 @@ impl ClientTls {
     /// Like [`from_files`](Self::from_files), with the contents of the files.
     ///
     /// # Errors
-    /// Every [`TlsError`] except `File`.
+    /// Can return any [`TlsError`] except `File`.
     pub fn from_pem(ca_certificates: &[u8], identity: Option<(&[u8], &[u8])>) -> Result<Self, TlsError> {
         let mut roots = RootCertStore::empty();
         for certificate in certificates("the CA certificate", ca_certificates)? {
@@ -121,11 +121,11 @@ impl ConnectOptions {
     /// Connects by TCP, performs the TLS handshake and authenticates, according to the options. Has no timeout.
     ///
     /// # Errors
-    /// Every [`ClientError`]; a refused token is `Refused`.
+    /// Can return any [`ClientError`]; a refused token is `Refused`.
     pub async fn connect(&self, host: &str, port: u16) -> Result<Client<Stream<TcpStream>>, ClientError> {
         let stream = TcpStream::connect((host, port)).await?;
-        // Requests are small, and the caller waits for each response. If this option can't be set, the next use of the
-        // socket fails too.
+        // Disable Nagle's algorithm, because requests are small and the caller waits for each response. An error can be
+        // ignored here, because the next use of the socket would fail too.
         let _ = stream.set_nodelay(true);
         self.over(stream, host).await
     }
@@ -148,7 +148,7 @@ impl ConnectOptions {
     /// Performs only the TLS handshake, for callers that send their own requests.
     ///
     /// # Errors
-    /// Every error of the connection. A failed handshake has the kind [`io::ErrorKind::InvalidData`].
+    /// Returns the I/O error of the connection. A failed handshake has the kind [`io::ErrorKind::InvalidData`].
     pub async fn secure<S>(&self, stream: S, host: &str) -> io::Result<Stream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,

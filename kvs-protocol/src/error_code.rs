@@ -1,4 +1,4 @@
-//! The error codes that a response can contain.
+//! Defines the error codes that a response can contain.
 //!
 //! Invariants: programs use the code and never the message; a published code keeps its meaning; a client reads an
 //! unknown code of a newer server as [`ErrorCode::Other`] and still gets the message.

@@ -1,8 +1,8 @@
 //! `FrameBuffer`: splits a stream of bytes into lines of limited length.
 //!
-//! Invariants: no line longer than the limit is ever stored; each byte is searched for a line end only once. The buffer
-//! starts small and doubles while a line needs more space. It shrinks after a long line is taken, even if more bytes
-//! follow that line.
+//! Invariants: a line longer than the limit is never stored, and each byte is searched for a line end only once. The
+//! buffer starts small and doubles while a line needs more space. It shrinks after a long line is consumed, even if
+//! more bytes follow that line.
 
 use std::io;
 
@@ -10,7 +10,8 @@ use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 /// Initial size of a buffer, in bytes. Many requests fit, and 10,000 idle connections need little memory.
 pub const INITIAL_BUFFER_BYTES: usize = 4 * 1024;
-/// Maximum size of a buffer between lines, in bytes. A larger buffer was needed for one long line and is freed.
+/// Maximum size that a buffer keeps between lines, in bytes. A buffer that grew larger for a long line shrinks
+/// afterwards.
 const KEPT_BUFFER_BYTES: usize = 64 * 1024;
 
 /// A line is longer than the limit.
@@ -21,10 +22,10 @@ pub struct FrameTooLarge {
     pub limit_bytes: usize,
 }
 
-/// Received bytes that are not taken as lines yet.
+/// Buffers received bytes until they form complete lines.
 #[derive(Debug)]
 pub struct FrameBuffer {
-    /// Initialized over its whole length. The received bytes are at `[start, end)`.
+    /// The buffer, which is fully initialized. The unconsumed bytes are at `[start, end)`.
     bytes: Vec<u8>,
     start: usize,
     end: usize,
@@ -71,7 +72,7 @@ impl FrameBuffer {
         }
     }
 
-    /// The received bytes that are not taken yet.
+    /// The received bytes that have not been consumed yet.
     #[must_use]
     pub fn pending(&self) -> &[u8] {
         &self.bytes[self.start..self.end]
@@ -80,15 +81,15 @@ impl FrameBuffer {
     /// Removes the first `count` received bytes, for protocols that are not line-based.
     ///
     /// # Panics
-    /// If fewer bytes are there.
+    /// If the buffer has fewer than `count` unconsumed bytes.
     pub fn consume(&mut self, count: usize) {
-        assert!(count <= self.end - self.start, "the bytes to remove have been received");
+        assert!(count <= self.end - self.start, "`count` exceeds the number of received bytes");
         self.start += count;
         self.searched = 0;
     }
 
-    /// Overwrites the bytes that were taken, because they may contain a secret. Also overwrites the stale copies that
-    /// remain behind the received bytes after a move to the front.
+    /// Overwrites the consumed bytes, because they may contain a secret. Also overwrites the unused end of the buffer,
+    /// which can hold stale copies after bytes were moved to the front.
     pub fn wipe_taken(&mut self) {
         self.bytes[..self.start].fill(0);
         self.bytes[self.end..].fill(0);
@@ -114,7 +115,8 @@ impl FrameBuffer {
         if pending < kept {
             return kept;
         }
-        // One byte beyond the limit is enough to detect a line that is too long, and one more is for its line end.
+        // Grow to at most the limit plus two bytes. One extra byte detects a line that is too long, and the other is
+        // for the line end.
         (kept * 2).min(self.limit_bytes.saturating_add(2).max(INITIAL_BUFFER_BYTES)).max(pending + 1)
     }
 
@@ -129,7 +131,7 @@ impl FrameBuffer {
         }
     }
 
-    /// Frees the memory that a long line needed, after it was taken.
+    /// Shrinks the buffer after a long line has been consumed.
     pub fn give_back(&mut self) {
         self.shrink_above(KEPT_BUFFER_BYTES);
     }
@@ -155,8 +157,8 @@ impl FrameBuffer {
         self.start = 0;
     }
 
-    /// The space for the next bytes, which has at least one byte. Report the number of written bytes with
-    /// [`filled`](Self::filled).
+    /// Returns the free part of the buffer, which is never empty. After writing received bytes into it, call
+    /// [`filled`](Self::filled) with their number.
     pub fn space(&mut self) -> &mut [u8] {
         self.give_back();
         let needed = self.capacity_needed_bytes();
@@ -173,13 +175,14 @@ impl FrameBuffer {
     /// Records that `count` bytes were written to the beginning of [`space`](Self::space).
     pub fn filled(&mut self, count: usize) {
         self.end += count;
-        assert!(self.end <= self.bytes.len(), "a reader writes no more than the space");
+        assert!(self.end <= self.bytes.len(), "`count` exceeds the free space of the buffer");
     }
 
-    /// Waits for more bytes from a reader. Returns 0 at its end. Can be cancelled without losing bytes.
+    /// Reads more bytes into the buffer, and returns their number, or 0 at the end of the stream. This call is
+    /// cancel-safe.
     ///
     /// # Errors
-    /// Every error of the reader.
+    /// Returns the I/O error of the reader.
     pub async fn fill_from(&mut self, reader: &mut (impl AsyncRead + Unpin)) -> io::Result<usize> {
         let count = reader.read(self.space()).await?;
         self.filled(count);

@@ -1,5 +1,5 @@
-//! The protocol and the formats that server, client and operator share. This crate depends on neither the engine nor
-//! Kubernetes.
+//! Defines the protocol and the formats that the server, the client and the operator share. This crate does not depend
+//! on the engine or on Kubernetes.
 //!
 //! * [`names`]: the names of options in flags, YAML files, the custom resource and log lines.
 //! * [`config`]: the server's configuration file, which the operator writes and the server reads.

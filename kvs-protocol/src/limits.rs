@@ -1,4 +1,4 @@
-//! The size limits of the protocol. The maximum length of a line follows from the longest key and value.
+//! Defines the size limits of the protocol. The maximum length of a line is computed from the longest key and value.
 //!
 //! Invariants: a request with a key and a value within their limits always fits into a line, even if every character is
 //! escaped. This crate does not depend on the engine, so a server test checks that both have the same limits.
@@ -12,7 +12,8 @@ pub const HIGHEST_MAX_VALUE_BYTES: usize = 64 * 1024 * 1024;
 /// Maximum number of changes in a batch. A batch is applied in one step, so a request for one of its keys waits for the
 /// whole batch.
 pub const MAX_BATCH_CHANGES: usize = 10_000;
-/// Maximum number of keys in the commands between MULTI and EXEC: client libraries send bulk loads as transactions.
+/// Maximum number of keys in the commands between MULTI and EXEC. The limit is high, because client libraries send bulk
+/// loads as transactions.
 pub const MAX_TRANSACTION_KEYS: usize = 100_000;
 /// Maximum size of the commands between MULTI and EXEC, in bytes. If the limit for a single command is higher, that
 /// limit applies instead.
@@ -23,7 +24,7 @@ pub const MAX_PAGE_ENTRIES: u32 = 10_000;
 pub const MAX_PAGE_BYTES: usize = 1024 * 1024;
 /// Size of one part of a backup in bytes, before base64. Parts are small, so that a slow reader needs little memory.
 pub const BACKUP_PART_BYTES: usize = 48 * 1024;
-/// The longest request id that is text, in bytes. A UUID with a prefix fits.
+/// Maximum length of a request id that is a string, in bytes. This is enough for a UUID with a prefix.
 pub const MAX_ID_BYTES: usize = 64;
 
 /// Maximum number of JSON bytes for one byte of a string: `\u0001` is the longest form.

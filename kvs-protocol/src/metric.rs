@@ -1,5 +1,6 @@
-//! `Metric`: the description of one exported metric. Server and operator each have a catalogue of their metrics. The
-//! registration, documentation, dashboards and alert rules are generated from the catalogues or checked against them.
+//! Describes an exported metric: its name, kind, unit, labels and help. The server and the operator each have a
+//! catalogue of these descriptions. The registration, documentation, dashboards and alert rules are generated from the
+//! catalogues or checked against them.
 //!
 //! Invariants: a name ends with its base unit, then `_total` for counters; labels have fixed sets of values; each
 //! metric answers a question of an administrator.
@@ -53,7 +54,7 @@ impl Unit {
         }
     }
 
-    /// The end of a metric's name with this unit, before `_total`.
+    /// The suffix that a metric with this unit must have in its name, before any `_total`.
     const fn suffix(self) -> &'static str {
         match self {
             Self::Count | Self::Flag => "",

@@ -1,4 +1,5 @@
-//! The names of options, which are the same in flags, YAML files, the custom resource and log lines.
+//! Defines the values of settings such as `engine` and `sync`. They are spelled the same in flags, YAML files, the
+//! custom resource and log lines.
 //!
 //! Invariants: each name has one spelling, in serde's `camelCase`, and `Display` and `FromStr` use the same spelling.
 
@@ -62,7 +63,7 @@ names! {
         SharedQueue => "sharedQueue",
         /// Rayon's work-stealing pool.
         Rayon => "rayon",
-        /// On the thread that serves the connection, without a handover to another thread.
+        /// Requests run on the thread that serves the connection.
         #[default]
         Inline => "inline",
     }
@@ -71,13 +72,14 @@ names! {
 names! {
     /// When an acknowledged write is durable.
     SyncMode, "sync mode", {
-        /// Before it is acknowledged. No acknowledged write is lost in a power failure.
+        /// A write is durable before it is acknowledged, so a power failure loses no acknowledged write.
         #[default]
         Always => "always",
-        /// Within a fixed time after it was acknowledged. A power failure can lose the writes of that time.
+        /// A write is durable within a fixed interval after it is acknowledged. A power failure can lose the writes of
+        /// the last interval.
         Interval => "interval",
-        /// When the operating system writes it to the disk. Writes survive a crash of the process, but not of the
-        /// machine.
+        /// A write is durable when the operating system writes it to the disk. Writes survive a crash of the process,
+        /// but not a crash of the machine.
         Os => "os",
     }
 }
@@ -98,10 +100,10 @@ names! {
 names! {
     /// The permissions of an authenticated client.
     Role, "role", {
-        /// Requests that change nothing.
+        /// The client may send only requests that change nothing.
         #[default]
         Read => "read",
-        /// All requests.
+        /// The client may send all requests.
         Write => "write",
     }
 }

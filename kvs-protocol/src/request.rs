@@ -1,4 +1,5 @@
-//! `Request`: one line from client to server, such as `{"set":{"key":"k","value":"v"},"id":7}`.
+//! Defines the requests that a client sends. In JSON, a request is one line, such as
+//! `{"set":{"key":"k","value":"v"},"id":7}`.
 //!
 //! Invariants: each request has one verb, and only one encoding. The module `decode` has the rules for decoding.
 
@@ -36,7 +37,7 @@ pub struct Request {
 /// The operation that a client requests. Keys and values are bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verb {
-    /// Returns `"pong"`, in the order of the requests.
+    /// Returns `"pong"` after the responses to all earlier requests.
     Ping,
     /// Authenticates the client.
     Auth {
@@ -87,8 +88,8 @@ pub enum Verb {
         /// The key.
         key: Vec<u8>,
     },
-    /// Applies all changes in order and atomically: after a crash, all of them or none. With a condition, the response
-    /// is whether they were applied.
+    /// Applies all changes in order and atomically. After a crash, either all changes are stored or none. If a change
+    /// has a condition, the response says whether the batch was applied.
     Batch(Vec<Change>),
     /// Returns one page of the entries whose keys begin with a prefix, in no particular order.
     Scan {
@@ -120,23 +121,23 @@ pub enum Verb {
         conditions: Vec<(Vec<u8>, Expected)>,
         /// The verbs to run. In an `EXEC`, a script is a nested transaction.
         verbs: Vec<Verb>,
-        /// True for an `EXEC`: the watched keys of the connection must be unchanged, and a failed verb does not stop
-        /// the later verbs. False for a script, which ends at the first error.
+        /// True for `EXEC`, which requires that the connection's watched keys are unchanged, and continues after a verb
+        /// fails. False for a script, which stops at the first error.
         watched: bool,
     },
-    /// Watches keys for the next transaction of the connection. Not in JSON.
+    /// Watches keys for the next transaction of the connection. Only RESP has this.
     Watch {
         /// The keys.
         keys: Vec<Vec<u8>>,
     },
-    /// Stops watching all keys. Not in JSON.
+    /// Stops watching all keys. Only RESP has this.
     Unwatch,
-    /// Removes all keys that match a pattern, and returns their number. Not in JSON.
+    /// Removes all keys that match a pattern, and returns their number. Only RESP has this.
     ClearMatching {
         /// The pattern.
         pattern: Pattern,
     },
-    /// Returns all keys that match a pattern. Not in JSON.
+    /// Returns all keys that match a pattern. Only RESP has this.
     Keys {
         /// The pattern.
         pattern: Pattern,
@@ -146,7 +147,7 @@ pub enum Verb {
         /// The name of one section; `None` for all sections.
         section: Option<String>,
     },
-    /// A backup of the store, in many responses.
+    /// Streams a backup of the store as a sequence of responses.
     Backup,
 }
 

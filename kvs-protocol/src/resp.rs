@@ -1,5 +1,5 @@
-//! RESP, the protocol of Redis, as a second encoding of this server's requests and responses. Commands are the same in
-//! RESP2 and RESP3. Responses use RESP2 unless the client sends `HELLO 3`.
+//! Implements RESP, the protocol of Redis, as a second encoding of this server's requests and responses. Commands are
+//! the same in RESP2 and RESP3. Responses use RESP2 unless the client sends `HELLO 3`.
 //!
 //! [`Decoder`] splits the received bytes into commands and words. It converts a command to one request, or to several
 //! if the command has many keys. Each request comes with a [`Reply`], which specifies the format of its response, and

@@ -1,4 +1,5 @@
-//! `Response`: one line from server to client: `{"ok":"v"}`, `{"ok64":".."}` or `{"error":{"code":..,"message":..}}`.
+//! Encodes and decodes the server's responses. Each response is one line of JSON: `{"ok":"v"}`, `{"ok64":".."}` or
+//! `{"error":{"code":..,"message":..}}`.
 //!
 //! Invariants: responses come in the order of the requests; a response has exactly one of `ok`, `ok64` and `error`;
 //! only `backup` has more than one response; an `id` is repeated unchanged. Clients ignore unknown fields, so that
@@ -60,9 +61,9 @@ pub enum Answer {
 /// When a key expires, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimeLeft {
-    /// The time since 1970.
+    /// The time of expiry, in milliseconds since 1970.
     pub at_ms: u64,
-    /// The remaining time.
+    /// The time until the key expires, in milliseconds.
     pub left_ms: u64,
 }
 
@@ -139,7 +140,7 @@ impl Response {
     }
 }
 
-/// Appends a value or null, and leaves the object open.
+/// Appends a response with a value or null, without the closing brace.
 fn write_value(out: &mut Vec<u8>, value: Option<&[u8]>) {
     match value {
         None => out.extend_from_slice(b"{\"ok\":null"),
@@ -150,7 +151,7 @@ fn write_value(out: &mut Vec<u8>, value: Option<&[u8]>) {
     }
 }
 
-/// Appends a number, and leaves the object open.
+/// Appends a response with a number, without the closing brace.
 fn write_number(out: &mut Vec<u8>, number: impl fmt::Display) {
     out.extend_from_slice(format!("{{\"ok\":{number}").as_bytes());
 }

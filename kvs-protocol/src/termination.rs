@@ -1,4 +1,4 @@
-//! `TerminationMessage`: the line in which a server reports why it exits with an error.
+//! Formats and parses the termination message, which is the line in which a server reports why it exits with an error.
 //!
 //! The server writes the line to its termination log before it exits. Kubernetes stores the line in the pod's status,
 //! and the operator converts it to a condition.
@@ -16,7 +16,7 @@ use crate::words::words;
 /// including init containers, share 12 KiB equally, so with four or more containers the limit is lower.
 pub const TERMINATION_MESSAGE_LIMIT_BYTES: usize = 4096;
 
-/// How the operating system reports a full volume.
+/// Parts of the error messages with which the operating system reports a full volume.
 const NO_SPACE: [&str; 3] = ["no space left", "os error 28", "disk quota exceeded"];
 
 words! {

@@ -1,5 +1,5 @@
-//! Byte strings in JSON. UTF-8 is a plain string, such as `"key":"k"`. Other bytes are base64 in a field with the
-//! suffix `64`, such as `"key64":"/w=="`.
+//! Encodes and decodes byte strings in JSON. Valid UTF-8 is a plain string, such as `"key":"k"`. Other bytes are base64
+//! in a field with the suffix `64`, such as `"key64":"/w=="`.
 //!
 //! Invariants: each byte string is written in only one format, but both formats are accepted as input.
 

@@ -1,4 +1,4 @@
-//! The version of a program, with the commit from which it was built.
+//! Provides the version of a program and the commit from which it was built.
 //!
 //! Invariant: only `main` reads the commit at compile time, so a new commit id does not recompile the libraries.
 

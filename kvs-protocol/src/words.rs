@@ -1,4 +1,4 @@
-//! `words!`: enums whose variants have one fixed name in JSON, YAML and text.
+//! Provides the macro `words!`, which declares enums whose variants have one fixed name in JSON, YAML and text.
 
 /// Declares an enum with a name for each variant, and a list of all variants. A variant after `else` represents all
 /// unknown names; it is not in the list.

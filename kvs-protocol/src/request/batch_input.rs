@@ -1,4 +1,4 @@
-//! `BatchInput`: a batch that a program reads from standard input, with one change per line.
+//! Parses a batch that a program reads from standard input, with one change per line.
 //!
 //! Invariants: an error contains the line number, and no change is applied after an error. The caller must limit the
 //! size of the input, because a single line can have any length.

@@ -1,4 +1,4 @@
-//! The object after a verb, such as `{"key":"k","value":"v"}`.
+//! Decodes the JSON object that holds the arguments of a verb, such as `{"key":"k","value":"v"}`.
 //!
 //! Invariants: unknown, missing and repeated fields are refused; an error quotes only a short part of the input.
 
@@ -39,7 +39,7 @@ struct Fields {
     old: Option<bool>,
     expiry: Option<Expiry>,
     by: Option<i64>,
-    /// Null begins the scan like a missing field, so a client can send the field in every request of its loop.
+    /// The cursor of a scan. Null starts a new scan, so a client can send this field in its first request too.
     cursor: Option<Option<String>>,
     limit: Option<u32>,
     values: Option<bool>,

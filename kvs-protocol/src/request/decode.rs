@@ -7,8 +7,8 @@
 //! * an error quotes only a short part of the input, so the response to a long invalid line is short;
 //! * a line that is not a JSON object is [`ErrorCode::Malformed`] and ends the connection. Otherwise a web page could
 //!   send requests by posting lines of JSON;
-//! * an invalid JSON object fails without an effect on other requests, even if it contains a number or a string that no
-//!   Rust type can represent.
+//! * a valid JSON object that is not a valid request fails without closing the connection, even if it contains a number
+//!   or a string that no Rust type can represent.
 
 use std::fmt;
 
@@ -81,7 +81,8 @@ impl Change {
         Some(match verb {
             Verb::Set { key, value } => Self::Set { key, value },
             Verb::Remove { key } => Self::Remove { key },
-            // A set with the field `old` has the condition `Always`, or returns the old value. Batches refuse both.
+            // A plain set is `Verb::Set`. A `SetIf` without a condition, or with `old`, comes from the field `old`,
+            // which batches do not allow.
             Verb::SetIf { key, value, condition, old: false } if condition != Condition::Always => {
                 let action = Action::Set { value, expiry: Expiry::Never };
                 Self::Update(Box::new(Update { key, condition: condition.into(), action }))
@@ -116,9 +117,8 @@ fn error_response(error: &serde_json::Error, line: &[u8]) -> Response {
     Response { body: Err(WireError { code, message: cause_of(error) }), id }
 }
 
-/// The JSON syntax error of a line; `None` if the line is valid JSON. Parses the whole line again, because the first
-/// pass stopped at the first error. That error may be valid JSON, such as `1e999` or `"\ud800"`, and a syntax error may
-/// follow it.
+/// Returns the JSON syntax error of a line, or `None` if the line is valid JSON. The whole line is parsed again,
+/// because the first pass also stops at valid JSON that it can't represent, such as `1e999` or `"\ud800"`.
 fn json_syntax_error(line: &[u8]) -> Option<String> {
     if let Err(error) = std::str::from_utf8(line) {
         return Some(format!("it is not UTF-8, at byte {}", error.valid_up_to() + 1));
@@ -147,7 +147,7 @@ struct Envelope {
     id: Option<RequestId>,
     /// The first name that is neither a verb nor `id`.
     unknown: Option<String>,
-    /// The number of changes in the batch, if there is one. `verb` contains at most the maximum number.
+    /// The number of changes in the batch, including those beyond the limit, which `verb` does not store.
     changes: usize,
 }
 

@@ -7,7 +7,8 @@ use crate::text;
 const NOT_IN_JSON: &str = "resp";
 
 impl Request {
-    /// Appends the request as one line, including the line end. The server refuses the requests that only RESP has.
+    /// Appends the request as one line, including the line end. A verb that exists only in RESP is encoded as a request
+    /// that the server refuses.
     pub fn encode(&self, out: &mut Vec<u8>) {
         if let Verb::Batch(changes) = &self.verb {
             out.extend_from_slice(b"{\"batch\":[");
@@ -29,7 +30,7 @@ impl Request {
 }
 
 impl Change {
-    /// Appends the change, and leaves both objects open.
+    /// Appends the change as JSON, without the two closing braces.
     fn encode(&self, out: &mut Vec<u8>) {
         match self {
             Self::Set { key, value } => write_set(out, key, value),
@@ -40,8 +41,8 @@ impl Change {
 }
 
 impl Verb {
-    /// Appends `{"verb":{"field":..` and leaves both objects open. [`Request::encode`] handles batches, which have an
-    /// array instead of the inner object.
+    /// Appends the verb as `{"verb":{"field":..`, without the two closing braces. [`Request::encode`] handles batches,
+    /// which have an array instead of the inner object.
     fn encode(&self, out: &mut Vec<u8>) {
         let name = self.name();
         match self {
@@ -87,7 +88,7 @@ impl Verb {
 }
 
 impl Update {
-    /// Appends the update, and leaves both objects open.
+    /// Appends the update as JSON, without the two closing braces.
     fn encode(&self, out: &mut Vec<u8>) {
         let Self { key, condition, action } = self;
         match action {

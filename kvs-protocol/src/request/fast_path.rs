@@ -1,5 +1,5 @@
-//! A fast path for the gets and sets of most clients, without the JSON parser. It accepts one exact format, with
-//! strings that need no escapes.
+//! Decodes the `get` and `set` requests of most clients without the JSON parser. This fast path accepts one exact
+//! format, with strings that need no escapes.
 //!
 //! On 2 cores of x86-64, a `get` takes 50 ns instead of 200 ns, and a `set` of 150 bytes 110 ns instead of 300 ns.
 //!

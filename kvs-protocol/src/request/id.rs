@@ -1,4 +1,4 @@
-//! `RequestId`: the id that a client gives a request, which the response repeats.
+//! Encodes and decodes the id that a client can give a request. The response repeats the id.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! `VerbName`: a verb without its fields, for access rules and metrics.
+//! Defines the names of the verbs, which access rules and metrics use.
 
 use super::{Action, Update, Verb};
 use crate::words::words;

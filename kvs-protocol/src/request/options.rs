@@ -1,4 +1,4 @@
-//! The values of options in a request: conditions, times, numbers and flags.
+//! Decodes the values of options in a request: conditions, times, numbers and flags.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use super::{Expected, Expiry};
 use crate::limits::MAX_PAGE_ENTRIES;
 use crate::text::Base64;
 
-/// The latest time and the longest duration, in milliseconds. The sum of two of them is a valid time, too.
+/// The maximum timestamp or duration, in milliseconds. Adding two such values can't overflow.
 const MAX_TIME_MS: u64 = 1 << 53;
 
 /// Reads a condition: `"missing"`, `"present"`, `{"is":"value"}` or `{"is64":"base64"}`.
@@ -47,8 +47,8 @@ impl<'de> Visitor<'de> for If {
     }
 }
 
-/// Reads a time or duration in milliseconds. The fields are the name of the JSON field and the variant for its value.
-/// Null means that the key never expires.
+/// Reads a timestamp or duration in milliseconds, where null means that the key never expires. The first field is the
+/// name of the JSON field. The second field converts the number to an [`Expiry`].
 pub(super) struct Time(pub(super) &'static str, pub(super) fn(u64) -> Expiry);
 
 impl Visitor<'_> for Time {

@@ -1,6 +1,6 @@
-//! `Token`: a secret that authenticates a client.
+//! Holds the secret token that authenticates a client.
 //!
-//! Invariants: no log line, error or debug output contains it; its memory is overwritten when it is dropped; a
+//! Invariants: the token never appears in logs, errors or debug output. Its memory is overwritten when it is dropped. A
 //! comparison takes the same time regardless of where two tokens differ.
 
 use std::fmt;

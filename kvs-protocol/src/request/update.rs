@@ -1,4 +1,4 @@
-//! `Update`: an atomic read-modify-write of one key. Counters, expiry, compare-and-set and locks are updates.
+//! Defines updates, which read and change one key atomically. Counters, expiry, compare-and-set and locks use updates.
 
 /// Changes a key if the condition holds, in one atomic step.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,39 +27,41 @@ pub enum Expected {
 /// The change that an update applies to a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// Stores a value; a `set` with options. The response is `true`, or null if there is no condition.
+    /// Stores a value. In JSON, this is a `set` with options. The response is `true`, or null if there is no condition.
     Set {
         /// The value.
         value: Vec<u8>,
         /// When the key expires.
         expiry: Expiry,
     },
-    /// Removes the key; a `rm` with `if`. The response is whether the key was removed.
+    /// Removes the key. In JSON, this is `rm` with `if`. The response says whether the key was removed.
     Remove,
-    /// Adds to the whole number that the key holds, or to zero; `add`. The response is the sum.
+    /// Adds to the whole number in the key, and returns the sum. A missing key counts as zero. In JSON, this is `add`.
     Add {
         /// The number to add.
         by: i64,
     },
-    /// Adds to the decimal number that the key holds, or to zero. The response is the sum as text. Not in JSON.
+    /// Adds to the decimal number in the key, and returns the sum as text. A missing key counts as zero. Only RESP
+    /// clients can request this.
     AddDecimal {
         /// The number to add, as text.
         by: String,
     },
-    /// Appends bytes to the value, or to an empty one. The response is the new length. Not in JSON.
+    /// Appends bytes to the value, and returns the new length. A missing key counts as empty. Only RESP clients can
+    /// request this.
     Append {
         /// The bytes to append.
         value: Vec<u8>,
     },
-    /// Changes when the key expires; `expire`. In JSON, the response is null, or an error if the key is missing. In
-    /// RESP, it is whether the expiry was changed.
+    /// Changes when the key expires. A JSON client sends `expire` and receives null, or an error if the key is missing.
+    /// A RESP client receives 1 if the expiry was changed, and 0 otherwise.
     Expire {
         /// When the key expires.
         expiry: Expiry,
         /// The condition for the current expiry. JSON has only [`ExpiryCondition::Always`].
         condition: ExpiryCondition,
     },
-    /// Reads when the key expires; `ttl`. A missing key is an error.
+    /// Returns when the key expires, or an error if the key is missing. In JSON, this is `ttl`.
     ReadExpiry,
 }
 
@@ -68,13 +70,14 @@ pub enum Action {
 pub enum Expiry {
     /// Never.
     Never,
-    /// The key keeps its current expiry. Not in JSON.
+    /// The key keeps its current expiry. Only RESP has this.
     Keep,
-    /// At this time, in milliseconds since 1970; `expiresAtMs`. A time in the past removes the key.
+    /// The key expires at this time, in milliseconds since 1970 (`expiresAtMs` in JSON). A time in the past removes the
+    /// key.
     At(u64),
-    /// This many milliseconds after the server runs the request; `ttlMs`.
+    /// The key expires this many milliseconds after the server runs the request (`ttlMs` in JSON).
     After(u64),
-    /// This many milliseconds after the current expiry. Not in JSON.
+    /// The current expiry is postponed by this many milliseconds. Only RESP clients can request this.
     Later(u64),
 }
 
@@ -82,7 +85,7 @@ pub enum Expiry {
 /// expires has the latest expiry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ExpiryCondition {
-    /// Anything.
+    /// The expiry is always changed.
     Always,
     /// The key never expires.
     Missing,

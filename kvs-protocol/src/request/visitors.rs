@@ -1,4 +1,4 @@
-//! Functions for the visitors that decode requests.
+//! Provides helper functions for the serde visitors that decode requests.
 
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, Unexpected, Visitor};
 

@@ -1,7 +1,7 @@
-//! `Clients`: the open RESP connections of a server, for `CLIENT LIST`.
+//! Tracks the open RESP connections of a server, and describes them for `CLIENT LIST`.
 //!
-//! Invariants: a connection is listed until its last [`Client`] is dropped; commands that access keys take none of
-//! these locks.
+//! Invariants: a connection is listed until the last reference to its [`Client`] is dropped. Commands that access keys
+//! never take the locks of this module.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,10 +1,10 @@
-//! `Clock`: the unit and the origin of a time in a command: seconds or milliseconds, relative or since 1970.
+//! Converts the times in RESP commands, which are in seconds or milliseconds, and either relative or since 1970.
 
 use crate::request::Expiry;
 use crate::response::TimeLeft;
 
-/// An upper bound for the current time, in milliseconds since 1970. Adding a duration to the current time must not
-/// overflow.
+/// An upper bound for the current time, in milliseconds since 1970. A duration is refused if adding it to this bound
+/// would overflow.
 const LATEST_NOW_MS: i64 = 1 << 43;
 
 /// The unit and the origin of a time in a command.

@@ -1,4 +1,4 @@
-//! The table of RESP commands, with their arity and key positions. `COMMAND` returns this table.
+//! Lists the supported RESP commands, with their arity and key positions. `COMMAND` returns this table.
 
 use super::clock::Clock;
 
@@ -70,7 +70,8 @@ pub struct CommandInfo {
     pub arity: i64,
     /// The properties of the command, with the names that Redis uses.
     pub flags: &'static [&'static str],
-    /// The positions of the first and the last key, with the name at 0; -1 is the last word, and 0 means no key.
+    /// The positions of the first and the last key, where the command's name has position 0. The value -1 means the
+    /// last word, and 0 means that the command has no key.
     pub keys: (i64, i64),
     /// The distance from one key to the next.
     pub step: i64,
@@ -78,7 +79,8 @@ pub struct CommandInfo {
     pub summary: &'static str,
 }
 
-/// Maximum number of words of a command without a list of keys. Other clients wait while these words are processed.
+/// Maximum number of words in a command that does not take a list of keys. The limit exists because other clients wait
+/// while the words are processed.
 const MAX_OPTIONS: i64 = 1024;
 
 const SECONDS: Clock = Clock::SECONDS;
@@ -182,7 +184,8 @@ impl CommandInfo {
         COMMANDS.iter().find(|command| name.eq_ignore_ascii_case(command.name.as_bytes()))
     }
 
-    /// The command's group in Redis. redis-cli's `help` reads this field without checking whether it is there.
+    /// The command's group in Redis. `COMMAND DOCS` must return it, because the `help` of redis-cli assumes that it
+    /// exists.
     pub(super) const fn group(&self) -> &'static str {
         match self.kind {
             Kind::Get | Kind::Set | Kind::GetDel | Kind::MGet | Kind::MSet | Kind::StrLen | Kind::SetEx(_) => "string",

@@ -1,4 +1,4 @@
-//! `Decoded`: the result of decoding one command, with the constructors and argument parsers that commands share.
+//! Defines the result of decoding one command, and the constructors and argument parsers that all commands share.
 
 use super::frame::Words;
 use super::pattern::{MAX_PATTERN_BYTES, Pattern};
@@ -20,7 +20,7 @@ pub enum What {
     Ask(Verb, Reply),
     /// Like [`Ask`](Self::Ask), but read no further input.
     Last(Verb, Reply),
-    /// Send this error in order. The connection stays open.
+    /// Send this error after the replies to earlier commands. The connection stays open.
     Refuse(WireError),
     /// Like [`Refuse`](Self::Refuse), for a Redis command or script that this server does not support.
     Unsupported(Missing, WireError),
@@ -30,7 +30,8 @@ pub enum What {
 pub(super) enum Decoded {
     /// A command that changes no state of the decoder. An error in this variant aborts an open transaction.
     Plain(What),
-    /// The error for an invalid argument. It aborts no transaction: EXEC returns it as the reply of this command.
+    /// The error for an invalid argument. It does not abort an open transaction. EXEC returns the error as the reply to
+    /// this command.
     InvalidArgument(WireError),
     /// The name of the client library.
     Library(Vec<u8>),

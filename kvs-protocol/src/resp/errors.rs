@@ -1,16 +1,16 @@
-//! Encodes errors: `-ERR ..`. Redis clients evaluate the first word.
+//! Encodes errors as RESP lines such as `-ERR message`. Redis clients identify an error by its first word.
 
 use super::scripts::NO_SCRIPT;
 use crate::error_code::ErrorCode;
 use crate::response::WireError;
 
-/// The error for a write command of a read-only client, which is the only cause of `forbidden`. The JSON message would
-/// name the verb, such as `take`, instead of the command GETDEL.
+/// The message for `forbidden`, which occurs only if a read-only client sends a write command. It replaces the JSON
+/// message, which would name a verb such as `take` instead of the command GETDEL.
 pub(super) const NO_PERMISSION: &str =
     "the role `read` does not permit this command; use a token with the role `write`";
 
-/// The error of Redis 7 for a password if none is configured. Clients compare the exact text: redis-py treats it like a
-/// wrong password, and ioredis continues.
+/// The error that Redis 7 returns if a client sends a password but none is configured. The text must match exactly,
+/// because redis-py and ioredis recognize the error by its text.
 pub(super) const NO_PASSWORD: &str = "AUTH <password> called without any password configured for the default user. Are \
                                       you sure your configuration is correct?";
 
@@ -35,7 +35,7 @@ pub(super) fn write_error(out: &mut Vec<u8>, WireError { code, message }: &WireE
         ErrorCode::NoSpace | ErrorCode::Poisoned => "MISCONF",
         // Redis clients retry after this error.
         ErrorCode::NoLeader => "LOADING",
-        // Only HELLO can request something unsupported: a version of the protocol.
+        // This code occurs only if HELLO requests an unsupported protocol version.
         ErrorCode::NotSupported => "NOPROTO",
         // After this error, clients send the text of the script.
         ErrorCode::UnknownVerb if message == NO_SCRIPT => "NOSCRIPT",

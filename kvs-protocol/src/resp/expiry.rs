@@ -1,6 +1,7 @@
-//! The commands that set or return when a key expires: SET, SETEX, GETEX, EXPIRE, PERSIST, TTL and their variants.
+//! Decodes the commands that set or return when a key expires: SET, SETEX, GETEX, EXPIRE, PERSIST, TTL and their
+//! variants.
 //!
-//! Invariants: invalid arguments get the errors of Redis, in the same order of checks.
+//! Invariant: arguments are checked in the same order as in Redis, and invalid arguments get the same errors.
 
 use super::clock::Clock;
 use super::decoded::{DecodeResult, ask, integer, invalid, quoted, steps, update};

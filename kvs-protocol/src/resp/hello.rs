@@ -1,5 +1,5 @@
-//! The commands about the connection and the server: HELLO, AUTH, CLIENT, SELECT, RESET, CONFIG GET and COMMAND. They
-//! do not access the store.
+//! Decodes the commands about the connection and the server: HELLO, AUTH, CLIENT, SELECT, RESET, CONFIG GET and
+//! COMMAND. These commands do not access the store.
 
 use super::command::{COMMANDS, CommandInfo};
 use super::decoded::{DecodeResult, Decoded, ask, invalid, local, lower, number, quoted, signed, unsupported};
@@ -38,7 +38,7 @@ pub(super) fn hello(connection: u64, mut words: Words<'_>) -> DecodeResult {
     ask(token.map_or(Verb::Ping, |token| Verb::Auth { token }), reply)
 }
 
-/// `AUTH [user] password`. Only the token identifies the client.
+/// `AUTH [user] password`. The password is used as the token, and the user name is ignored.
 pub(super) fn auth(words: Words<'_>) -> DecodeResult {
     match words.left() {
         1 | 2 => ask(Verb::Auth { token: Token::new(words.last().unwrap_or_default()) }, Reply::Authenticated),

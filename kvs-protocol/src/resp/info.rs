@@ -1,6 +1,6 @@
 //! Encodes the response to `INFO`: the server's sections, as text for Redis clients.
 //!
-//! Invariants: fields that clients evaluate have the same names as in Redis, regardless of the names of our sections.
+//! Invariant: the fields that Redis clients read have the same names as in Redis.
 
 use crate::response::Info;
 
@@ -22,7 +22,8 @@ pub(super) fn info_text(info: &Info, sections: &[String]) -> String {
     for (name, fields) in info.sections.iter().filter(|(name, _)| wants(name)) {
         text += &format!("# {}\r\n", title(name));
         if name == "server" {
-            // The Redis version with the most similar commands. Clients select their commands by it.
+            // Report the Redis version whose commands are most similar, because clients choose their commands by this
+            // version.
             text += "redis_version:7.0.0\r\nredis_mode:standalone\r\n";
             let seconds = fields.get("uptimeSeconds").and_then(serde_json::Value::as_u64).unwrap_or(0);
             let days = seconds / (24 * 60 * 60);

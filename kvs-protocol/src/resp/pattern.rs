@@ -1,4 +1,5 @@
-//! `Pattern`: the patterns of `SCAN MATCH`: `*`, `?`, `[abc]`, `[a-z]`, `[^a]`, and `\` before a literal character.
+//! Parses and matches the glob patterns of `SCAN MATCH`. A pattern can contain `*`, `?`, `[abc]`, `[a-z]`, `[^a]`, and
+//! `\` before a literal character.
 //!
 //! Invariants: matching is not recursive, so no pattern can exhaust the stack. [`Pattern::matches`] takes at most
 //! (length of the text) × (length of the pattern) steps, and needs no preparation. [`Matcher`] builds a table first and
@@ -141,7 +142,7 @@ pub enum Matcher<'a> {
     /// A pattern with a `*`. Each bit is a position in the pattern that a prefix of the text can reach. A `*` has no
     /// position of its own, so the longest pattern with a `*` fits into 128 bits.
     Stars {
-        /// For each byte, the positions that advance to the next one.
+        /// For each byte value, the set of pattern positions that accept that byte.
         taking: Vec<u128>,
         /// The positions at which a `*` accepts any byte.
         staying: u128,

@@ -141,7 +141,8 @@ fn flush(mut words: Words<'_>) -> DecodeResult {
 fn info(words: Words<'_>) -> DecodeResult {
     let sections: Vec<String> = words.map(lower).collect();
     if sections == ["keyspace"] {
-        // A request for only this section gets the number of keys, even if the engine must count them.
+        // If the client requests only `keyspace`, run `count`, so that the reply has the number of keys even if
+        // counting is slow.
         return ask(Verb::Count, Reply::Keyspace);
     }
     ask(Verb::Info { section: None }, Reply::Info { sections })

@@ -1,6 +1,6 @@
 //! `Replies`: encodes responses: `+OK`, `:1`, `$1\r\nv`, `$-1`, `*2..`, `-ERR ..`.
 //!
-//! Invariants: one reply for each command, in order; an error message contains no line end.
+//! Invariants: each command gets one reply, in the order of the commands. An error message never contains a line end.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
@@ -43,7 +43,7 @@ impl Replies {
         Self { version: Version::default(), client, tally: 0, failed: None, is_refused: false }
     }
 
-    /// Appends the reply to a request. Of several requests that belong to one command, only some write a reply.
+    /// Appends the reply to a request. If a command became several requests, some of them may append nothing.
     pub fn encode(&mut self, reply: Reply, body: Result<Answer, WireError>, out: &mut Vec<u8>) {
         match (reply, body) {
             (Reply::Tally { is_last }, body) => self.count(is_last, body, out),
@@ -202,7 +202,7 @@ impl Replies {
     }
 }
 
-/// The bytes of a value from one position to another, as GETRANGE counts them.
+/// Returns the part of a value that GETRANGE selects with `first` and `last`.
 fn part(answer: &Answer, first: i64, last: i64) -> &[u8] {
     let Answer::Bytes(value) = answer else { return &[] };
     let length = i64::try_from(value.len()).unwrap_or(i64::MAX);

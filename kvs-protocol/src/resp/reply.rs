@@ -1,5 +1,5 @@
-//! `Reply`: the format of the response to one request. It is determined when the request is decoded, and `Replies`
-//! encodes the response.
+//! Defines the formats of RESP responses. The decoder chooses a format for each request, and `Replies` uses it to
+//! encode the response.
 
 use super::clock::Clock;
 use super::pattern::Pattern;
@@ -26,7 +26,7 @@ pub enum Reply {
     },
     /// One value of an array.
     Element {
-        /// The length of the array, for its first value.
+        /// The length of the array if this is its first value, and `None` for the other values.
         of: Option<usize>,
     },
     /// A page of keys.
@@ -45,7 +45,7 @@ pub enum Reply {
     Keyspace,
     /// Nil, if the request succeeds.
     Nil,
-    /// Like [`Value`](Self::Value), but `false` is nil.
+    /// Like [`Value`](Self::Value), but the result `false` is written as nil.
     Found,
     /// The first text if the result is `true`, else the second text. Both texts are RESP3.
     Either(&'static str, &'static str),
@@ -59,7 +59,7 @@ pub enum Reply {
     Keys,
     /// One key of a page, or nil.
     AnyKey,
-    /// Nothing: another request of the same command has the reply.
+    /// No output, because another request of the same command writes the reply.
     Nothing,
     /// The results of a transaction.
     Steps(Box<Steps>),

@@ -1,5 +1,5 @@
-//! EVAL, EVALSHA and SCRIPT. The server runs no Lua. It recognizes the scripts of some libraries, and runs equivalent
-//! requests.
+//! Decodes EVAL, EVALSHA and SCRIPT without running Lua. The server recognizes the scripts of some libraries, and runs
+//! equivalent requests.
 //!
 //! Invariant: a script whose text is not in the directory `scripts` is refused.
 

@@ -1,4 +1,4 @@
-//! `Subcommands`: the subcommands of a command, for `HELP` and for errors.
+//! Lists the subcommands of commands such as CLIENT, and builds the `HELP` reply and the errors from these lists.
 //!
 //! Invariants: every accepted subcommand is listed here. Otherwise a subcommand with wrong arguments would be reported
 //! as unknown.

@@ -1,4 +1,4 @@
-//! `Queue`: the commands between MULTI and EXEC.
+//! Queues the commands between MULTI and EXEC, and converts them to one transaction.
 //!
 //! Invariants: the queue has at most [`MAX_TRANSACTION_KEYS`] requests, and a limited number of bytes; after a refused
 //! command, EXEC runs nothing. As in Redis, a command with an invalid argument is queued, and EXEC returns its error.

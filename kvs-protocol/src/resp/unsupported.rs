@@ -1,5 +1,5 @@
-//! The unsupported commands of Redis, each with the nearest alternative. The error for the client contains the
-//! alternative. The server logs the command, so that an administrator can plan a migration.
+//! Lists the Redis commands that this server does not support, each with an alternative that the error suggests. The
+//! server also logs such a command, so that an administrator can plan a migration.
 
 /// Maximum number of characters of a script in the log.
 const SCRIPT_CHARACTERS: usize = 100;

@@ -1,4 +1,4 @@
-//! The read-modify-write commands: INCR and its variants, APPEND, SETNX, GETSET and MSETNX.
+//! Decodes the read-modify-write commands: INCR and its variants, APPEND, SETNX, GETSET and MSETNX.
 
 use super::decoded::{DecodeResult, ask, integer, invalid, transaction, update};
 use super::frame::Words;

@@ -1,4 +1,4 @@
-//! `Version`: the version of the protocol for responses, RESP2 or RESP3. They encode null, maps and sets differently.
+//! Writes null, maps and sets in the protocol version of a connection, because RESP2 and RESP3 encode them differently.
 //!
 //! Invariants: replies about the connection are first encoded in RESP3, which has all types of RESP2. They are
 //! converted when they are sent, because an earlier `HELLO` in the pipeline may still change the version.

@@ -1,5 +1,5 @@
-//! `BackupPart`: one line of the response to `backup`. Each file is sent as its name, followed by its data in chunks.
-//! The last part has the totals and a checksum.
+//! Defines the sequence of responses to `backup`. Each file is sent as its name, followed by its data in chunks. The
+//! last part has the totals and a checksum.
 //!
 //! Invariants: a backup without its last part is incomplete and must not be used.
 

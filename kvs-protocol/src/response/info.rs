@@ -1,4 +1,4 @@
-//! `Info`: the response to `info`, which has sections with numbers and text.
+//! Defines the response to `info`, which consists of named sections with numbers and text.
 
 use std::collections::BTreeMap;
 

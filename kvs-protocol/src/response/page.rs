@@ -1,5 +1,5 @@
-//! `Page`: the result of a `scan`: `{"entries":[{"key":"k","value":"v"}],"cursor":"..."}`. An entry that expires has
-//! `expiresAtMs`, too.
+//! Encodes and decodes a page of a `scan`, such as `{"entries":[{"key":"k","value":"v"}],"cursor":"..."}`. An entry
+//! that expires also has the field `expiresAtMs`.
 
 use serde::Deserialize;
 

@@ -1,4 +1,4 @@
-//! The recognized scripts: their texts and their effects.
+//! Lists the Lua scripts that the server recognizes, each with its effect.
 
 /// The effect of a script. The first argument of a lock script is the token of the lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,11 +25,11 @@ pub(super) enum Script {
     LockAll,
     /// Stores all locks again if all of them have this token.
     ExtendAll,
-    /// Adds to a counter that expires some seconds after its first change.
+    /// Adds to a counter, which expires a given number of seconds after it is created.
     CountInWindow,
     /// Adds one to a counter that expires; returns the sum and the time to live.
     Hit {
-        /// Whether the first argument `1` restarts the time to live.
+        /// Whether the script restarts the time to live if its first argument is `1`.
         restarts: bool,
         /// Whether a counter without an expiry is reset to one.
         resets_persistent: bool,

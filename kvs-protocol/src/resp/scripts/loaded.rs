@@ -1,7 +1,7 @@
 //! Recognizes a script by its text, and caches the SHA-1 of that text for `EVALSHA`.
 //!
-//! Invariants: two texts are the same script if they differ only in white space, semicolons, quotes and case. Only
-//! recognized texts are cached, and at most [`MAX_LOADED`].
+//! Invariants: two texts are the same script if they differ only in white space, semicolons, quotes and case. The cache
+//! holds only recognized scripts, and has at most [`MAX_LOADED`] entries.
 
 use std::collections::HashMap;
 use std::sync::{LazyLock, PoisonError, RwLock};
