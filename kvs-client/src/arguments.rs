@@ -89,10 +89,10 @@ fn plugin_command() -> clap::Command {
 /// arguments, or else from `KVS_OUTPUT`.
 pub(crate) fn error_format(words: &[OsString], variable: impl Fn(&str) -> Option<String>) -> Output {
     let words: Vec<&str> = words.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--").collect();
-    let value = words.iter().enumerate().find_map(|(place, word)| match *word {
+    let value = words.iter().enumerate().find_map(|(index, word)| match *word {
         // `bench --json` is the same as `bench -o json`.
         "--json" => Some("json"),
-        "--output" | "-o" => words.get(place + 1).copied(),
+        "--output" | "-o" => words.get(index + 1).copied(),
         word => {
             let value = word.strip_prefix("--output=").or_else(|| word.strip_prefix("-o"))?;
             Some(value.strip_prefix('=').unwrap_or(value))

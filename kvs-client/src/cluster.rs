@@ -169,8 +169,8 @@ impl Cluster {
             ClusterError::NotFound { .. } => failed("it has just been deleted".to_owned()),
             error => error,
         })?;
-        let stream = forwarded.take_stream(port).expect("the stream of the one port, taken once");
-        let failure = forwarded.take_error(port).expect("the errors of the one port, taken once");
+        let stream = forwarded.take_stream(port).expect("the stream of the forwarded port is taken only once");
+        let failure = forwarded.take_error(port).expect("the error channel of the port is taken only once");
         Ok(Box::new(ForwardedPort::new(stream, failure.boxed())))
     }
 

@@ -24,7 +24,7 @@ const EQUALS_SIGN: &str = r#"    if [[ ${cur} == "=" ]]; then
 pub(crate) fn completion(shell: Shell) -> Result<(), Error> {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Arguments::command(), "kvs-client", &mut script);
-    let mut script = String::from_utf8(script).expect("our commands are called by plain words");
+    let mut script = String::from_utf8(script).expect("clap generates the script as UTF-8");
     if shell == Shell::Bash {
         // clap_complete 4.6 encodes the hyphen in the program's name in two different ways, so the unpatched script
         // completes no flags.

@@ -92,7 +92,7 @@ impl Progress {
         let line = format!("{} keys, {}/s", self.keys, self.rate(elapsed));
         let (Some(percent), Some(left)) = (self.share.percent(), self.share.time_left(elapsed)) else { return line };
         let full = percent * BAR_CHARACTERS / 100;
-        let bar: String = (0..BAR_CHARACTERS).map(|place| if place < full { '#' } else { '-' }).collect();
+        let bar: String = (0..BAR_CHARACTERS).map(|index| if index < full { '#' } else { '-' }).collect();
         format!("{percent:3} % [{bar}] {line}, {}:{:02} left", left.as_secs() / 60, left.as_secs() % 60)
     }
 

@@ -46,7 +46,7 @@ pub(crate) struct Security {
 #[derive(Default)]
 pub(crate) struct Secrets {
     /// The CA certificates, as PEM; `None` if the store does not use TLS.
-    pub(crate) authorities: Option<Vec<u8>>,
+    pub(crate) ca_certificates: Option<Vec<u8>>,
     /// The certificate and key, as PEM, for a store that requires client certificates.
     pub(crate) identity: Option<(Vec<u8>, Vec<u8>)>,
     /// `None` if the store requires no token.
@@ -64,9 +64,9 @@ impl Security {
     pub(crate) fn options_with(&self, secrets: Secrets, host: Option<&str>) -> Result<ConnectOptions, Error> {
         let Self { tls_ca, tls_cert, tls_key, tls_server_name, token_file } = self;
         let token = token_file.as_deref().map(read_token).transpose()?.or(secrets.token);
-        let authorities = match (tls_ca, secrets.authorities) {
+        let ca_certificates = match (tls_ca, secrets.ca_certificates) {
             (Some(file), _) => read_certificates(file)?,
-            (None, Some(authorities)) => authorities,
+            (None, Some(ca_certificates)) => ca_certificates,
             (None, None) if tls_cert.is_some() || tls_key.is_some() || tls_server_name.is_some() => {
                 return Err(Error::Usage("--tls-cert, --tls-key and --tls-server-name go with --tls-ca FILE".into()));
             }
@@ -79,7 +79,7 @@ impl Security {
         };
         let identity = identity.as_ref().map(|(certificate, key)| (certificate.as_slice(), key.as_slice()));
         let unusable = |error: TlsError| Error::Security(format!("TLS: {error}"));
-        let mut tls = ClientTls::from_pem(&authorities, identity).map_err(unusable)?;
+        let mut tls = ClientTls::from_pem(&ca_certificates, identity).map_err(unusable)?;
         if let Some(name) = tls_server_name.as_deref().or(host) {
             tls = tls.with_server_name(name).map_err(unusable)?;
         }

@@ -101,7 +101,7 @@ fn values_come_from_files_and_standard_input() {
 
 #[test]
 fn status_watch_shows_the_activity_of_each_interval() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     server.run(["set", "k", "v"]).assert_prints("");
     let mut watching =
         server.client(["status", "--watch", "--count", "2", "-o", "json"]).stdout(Stdio::piped()).spawn().unwrap();
@@ -148,7 +148,7 @@ fn the_slow_log_shows_the_duration_of_each_step() {
 
 #[test]
 fn exists_exits_with_1_for_a_missing_key() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     server.run(["exists", "k"]).assert_exits(1, "false\n");
     server.run(["set", "k", ""]).assert_prints("");
     server.run(["exists", "k"]).assert_prints("true\n");
@@ -157,7 +157,7 @@ fn exists_exits_with_1_for_a_missing_key() {
 #[test]
 fn scan_and_count_see_every_key_once() {
     const KEYS: usize = 2_500;
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     let lines: String = (0..KEYS).map(|number| format!("{{\"key\":\"user/{number}\",\"value\":\"\"}}\n")).collect();
     assert_eq!(with_input(&server, &["import", "-"], lines.as_bytes()).code, Some(0));
     server.run(["set", "other\n", ""]).assert_prints("");
@@ -176,7 +176,7 @@ fn scan_and_count_see_every_key_once() {
 
 #[test]
 fn a_batch_is_all_or_nothing() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     server.run(["batch", "set", "a", "1", "set", "b", "2", "rm", "a"]).assert_prints("");
     server.run(["get", "a"]).assert_prints("Key not found\n");
     server.run(["get", "b"]).assert_prints("2\n");
@@ -206,7 +206,7 @@ fn a_batch_is_all_or_nothing() {
 
 #[test]
 fn environment_variables_replace_flags() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     run(server.client(["set", "k", "@x"]).env("KVS_SET_LITERAL", "1")).assert_prints("");
     run(server.client(["get", "k"]).env("KVS_OUTPUT", "raw")).assert_prints("@x");
     run(server.client(["scan"]).env("KVS_SCAN_VALUES", "true")).assert_prints("k\t@x\n");

@@ -22,7 +22,7 @@ fn bench(server: &Server, flags: &str) -> Value {
 
 #[test]
 fn a_closed_loop_counts_responses_and_removes_its_keys() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     server.run(["set", "mine", "1"]).assert_prints("");
     let result = bench(&server, "--connections 4 --pipeline 4 --reads 50");
     let (reads, sets) = (&result["latency_us"]["get"], &result["latency_us"]["set"]);
@@ -38,14 +38,14 @@ fn a_closed_loop_counts_responses_and_removes_its_keys() {
 /// block, and so would the server.
 #[test]
 fn a_long_pipeline_of_large_values_does_not_block_itself() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     let result = bench(&server, "--connections 1 --pipeline 1024 --value-bytes 100000");
     assert!(result["requests"].as_u64().unwrap() > 0, "{result}");
 }
 
 #[test]
 fn an_open_loop_keeps_its_rate() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     let result = bench(&server, "--rate 500 --connections 3 --reads 100 --keep");
     // On any machine, each due request was either sent or reported as unsent.
     assert_eq!(result["requests"].as_u64().unwrap() + result["unsent"].as_u64().unwrap(), 500, "{result}");

@@ -16,7 +16,7 @@ fn server() -> (Server, tempfile::TempDir) {
 
 #[test]
 fn ttl_and_expire_set_when_a_key_expires() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     server.run(["set", "k", "v", "--ttl", "15m"]).assert_prints("");
     assert!(server.run(["ttl", "k"]).text().starts_with("14m "));
     let left: Value = serde_json::from_str(server.run(["ttl", "k", "-o", "json"]).text()).unwrap();
@@ -38,7 +38,7 @@ fn ttl_and_expire_set_when_a_key_expires() {
 
 #[test]
 fn a_failed_condition_exits_with_1() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     server.run(["set", "k", "1", "--if-present"]).assert_fails(1);
     server.run(["set", "k", "1", "--if-missing"]).assert_prints("");
     server.run(["set", "k", "2", "--if-missing"]).assert_fails(1);
@@ -55,7 +55,7 @@ fn a_failed_condition_exits_with_1() {
 
 #[test]
 fn rm_removes_several_keys_and_lists_the_missing_ones() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     server.run(["batch", "set", "a", "1", "set", "b", "2", "set", "c", "3"]).assert_prints("");
     assert_eq!(server.run(["rm", "a", "nobody", "b", "x y"]).assert_fails(1), "kvs-client: Key not found: nobody, x y");
     server.run(["scan"]).assert_prints("c\n");
@@ -66,7 +66,7 @@ fn rm_removes_several_keys_and_lists_the_missing_ones() {
 
 #[test]
 fn numbers_are_added_up() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     server.run(["add", "n"]).assert_prints("1\n");
     server.run(["add", "n", "-5"]).assert_prints("-4\n");
     server.run(["add", "n", "10", "-o", "json"]).assert_prints("{\"key\":\"n\",\"sum\":6}\n");
@@ -76,7 +76,7 @@ fn numbers_are_added_up() {
 
 #[test]
 fn clear_removes_keys_only_with_yes() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     server.run(["batch", "set", "a/1", "1", "set", "a/2", "2", "set", "b", "3"]).assert_prints("");
     let told = server.run(["clear", "--prefix", "a/"]);
     assert!(told.assert_fails(2).contains("--yes to remove the 2 keys that begin with 'a/'"), "{told:?}");

@@ -17,7 +17,7 @@ fn server() -> (Server, tempfile::TempDir) {
 
 #[test]
 fn set_get_and_rm_have_the_specified_output() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     server.run(["get", "key"]).assert_prints("Key not found\n");
     server.run(["set", "key", "value"]).assert_prints("");
     server.run(["get", "key"]).assert_prints("value\n");
@@ -30,7 +30,7 @@ fn set_get_and_rm_have_the_specified_output() {
 
 #[test]
 fn keys_and_values_can_be_any_argument_bytes() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     let binary: Vec<u8> = (1..=255).collect();
     let values =
         [b"".to_vec(), b" ".to_vec(), b"two\nlines\n".to_vec(), "\u{1F511}".into(), binary, vec![b'x'; 100_000]];
@@ -54,7 +54,7 @@ fn keys_and_values_can_be_any_argument_bytes() {
 
 #[test]
 fn addr_is_accepted_at_any_position_and_from_the_environment() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     let addr = server.addr.to_string();
     let host = format!("localhost:{}", server.addr.port());
     run(&mut client(["set", "key", "value", "--addr", &addr])).assert_prints("");
@@ -212,7 +212,7 @@ fn a_final_timeout_keeps_the_earlier_error_unless_a_write_was_sent() {
 
 #[test]
 fn an_oversized_key_error_has_the_size_and_the_limit() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     let outcome = server.run(["set", &"k".repeat(65_537), "value"]);
     let line = outcome.assert_fails(7);
     assert!(line.contains("key of 65537 bytes") && line.contains("65536"), "{line}");
@@ -221,7 +221,7 @@ fn an_oversized_key_error_has_the_size_and_the_limit() {
 
 #[test]
 fn check_passes_on_a_working_server() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     let outcome = server.run(["check"]);
     assert_eq!((outcome.code, outcome.errors.as_str()), (Some(0), ""));
     let verdict = outcome.text();
@@ -246,7 +246,7 @@ fn check_detects_lost_and_changed_values() {
 
 #[test]
 fn a_closed_output_pipe_is_not_an_error() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     server.run(["set", "key", &"x".repeat(100_000)]).assert_prints("");
     let mut child = server.client(["get", "key"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     drop(child.stdout.take());

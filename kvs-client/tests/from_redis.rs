@@ -93,7 +93,7 @@ fn user_password_and_database_come_from_the_address_a_file_or_a_variable() {
 
 #[test]
 fn keys_are_copied_from_a_redis_cluster_node() {
-    let (redis, server, _folder) = servers(&["--cluster-enabled", "yes"]);
+    let (redis, server, _data_dir) = servers(&["--cluster-enabled", "yes"]);
     redis.run("CLUSTER ADDSLOTSRANGE 0 16383");
     support::until("the cluster works", || redis.run("CLUSTER INFO").contains("cluster_state:ok").then_some(()));
     redis.run("SET a 1\nSET b 2\nSET c 3");

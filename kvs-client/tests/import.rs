@@ -95,7 +95,7 @@ fn the_last_line_of_a_key_wins() {
 
 #[test]
 fn lines_are_stored_while_the_pipe_is_open() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     let mut child = server.client(["import", "-"]).stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut input = child.stdin.take().unwrap();
     for number in 0..3 {
@@ -144,7 +144,7 @@ fn pauses_of_the_input_do_not_time_out() {
 
 #[test]
 fn a_rejected_line_is_reported_while_the_pipe_is_open() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     let too_long = "v".repeat(1024 * 1024 + 1);
     let outcome = import_slowly(&server, &["import", "-"], |input| {
         writeln!(input, r#"{{"key":"a","value":"b"}}"#).unwrap();

@@ -248,7 +248,7 @@ fn a_non_utf8_line_is_reported_and_the_next_line_runs() {
 /// Running only a part of a paste could have another effect than running all of it.
 #[test]
 fn a_paste_with_invalid_utf8_is_discarded_entirely() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     let mut terminal = Terminal::start(&mut server.client(["repl", "--history", ""]));
     terminal.wait_for("> ", 1);
     // The paste is larger than the editor's read buffer.
@@ -298,7 +298,7 @@ fn a_full_output_device_is_reported_once() {
 
 #[test]
 fn the_prompt_exits_when_its_output_closes_despite_open_input() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     let (lines, mut producer) = std::io::pipe().unwrap();
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
@@ -394,7 +394,7 @@ fn messages_during_an_export_appear_below_the_bar() {
 /// If a text wrapped, or one of its rows remained, the next ones would scroll the screen.
 #[test]
 fn status_watch_redraws_in_place() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     // The load runs until the test ends, however long the watch takes.
     let load = Terminal::start(&mut server.client(["bench", "--duration", "600", "--warmup", "0"]));
     until("the benchmark is in progress", || (server.run(["count"]).text() != "0\n").then_some(()));
@@ -425,7 +425,7 @@ fn the_server_logs_plain_text_on_a_terminal() {
 
 #[test]
 fn a_benchmark_clears_its_live_line_at_the_end() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     let mut terminal = Terminal::start(&mut server.client(["bench", "--duration", "3", "--warmup", "0"]));
     assert_eq!(terminal.wait().code(), Some(0), "{}", terminal.seen());
     terminal.wait_for("(latency in ms)", 1);
@@ -438,7 +438,7 @@ fn a_benchmark_clears_its_live_line_at_the_end() {
 
 #[test]
 fn control_characters_in_values_are_escaped_on_a_terminal() {
-    let (server, _folder) = server();
+    let (server, _data_dir) = server();
     server.run(["set", "key", "\u{1b}]0;owned\u{7}\u{202e}"]).assert_prints("");
     let mut terminal = Terminal::start(&mut server.client(["get", "key"]));
     assert_eq!(terminal.wait().code(), Some(0));

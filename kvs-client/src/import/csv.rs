@@ -77,7 +77,7 @@ impl Records {
         if fields.len() != count {
             return Err(format!("{} fields; want {count} as in the first line", fields.len()));
         }
-        let [key, value, encoding] = columns.map(|place| place.map_or(&b""[..], |place| fields[place]));
+        let [key, value, encoding] = columns.map(|index| index.map_or(&b""[..], |index| fields[index]));
         match encoding {
             b"" | b"text" if std::str::from_utf8(key).is_ok() && std::str::from_utf8(value).is_ok() => {
                 Ok(Some((key.to_vec(), value.to_vec())))

@@ -57,11 +57,11 @@ fn line_end(text: &str) -> Option<usize> {
     // inside that quote.
     let (mut quote, mut held) = (None, None);
     let (mut is_escaped, mut is_in_word) = (false, false);
-    for (place, character) in text.char_indices() {
+    for (index, character) in text.char_indices() {
         let stands_for_itself = std::mem::take(&mut is_escaped);
         match (quote, character) {
-            (None | Some((_, false)), '\n') => return Some(place),
-            (Some(_), '\n') => held = held.or(Some(place)),
+            (None | Some((_, false)), '\n') => return Some(index),
+            (Some(_), '\n') => held = held.or(Some(index)),
             _ if stands_for_itself => {}
             (None | Some(('"', _)), '\\') => is_escaped = true,
             (None, '\'' | '"') => quote = Some((character, !is_in_word)),

@@ -43,7 +43,7 @@ async fn refuses(listener: TcpListener, response: &'static [u8]) {
 }
 
 /// Responds to one request on each connection, and closes it.
-async fn answers_once(listener: TcpListener) {
+async fn responds_once(listener: TcpListener) {
     loop {
         let (stream, _) = listener.accept().await.expect("a listener accepts");
         let (reader, mut writer) = stream.into_split();
@@ -85,7 +85,7 @@ async fn with_one_connection() -> (Session, tokio::io::DuplexStream) {
 #[tokio::test]
 async fn an_idle_connection_that_the_server_closed_is_reopened() {
     let (listener, target) = listen(ConnectOptions::default()).await;
-    tokio::spawn(answers_once(listener));
+    tokio::spawn(responds_once(listener));
     let mut session = Session::new(target, Duration::from_secs(10));
     for _ in 0..3 {
         session.call(Verb::Get { key: b"k".to_vec() }).await.unwrap();
@@ -179,7 +179,7 @@ async fn a_long_idle_connection_is_not_reused() {
     }
     // At a plain address, a read also uses a new connection, because it is not retried.
     let (listener, target) = listen(ConnectOptions::default()).await;
-    tokio::spawn(answers_once(listener));
+    tokio::spawn(responds_once(listener));
     let (mut session, _silent) = with_one_connection().await;
     session.target = target;
     session.last_response = Instant::now() - MAX_IDLE_TIME - Duration::from_secs(1);

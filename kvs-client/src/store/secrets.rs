@@ -47,7 +47,7 @@ pub(super) async fn read(cluster: &Cluster, store: &Value, flags: &Security) -> 
         let secret = get(cluster, &name).await?;
         let field = |key: &str| field(cluster, &name, &secret, key);
         secrets.identity = if is_mutual { Some((field("tls.crt")?, field("tls.key")?)) } else { None };
-        secrets.authorities = Some(field("ca.crt")?);
+        secrets.ca_certificates = Some(field("ca.crt")?);
     }
     if let Some((name, key)) = token.filter(|_| flags.token_file.is_none()) {
         let token = field(cluster, &name, &get(cluster, &name).await?, &key)?;

@@ -89,7 +89,7 @@ fn pod_refused(collected: &mut Collected) {
     collected.store["status"]["replicas"] = 0.into();
 }
 
-fn definition_old(collected: &mut Collected) {
+fn outdated_crd(collected: &mut Collected) {
     set(collected, "ConfigurationWarning", "True", "DefinitionOld", "a part of the status is lost");
 }
 
@@ -133,7 +133,7 @@ fn each_fault_gives_one_finding_with_a_next_command() {
         (volume_full, "VolumeFull", "orders-0 is read-only", "edit kvsstore orders"),
         (class_missing, "StorageClassMissing", "storage class fats", "kubectl get storageclasses"),
         (pod_refused, "PodRefused", "exceeded quota: small", "--namespace shop describe statefulset orders"),
-        (definition_old, "DefinitionTooOld", "is lost", "exec deployment/kvs-operator -- /kvs-operator crd |"),
+        (outdated_crd, "DefinitionTooOld", "is lost", "exec deployment/kvs-operator -- /kvs-operator crd |"),
         (operator_down, "OperatorDown", "no pod that is available", "describe deployment kvs-operator"),
         (open_to_network, "OpenToNetwork", "every client", "edit kvsstore orders"),
         (spec_refused, "SpecRefused", "can't shrink", "edit kvsstore orders"),
@@ -181,7 +181,7 @@ fn the_root_cause_comes_first() {
         (&[image_missing, operator_down], &["ImageMissing", "OperatorDown"]),
         (&[hibernated, paused], &["Hibernated", "Paused"]),
         (&[certificate_expired, hibernated], &["Hibernated", "CertificateExpired"]),
-        (&[secret_missing, definition_old, operator_down], &["DefinitionTooOld", "OperatorDown", "SecretMissing"]),
+        (&[secret_missing, outdated_crd, operator_down], &["DefinitionTooOld", "OperatorDown", "SecretMissing"]),
         (&[operator_down, hibernation_requested], &["OperatorDown", "Hibernated"]),
         (&[paused, operator_down], &["OperatorDown", "Paused"]),
     ];
