@@ -17,7 +17,8 @@ use crate::output::{self, Output};
 const REDRAW: Duration = Duration::from_millis(200);
 /// The interval between plain lines.
 const PLAIN: Duration = Duration::from_secs(10);
-/// The number of keys between two reads of the clock: small enough for values of a megabyte each.
+/// The clock is read once per this many keys. The number is small, so that the display stays current even with values
+/// of a megabyte.
 const KEYS_PER_CLOCK_READ: u64 = 16;
 /// The width of the bar in characters. With its numbers it fits 80 columns.
 const BAR_CHARACTERS: u64 = 20;
@@ -46,7 +47,7 @@ struct Share {
 }
 
 impl Progress {
-    /// Starts the clock, with `start` of `total` already done.
+    /// Starts measuring. `start` is the part of `total` that earlier runs completed.
     pub(crate) fn new(verb: &'static str, start: u64, total: Option<u64>) -> Self {
         let begin = Instant::now();
         let has_bar = output::is_redrawable(&std::io::stderr());
@@ -91,7 +92,7 @@ impl Progress {
         let line = format!("{} keys, {}/s", self.keys, self.rate(elapsed));
         let (Some(percent), Some(left)) = (self.share.percent(), self.share.time_left(elapsed)) else { return line };
         let full = percent * BAR_CHARACTERS / 100;
-        let bar: String = (0..BAR_CHARACTERS).map(|place| if place < full { '#' } else { '-' }).collect();
+        let bar: String = (0..BAR_CHARACTERS).map(|index| if index < full { '#' } else { '-' }).collect();
         format!("{percent:3} % [{bar}] {line}, {}:{:02} left", left.as_secs() / 60, left.as_secs() % 60)
     }
 

@@ -1,5 +1,5 @@
-//! The commands about the connection and the server: HELLO, AUTH, CLIENT, SELECT, RESET, CONFIG GET and COMMAND. They
-//! do not access the store.
+//! Decodes the commands about the connection and the server: HELLO, AUTH, CLIENT, SELECT, RESET, CONFIG GET and
+//! COMMAND. These commands do not access the store.
 
 use super::command::{COMMANDS, CommandInfo};
 use super::decoded::{DecodeResult, Decoded, ask, invalid, local, lower, number, quoted, signed, unsupported};
@@ -38,7 +38,7 @@ pub(super) fn hello(connection: u64, mut words: Words<'_>) -> DecodeResult {
     ask(token.map_or(Verb::Ping, |token| Verb::Auth { token }), reply)
 }
 
-/// `AUTH [user] password`. Only the token identifies the client.
+/// `AUTH [user] password`. The password is used as the token, and the user name is ignored.
 pub(super) fn auth(words: Words<'_>) -> DecodeResult {
     match words.left() {
         1 | 2 => ask(Verb::Auth { token: Token::new(words.last().unwrap_or_default()) }, Reply::Authenticated),
@@ -94,10 +94,15 @@ pub(super) fn config(mut words: Words<'_>) -> DecodeResult {
     if lower(subcommand) != "get" || words.left() == 0 {
         return CONFIG.help_or_refuse(subcommand, &words);
     }
-    // A word that is too long for a pattern matches nothing.
-    let patterns: Vec<_> = words.filter_map(|word| Pattern::new(&word.to_ascii_lowercase())).collect();
-    let is_wanted = |name: &str| patterns.iter().any(|pattern| pattern.matches(name.as_bytes()));
-    let found: Vec<_> = CONFIGURED.iter().filter(|(name, _)| is_wanted(name)).collect();
+    // A command can have a million words, so only one parsed pattern is kept at a time. A word that is too long for a
+    // pattern matches nothing.
+    let mut wanted = [false; CONFIGURED.len()];
+    for pattern in words.filter_map(|word| Pattern::new(&word.to_ascii_lowercase())) {
+        for (wanted, (name, _)) in wanted.iter_mut().zip(CONFIGURED) {
+            *wanted |= pattern.matches(name.as_bytes());
+        }
+    }
+    let found: Vec<_> = CONFIGURED.iter().zip(wanted).filter_map(|(pair, wanted)| wanted.then_some(pair)).collect();
     let mut raw = Vec::new();
     write_map(&mut raw, found.len());
     found.iter().for_each(|(name, value)| write_pair(&mut raw, name, value));
