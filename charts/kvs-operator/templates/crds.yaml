@@ -198,7 +198,9 @@ spec:
                     description: When acknowledged writes are durable.
                     properties:
                       intervalMilliseconds:
-                        description: Time between two fsyncs, 1 to 60000. A power failure can lose the acknowledged writes of this time.
+                        description: |-
+                          Time between two fsyncs, 1 to 60000. A power failure can lose the writes that were acknowledged after the last
+                          fsync.
                         format: int32
                         maximum: 60000
                         minimum: 1
@@ -285,8 +287,8 @@ spec:
                   podMonitor:
                     default: Auto
                     description: |-
-                      Auto: create a PodMonitor if the cluster has this kind. Enabled: the same, with a warning if the kind is
-                      missing. Disabled: no PodMonitor.
+                      Auto: create a PodMonitor if the cluster has this kind. Enabled: create a PodMonitor, and warn if the cluster
+                      does not have this kind. Disabled: no PodMonitor.
                     enum:
                     - Auto
                     - Enabled
@@ -442,8 +444,8 @@ spec:
               replicas:
                 default: 1
                 description: |-
-                  Number of members with the same data: 1, 3 or 5. A store with three members survives the loss of any one, a store with
-                  five that of any two.
+                  Number of members, each with a full copy of the data: 1, 3 or 5. Three members tolerate the loss of one member,
+                  five members the loss of two.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
@@ -531,14 +533,14 @@ spec:
                     type: array
                   topologyKey:
                     default: kubernetes.io/hostname
-                    description: Node label that separates the members.
+                    description: Node label across whose values the members are spread.
                     maxLength: 317
                     minLength: 1
                     type: string
                   topologySpreadConstraints:
                     description: |-
                       Additional topology spread constraints of the pods. A constraint with the same topologyKey and whenUnsatisfiable
-                      replaces the one of `spread`.
+                      replaces the constraint that `spread` creates.
                     items:
                       properties:
                         labelSelector:
@@ -628,13 +630,13 @@ spec:
                     maxProperties: 64
                     type: object
                   externalTrafficPolicy:
-                    description: 'Cluster: to every member. Local: only to members on the same node. Defaults to Cluster.'
+                    description: 'Cluster: route traffic to every member. Local: route traffic only to members on the same node. Defaults to Cluster.'
                     enum:
                     - Cluster
                     - Local
                     type: string
                   internalTrafficPolicy:
-                    description: 'Cluster: to every member. Local: only to members on the same node. Defaults to Cluster.'
+                    description: 'Cluster: route traffic to every member. Local: route traffic only to members on the same node. Defaults to Cluster.'
                     enum:
                     - Cluster
                     - Local
@@ -663,7 +665,7 @@ spec:
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - message: 'service.externalTrafficPolicy needs service.type NodePort or LoadBalancer: nothing comes from outside to a ClusterIP'
+                - message: service.externalTrafficPolicy needs service.type NodePort or LoadBalancer, because a ClusterIP Service receives no external traffic
                   rule: '!has(self.externalTrafficPolicy) || has(self.type) && self.type != ''ClusterIP'''
                 - message: service.loadBalancerSourceRanges needs service.type LoadBalancer
                   rule: '!has(self.loadBalancerSourceRanges) || has(self.type) && self.type == ''LoadBalancer'''
@@ -677,13 +679,13 @@ spec:
                   retentionPolicy:
                     default:
                       whenDeleted: Retain
-                    description: What happens to the PVC.
+                    description: Whether the PVC is kept after the store is deleted.
                     properties:
                       whenDeleted:
                         default: Retain
                         description: |-
-                          When the store is deleted. Retain: the PVC stays, and a new store with the same name uses its data. Delete: the
-                          PVC and its data are deleted.
+                          What happens to the PVC when the store is deleted. Retain: the PVC stays, and a new store with the same name
+                          uses its data. Delete: the PVC and its data are deleted.
                         enum:
                         - Retain
                         - Delete
@@ -1119,7 +1121,7 @@ spec:
             description: Observed state of the KvsBackup.
             properties:
               completedAt:
-                description: When the backup completed or failed.
+                description: When the backup completed or failed. Also set when the Job completed without a report.
                 format: date-time
                 type: string
               conditions:
@@ -1252,7 +1254,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Backups of a KvsStore at times that repeat, of which the last few are kept.
+        description: Periodic backups of a KvsStore. The most recent backups are kept.
         properties:
           spec:
             description: Desired state of the KvsBackupSchedule.
