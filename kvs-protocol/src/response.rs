@@ -205,7 +205,9 @@ impl ObjectFields {
         Ok(match (self.entries, self.cursor, self.file, self.data64, self.end) {
             (Some(entries), cursor, ..) => Answer::Page(Page { entries, cursor }),
             (None, None, Some(name), None, None) if no_others => Answer::Part(BackupPart::File(from_value(name)?)),
-            (None, None, None, Some(data), None) if no_others => Answer::Part(BackupPart::Data(from_value::<Base64>(data)?.0)),
+            (None, None, None, Some(data), None) if no_others => {
+                Answer::Part(BackupPart::Data(from_value::<Base64>(data)?.0))
+            }
             (None, None, None, None, Some(end)) if no_others => Answer::Part(BackupPart::End(from_value(end)?)),
             (None, None, None, None, None) => Answer::Info(from_value(self.others.into())?),
             _ => return Err(Error::custom("the object is not a page, a part of a backup or the result of `info`")),
