@@ -93,14 +93,14 @@ impl Metric {
         let rules = [
             (name.starts_with("kvs_"), "begins with kvs_"),
             (name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_'), "has lower-case letters and _ only"),
-            (name.ends_with("_total") == (*kind == Kind::Counter), "ends with _total if and only if it only grows"),
+            (name.ends_with("_total") == (*kind == Kind::Counter), "ends with _total if and only if it is a counter"),
             (name.trim_end_matches("_total").ends_with(unit.suffix()), "ends with its unit"),
             (!name.contains("_ms") && !name.contains("_us"), "is in base units"),
             (
                 labels.iter().all(|label| *label != "le" && *label != "job" && *label != "instance"),
-                "has labels of its own",
+                "does not use the reserved labels le, job and instance",
             ),
-            (help.ends_with('.') && help.len() > 10, "has a sentence of help"),
+            (help.ends_with('.') && help.len() > 10, "has a full sentence as its help text"),
             (question.ends_with('?') && question.len() > 10, "answers a question"),
         ];
         match rules.iter().find(|(holds, _)| !holds) {
