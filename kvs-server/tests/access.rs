@@ -110,7 +110,9 @@ fn revoking_a_token_restarts_the_authentication_deadline() {
     let began = Instant::now();
     std::fs::write(&file, tokens(false)).unwrap();
     server.signal(Signal::HUP);
-    until("the server has reloaded the tokens", || server.log().contains("2 tokens and 2 names").then_some(()));
+    until("the server has reloaded the tokens", || {
+        server.log().contains("2 tokens and 2 certificate names").then_some(())
+    });
     authenticate(renewed, Protocol::Json, WRITER);
     assert_eq!(silent.line(), None, "the silent client is disconnected");
     assert!(

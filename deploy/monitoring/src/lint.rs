@@ -202,7 +202,7 @@ mod tests {
 
     #[test]
     fn an_empty_section_and_a_runbook_without_an_alert_are_reported() {
-        let damaged = RUNBOOKS.replacen("**Impact.** Clients of this store can't read or write.", "**Impact.**\n\n", 1);
+        let damaged = RUNBOOKS.replacen("**Impact.** ", "**Impact.**\n\n", 1);
         assert!(pages(&damaged).iter().any(|problem| problem.contains("KvsDown: Impact")), "{:?}", pages(&damaged));
         let more = format!("{RUNBOOKS}\n## KvsNobody\n\ntext\n");
         assert_eq!(pages(&more), ["docs/runbooks.md: there is no alert KvsNobody"]);
