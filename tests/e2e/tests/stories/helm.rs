@@ -71,6 +71,9 @@ async fn upgraded_rolled_back_and_taken_over(namespace: &Namespace, helm_version
     // A new default image restarts no pod, and is used from the next restart on. If that image can't be pulled, a
     // corrected default replaces it at once.
     upgrade(helm(&["upgrade", OPERATOR_RELEASE, "--set=serverImage.tag=none"])).await?;
+    // Helm 3 does not wait until the previous pods are deleted, and one of them may still be the leader.
+    let rollout = ["rollout", "status", "deployment", OPERATOR_RELEASE, "--timeout=150s"];
+    cluster.kubectl(OPERATOR_NAMESPACE).args(rollout).limit(HELM_LIMIT).succeed().await?;
     check_untouched(&store, pod.as_deref()).await?;
     namespace.kubectl(["rollout", "restart", "statefulset/orders"]).succeed().await?;
     wait_until_degraded(&store, "ImagePullFailed").await?;
