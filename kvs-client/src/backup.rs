@@ -23,12 +23,12 @@ use std::path::{Path, PathBuf};
 use existing::{CompletedBackup, is_plain};
 use job::JobOptions;
 use kvs_protocol::backup_record::{BackupReport, CHECKSUMS_SUFFIX, Checksums, to_hex};
-use kvs_protocol::{Answer, BackupEnd, BackupPart, Request, Verb};
+use kvs_protocol::{Answer, BackupEnd, BackupPart, Verb};
 use ring::digest::{Context, SHA256, digest};
 use serde_json::json;
 
 use crate::arguments::BackupFlags;
-use crate::connection::broken;
+use crate::connection::{broken, send_all};
 use crate::error::{Error, cannot_write};
 use crate::files::{parent_of, sync, with_suffix, write_atomically};
 use crate::output::Output;
@@ -90,14 +90,11 @@ async fn receive(session: &mut Session, incoming: &mut PartialBackup) -> Result<
     // The ping waits until a starting store is ready. If the server closes the connection, the ping's error also
     // suggests a likely cause, such as missing TLS.
     session.call(Verb::Ping).await?;
-    let retry = session.retry();
-    let limit = retry.limit;
-    let mut connection = session.take_connection(&retry).await?;
+    let (mut connection, limit) = (session.take_connection().await?, session.timeout);
     let place = connection.place.clone();
     let advice = "make the backup again";
     let failed = |error| broken(place.clone(), &error, advice);
-    connection.sender.send(&Request::from(Verb::Backup)).await.map_err(|error| failed(error.into()))?;
-    connection.sender.flush().await.map_err(|error| failed(error.into()))?;
+    send_all(&mut connection.sender, &[Verb::Backup.into()]).await.map_err(|error| failed(error.into()))?;
     loop {
         let part = tokio::time::timeout(limit, connection.receiver.receive()).await;
         let part = part.map_err(|_| Error::Timeout { place: place.clone(), limit, advice })?.map_err(failed)?;

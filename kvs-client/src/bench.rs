@@ -11,7 +11,6 @@
 //! measurement; throughput counts the responses that arrived during it.
 
 mod plan;
-mod rate_limiter;
 mod report;
 mod stats;
 mod worker;
@@ -21,14 +20,13 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use kvs_protocol::Verb;
-use tokio::task::LocalSet;
+use tokio::task::{JoinSet, LocalSet};
 
 use crate::arguments::BenchFlags;
 use crate::error::Error;
 use crate::output::{self, Output};
 use crate::session::Session;
 
-use plan::Requests;
 use stats::Stats;
 use worker::Worker;
 
@@ -68,46 +66,29 @@ async fn call_all(session: &mut Session, batches: impl Iterator<Item = Verb>) ->
 async fn measure(session: &mut Session, flags: &BenchFlags) -> Result<Stats, Error> {
     let mut connections = Vec::new();
     for _ in 0..flags.connections {
-        connections.push(session.another().take_connection(&session.retry()).await?);
+        connections.push(session.another().take_connection().await?);
     }
     let begin = Instant::now();
-    let measured = begin + Duration::from_secs(flags.warmup);
-    let stats = Rc::new(RefCell::new(Stats::new(measured)));
-    let mut workers = Vec::new();
-    let mut tasks = Vec::new();
+    let end = begin + Duration::from_secs(flags.warmup + flags.duration);
+    let stats = Rc::new(RefCell::new(Stats::new(begin + Duration::from_secs(flags.warmup)..end)));
+    let mut workers = JoinSet::new();
     for (number, connection) in (0..).zip(connections) {
-        let worker = Rc::new(Worker::new(flags));
-        let requests = Requests::new(flags, number);
-        tasks.push(tokio::task::spawn_local(Rc::clone(&worker).run(connection, requests, Rc::clone(&stats))));
-        workers.push(worker);
+        workers.spawn_local(Worker::new(flags, number, begin..end).run(connection, Rc::clone(&stats)));
     }
-    let end = measured + Duration::from_secs(flags.duration);
-    let rate_limiting = async {
-        let dropped = if let Some(rate) = flags.rate { rate_limiter::run(rate, begin, end, &workers).await } else { 0 };
-        tokio::time::sleep_until(end.into()).await;
-        dropped
-    };
-    let unsent = tokio::select! {
-        unsent = rate_limiting => unsent,
-        () = draw_live_line(&stats) => unreachable!("the live line is redrawn until the end"),
-        // If a worker returns before the benchmark ends, its connection has broken.
-        (ended, ..) = futures::future::select_all(tasks.iter_mut()) => {
-            ended.map_err(panicked)??;
-            return Err(Error::Data("a connection of the benchmark ended early".into()));
+    let (place, limit) = (session.target_name(), session.timeout);
+    let mut live_line = std::pin::pin!(draw_live_line(&stats));
+    let mut sent = 0;
+    while !workers.is_empty() {
+        tokio::select! {
+            Some(ended) = workers.join_next() => sent += ended.map_err(|error| Error::Runtime(error.into()))??,
+            () = &mut live_line => unreachable!("the live line is redrawn until the end"),
+            () = tokio::time::sleep_until((end + limit).into()) => {
+                return Err(Error::Timeout { place, limit, advice: "the server accepted requests and stopped responding" });
+            }
         }
-    };
-    let unsent = unsent + workers.iter().map(|worker| worker.end()).sum::<u64>();
-    stats.borrow_mut().end(unsent);
-    let (place, limit) = (session.target_name(), session.retry().limit);
-    let advice = "the server accepted requests and stopped responding";
-    let results = tokio::time::timeout(limit, futures::future::try_join_all(tasks)).await;
-    let results = results.map_err(|_| Error::Timeout { place, limit, advice })?;
-    results.map_err(panicked)?.into_iter().collect::<Result<(), Error>>()?;
-    Ok(stats.replace(Stats::new(end)))
-}
-
-fn panicked(error: tokio::task::JoinError) -> Error {
-    Error::Runtime(std::io::Error::other(error))
+    }
+    stats.borrow_mut().unsent = flags.rate.map_or(0, |rate| rate * (flags.warmup + flags.duration) - sent);
+    Ok(stats.borrow().clone())
 }
 
 /// Redraws the live line on a terminal until the future is dropped.

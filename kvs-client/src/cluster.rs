@@ -7,7 +7,6 @@ mod port;
 
 use std::error::Error as StdError;
 use std::fmt::Debug;
-use std::io::IsTerminal as _;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -23,17 +22,15 @@ use kube::{Api, Client, Config, Resource};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 use crate::connection::Stream;
 use crate::error::Error;
 use crate::kubernetes::{ClusterAccess, ClusterError, Permission};
-use crate::output::print_info;
+use crate::retry::Retry;
 
 use port::ForwardedPort;
 
-/// The polling interval while waiting for a change of an object.
-const POLL: Duration = Duration::from_millis(500);
 /// The field manager of this program's changes.
 const FIELD_MANAGER: &str = "kubectl-kvs";
 /// The environment variables from which kube reads a proxy if the kubeconfig has none.
@@ -183,22 +180,16 @@ impl Cluster {
         next: &str,
         mut poll: impl AsyncFnMut() -> Result<Result<T, String>, Error>,
     ) -> Result<T, Error> {
-        let deadline = Instant::now() + limit;
-        let mut last_state = String::new();
+        let mut retry = Retry::new(limit);
         loop {
             let state = match poll().await? {
                 Ok(found) => return Ok(found),
                 Err(state) => state,
             };
-            if state != last_state && std::io::stderr().is_terminal() {
-                print_info(&format!("waiting: {state}"));
+            retry.announce(&state);
+            if !retry.pause().await {
+                return Err(ClusterError::NotYet { awaited: awaited.into(), state, limit, next: next.into() }.into());
             }
-            last_state = state;
-            if Instant::now() + POLL >= deadline {
-                let (awaited, next) = (awaited.to_owned(), next.to_owned());
-                return Err(ClusterError::NotYet { awaited, state: last_state, limit, next }.into());
-            }
-            sleep(POLL).await;
         }
     }
 }

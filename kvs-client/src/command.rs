@@ -9,15 +9,14 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use kvs_protocol::limits::MAX_BATCH_CHANGES;
 use kvs_protocol::{Answer, BatchInput, Change, Verb};
 use serde_json::json;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 
 use crate::arguments::DataCommand;
-use crate::error::{Error, cannot_read};
+use crate::error::Error;
+use crate::input::{self, Input};
 use crate::output::{self, Output, about};
 use crate::scan::Scan;
 use crate::session::Session;
 use crate::status;
-use crate::value::{self, INPUT_NAME, Input};
 
 /// Runs one of the commands that are also available at the prompt.
 pub(crate) async fn run(
@@ -28,7 +27,7 @@ pub(crate) async fn run(
 ) -> Result<(), Error> {
     match command {
         DataCommand::Set { key, value, literal, options } => {
-            let value = value::read(value, literal, &mut input).await?;
+            let value = input::value(value, literal, &mut input).await?;
             change::set(session, key.into_vec(), value, &options, output).await
         }
         DataCommand::Get { key } => output.value(key.as_bytes(), get(session, key.as_bytes()).await?.as_deref()),
@@ -105,7 +104,7 @@ async fn changes_of_words(words: Vec<OsString>, literal: bool, mut input: Input)
         changes.push(match &*verb {
             "set" => {
                 let key = next("KEY")?.into_vec();
-                Change::Set { key, value: value::read(next("VALUE")?, literal, &mut input).await? }
+                Change::Set { key, value: input::value(next("VALUE")?, literal, &mut input).await? }
             }
             "rm" => Change::Remove { key: next("KEY")?.into_vec() },
             _ => return Err(Error::Usage(format!("batch: want `set KEY VALUE` or `rm KEY`, found '{verb}'"))),
@@ -115,19 +114,17 @@ async fn changes_of_words(words: Vec<OsString>, literal: bool, mut input: Input)
 }
 
 /// Parses the changes on standard input: JSON lines in the form of the protocol.
-async fn changes_of_input(mut input: Input) -> Result<Vec<Change>, Error> {
-    let mut input = BufReader::new(input.take()?.take(BatchInput::MAX_BYTES));
-    let (mut batch, mut line) = (BatchInput::default(), Vec::new());
-    while input.read_until(b'\n', &mut line).await.map_err(|error| cannot_read(INPUT_NAME, &error))? > 0 {
+async fn changes_of_input(input: Input) -> Result<Vec<Change>, Error> {
+    let (mut lines, mut batch) = (input.lines()?, BatchInput::default());
+    while let Some((_, line)) = lines.next().await? {
+        if lines.position.bytes >= BatchInput::MAX_BYTES {
+            return Err(Error::Data(BatchInput::too_long()));
+        }
         batch.read_line(&line).map_err(Error::Data)?;
         if batch.changes().len() > MAX_BATCH_CHANGES {
             let cause = format!("a batch has at most {MAX_BATCH_CHANGES} changes; use `import` for more");
             return Err(Error::Data(batch.error(&cause)));
         }
-        line.clear();
-    }
-    if input.get_ref().limit() == 0 {
-        return Err(Error::Data(BatchInput::too_long()));
     }
     Ok(batch.into_changes())
 }

@@ -23,7 +23,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 /// The sending half of a connection.
 pub(crate) type Sender = RequestSender<WriteHalf<Box<dyn Stream>>>;
 /// The receiving half of a connection.
-pub(crate) type Receiver = ResponseReceiver<ReadHalf<Box<dyn Stream>>>;
+type Receiver = ResponseReceiver<ReadHalf<Box<dyn Stream>>>;
 
 /// A connection to a server.
 pub(crate) struct Connection {
@@ -54,8 +54,7 @@ impl Connection {
     }
 
     async fn authenticate(&mut self, token: Token) -> Result<(), Error> {
-        let exchange = self.exchange(&Verb::Auth { token }.into()).await;
-        let response = exchange.map_err(|error| broken(self.place.clone(), &error, "try again"))?;
+        let response = self.exchange(Verb::Auth { token }).await?;
         response.body.map(|_| ()).map_err(|error| match error.code {
             // A server that has no tokens configured refuses `auth` with `invalid_request`.
             ErrorCode::InvalidRequest => Error::Security(format!(
@@ -71,10 +70,19 @@ impl Connection {
         self.receiver.receive().now_or_never().is_none()
     }
 
-    /// Sends a request and waits for its response. No other request may be in flight.
-    pub(crate) async fn exchange(&mut self, request: &Request) -> Result<Response, ClientError> {
-        self.sender.exchange(request, &mut self.receiver).await
+    /// Sends a request that changes no data, and waits for its response. No other request may be in flight.
+    pub(crate) async fn exchange(&mut self, verb: Verb) -> Result<Response, Error> {
+        let response = self.sender.exchange(&verb.into(), &mut self.receiver).await;
+        response.map_err(|error| broken(self.place.clone(), &error, "try again"))
     }
+}
+
+/// Sends requests without waiting for their responses.
+pub(crate) async fn send_all(sender: &mut Sender, requests: &[Request]) -> io::Result<()> {
+    for request in requests {
+        sender.send(request).await?;
+    }
+    sender.flush().await
 }
 
 /// The error for a failed TLS handshake. Distinguishes invalid data or an invalid certificate from a broken

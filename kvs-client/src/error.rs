@@ -101,6 +101,11 @@ impl Error {
         self.kind().1
     }
 
+    /// Whether the reader of the output has exited, as `head` does. This is not a failure.
+    pub(crate) fn is_closed_pipe(&self) -> bool {
+        matches!(self, Self::Output(cause) if cause.kind() == io::ErrorKind::BrokenPipe)
+    }
+
     /// The error as JSON: a code for programs, the message and the exit code.
     pub(crate) fn as_json(&self) -> Value {
         let (code, exit) = self.kind();

@@ -173,9 +173,9 @@ impl ClusterError {
         matches!(self, Self::NotReady { .. } | Self::Forward { .. })
     }
 
-    /// Whether a retry may succeed, given that an earlier call to the same cluster succeeded.
+    /// Whether the API server was unreachable or failed, so that a retry may succeed.
     pub(crate) fn may_be_temporary(&self) -> bool {
-        self.is_interruption() || matches!(self, Self::Api { .. } | Self::Timeout { .. })
+        matches!(self, Self::Api { .. } | Self::Timeout { .. })
     }
 
     /// A short form of the error, which `doctor` and `report` show for an object that they could not read.

@@ -32,6 +32,7 @@ mod export;
 mod files;
 mod idempotency;
 mod import;
+mod input;
 mod interrupt;
 #[cfg(feature = "kubernetes")]
 mod kubectl;
@@ -47,7 +48,6 @@ mod security;
 mod session;
 mod status;
 mod store;
-mod value;
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
@@ -56,10 +56,10 @@ use std::process::ExitCode;
 
 use arguments::{Arguments, Command, error_format};
 use error::Error;
+use input::Input;
 use interrupt::interruptible;
 use output::Output;
 use session::Session;
-use value::Input;
 
 /// Runs one command and returns its exit code, as listed by `--help`.
 pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
@@ -138,9 +138,9 @@ fn history_file(flag: Option<PathBuf>) -> Option<PathBuf> {
 
 /// Prints an error and returns its exit code. A closed output pipe is not reported.
 fn report(error: &Error, format: Output) -> ExitCode {
-    match error {
-        Error::Output(cause) if cause.kind() == io::ErrorKind::BrokenPipe => return ExitCode::SUCCESS,
-        error => output::print_error(error, format),
+    if error.is_closed_pipe() {
+        return ExitCode::SUCCESS;
     }
+    output::print_error(error, format);
     ExitCode::from(error.exit_code())
 }

@@ -17,9 +17,6 @@ use crate::output::{self, Output};
 const REDRAW: Duration = Duration::from_millis(200);
 /// The interval between plain lines.
 const PLAIN: Duration = Duration::from_secs(10);
-/// The clock is read once per this many keys. The number is small, so that the display stays current even with values
-/// of a megabyte.
-const KEYS_PER_CLOCK_READ: u64 = 16;
 /// The width of the bar in characters. With its numbers it fits 80 columns.
 const BAR_CHARACTERS: u64 = 20;
 
@@ -34,16 +31,12 @@ pub(crate) struct Progress {
     pub(crate) has_bar: bool,
     /// The time of the last update.
     shown: Instant,
-    share: Share,
-}
-
-/// The completed part of the work, in bytes or in keys.
-struct Share {
-    /// The total; `None` if it is unknown, as for a pipe.
+    /// The amount of work, in bytes or in keys; `None` if it is unknown, as for a pipe.
     total: Option<u64>,
     /// The part that earlier runs completed.
     start: u64,
-    done: u64,
+    /// The part that all runs completed.
+    pub(crate) done: u64,
 }
 
 impl Progress {
@@ -51,24 +44,24 @@ impl Progress {
     pub(crate) fn new(verb: &'static str, start: u64, total: Option<u64>) -> Self {
         let begin = Instant::now();
         let has_bar = output::is_redrawable(&std::io::stderr());
-        Self { verb, begin, keys: 0, has_bar, shown: begin, share: Share { total, start, done: start } }
+        Self { verb, begin, keys: 0, has_bar, shown: begin, total, start, done: start }
     }
 
-    /// Counts one key. `done` is the completed part of the work.
-    pub(crate) fn count(&mut self, done: u64) {
-        self.keys += 1;
-        self.share.done = done;
+    /// Counts more keys. `done` is the completed part of the work.
+    pub(crate) fn count(&mut self, keys: u64, done: u64) {
+        self.keys += keys;
+        self.done = done;
         let interval = if self.has_bar { REDRAW } else { PLAIN };
-        if self.keys.is_multiple_of(KEYS_PER_CLOCK_READ) && self.shown.elapsed() >= interval {
+        if self.shown.elapsed() >= interval {
             self.shown = Instant::now();
-            self.show(&self.line());
+            self.show(&self.line(self.begin.elapsed()));
         }
     }
 
     /// Resets the count and the clock.
     pub(crate) fn restart(&mut self) {
         self.begin = Instant::now();
-        (self.keys, self.share.start, self.share.done) = (0, 0, 0);
+        (self.keys, self.start, self.done) = (0, 0, 0);
     }
 
     /// Shows the final count.
@@ -87,13 +80,16 @@ impl Progress {
         output.done(&json!({self.verb: self.keys, "seconds": seconds, "keys_per_second": rate}))
     }
 
-    fn line(&self) -> String {
-        let elapsed = self.begin.elapsed();
+    fn line(&self, elapsed: Duration) -> String {
         let line = format!("{} keys, {}/s", self.keys, self.rate(elapsed));
-        let (Some(percent), Some(left)) = (self.share.percent(), self.share.time_left(elapsed)) else { return line };
+        let Some(total) = self.total.filter(|total| *total > 0) else { return line };
+        let percent = self.done.min(total).saturating_mul(100) / total;
+        // Estimate the remaining time at the rate of this run.
+        let done_now = self.done.saturating_sub(self.start).max(1);
+        let left_s = elapsed.as_millis() * u128::from(total.saturating_sub(self.done)) / u128::from(done_now) / 1000;
         let full = percent * BAR_CHARACTERS / 100;
         let bar: String = (0..BAR_CHARACTERS).map(|index| if index < full { '#' } else { '-' }).collect();
-        format!("{percent:3} % [{bar}] {line}, {}:{:02} left", left.as_secs() / 60, left.as_secs() % 60)
+        format!("{percent:3} % [{bar}] {line}, {}:{:02} left", left_s / 60, left_s % 60)
     }
 
     /// Keys per second.
@@ -112,40 +108,26 @@ impl Progress {
     }
 }
 
-impl Share {
-    fn percent(&self) -> Option<u64> {
-        let total = self.total.filter(|total| *total > 0)?;
-        Some(self.done.min(total).saturating_mul(100) / total)
-    }
-
-    /// The estimated remaining time at the rate of this run.
-    fn time_left(&self, elapsed: Duration) -> Option<Duration> {
-        let left = self.total?.saturating_sub(self.done);
-        let done_now = self.done.saturating_sub(self.start).max(1);
-        let microseconds = elapsed.as_micros() * u128::from(left) / u128::from(done_now);
-        Some(Duration::from_micros(u64::try_from(microseconds).unwrap_or(u64::MAX)))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn remaining_time_uses_the_rate_of_this_run() {
-        let share = Share { total: Some(1_000), start: 500, done: 750 };
-        assert_eq!(share.percent(), Some(75));
-        assert_eq!(share.time_left(Duration::from_secs(10)), Some(Duration::from_secs(10)));
-        let pipe = Share { total: None, start: 0, done: 250 };
-        assert_eq!((pipe.percent(), pipe.time_left(Duration::from_secs(10))), (None, None));
-        let empty = Share { total: Some(0), start: 0, done: 0 };
-        assert_eq!(empty.percent(), None);
+        let line = |start, done, total| {
+            let mut progress = Progress::new("imported", start, total);
+            progress.count(30, done);
+            progress.line(Duration::from_secs(10))
+        };
+        assert_eq!(line(500, 750, Some(1_000)), " 75 % [###############-----] 30 keys, 3/s, 0:10 left");
+        assert_eq!(line(0, 250, None), "30 keys, 3/s");
+        assert_eq!(line(0, 0, Some(0)), "30 keys, 3/s");
     }
 
     #[test]
     fn restart_resets_the_count_and_the_clock() {
         let mut progress = Progress::new("exported", 0, None);
-        progress.count(1);
+        progress.count(1, 1);
         let anew = Instant::now();
         progress.restart();
         assert!(progress.keys == 0 && progress.begin >= anew, "the time before the restart does not count");
@@ -155,8 +137,8 @@ mod tests {
     fn the_bar_fits_a_terminal() {
         let mut progress = Progress::new("imported", 0, Some(10_000_000));
         progress.keys = 9_999_999;
-        progress.share.done = 4_500_000;
-        let line = progress.line();
-        assert!(line.starts_with(" 45 % [#########-----------] 9999999 keys, ") && line.ends_with(" left"), "{line}");
+        progress.done = 4_500_000;
+        let line = progress.line(Duration::from_secs(100));
+        assert!(line.starts_with(" 45 % [#########-----------] 9999999 keys, ") && line.len() <= 80, "{line}");
     }
 }

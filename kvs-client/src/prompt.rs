@@ -9,24 +9,23 @@ mod editor;
 mod words;
 
 use std::ffi::OsString;
-use std::io::{ErrorKind, IsTerminal as _};
+use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use kvs_protocol::Verb;
-use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, BufReader, Lines};
+use kvs_protocol::{Verb, without_byte_order_mark};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use crate::arguments::{DataCommand, PromptLine};
 use crate::command;
-use crate::error::{Error, cannot_read};
+use crate::error::Error;
 use crate::escape;
+use crate::input::{Input, Lines};
 use crate::interrupt::interruptible;
 use crate::output::{self, Output, print_error};
 use crate::session::Session;
-use crate::value::{INPUT_NAME, Input, standard_input};
 
 use completion::{KeyRequest, Suggester};
 use editor::{Editor, Read};
@@ -114,43 +113,29 @@ impl Prompt {
 
     /// Reads lines from a pipe or a file.
     async fn read(&mut self, mut session: Session) -> Result<(), Error> {
-        let mut lines = BufReader::new(standard_input()?).lines();
-        for number in 1_u64.. {
-            let line = match lines.next_line().await {
-                Ok(Some(line)) => line,
-                Ok(None) => break,
-                Err(error) if error.kind() == ErrorKind::InvalidData => {
-                    // Only this line is invalid: the next one can be read.
-                    self.fail(&no_text(""), self.output);
-                    continue;
-                }
-                Err(error) => return Err(cannot_read(INPUT_NAME, &error)),
+        let mut lines = Input::Available.lines()?;
+        while let Some((number, line)) = lines.next().await? {
+            let Some(line) = text_of(&line) else {
+                self.fail(&no_text(""), self.output);
+                continue;
             };
-            // Some programs write a byte order mark at the beginning of a text.
-            let marked = if number == 1 { line.strip_prefix('\u{feff}') } else { None };
-            match self.line(marked.unwrap_or(&line), &mut session).await {
-                Ok(Next::Line) => {}
+            let error = match self.line(line, &mut session).await {
+                Ok(Next::Line) => continue,
                 Ok(Next::End) => break,
-                Err(error @ Error::Output(_)) => {
-                    // A closed output pipe is an error only if the remaining lines, which are skipped, contain a
-                    // change.
-                    if timeout(LOOKAHEAD_TIMEOUT, has_change(&mut lines)).await.unwrap_or(false) {
-                        let cause = format!("{error}; the lines from {} on were not run", number + 1);
-                        self.fail(&Error::Data(cause), self.output);
-                    } else if !matches!(&error, Error::Output(cause) if cause.kind() == ErrorKind::BrokenPipe) {
-                        // Report the error here, because the exit code of an earlier line takes precedence over a
-                        // returned error.
-                        self.fail(&error, self.output);
-                    }
-                    break;
-                }
-                Err(error) => return Err(error),
+                Err(error) => error,
+            };
+            // A closed output pipe is an error only if the remaining lines, which are skipped, contain a change.
+            if timeout(LOOKAHEAD_TIMEOUT, has_change(&mut lines)).await.unwrap_or(false) {
+                self.fail(&Error::Data(format!("{error}; the lines from {} on were not run", number + 1)), self.output);
+            } else if !error.is_closed_pipe() {
+                self.fail(&error, self.output);
             }
+            break;
         }
         self.exit.map_or(Ok(()), |exit| Err(Error::Reported(exit)))
     }
 
-    /// Runs one line. Errors of the line are printed; only errors that end the prompt are returned.
+    /// Runs one line. Errors of the line are printed; only a failure to write the output is returned.
     async fn line(&mut self, line: &str, session: &mut Session) -> Result<Next, Error> {
         let parsed = match words::split(line) {
             Ok(words) if words.is_empty() => Ok(None),
@@ -179,6 +164,11 @@ impl Prompt {
     }
 }
 
+/// A line as text, without a byte order mark and without its end; `None` if the line is not UTF-8.
+fn text_of(line: &[u8]) -> Option<&str> {
+    std::str::from_utf8(without_byte_order_mark(line)).ok().map(|text| text.lines().next().unwrap_or_default())
+}
+
 /// The error for a line that is not UTF-8. `others` is added to the message to say what happened to the other pasted
 /// lines.
 fn no_text(others: &str) -> Error {
@@ -191,14 +181,9 @@ fn is_quit(words: &[(OsString, bool)]) -> bool {
 }
 
 /// Whether one of the remaining lines may change the store. Flags can precede the command's name.
-async fn has_change(lines: &mut Lines<impl AsyncBufRead + Unpin>) -> bool {
-    loop {
-        let line = match lines.next_line().await {
-            Ok(Some(line)) => line,
-            Err(error) if error.kind() == ErrorKind::InvalidData => continue,
-            Ok(None) | Err(_) => return false,
-        };
-        let words = words::split(&line).unwrap_or_default();
+async fn has_change(lines: &mut Lines) -> bool {
+    while let Ok(Some((_, line))) = lines.next().await {
+        let words = words::split(text_of(&line).unwrap_or_default()).unwrap_or_default();
         if is_quit(&words) {
             return false;
         }
@@ -209,4 +194,5 @@ async fn has_change(lines: &mut Lines<impl AsyncBufRead + Unpin>) -> bool {
             return true;
         }
     }
+    false
 }

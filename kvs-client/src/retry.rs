@@ -1,6 +1,9 @@
 //! Tracks the deadline of a command, and pauses between its attempts with exponential backoff.
 
+use std::io::IsTerminal as _;
 use std::time::{Duration, Instant};
+
+use crate::output::print_info;
 
 /// The first pause: short, because a server that restarts on the same machine is available almost immediately.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
@@ -14,12 +17,14 @@ pub(crate) struct Retry {
     pub(crate) limit: Duration,
     deadline: Instant,
     pause: Duration,
+    /// The last reason for waiting that was printed.
+    reason: String,
 }
 
 impl Retry {
     /// Starts the time limit now.
     pub(crate) fn new(limit: Duration) -> Self {
-        Self { limit, deadline: Instant::now() + limit, pause: FIRST_PAUSE }
+        Self { limit, deadline: Instant::now() + limit, pause: FIRST_PAUSE, reason: String::new() }
     }
 
     /// Restarts the time limit after a success.
@@ -30,6 +35,14 @@ impl Retry {
     /// The remaining time.
     pub(crate) fn left(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
+    }
+
+    /// On a terminal, prints why the command waits, unless the reason is the same as before.
+    pub(crate) fn announce(&mut self, reason: &str) {
+        if self.reason != reason && std::io::stderr().is_terminal() {
+            print_info(&format!("waiting: {reason}"));
+            reason.clone_into(&mut self.reason);
+        }
     }
 
     /// Pauses before the next attempt. Returns `false` if the remaining time is too short for one.

@@ -1,5 +1,5 @@
-//! Sends requests to one server or store, and retries them when that is safe. The connection is opened on demand and
-//! reopened if it breaks.
+//! Sends requests to one server or store, alone or as a pipeline, and retries them when that is safe. The connection is
+//! opened on demand and reopened if it breaks.
 //!
 //! Invariants:
 //! * A call takes the connection out of the session until its response has arrived. Cancelling a call closes the
@@ -8,11 +8,13 @@
 //!   changes are not idempotent.
 //! * A change is not sent again while a server that stopped responding may still apply the first copy. Applied late,
 //!   that copy would overwrite newer writes.
+//! * If a request of a pipeline is sent again, all later requests are sent again too, so that the last write to a key
+//!   wins.
 //! * An error says whether the change may have been applied.
 //!
-//! For a plain address, there is one attempt, so that a wrong address is reported at once. Only an idle connection,
-//! which the server may have closed, is reopened. For a store, the client retries until the time limit, because
-//! Kubernetes replaces a pod that died.
+//! For a plain address, there is one attempt, so that a wrong address is reported at once. Only a connection that has
+//! worked before is reopened. For a store, the client retries until the time limit, because Kubernetes replaces a pod
+//! that died.
 
 // The tests need a store as their target.
 #[cfg(feature = "kubernetes")]
@@ -21,13 +23,13 @@ mod tests;
 
 use std::time::{Duration, Instant};
 
-use kvs_protocol::{Answer, ClientError, ConnectOptions, ErrorCode, Info, Request, Response, Verb};
+use kvs_protocol::{Answer, ConnectOptions, ErrorCode, Info, Request, Verb, WireError};
+use tokio::time::{sleep, timeout};
 
 use crate::address::Address;
-use crate::connection::{Connection, broken};
+use crate::connection::{Connection, broken, send_all};
 use crate::error::Error;
 use crate::idempotency::Idempotency;
-use crate::kubernetes::ClusterError;
 use crate::retry::Retry;
 use crate::store::Store;
 
@@ -37,6 +39,8 @@ const FORWARDED_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum idle time of a connection that is reused. Firewalls and load balancers drop idle connections after
 /// minutes, often without closing them, and a request on such a connection would wait until the time limit.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(60);
+/// The interval between checks whether a server that stopped responding has been replaced.
+const SUCCESSOR_POLL: Duration = Duration::from_millis(500);
 
 /// The server or store that a command connects to.
 #[derive(Clone)]
@@ -48,42 +52,31 @@ pub(crate) enum Target {
 /// A target and the connection to it.
 pub(crate) struct Session {
     target: Target,
-    /// The time limit of one call, including all attempts.
-    timeout: Duration,
+    /// The time limit of one request, including all attempts.
+    pub(crate) timeout: Duration,
     connection: Option<Connection>,
-    /// The time of the connection's last response.
-    last_response: Instant,
-    /// Whether the current connection has received a response.
-    is_verified: bool,
-    /// Whether any connection has received a response.
-    has_ever_responded: bool,
-    /// Whether the last request was sent but not answered, so that the server may have applied it, or may still do so.
-    is_unanswered: bool,
-    /// Whether a connection has succeeded before. If so, the store's name is correct, and errors of the Kubernetes API
-    /// are retried.
-    was_connected: bool,
+    /// The time of the last response on any connection.
+    last_response: Option<Instant>,
     /// The time to wait for a response through a forwarded port. It doubles after each timeout; otherwise a large value
     /// could never arrive over a slow connection.
     forwarded_timeout: Duration,
-    /// The reason why the last attempt could not connect. It is more informative than the error of an attempt that runs
-    /// out of time.
-    last_connect_error: Option<ClusterError>,
+}
+
+/// The state of a pipeline across its attempts.
+struct Call<'a> {
+    requests: &'a [Request],
+    idempotency: Idempotency,
+    /// The answers to the first requests. Each attempt sends the remaining requests.
+    answers: &'a mut Vec<Answer>,
+    /// The time limit, which restarts with each answer.
+    retry: Retry,
+    /// Whether the last attempt sent a request whose outcome is unknown.
+    is_in_doubt: bool,
 }
 
 impl Session {
     pub(crate) fn new(target: Target, timeout: Duration) -> Self {
-        Self {
-            target,
-            timeout,
-            connection: None,
-            last_response: Instant::now(),
-            is_verified: false,
-            has_ever_responded: false,
-            is_unanswered: false,
-            was_connected: false,
-            forwarded_timeout: FORWARDED_RESPONSE_TIMEOUT,
-            last_connect_error: None,
-        }
+        Self { target, timeout, connection: None, last_response: None, forwarded_timeout: FORWARDED_RESPONSE_TIMEOUT }
     }
 
     /// A session with the same target and a separate connection.
@@ -127,55 +120,10 @@ impl Session {
         }
     }
 
-    /// A retry with the time limit of one call.
-    pub(crate) fn retry(&self) -> Retry {
-        Retry::new(self.timeout)
-    }
-
-    /// Opens a connection for a caller that pipelines or streams without `call`.
-    pub(crate) async fn take_connection(&mut self, retry: &Retry) -> Result<Connection, Error> {
+    /// Takes the connection out of the session, or opens one, for a caller that streams without `call`.
+    pub(crate) async fn take_connection(&mut self) -> Result<Connection, Error> {
         self.drop_stale_connection(Idempotency::Idempotent);
-        self.take_or_connect(retry).await
-    }
-
-    /// Takes the current connection out of the session, or opens a new one.
-    async fn take_or_connect(&mut self, retry: &Retry) -> Result<Connection, Error> {
-        if let Some(connection) = self.connection.take() {
-            return Ok(connection);
-        }
-        let place = self.target_name();
-        let connection = match &mut self.target {
-            Target::Address { address, options } => {
-                let connecting = within(retry, &place, address.connect()).await?;
-                let stream = connecting.map_err(|cause| Error::Connect { place: place.clone(), cause })?;
-                let opening = Connection::open(stream, &address.host, options, place.clone());
-                within(retry, &place, opening).await?.map_err(|error| self.with_hint(error))?
-            }
-            Target::Store(store) => {
-                let connecting = within(retry, &place, store.connect(self.timeout)).await;
-                if let Ok(Err(Error::Cluster(error))) = &connecting {
-                    self.last_connect_error = Some(error.clone());
-                }
-                connecting.map_err(|timeout| self.last_connect_error.take().map_or(timeout, Error::Cluster))??
-            }
-        };
-        self.last_connect_error = None;
-        self.is_verified = false;
-        self.was_connected = true;
-        Ok(connection)
-    }
-
-    /// Adds a hint about TLS if the connection broke and the target has never responded: a server that requires TLS
-    /// closes a plain connection without an explanation.
-    fn with_hint(&self, error: Error) -> Error {
-        match (error, &self.target) {
-            (Error::Broken { place, cause, advice }, Target::Address { options, .. })
-                if options.tls.is_none() && !self.has_ever_responded =>
-            {
-                Error::Broken { place, cause: format!("{cause} (if it uses TLS, add --tls-ca FILE)"), advice }
-            }
-            (error, _) => error,
-        }
+        self.take_or_connect(Idempotency::Idempotent, self.timeout).await
     }
 
     /// Drops the connection. The next use opens another one.
@@ -185,150 +133,152 @@ impl Session {
 
     /// Sends a request and waits for its response. Retries if that is safe and useful.
     pub(crate) async fn call(&mut self, verb: Verb) -> Result<Answer, Error> {
-        let idempotency = Idempotency::of(&verb);
-        let request = Request::from(verb);
-        let mut retry = self.retry();
-        // The error of the previous attempt, and whether it says that the change may have been applied.
-        let mut previous_error = None;
-        // Whether an earlier attempt may have made the change.
-        let mut may_be_applied = false;
-        loop {
+        let (idempotency, mut answers) = (Idempotency::of(&verb), Vec::new());
+        self.pipeline(&[verb.into()], idempotency, &mut answers).await?;
+        Ok(answers.remove(0))
+    }
+
+    /// Like [`call`](Self::call), for requests that are sent without waiting for each response. `answers` must be
+    /// empty. After an error, it holds the answers to the requests before the failed one.
+    pub(crate) async fn pipeline(
+        &mut self,
+        requests: &[Request],
+        idempotency: Idempotency,
+        answers: &mut Vec<Answer>,
+    ) -> Result<(), Error> {
+        let mut call = Call { requests, idempotency, answers, retry: Retry::new(self.timeout), is_in_doubt: false };
+        let (mut previous_error, mut may_be_applied) = (None, false);
+        let error = loop {
             self.drop_stale_connection(idempotency);
-            let is_near_deadline = retry.left() < FORWARDED_RESPONSE_TIMEOUT;
-            let is_reused = self.connection.is_some();
-            let answered = match self.ping_if_unverified(idempotency, &retry).await {
-                Ok(()) => self.attempt(&request, idempotency, &retry).await,
-                Err(error) => Err(error),
-            };
-            let Err(error) = answered else { return answered };
-            // A request that was not sent can be retried, even if it is not idempotent.
-            let is_repeatable = idempotency.is_repeatable() || !self.is_unanswered;
-            let is_change_unanswered = self.is_unanswered && idempotency != Idempotency::ReadOnly;
-            let is_closed = matches!(error, Error::Broken { .. }) && self.connection.is_none();
-            if is_reused && is_closed && is_repeatable {
-                // The server may have closed the reused connection while it was idle. Retry at once on a new
-                // connection. This can happen only once per call.
-                may_be_applied |= is_change_unanswered;
-                continue;
+            let (is_reused, answered) = (self.connection.is_some(), call.answers.len());
+            let Err(error) = self.attempt(&mut call).await else { return Ok(()) };
+            // A request that was refused or not sent can be retried, even if it is not idempotent.
+            let is_repeatable = idempotency.is_repeatable() || !call.is_in_doubt;
+            let is_change_in_doubt = call.is_in_doubt && idempotency != Idempotency::ReadOnly;
+            // A server closes a connection that is idle, so a connection that has worked is reopened at once.
+            let has_worked = is_reused || call.answers.len() > answered;
+            let reopens = has_worked && is_repeatable && matches!(error, Error::Broken { .. });
+            if !reopens && !self.pause_for_retry(&error, is_repeatable, &mut call.retry).await {
+                // If the last attempt only ran out of time, the previous error is more informative.
+                let is_mere_timeout = matches!(error, Error::Timeout { .. }) && !is_change_in_doubt;
+                // If the last attempt is in doubt, its error already says that the change may have been applied.
+                may_be_applied &= !is_change_in_doubt;
+                break previous_error.filter(|_| is_mere_timeout).unwrap_or(error);
             }
-            if !self.should_retry(&error, is_repeatable) || !retry.pause().await {
-                let (error, reports_change) = match previous_error {
-                    // If the last attempt had little time and timed out, return the more informative error of the
-                    // previous attempt. But if the last attempt sent a change, return its error, because the change may
-                    // have been made.
-                    Some(previous_error)
-                        if is_near_deadline && !is_change_unanswered && matches!(error, Error::Timeout { .. }) =>
-                    {
-                        previous_error
-                    }
-                    _ => (error, is_change_unanswered),
-                };
-                return Err(if may_be_applied && !reports_change {
-                    Error::AfterSending(Box::new(error))
-                } else {
-                    error
-                });
-            }
-            may_be_applied |= is_change_unanswered;
-            previous_error = Some((error, is_change_unanswered));
-        }
-    }
-
-    /// Drops the connection if the server has closed it or if it was idle for too long, because a request on it could
-    /// be lost. For a read from a pod, an idle connection is kept: a lost read is retried within seconds, and opening
-    /// another forwarded port is too slow for tab completion.
-    fn drop_stale_connection(&mut self, idempotency: Idempotency) {
-        let may_be_idle = idempotency == Idempotency::ReadOnly && matches!(self.target, Target::Store(_));
-        let is_old = !may_be_idle && self.last_response.elapsed() > MAX_IDLE_TIME;
-        let is_closed = self.connection.as_mut().is_some_and(|connection| !connection.is_idle());
-        if is_old || is_closed {
-            self.disconnect();
-        }
-    }
-
-    /// Pings the pod on a new connection before a request that is not idempotent. The API server forwards a port even
-    /// if the pod has just died. If a removal got no response there, the client could not tell whether it was applied.
-    async fn ping_if_unverified(&mut self, idempotency: Idempotency, retry: &Retry) -> Result<(), Error> {
-        let is_known = self.connection.is_some() && self.is_verified;
-        if idempotency.is_repeatable() || is_known || matches!(self.target, Target::Address { .. }) {
-            return Ok(());
-        }
-        let answered = self.attempt(&Verb::Ping.into(), Idempotency::ReadOnly, retry).await;
-        // The lost request was only a ping, so no change can have been made.
-        self.is_unanswered = false;
-        answered.map(|_| ())
-    }
-
-    async fn attempt(&mut self, request: &Request, idempotency: Idempotency, retry: &Retry) -> Result<Answer, Error> {
-        self.is_unanswered = false;
-        let mut connection = self.take_or_connect(retry).await?;
-        let place = connection.place.clone();
-        let began = Instant::now();
-        let result = match self.exchange(&mut connection, request, idempotency, retry).await {
-            Some(Ok(response)) => response.body.map_err(|error| Error::Refused { place, error }),
-            Some(Err(error)) => Err(self.with_hint(broken(place, &error, idempotency.advice()))),
-            None => Err(Error::Timeout { place, limit: retry.limit, advice: idempotency.advice() }),
+            may_be_applied |= is_change_in_doubt;
+            previous_error = Some(error).filter(|_| !reopens);
         };
-        self.is_unanswered = !matches!(&result, Ok(_) | Err(Error::Refused { .. }));
-        self.is_verified |= !self.is_unanswered;
-        self.has_ever_responded |= self.is_verified;
-        if !self.is_unanswered && !is_closing(&result) {
+        Err(if may_be_applied { Error::AfterSending(Box::new(error)) } else { error })
+    }
+
+    /// Pauses before the next attempt. Returns `false` if another attempt is not safe or can't succeed in time.
+    async fn pause_for_retry(&self, error: &Error, is_repeatable: bool, retry: &mut Retry) -> bool {
+        let should_retry = match error {
+            Error::Refused { error, .. } => match error.code {
+                ErrorCode::Busy | ErrorCode::NoLeader => true,
+                ErrorCode::OutcomeUnknown => is_repeatable,
+                // Kubernetes replaces the pod of a store, but a server at a plain address may never come back.
+                ErrorCode::ShuttingDown => self.is_store(),
+                _ => false,
+            },
+            Error::Broken { .. } | Error::Timeout { .. } => self.is_store() && is_repeatable,
+            Error::Cluster(error) if error.is_interruption() => {
+                retry.announce(&error.to_string());
+                true
+            }
+            // After a response, the store's name is known to be correct.
+            Error::Cluster(error) => self.last_response.is_some() && error.may_be_temporary(),
+            _ => false,
+        };
+        should_retry && retry.pause().await
+    }
+
+    /// Sends the requests that have no answer yet, and receives all their responses. Returns the first refusal, or else
+    /// the failure of the connection.
+    async fn attempt(&mut self, call: &mut Call<'_>) -> Result<(), Error> {
+        call.is_in_doubt = false;
+        let mut connection = self.take_or_connect(call.idempotency, call.retry.left()).await?;
+        let Connection { sender, receiver, place, opened } = &mut connection;
+        let (requests, began) = (&call.requests[call.answers.len()..], Instant::now());
+        let (mut is_sent, mut refusal) = (false, None);
+        let sending = async {
+            // If sending fails, the server may have sent the reason before it closed the connection, so keep receiving.
+            is_sent = send_all(sender, requests).await.is_ok();
+            std::future::pending().await
+        };
+        let receiving = async {
+            let advice = call.idempotency.advice();
+            for _ in requests {
+                let response = tokio::select! {
+                    biased;
+                    response = receiver.receive() => response.map_err(|error| broken(place.clone(), &error, advice))?,
+                    () = self.wait_until_lost(place, *opened, call) => {
+                        return Err(Error::Timeout { place: place.clone(), limit: self.timeout, advice });
+                    }
+                };
+                self.last_response = Some(Instant::now());
+                match response.body {
+                    _ if refusal.is_some() => {}
+                    Ok(answer) => {
+                        call.answers.push(answer);
+                        call.retry.restart();
+                    }
+                    Err(error) => refusal = Some(error),
+                }
+            }
+            Ok(())
+        };
+        // Receive while sending, because a server stops reading from a client that does not read its responses.
+        let received = tokio::select! {
+            biased;
+            never = sending => never,
+            received = receiving => received,
+        };
+        let is_unknown = refusal.as_ref().is_some_and(|error| error.code == ErrorCode::OutcomeUnknown);
+        call.is_in_doubt = received.is_err() || is_unknown;
+        let place = place.clone();
+        if is_sent && received.is_ok() && !refusal.as_ref().is_some_and(is_closing) {
             self.connection = Some(connection);
-            self.last_response = Instant::now();
             if began.elapsed() < FORWARDED_RESPONSE_TIMEOUT {
                 // The server responds quickly again, so restore the initial limit.
                 self.forwarded_timeout = self.forwarded_timeout.min(FORWARDED_RESPONSE_TIMEOUT);
             }
         }
-        result
+        match refusal {
+            Some(error) => Err(Error::Refused { place, error }),
+            None => received.map_err(|error| self.with_hint(error)),
+        }
     }
 
-    /// Sends a request and waits for its response. Returns `None` if the time limit expires, or if another server
-    /// should be tried.
-    async fn exchange(
-        &mut self,
-        connection: &mut Connection,
-        request: &Request,
-        idempotency: Idempotency,
-        retry: &Retry,
-    ) -> Option<Result<Response, ClientError>> {
-        let (place, opened) = (connection.place.clone(), connection.opened);
-        let mut exchange = std::pin::pin!(connection.exchange(request));
-        let limit = self.response_timeout(retry, idempotency.is_repeatable());
-        if let Ok(answered) = tokio::time::timeout(limit, exchange.as_mut()).await {
-            return Some(answered);
+    /// Waits until the next response on a connection counts as lost: the time limit has expired, or another pod should
+    /// be tried.
+    async fn wait_until_lost(&mut self, place: &str, opened: Instant, call: &Call<'_>) {
+        if !self.is_store() || !call.idempotency.is_repeatable() {
+            return sleep(call.retry.left()).await;
         }
+        sleep(call.retry.left().min(self.forwarded_timeout)).await;
         self.forwarded_timeout = self.forwarded_timeout.saturating_mul(2);
-        if idempotency != Idempotency::Idempotent {
-            return None;
-        }
-        // A server that stopped responding may still apply the change later and overwrite newer writes. So keep waiting
-        // for the response until a new server has replaced the old one.
-        let mut other = self.another();
-        tokio::select! {
-            answered = exchange => Some(answered),
-            true = Box::pin(other.wait_for_successor(&place, opened, Retry::new(retry.left()))) => None,
-            () = tokio::time::sleep(retry.left()) => None,
+        if call.idempotency == Idempotency::Idempotent {
+            // A server that stopped responding may still apply the change later and overwrite newer writes. So keep
+            // waiting for the response until a new server has replaced the old one.
+            let _ = timeout(call.retry.left(), Box::pin(self.another().wait_for_successor(place, opened))).await;
         }
     }
 
-    /// The time to wait for one response.
-    pub(crate) fn response_timeout(&self, retry: &Retry, idempotent: bool) -> Duration {
-        match self.target {
-            Target::Store(_) if idempotent => retry.left().min(self.forwarded_timeout),
-            _ => retry.left(),
+    /// Waits until the server at `place` has restarted since `moment`.
+    async fn wait_for_successor(&mut self, place: &str, moment: Instant) {
+        while !self.has_started_since(place, moment).await {
+            sleep(SUCCESSOR_POLL).await;
         }
     }
 
     /// Whether the server at `place` has restarted since `moment`. If so, requests that were sent before the restart
     /// can't be applied any more. Returns `false` if that server does not respond, even if another member does.
-    pub(crate) async fn has_started_since(&mut self, place: &str, moment: Instant, retry: &Retry) -> bool {
-        let request = Request::from(Verb::Info { section: Some("server".to_owned()) });
-        self.drop_stale_connection(Idempotency::ReadOnly);
+    async fn has_started_since(&mut self, place: &str, moment: Instant) -> bool {
         // Measure the elapsed time before sending the request. Then a slow response can't make an old server look as if
         // it had restarted.
         let age_s = moment.elapsed().as_secs();
-        let Ok(Answer::Info(info)) = self.attempt(&request, Idempotency::ReadOnly, retry).await else { return false };
+        let Ok(info) = self.info(Some("server")).await else { return false };
         if self.connection.take_if(|connection| connection.place != place).is_some() {
             return false;
         }
@@ -336,42 +286,56 @@ impl Session {
         uptime_s.is_some_and(|uptime_s| uptime_s < age_s)
     }
 
-    /// Waits until the server has restarted since `moment`. Returns `false` if the time limit expires first.
-    async fn wait_for_successor(&mut self, place: &str, moment: Instant, mut retry: Retry) -> bool {
-        while !self.has_started_since(place, moment, &retry).await {
-            if !retry.pause().await {
-                return false;
+    /// Drops the connection if the server has closed it or if it was idle for too long, because a request on it could
+    /// be lost. For a read from a pod, an idle connection is kept: a lost read is retried within seconds, and opening
+    /// another forwarded port is too slow for tab completion.
+    fn drop_stale_connection(&mut self, idempotency: Idempotency) {
+        let may_be_idle = idempotency == Idempotency::ReadOnly && self.is_store();
+        let is_old = !may_be_idle && self.last_response.is_some_and(|last| last.elapsed() > MAX_IDLE_TIME);
+        self.connection.take_if(|connection| is_old || !connection.is_idle());
+    }
+
+    /// Takes the current connection out of the session, or opens a new one within `limit`.
+    async fn take_or_connect(&mut self, idempotency: Idempotency, limit: Duration) -> Result<Connection, Error> {
+        if let Some(connection) = self.connection.take() {
+            return Ok(connection);
+        }
+        let (place, advice) = (self.target_name(), "check the address and the network");
+        let connecting = async {
+            match &mut self.target {
+                Target::Address { address, options } => {
+                    let stream = address.connect().await;
+                    let stream = stream.map_err(|cause| Error::Connect { place: place.clone(), cause })?;
+                    Connection::open(stream, &address.host, options, place.clone()).await
+                }
+                Target::Store(store) => store.connect(self.timeout, idempotency).await,
             }
-        }
-        true
+        };
+        let connected = timeout(limit, connecting).await;
+        connected
+            .map_err(|_| Error::Timeout { place, limit: self.timeout, advice })?
+            .map_err(|error| self.with_hint(error))
     }
 
-    /// Whether another attempt is safe and can succeed.
-    pub(crate) fn should_retry(&self, error: &Error, idempotent: bool) -> bool {
-        let is_store = matches!(self.target, Target::Store(_));
-        match error {
-            Error::Refused { error, .. } => match error.code {
-                ErrorCode::Busy | ErrorCode::NoLeader => true,
-                ErrorCode::OutcomeUnknown => idempotent,
-                // Kubernetes replaces the pod of a store, but a server at a plain address may never come back.
-                ErrorCode::ShuttingDown => is_store,
-                _ => false,
-            },
-            Error::Broken { .. } | Error::Timeout { .. } => is_store && idempotent,
-            Error::Cluster(error) => error.is_interruption() || (self.was_connected && error.may_be_temporary()),
-            _ => false,
+    /// Adds a hint about TLS if the connection broke and the target has never responded: a server that requires TLS
+    /// closes a plain connection without an explanation.
+    fn with_hint(&self, error: Error) -> Error {
+        match (error, &self.target) {
+            (Error::Broken { place, cause, advice }, Target::Address { options, .. })
+                if options.tls.is_none() && self.last_response.is_none() =>
+            {
+                Error::Broken { place, cause: format!("{cause} (if it uses TLS, add --tls-ca FILE)"), advice }
+            }
+            (error, _) => error,
         }
+    }
+
+    fn is_store(&self) -> bool {
+        matches!(self.target, Target::Store(_))
     }
 }
 
-/// Whether the response announces that the server is about to close the connection.
-fn is_closing(result: &Result<Answer, Error>) -> bool {
-    matches!(result, Err(Error::Refused { error, .. })
-        if error.code == ErrorCode::ShuttingDown || error.code.closes_connection())
-}
-
-async fn within<T>(retry: &Retry, place: &str, connecting: impl Future<Output = T>) -> Result<T, Error> {
-    let advice = "check the address and the network";
-    let connected = tokio::time::timeout(retry.left(), connecting).await;
-    connected.map_err(|_| Error::Timeout { place: place.to_owned(), limit: retry.limit, advice })
+/// Whether a refusal announces that the server is about to close the connection.
+fn is_closing(error: &WireError) -> bool {
+    error.code == ErrorCode::ShuttingDown || error.code.closes_connection()
 }

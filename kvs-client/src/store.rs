@@ -9,15 +9,14 @@ mod connect;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod secrets;
 
-use std::io::IsTerminal as _;
 use std::time::Duration;
 
 #[cfg(feature = "kubernetes")]
 use crate::cluster::Cluster;
 use crate::connection::Connection;
 use crate::error::Error;
+use crate::idempotency::Idempotency;
 use crate::kubernetes::{ClusterAccess, StoreName};
-use crate::output::print_info;
 use crate::security::Security;
 
 /// A store and the access to its cluster.
@@ -29,8 +28,6 @@ pub(crate) struct Store {
     /// The client for the API server; `None` until the first connection is opened.
     #[cfg(feature = "kubernetes")]
     cluster: Option<Cluster>,
-    /// The last printed reason for waiting, so that each reason is printed once.
-    last_reason: Option<String>,
 }
 
 impl Store {
@@ -41,27 +38,12 @@ impl Store {
             security,
             #[cfg(feature = "kubernetes")]
             cluster: None,
-            last_reason: None,
         }
     }
 
-    /// Connects to the store's ready pod through a forwarded port. On a terminal, prints why the command has to wait.
-    /// Without a terminal, the reason is part of the error after the time limit.
-    pub(crate) async fn connect(&mut self, limit: Duration) -> Result<Connection, Error> {
-        let result = self.try_connect(limit).await;
-        if let Err(Error::Cluster(error)) = &result
-            && error.is_interruption()
-            && std::io::stderr().is_terminal()
-            && self.last_reason != Some(error.to_string())
-        {
-            self.last_reason = Some(error.to_string());
-            print_info(&format!("waiting: {error}"));
-        }
-        result
-    }
-
+    /// Connects to a ready pod of the store, for a request of this idempotency.
     #[cfg(feature = "kubernetes")]
-    async fn try_connect(&mut self, limit: Duration) -> Result<Connection, Error> {
+    pub(crate) async fn connect(&mut self, limit: Duration, idempotency: Idempotency) -> Result<Connection, Error> {
         let cluster = match &self.cluster {
             Some(cluster) => cluster,
             None => {
@@ -69,11 +51,11 @@ impl Store {
                 self.cluster.insert(Cluster::connect(&self.access, namespace, limit).await?)
             }
         };
-        connect::connect(cluster, &self.name, &self.security).await
+        connect::connect(cluster, &self.name, &self.security, idempotency).await
     }
 
     #[cfg(not(feature = "kubernetes"))]
-    async fn try_connect(&mut self, _: Duration) -> Result<Connection, Error> {
+    pub(crate) async fn connect(&mut self, _: Duration, _: Idempotency) -> Result<Connection, Error> {
         Err(crate::kubernetes::ClusterError::NotBuilt.into())
     }
 }

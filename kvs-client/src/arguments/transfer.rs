@@ -1,7 +1,7 @@
 //! Defines the arguments of `import` and `export`.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::builder::BoolishValueParser;
 use clap::{Args, ValueEnum};
@@ -25,10 +25,9 @@ impl FileFormat {
     }
 
     /// The format from the flag, else from the file's extension, else JSON lines.
-    pub(crate) fn of(flag: Option<Self>, file: Option<&std::path::Path>) -> Self {
-        let is_csv =
-            || file.and_then(std::path::Path::extension).is_some_and(|extension| extension.eq_ignore_ascii_case("csv"));
-        flag.unwrap_or_else(|| if is_csv() { Self::Csv } else { Self::Jsonl })
+    pub(crate) fn of(flag: Option<Self>, file: &Path) -> Self {
+        let is_csv = file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("csv"));
+        flag.unwrap_or(if is_csv { Self::Csv } else { Self::Jsonl })
     }
 }
 

@@ -1,6 +1,7 @@
 //! Records the counters and latency histograms of a benchmark.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
@@ -21,10 +22,10 @@ pub(super) struct Sent {
 }
 
 /// Counts and latencies.
+#[derive(Clone)]
 pub(super) struct Stats {
-    /// The start of the measurement. Requests that were due earlier belong to the warm-up.
-    begin: Instant,
-    end: Option<Instant>,
+    /// The time of the measurement. Requests that were due earlier belong to the warm-up.
+    measured: Range<Instant>,
     /// The latency of reads, from the scheduled time of the request to its response, in nanoseconds.
     pub(super) reads: Histogram<u64>,
     /// The latency of sets, from the scheduled time of the request to its response, in nanoseconds.
@@ -45,12 +46,11 @@ pub(super) struct Stats {
 }
 
 impl Stats {
-    /// Creates counters for requests that are due from `begin` on.
-    pub(super) fn new(begin: Instant) -> Self {
+    /// Creates counters for a measurement during this time.
+    pub(super) fn new(measured: Range<Instant>) -> Self {
         let histogram = || Histogram::new_with_bounds(1, HIGHEST_NANOSECONDS, DIGITS).expect("the constants are valid");
         Self {
-            begin,
-            end: None,
+            measured,
             reads: histogram(),
             sets: histogram(),
             service: histogram(),
@@ -67,11 +67,11 @@ impl Stats {
     pub(super) fn record(&mut self, Sent { due, sent, reads }: Sent, answered: Instant, error: Option<ErrorCode>) {
         let latency = nanoseconds(answered - due);
         self.interval.saturating_record(latency);
-        if error.is_none() && self.is_measured(answered) {
+        if error.is_none() && self.measured.contains(&answered) {
             let count = if reads { &mut self.answered_reads } else { &mut self.answered_sets };
             *count += 1;
         }
-        if !self.is_measured(due) {
+        if !self.measured.contains(&due) {
             return;
         }
         if let Some(code) = error {
@@ -82,25 +82,14 @@ impl Stats {
         self.service.saturating_record(nanoseconds(answered - sent));
     }
 
-    /// Whether a moment is within the measurement.
-    fn is_measured(&self, moment: Instant) -> bool {
-        moment >= self.begin && self.end.is_none_or(|end| moment < end)
-    }
-
-    /// Ends the measurement now, with the number of requests that were due and not sent.
-    pub(super) fn end(&mut self, unsent: u64) {
-        self.end = Some(Instant::now());
-        self.unsent = unsent;
-    }
-
     /// The duration of the measurement.
     pub(super) fn elapsed(&self) -> Duration {
-        self.end.unwrap_or_else(Instant::now).saturating_duration_since(self.begin)
+        self.measured.end - self.measured.start
     }
 
     /// The rate of responses during the measurement.
     pub(super) fn per_second(&self, answered: u64) -> f64 {
-        answered as f64 / self.elapsed().as_secs_f64().max(1e-9)
+        answered as f64 / self.elapsed().as_secs_f64()
     }
 
     /// Formats the figures of the last second as the progress line, and resets them for the next second.
@@ -110,7 +99,7 @@ impl Stats {
         let rate = self.interval.len() as f64 / seconds;
         let [p50, p99, max] = [0.5, 0.99, 1.0].map(|quantile| self.interval.value_at_quantile(quantile) as f64 / 1e6);
         let errors: u64 = self.errors.values().sum();
-        let phase = if now < self.begin { "warming up" } else { "measuring" };
+        let phase = if now < self.measured.start { "warming up" } else { "measuring" };
         self.interval.reset();
         self.interval_begin = now;
         format!("{phase}: {rate:.0}/s, p50 {p50:.3} ms, p99 {p99:.3} ms, max {max:.3} ms, {errors} errors")
@@ -128,7 +117,7 @@ mod tests {
     #[test]
     fn a_wait_before_sending_is_part_of_the_latency() {
         let begin = Instant::now();
-        let mut stats = Stats::new(begin);
+        let mut stats = Stats::new(begin..begin + Duration::from_secs(1));
         let at = |milliseconds| begin + Duration::from_millis(milliseconds);
         for number in 0..100 {
             // A stall of 100 ms: all requests that were due during the stall are sent and answered at its end.
@@ -142,7 +131,7 @@ mod tests {
     #[test]
     fn warmup_and_failed_requests_have_no_latency() {
         let begin = Instant::now() + Duration::from_secs(10);
-        let mut stats = Stats::new(begin);
+        let mut stats = Stats::new(begin..begin + Duration::from_secs(1));
         let early = Instant::now();
         stats.record(Sent { due: early, sent: early, reads: false }, begin, None);
         let error = Some(ErrorCode::Busy);
@@ -154,8 +143,7 @@ mod tests {
     fn throughput_counts_responses_within_the_measurement() {
         let begin = Instant::now();
         let at = |milliseconds| begin + Duration::from_millis(milliseconds);
-        let mut stats = Stats::new(at(10));
-        stats.end = Some(at(20));
+        let mut stats = Stats::new(at(10)..at(20));
         for (due, answered) in [(0, 9), (0, 10), (10, 19), (10, 20)] {
             stats.record(Sent { due: at(due), sent: at(due), reads: true }, at(answered), None);
         }

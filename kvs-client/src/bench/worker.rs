@@ -1,122 +1,105 @@
 //! Sends the requests of one benchmark connection and receives their responses, in two concurrent loops.
 //!
 //! Invariants: the sender waits for responses only if the window is full. The n-th response belongs to the n-th request
-//! in flight. No `RefCell` borrow is held across an `await`.
+//! in flight. With `--rate`, the connections take turns, and each computes the times at which its requests are due.
 
-use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::cell::RefCell;
+use std::ops::Range;
 use std::rc::Rc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use kvs_protocol::ClientError;
-use tokio::sync::Notify;
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::plan::Requests;
 use super::stats::{Sent, Stats};
 use crate::arguments::BenchFlags;
-use crate::connection::{Connection, Receiver, Sender, broken};
+use crate::connection::{Connection, Sender, broken};
 use crate::error::Error;
 
 /// Open loop: the maximum number of requests in flight on a connection. Further due requests wait, which adds to their
 /// latency.
 const OPEN_WINDOW: u32 = 1_024;
+/// A worker busy-waits for this long before a request is due, because the timer can fire up to a millisecond late.
+const TIMER_GRAIN: Duration = Duration::from_millis(2);
 
-/// The state of a connection. In an open loop, `due` holds the times of the due requests. In a closed loop it is empty,
-/// because a request is due as soon as the window has room.
-#[derive(Default)]
+/// The load of one connection.
 pub(super) struct Worker {
-    due: RefCell<VecDeque<Instant>>,
-    in_flight: RefCell<VecDeque<Sent>>,
-    /// The maximum number of requests in flight.
-    window: usize,
-    is_open_loop: bool,
-    ended: Cell<bool>,
-    /// Wakes the sender: a request is due, or a response made room in the window.
-    to_send: Notify,
-    /// Wakes the receiver: a request was sent.
-    to_receive: Notify,
+    flags: BenchFlags,
+    /// The number of the connection, from 0.
+    number: u64,
+    /// The time of the warm-up and the measurement.
+    time: Range<Instant>,
 }
 
 impl Worker {
-    pub(super) fn new(flags: &BenchFlags) -> Self {
-        let window = if flags.rate.is_some() { OPEN_WINDOW } else { flags.pipeline };
-        Self { window: window as usize, is_open_loop: flags.rate.is_some(), ..Self::default() }
+    pub(super) fn new(flags: &BenchFlags, number: u64, time: Range<Instant>) -> Self {
+        Self { flags: flags.clone(), number, time }
     }
 
-    /// Adds a due request. Returns `false` and drops the request if `limit` requests are waiting.
-    pub(super) fn push_due(&self, due: Instant, limit: usize) -> bool {
-        let mut queue = self.due.borrow_mut();
-        if queue.len() >= limit {
-            return false;
-        }
-        queue.push_back(due);
-        self.to_send.notify_one();
-        true
-    }
-
-    /// Stops sending. Returns the number of requests that were due and will not be sent.
-    pub(super) fn end(&self) -> u64 {
-        self.ended.set(true);
-        self.to_send.notify_one();
-        self.to_receive.notify_one();
-        self.due.take().len() as u64
-    }
-
-    /// The due time of the next request, if it can be sent now.
-    fn next_due(&self) -> Option<Instant> {
-        if self.ended.get() || self.in_flight.borrow().len() >= self.window {
-            return None;
-        }
-        if self.is_open_loop { self.due.borrow_mut().pop_front() } else { Some(Instant::now()) }
-    }
-
-    /// Sends and receives until the worker is stopped and all responses have arrived.
-    pub(super) async fn run(
-        self: Rc<Self>,
-        connection: Connection,
-        mut requests: Requests,
-        stats: Rc<RefCell<Stats>>,
-    ) -> Result<(), Error> {
+    /// Sends until the time is over, and receives all responses. Returns the number of sent requests.
+    pub(super) async fn run(self, connection: Connection, stats: Rc<RefCell<Stats>>) -> Result<u64, Error> {
         let Connection { mut sender, mut receiver, place, .. } = connection;
-        let result = tokio::try_join!(self.send(&mut sender, &mut requests), self.receive(&mut receiver, &stats));
-        result.map(|_| ()).map_err(|error| broken(place, &error, "the benchmark was aborted"))
+        let window = Semaphore::new(if self.flags.rate.is_some() { OPEN_WINDOW } else { self.flags.pipeline } as usize);
+        let (in_flight, mut awaited) = unbounded_channel();
+        let receiving = async {
+            while let Some((request, _permit)) = awaited.recv().await {
+                let response = receiver.receive().await?;
+                stats.borrow_mut().record(request, Instant::now(), response.body.err().map(|error| error.code));
+            }
+            Ok(())
+        };
+        let result = tokio::try_join!(self.send(&mut sender, &window, in_flight), receiving);
+        result.map(|(sent, ())| sent).map_err(|error| broken(place, &error, "the benchmark was aborted"))
     }
 
-    async fn send(&self, sender: &mut Sender, requests: &mut Requests) -> Result<(), ClientError> {
+    /// Sends each request when it is due and `window` has room. The request keeps its permit until its response.
+    async fn send<'a>(
+        &self,
+        sender: &mut Sender,
+        window: &'a Semaphore,
+        in_flight: UnboundedSender<(Sent, SemaphorePermit<'a>)>,
+    ) -> Result<u64, ClientError> {
+        let (mut requests, mut count) = (Requests::new(&self.flags, self.number), 0);
         loop {
-            let mut has_sent = false;
-            while let Some(due) = self.next_due() {
-                let (request, reads) = requests.next();
-                sender.send(&request).await?;
-                self.in_flight.borrow_mut().push_back(Sent { due, sent: Instant::now(), reads });
-                // Wake the receiver after each request, not after the whole burst. A server stops reading requests
-                // while its responses are unread, so the sender could otherwise block forever.
-                self.to_receive.notify_one();
-                has_sent = true;
-            }
-            if has_sent {
+            let due = self.due(count);
+            // Requests are buffered until the sender has to wait.
+            if window.available_permits() == 0 || due.is_some_and(|due| due > Instant::now()) {
                 sender.flush().await?;
             }
-            if self.ended.get() {
-                return Ok(());
+            let permit = window.acquire().await.expect("the semaphore is never closed");
+            if let Some(due) = due {
+                wait_until(due.min(self.time.end)).await;
             }
-            self.to_send.notified().await;
+            let now = Instant::now();
+            if now >= self.time.end {
+                sender.flush().await?;
+                return Ok(count);
+            }
+            let (request, reads) = requests.next();
+            sender.send(&request).await?;
+            // The receiver outlives this loop.
+            let _ = in_flight.send((Sent { due: due.unwrap_or(now), sent: Instant::now(), reads }, permit));
+            count += 1;
         }
     }
 
-    async fn receive(&self, receiver: &mut Receiver, stats: &RefCell<Stats>) -> Result<(), ClientError> {
-        loop {
-            if self.in_flight.borrow().is_empty() {
-                if self.ended.get() {
-                    return Ok(());
-                }
-                self.to_receive.notified().await;
-                continue;
-            }
-            let response = receiver.receive().await?;
-            let request = self.in_flight.borrow_mut().pop_front().expect("a response belongs to a request in flight");
-            stats.borrow_mut().record(request, Instant::now(), response.body.err().map(|error| error.code));
-            self.to_send.notify_one();
+    /// The time at which this connection's request with this index is due; `None` in a closed loop.
+    fn due(&self, index: u64) -> Option<Instant> {
+        let (rate, number) = (self.flags.rate?, index * u64::from(self.flags.connections) + self.number);
+        let within_second = Duration::from_nanos(number % rate * 1_000_000_000 / rate);
+        Some(self.time.start + Duration::from_secs(number / rate) + within_second)
+    }
+}
+
+/// Waits more precisely than the timer.
+async fn wait_until(moment: Instant) {
+    while let Some(left) = moment.checked_duration_since(Instant::now()) {
+        if left > TIMER_GRAIN {
+            tokio::time::sleep(left - TIMER_GRAIN / 2).await;
+        } else {
+            tokio::task::yield_now().await;
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `Redis`: reads the strings of a running Redis or Valkey server, with the time until they expire.
+//! `RedisSource`: reads the strings of a running Redis or Valkey server, with the time until they expire.
 //!
 //! Invariants: the value and the expiry of a key are read in one transaction. Each transaction has one key, as Redis
 //! Cluster requires. Redis has to buffer at most [`GROUP_BYTES`] of replies at a time, unless a single value is larger.
@@ -13,12 +13,11 @@ use std::time::Duration;
 
 use kvs_protocol::limits::HIGHEST_MAX_VALUE_BYTES;
 use kvs_protocol::{ClientTls, ConnectOptions, Expiry, Token};
-use tokio::sync::mpsc::{Receiver, Sender, channel};
 
-use super::lines::Line;
-use super::window::{Found, Position};
+use super::queue::{Entry, Origin, Queue};
 use crate::arguments::RedisFlags;
 use crate::error::Error;
+use crate::input::Position;
 use crate::security::read_password;
 
 use address::RedisAddress;
@@ -28,28 +27,24 @@ use connection::{RedisConnection, Reply};
 /// milliseconds.
 const SCAN_COUNT: &[u8] = b"5000";
 /// The maximum size of the values in one pipeline, in bytes.
-const GROUP_BYTES: usize = 4 * 1024 * 1024;
+const GROUP_BYTES: i64 = 4 * 1024 * 1024;
 
-/// The number of keys that can't be copied, for each Redis type.
-type Skipped = BTreeMap<String, u64>;
-
-/// Strings that were read together, and the keys that were skipped before them.
-type Group = (Vec<Found>, Skipped);
-
-/// Returns the strings of a Redis server, which a background task reads ahead.
-pub(super) struct Redis {
-    groups: Receiver<Result<Group, Error>>,
-    group: std::vec::IntoIter<Found>,
-    /// The number of keys so far.
-    seen: u64,
-    skipped: Skipped,
+/// The strings of a Redis server.
+pub(super) struct RedisSource {
+    connection: RedisConnection,
+    /// The pattern of the keys to import.
+    pattern: Vec<u8>,
+    /// The number of keys; `None` if only the keys with a prefix are imported.
+    pub(super) total: Option<u64>,
+    /// The number of keys that can't be copied, for each Redis type.
+    skipped: BTreeMap<String, u64>,
     /// The numbers of the databases that have keys and are not read.
     other_databases: Vec<String>,
 }
 
-impl Redis {
-    /// Connects and starts reading. If all keys are imported, also returns their number.
-    pub(super) async fn open(url: &str, flags: &RedisFlags, limit: Duration) -> Result<(Self, Option<u64>), Error> {
+impl RedisSource {
+    /// Connects and authenticates.
+    pub(super) async fn open(url: &str, flags: &RedisFlags, limit: Duration) -> Result<Self, Error> {
         let address = RedisAddress::parse(url)?;
         let mut connection = connect(&address, flags, limit).await?;
         let database = address.database;
@@ -60,38 +55,65 @@ impl Redis {
             Reply::Number(keys) => u64::try_from(keys).ok().filter(|_| prefix.is_empty()),
             _ => return Err(connection.unexpected("DBSIZE")),
         };
-        let (sender, groups) = channel(1);
-        let pattern = pattern(prefix);
-        tokio::spawn(async move {
-            if let Err(error) = read_all(&mut connection, pattern.as_deref(), &sender).await {
-                // If the receiver is gone, the import has ended.
-                let _ = sender.send(Err(error)).await;
-            }
-        });
-        Ok((Self { groups, group: Vec::new().into_iter(), seen: 0, skipped: Skipped::new(), other_databases }, total))
+        Ok(Self { connection, pattern: pattern(prefix), total, skipped: BTreeMap::new(), other_databases })
     }
 
-    /// Returns the next string, or `None` at the end. Its position is the number of keys read so far. This call is
-    /// cancel-safe.
-    pub(super) async fn next(&mut self) -> Result<Option<Line>, Error> {
+    /// Adds all strings to the queue. Returns messages about skipped keys.
+    pub(super) async fn read(mut self, queue: Queue) -> Result<Vec<String>, Error> {
+        let (mut cursor, mut copied) = (b"0".to_vec(), 0);
         loop {
-            if let Some(found) = self.group.next() {
-                self.seen += 1;
-                let end = Position { bytes: self.seen, ..Position::default() };
-                return Ok(Some(Line { line: self.seen, end, found }));
+            let page = self.connection.one(&[b"SCAN", &cursor, b"COUNT", SCAN_COUNT, b"MATCH", &self.pattern]).await?;
+            let Some([Reply::Bytes(next), Reply::Array(keys)]) = page.into_pair() else {
+                return Err(self.connection.unexpected("SCAN"));
+            };
+            let keys: Vec<Vec<u8>> = keys.into_iter().filter_map(Reply::into_bytes).collect();
+            for group in self.group_strings(&keys).await? {
+                for entry in read_strings(&mut self.connection, &group).await? {
+                    copied += 1;
+                    // The progress of this source is counted in keys.
+                    let end = Position { bytes: copied + self.skipped.values().sum::<u64>(), ..Position::default() };
+                    queue.push(entry, Origin { line: copied, end }).await;
+                }
             }
-            let Some(group) = self.groups.recv().await else { return Ok(None) };
-            let (found, skipped) = group?;
-            self.group = found.into_iter();
-            for (kind, count) in skipped {
-                self.seen += count;
-                *self.skipped.entry(kind).or_default() += count;
+            if next == b"0" {
+                return Ok(self.messages());
             }
+            cursor = next;
         }
     }
 
+    /// Divides the string keys into groups of [`GROUP_BYTES`], and counts the other keys as skipped.
+    async fn group_strings<'a>(&mut self, keys: &'a [Vec<u8>]) -> Result<Vec<Vec<&'a [u8]>>, Error> {
+        let lengths = self.connection.all(keys.iter().map(|key| vec![&b"STRLEN"[..], key])).await?;
+        let (mut groups, mut bytes) = (vec![Vec::new()], 0);
+        let (mut others, mut kinds) = (Vec::new(), Vec::new());
+        for (key, length) in keys.iter().zip(lengths) {
+            match length {
+                Reply::Number(length) if length.unsigned_abs() > HIGHEST_MAX_VALUE_BYTES as u64 => {
+                    kinds.push(format!("string of more than {HIGHEST_MAX_VALUE_BYTES} bytes"));
+                }
+                Reply::Number(length) => {
+                    if bytes + length > GROUP_BYTES {
+                        groups.push(Vec::new());
+                        bytes = 0;
+                    }
+                    bytes += length;
+                    groups.last_mut().expect("there is always a group").push(key.as_slice());
+                }
+                Reply::Error(text) if text.starts_with("WRONGTYPE") => others.push(vec![&b"TYPE"[..], key]),
+                Reply::Error(text) => return Err(self.connection.refused(&text)),
+                _ => return Err(self.connection.unexpected("STRLEN")),
+            }
+        }
+        let types = self.connection.all(others.into_iter()).await?.into_iter().filter_map(Reply::into_bytes);
+        // A key that was deleted after the scan has the type `none`.
+        kinds.extend(types.filter(|kind| kind != b"none").map(|kind| String::from_utf8_lossy(&kind).into_owned()));
+        kinds.into_iter().for_each(|kind| *self.skipped.entry(kind).or_default() += 1);
+        Ok(groups)
+    }
+
     /// Messages about skipped keys, such as `3 keys were not copied, because only strings can be: 2 hash, 1 list`.
-    pub(super) fn skipped(&self) -> Vec<String> {
+    fn messages(&self) -> Vec<String> {
         let count: u64 = self.skipped.values().sum();
         let kinds: Vec<_> = self.skipped.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
         let kinds = kinds.join(", ");
@@ -153,8 +175,8 @@ async fn log_in(connection: &mut RedisConnection, address: RedisAddress, file: O
     Ok(())
 }
 
-/// The pattern of MATCH for a prefix; `None` for all keys.
-fn pattern(prefix: &[u8]) -> Option<Vec<u8>> {
+/// The pattern of MATCH for a prefix.
+fn pattern(prefix: &[u8]) -> Vec<u8> {
     let mut pattern = Vec::new();
     for byte in prefix {
         if b"*?[]^-\\".contains(byte) {
@@ -163,73 +185,11 @@ fn pattern(prefix: &[u8]) -> Option<Vec<u8>> {
         pattern.push(*byte);
     }
     pattern.push(b'*');
-    (!prefix.is_empty()).then_some(pattern)
-}
-
-/// Reads all pages of SCAN, and sends their strings to `groups`. Stops early if the receiver is dropped.
-async fn read_all(
-    connection: &mut RedisConnection,
-    pattern: Option<&[u8]>,
-    groups: &Sender<Result<Group, Error>>,
-) -> Result<(), Error> {
-    let mut cursor = b"0".to_vec();
-    loop {
-        let mut scan = vec![&b"SCAN"[..], &cursor, b"COUNT", SCAN_COUNT];
-        scan.extend(pattern.into_iter().flat_map(|pattern| [&b"MATCH"[..], pattern]));
-        let Some([Reply::Bytes(next), Reply::Array(keys)]) = connection.one(&scan).await?.into_pair() else {
-            return Err(connection.unexpected("SCAN"));
-        };
-        let keys = keys.into_iter().filter_map(|key| if let Reply::Bytes(key) = key { Some(key) } else { None });
-        let keys: Vec<Vec<u8>> = keys.collect();
-        let (strings, mut skipped) = group_strings(connection, &keys).await?;
-        for keys in strings {
-            let _ = groups.send(Ok((read_strings(connection, &keys).await?, std::mem::take(&mut skipped)))).await;
-        }
-        if next == b"0" || groups.is_closed() {
-            return Ok(());
-        }
-        cursor = next;
-    }
-}
-
-/// Divides the string keys into groups of [`GROUP_BYTES`], and counts the other keys. Returns at least one group.
-async fn group_strings<'a>(
-    connection: &mut RedisConnection,
-    keys: &'a [Vec<u8>],
-) -> Result<(Vec<Vec<&'a [u8]>>, Skipped), Error> {
-    let lengths = connection.all(keys.iter().map(|key| vec![&b"STRLEN"[..], key])).await?;
-    let (mut strings, mut bytes, mut others, mut skipped) = (vec![Vec::new()], 0, Vec::new(), Skipped::new());
-    for (key, length) in keys.iter().zip(lengths) {
-        match length {
-            Reply::Number(length) => match usize::try_from(length) {
-                Ok(length) if length <= HIGHEST_MAX_VALUE_BYTES => {
-                    if bytes + length > GROUP_BYTES {
-                        strings.push(Vec::new());
-                        bytes = 0;
-                    }
-                    bytes += length;
-                    strings.last_mut().expect("there is always a group").push(key.as_slice());
-                }
-                _ => *skipped.entry(format!("string of more than {HIGHEST_MAX_VALUE_BYTES} bytes")).or_default() += 1,
-            },
-            Reply::Error(text) if text.starts_with("WRONGTYPE") => others.push(key.as_slice()),
-            Reply::Error(text) => return Err(connection.refused(&text)),
-            _ => return Err(connection.unexpected("STRLEN")),
-        }
-    }
-    for kind in connection.all(others.iter().map(|key| vec![&b"TYPE"[..], key])).await? {
-        // A key that was deleted after the scan has the type `none`.
-        if let Reply::Bytes(kind) = kind
-            && kind != b"none"
-        {
-            *skipped.entry(String::from_utf8_lossy(&kind).into_owned()).or_default() += 1;
-        }
-    }
-    Ok((strings, skipped))
+    pattern
 }
 
 /// Reads values and expiries. Skips keys that were deleted, or changed their type, after the scan.
-async fn read_strings(connection: &mut RedisConnection, keys: &[&[u8]]) -> Result<Vec<Found>, Error> {
+async fn read_strings(connection: &mut RedisConnection, keys: &[&[u8]]) -> Result<Vec<Entry>, Error> {
     let read = |key| [vec![&b"MULTI"[..]], vec![b"GET", key], vec![b"PTTL", key], vec![b"EXEC"]];
     let replies = connection.all(keys.iter().flat_map(|key| read(*key))).await?;
     if let Some(Reply::Error(text)) = replies.iter().find(|reply| matches!(reply, Reply::Error(_))) {
@@ -241,7 +201,7 @@ async fn read_strings(connection: &mut RedisConnection, keys: &[&[u8]]) -> Resul
         if let Some([Reply::Bytes(value), Reply::Number(left)]) = reply.into_pair() {
             // PTTL is negative for a key that never expires. The store refuses a time of zero.
             let expiry = u64::try_from(left).map_or(Expiry::Never, |left| Expiry::After(left.max(1)));
-            found.push(Found { key: key.to_vec(), value, expiry });
+            found.push(Entry { key: key.to_vec(), value, expiry });
         }
     }
     Ok(found)
@@ -253,7 +213,7 @@ mod tests {
 
     #[test]
     fn glob_characters_in_a_prefix_are_escaped() {
-        assert_eq!(pattern(b""), None);
-        assert_eq!(pattern(b"a*[b]?\\").as_deref(), Some(&b"a\\*\\[b\\]\\?\\\\*"[..]));
+        assert_eq!(pattern(b""), b"*");
+        assert_eq!(pattern(b"a*[b]?\\"), b"a\\*\\[b\\]\\?\\\\*");
     }
 }

@@ -10,8 +10,7 @@ use super::MAX_IDLE_TIME;
 use crate::arguments::ImportFlags;
 use crate::connection::Connection;
 use crate::error::Error;
-use crate::idempotency::Idempotency;
-use crate::kubernetes::ClusterAccess;
+use crate::kubernetes::{ClusterAccess, ClusterError};
 use crate::output::Output;
 use crate::security::Security;
 use crate::session::{Session, Target};
@@ -65,6 +64,11 @@ fn with_lost_store() -> Session {
     let access = ClusterAccess { kubeconfig: Some("/nonexistent".into()), context: None };
     let store = Store::new("a/b".parse().unwrap(), access, Security::default());
     Session::new(Target::Store(Box::new(store)), Duration::from_secs(60))
+}
+
+/// Whether a session of [`with_lost_store`] failed to open a new connection.
+fn is_about_kubeconfig(error: &Error) -> bool {
+    matches!(error, Error::Cluster(ClusterError::Kubeconfig(_)))
 }
 
 /// Gives a session a connection with a buffer of this size, and returns the server's end.
@@ -141,9 +145,8 @@ async fn the_forwarded_timeout_doubles_after_each_timeout() {
     session.forwarded_timeout = Duration::from_millis(10);
     for limit_ms in [20, 40, 80] {
         let _silent = connect(&mut session, 1024).await;
-        let error = session.attempt(&Verb::Ping.into(), Idempotency::ReadOnly, &session.retry()).await.unwrap_err();
-        assert!(matches!(error, Error::Timeout { .. }), "{error}");
-        assert_eq!(session.response_timeout(&session.retry(), true), Duration::from_millis(limit_ms));
+        session.call(Verb::Ping).await.unwrap_err();
+        assert_eq!(session.forwarded_timeout, Duration::from_millis(limit_ms));
     }
 }
 
@@ -172,9 +175,9 @@ async fn a_write_is_not_resent_to_a_stalled_server() {
 async fn a_long_idle_connection_is_not_reused() {
     for verb in [set(), Verb::Remove { key: b"k".to_vec() }] {
         let (mut session, mut theirs) = with_one_connection().await;
-        session.last_response = Instant::now() - MAX_IDLE_TIME - Duration::from_secs(1);
-        let error = session.call(verb).await.unwrap_err().to_string();
-        assert!(error.contains("/nonexistent"), "a new connection is needed: {error}");
+        session.last_response = Some(Instant::now() - MAX_IDLE_TIME - Duration::from_secs(1));
+        let error = session.call(verb).await.unwrap_err();
+        assert!(is_about_kubeconfig(&error), "a new connection is needed: {error}");
         assert_eq!(theirs.read(&mut [0; 1]).await.unwrap(), 0, "nothing was sent");
     }
     // At a plain address, a read also uses a new connection, because it is not retried.
@@ -182,7 +185,7 @@ async fn a_long_idle_connection_is_not_reused() {
     tokio::spawn(responds_once(listener));
     let (mut session, _silent) = with_one_connection().await;
     session.target = target;
-    session.last_response = Instant::now() - MAX_IDLE_TIME - Duration::from_secs(1);
+    session.last_response = Some(Instant::now() - MAX_IDLE_TIME - Duration::from_secs(1));
     session.call(Verb::Get { key: b"k".to_vec() }).await.unwrap();
 }
 
@@ -190,9 +193,8 @@ async fn a_long_idle_connection_is_not_reused() {
 #[tokio::test]
 async fn take_connection_does_not_return_a_long_idle_connection() {
     let (mut session, mut theirs) = with_one_connection().await;
-    session.last_response = Instant::now() - MAX_IDLE_TIME - Duration::from_secs(1);
-    let retry = session.retry();
-    assert!(session.take_connection(&retry).await.is_err(), "a new connection is needed");
+    session.last_response = Some(Instant::now() - MAX_IDLE_TIME - Duration::from_secs(1));
+    assert!(session.take_connection().await.is_err(), "a new connection is needed");
     assert_eq!(theirs.read(&mut [0; 1]).await.unwrap(), 0, "the old one is closed");
 }
 
@@ -201,16 +203,15 @@ async fn the_error_reports_that_an_earlier_attempt_may_have_been_applied() {
     let (mut session, mut theirs) = with_one_connection().await;
     tokio::spawn(async move { theirs.read_u8().await });
     let error = session.call(set()).await.unwrap_err();
-    let line = error.to_string();
-    assert!(line.contains("/nonexistent") && line.ends_with("may have been applied"), "{line}");
+    assert!(matches!(&error, Error::AfterSending(error) if is_about_kubeconfig(error)), "{error}");
     assert_eq!(error.exit_code(), 8);
     // Either nothing was sent, or the request can't have changed anything.
-    let error = session.call(set()).await.unwrap_err().to_string();
-    assert!(!error.contains("may have been applied"), "{error}");
+    let error = session.call(set()).await.unwrap_err();
+    assert!(is_about_kubeconfig(&error), "{error}");
     let (mut session, mut theirs) = with_one_connection().await;
     tokio::spawn(async move { theirs.read_u8().await });
-    let error = session.call(Verb::Get { key: b"k".to_vec() }).await.unwrap_err().to_string();
-    assert!(error.contains("/nonexistent") && !error.contains("may have been applied"), "{error}");
+    let error = session.call(Verb::Get { key: b"k".to_vec() }).await.unwrap_err();
+    assert!(is_about_kubeconfig(&error), "{error}");
 }
 
 #[tokio::test]
@@ -239,6 +240,7 @@ async fn an_import_resends_nothing_to_a_stalled_server() {
     });
     let flags = ImportFlags { file: Some(file), ..ImportFlags::default() };
     crate::import::run(&mut session, flags, Output::Text).await.unwrap();
+    drop(session);
     let expected = (0..LINES).map(|number| format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{number}\"}}}}"));
     assert!(serving.await.unwrap()[1..] == expected.collect::<Vec<_>>(), "each line is sent once, in order");
 }
@@ -249,9 +251,9 @@ async fn uptime_distinguishes_a_restarted_server() {
         let (listener, target) = listen(ConnectOptions::default()).await;
         tokio::spawn(refuses(listener, b"{\"ok\":{\"server\":{\"uptimeSeconds\":30}}}\n"));
         let mut session = Session::new(target, Duration::from_secs(60));
-        let (moment, retry) = (Instant::now() - Duration::from_secs(age_s), session.retry());
+        let moment = Instant::now() - Duration::from_secs(age_s);
         assert_eq!(
-            session.has_started_since(&session.target_name(), moment, &retry).await,
+            session.has_started_since(&session.target_name(), moment).await,
             is_younger,
             "a connection of {age_s} s"
         );
@@ -263,14 +265,14 @@ async fn a_restart_of_another_member_is_not_taken_for_a_restart_of_the_stalled_o
     let (listener, target) = listen(ConnectOptions::default()).await;
     tokio::spawn(refuses(listener, b"{\"ok\":{\"server\":{\"uptimeSeconds\":0}}}\n"));
     let mut session = Session::new(target, Duration::from_secs(60));
-    let (moment, retry) = (Instant::now() - Duration::from_secs(10), session.retry());
-    assert!(!session.has_started_since("the stalled member", moment, &retry).await);
+    let moment = Instant::now() - Duration::from_secs(10);
+    assert!(!session.has_started_since("the stalled member", moment).await);
 }
 
 #[tokio::test]
 async fn polling_continues_until_a_new_server_has_started() {
     let (listener, target) = listen(ConnectOptions::default()).await;
-    tokio::spawn(async move {
+    let serving = tokio::spawn(async move {
         // The first connection reaches the server that stopped responding. The second connection reaches a restarted
         // server.
         for uptime_s in [30, 0] {
@@ -281,8 +283,8 @@ async fn polling_continues_until_a_new_server_has_started() {
         }
     });
     let mut session = Session::new(target, Duration::from_secs(60));
-    let retry = session.retry();
-    assert!(session.wait_for_successor(&session.target_name(), Instant::now() - Duration::from_secs(10), retry).await);
+    session.wait_for_successor(&session.target_name(), Instant::now() - Duration::from_secs(10)).await;
+    assert!(serving.is_finished(), "both servers were queried");
 }
 
 #[tokio::test]

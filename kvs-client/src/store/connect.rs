@@ -9,17 +9,25 @@ use serde_json::Value;
 
 use super::secrets;
 use crate::cluster::{Cluster, Condition, STORE, name_of, selector};
-use crate::connection::{Connection, broken};
+use crate::connection::Connection;
 use crate::error::Error;
+use crate::idempotency::Idempotency;
 use crate::kubernetes::{ClusterError, StoreName};
 use crate::security::Security;
 
 /// If a member does not respond within this time, the next member is tried. Kubernetes reports a pod on a failed node
 /// as ready for about 40 seconds.
 const NEXT_MEMBER_AFTER: Duration = Duration::from_secs(1);
+/// The time limit for the response to a probe. If a node vanishes, its connections are not closed.
+const PROBE_LIMIT: Duration = Duration::from_secs(5);
 
 /// Connects to the first ready pod that responds.
-pub(super) async fn connect(cluster: &Cluster, name: &StoreName, security: &Security) -> Result<Connection, Error> {
+pub(super) async fn connect(
+    cluster: &Cluster,
+    name: &StoreName,
+    security: &Security,
+    idempotency: Idempotency,
+) -> Result<Connection, Error> {
     let store = cluster.get(STORE, &name.name).await?;
     let secrets = secrets::read(cluster, &store, security).await?;
     let pods = cluster.pods(&selector(&store, &name.name)).await?;
@@ -33,12 +41,9 @@ pub(super) async fn connect(cluster: &Cluster, name: &StoreName, security: &Secu
     let options = security.options_with(secrets, Some(&host))?;
     let open = async |pod: &str| {
         let (stream, place) = (cluster.forward(pod, CLIENT_PORT).await?, format!("store {name} (pod {pod})"));
-        let mut connection = Connection::open(stream, &host, &options, place.clone()).await?;
-        if ready.len() > 1 {
-            // Test the member with a read. A member that is cut off from the others takes seconds to respond, so
-            // another member is chosen.
-            let read = Verb::Exists { key: b"kvs-client".to_vec() };
-            connection.exchange(&read.into()).await.map_err(|error| broken(place, &error, "try again"))?;
+        let mut connection = Connection::open(stream, &host, &options, place).await?;
+        if ready.len() > 1 || !idempotency.is_repeatable() {
+            probe(&mut connection).await?;
         }
         Ok(connection)
     };
@@ -51,6 +56,16 @@ pub(super) async fn connect(cluster: &Cluster, name: &StoreName, security: &Secu
         })
     });
     select_ok(attempts).await.map(|(first, _)| first)
+}
+
+/// Tests a pod with a read. A member that is cut off from the others takes seconds to respond, so another member is
+/// chosen. The API server also forwards the port of a pod that has just died; if a removal got no response there, the
+/// client could not tell whether the removal was applied.
+async fn probe(connection: &mut Connection) -> Result<(), Error> {
+    let read = Verb::Exists { key: b"kvs-client".to_vec() };
+    let (place, advice) = (connection.place.clone(), "try again");
+    let response = tokio::time::timeout(PROBE_LIMIT, connection.exchange(read)).await;
+    response.map_err(|_| Error::Timeout { place, limit: PROBE_LIMIT, advice })?.map(|_| ())
 }
 
 fn is_ready(pod: &Value) -> bool {

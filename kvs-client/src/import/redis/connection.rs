@@ -24,6 +24,10 @@ pub(super) enum Reply {
 }
 
 impl Reply {
+    pub(super) fn into_bytes(self) -> Option<Vec<u8>> {
+        if let Self::Bytes(bytes) = self { Some(bytes) } else { None }
+    }
+
     /// The elements of an array of two.
     pub(super) fn into_pair(self) -> Option<[Self; 2]> {
         if let Self::Array(replies) = self { replies.try_into().ok() } else { None }

@@ -1,7 +1,10 @@
-//! Reads a value of the command line: the argument itself, a file (`@FILE`), or standard input (`-`).
+//! Reads the input of commands: a value from its argument, from a file (`@FILE`) or from standard input (`-`), and
+//! lines of text (see `lines`).
 //!
-//! Invariants: the bytes are not changed, and a final newline is kept. Reading never blocks the thread, so that an
+//! Invariants: the bytes of a value are not changed, and a final newline is kept. Reading never blocks the thread, so that an
 //! interruption is handled. A value that is too large for any server is refused before all of it is in memory.
+
+mod lines;
 
 use std::ffi::{OsStr, OsString};
 use std::os::fd::AsFd as _;
@@ -14,6 +17,8 @@ use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use crate::error::{Error, cannot_read};
 
+pub(crate) use lines::{Lines, MAX_LINE_BYTES, Position};
+
 /// Whether a command can read standard input.
 pub(crate) enum Input {
     Available,
@@ -25,7 +30,7 @@ pub(crate) enum Input {
 
 impl Input {
     /// Opens standard input, at most once.
-    pub(crate) fn take(&mut self) -> Result<File, Error> {
+    fn take(&mut self) -> Result<File, Error> {
         let conflict = match std::mem::replace(self, Self::Consumed) {
             Self::Available => return standard_input(),
             Self::Consumed => "batch: only one value can be `-`, standard input",
@@ -33,10 +38,15 @@ impl Input {
         };
         Err(Error::Usage(conflict.into()))
     }
+
+    /// Reads standard input line by line.
+    pub(crate) fn lines(mut self) -> Result<Lines, Error> {
+        Ok(Lines::new(self.take()?, INPUT_NAME.to_owned()))
+    }
 }
 
 /// Reads the value that an argument names. With `literal`, the argument is always the value itself.
-pub(crate) async fn read(argument: OsString, literal: bool, input: &mut Input) -> Result<Vec<u8>, Error> {
+pub(crate) async fn value(argument: OsString, literal: bool, input: &mut Input) -> Result<Vec<u8>, Error> {
     match argument.as_bytes() {
         b"-" if !literal => read_bounded(input.take()?, INPUT_NAME).await,
         [b'@', path @ ..] if !literal => {
@@ -52,10 +62,10 @@ pub(crate) async fn read(argument: OsString, literal: bool, input: &mut Input) -
 }
 
 /// The name of standard input for errors.
-pub(crate) const INPUT_NAME: &str = "standard input";
+const INPUT_NAME: &str = "standard input";
 
 /// Standard input as a separate file handle, which is read on a blocking thread.
-pub(crate) fn standard_input() -> Result<File, Error> {
+fn standard_input() -> Result<File, Error> {
     let duplicate = std::io::stdin().as_fd().try_clone_to_owned();
     let duplicate = duplicate.map_err(|error| cannot_read(INPUT_NAME, &error))?;
     Ok(File::from_std(std::fs::File::from(duplicate)))
@@ -92,18 +102,18 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "contents").unwrap();
         let name = format!("@{}", file.path().display());
-        let value = async |text: &str, literal| read(text.into(), literal, &mut Input::Prompt).await;
+        let read = async |text: &str, literal| value(text.into(), literal, &mut Input::Prompt).await;
         for (text, literal) in [("v", false), ("-1", false), (name.as_str(), true), ("-", true)] {
-            assert_eq!(value(text, literal).await.unwrap(), text.as_bytes());
+            assert_eq!(read(text, literal).await.unwrap(), text.as_bytes());
         }
-        assert_eq!(value(&name, false).await.unwrap(), b"contents");
-        assert!(value("-", false).await.unwrap_err().to_string().contains("the commands come from standard input"));
+        assert_eq!(read(&name, false).await.unwrap(), b"contents");
+        assert!(matches!(read("-", false).await, Err(Error::Usage(_))));
     }
 
     #[tokio::test]
     async fn a_missing_value_file_error_mentions_literal() {
         for argument in ["@nobody-has-this-file", "@"] {
-            let error = read(argument.into(), false, &mut Input::Prompt).await.unwrap_err().to_string();
+            let error = value(argument.into(), false, &mut Input::Prompt).await.unwrap_err().to_string();
             assert!(error.contains(&format!("'{}'", &argument[1..])) && error.contains("--literal"), "{error}");
         }
     }

@@ -1,0 +1,115 @@
+//! `PartialFile`: writes the file of an export, and its checkpoint.
+//!
+//! Invariants: a file gets its name only when it is complete and durable; until then its name is FILE.partial. No
+//! existing file is replaced. The data is durable before a checkpoint refers to it.
+
+use std::fs::{self, File};
+use std::io::{self, Seek as _, SeekFrom, Write as _};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use crate::error::{Error, cannot_write};
+use crate::files::{self, rename_new, with_suffix};
+use crate::output::print_info;
+use crate::resume::Checkpoint;
+
+/// The locked file of an incomplete export.
+pub(super) struct PartialFile {
+    file: File,
+    partial: PathBuf,
+    /// The name of the complete file.
+    path: PathBuf,
+    /// The checkpoint; `None` without `--resume`.
+    checkpoint: Option<Checkpoint>,
+}
+
+impl PartialFile {
+    /// Opens FILE.partial, and keeps its contents until [`restart`](Self::restart) or [`resume`](Self::resume). Fails
+    /// if FILE exists.
+    pub(super) fn open(path: &Path) -> Result<Self, Error> {
+        if path.try_exists().map_err(|error| cannot_write(path, &error))? {
+            let name = path.display();
+            return Err(Error::Data(format!("{name} exists; name a new file, or `-` for standard output")));
+        }
+        let partial = with_suffix(path, ".partial");
+        Ok(Self { file: lock(&partial)?, partial, path: path.to_owned(), checkpoint: None })
+    }
+
+    /// Drops everything after the checkpoint. Returns the number of remaining keys, and the cursor of the next page.
+    pub(super) fn resume(&mut self, checkpoint: Checkpoint) -> Result<(u64, Option<String>), Error> {
+        let state = self.checkpoint.insert(checkpoint).state.clone();
+        let length = self.file.metadata().map_err(|error| self.failed(&error))?.len();
+        if state.bytes == 0 || length < state.bytes {
+            return self.restart().map(|()| (0, None));
+        }
+        print_info(&format!("continuing after {} keys in {}", state.lines, self.partial.display()));
+        self.truncate(state.bytes).map(|()| (state.lines, state.cursor))
+    }
+
+    /// Empties the file.
+    pub(super) fn restart(&mut self) -> Result<(), Error> {
+        // Delete an old checkpoint even without --resume. Otherwise a later run with --resume would apply the old
+        // position to the new file.
+        let checkpoint = Checkpoint::path_beside(&self.path);
+        files::remove(&checkpoint).map_err(|error| cannot_write(&checkpoint, &error))?;
+        self.truncate(0)
+    }
+
+    fn truncate(&mut self, bytes: u64) -> Result<(), Error> {
+        let truncated = self.file.set_len(bytes).and_then(|()| self.file.seek(SeekFrom::Start(bytes)));
+        truncated.map(|_| ()).map_err(|error| self.failed(&error))
+    }
+
+    /// Appends a page, and writes the checkpoint if it is due. Afterwards the file has `keys` keys, and the next page
+    /// begins at `cursor`.
+    pub(super) fn append(&mut self, page: &[u8], keys: u64, cursor: Option<&str>) -> Result<(), Error> {
+        self.file.write_all(page).map_err(|error| self.failed(&error))?;
+        let checkpoint = self.checkpoint.as_mut().filter(|checkpoint| checkpoint.is_due());
+        let (Some(checkpoint), Some(cursor)) = (checkpoint, cursor) else { return Ok(()) };
+        let bytes = self.file.sync_data().and_then(|()| self.file.stream_position());
+        checkpoint.state.bytes = bytes.map_err(|error| cannot_write(&self.partial, &error))?;
+        (checkpoint.state.lines, checkpoint.state.cursor) = (keys, Some(cursor.to_owned()));
+        checkpoint.write()
+    }
+
+    /// Gives the file its final name.
+    pub(super) fn finish(&self) -> Result<(), Error> {
+        self.file.sync_all().map_err(|error| self.failed(&error))?;
+        rename_new(&self.partial, &self.path).map_err(|error| {
+            let (path, partial) = (self.path.display(), self.partial.display());
+            Error::Data(format!("cannot write {path}: {error}; the exported data is in {partial}"))
+        })?;
+        self.checkpoint.as_ref().map_or(Ok(()), Checkpoint::remove)
+    }
+
+    /// Returns the error for a failed write. If there is no checkpoint, also deletes the file, because it can't be
+    /// resumed and the disk may be full.
+    fn failed(&self, error: &io::Error) -> Error {
+        if self.checkpoint.is_none() {
+            let _ = fs::remove_file(&self.partial);
+        }
+        cannot_write(&self.partial, error)
+    }
+}
+
+/// Opens and locks the file of an incomplete export. Without the lock, two exports into the same file would mix their
+/// entries.
+fn lock(partial: &Path) -> Result<File, Error> {
+    let failed = |error| cannot_write(partial, &error);
+    loop {
+        let file = File::options().write(true).create(true).truncate(false).open(partial).map_err(failed)?;
+        if let Err(fs::TryLockError::WouldBlock) = file.try_lock() {
+            let name = partial.display();
+            return Err(Error::Data(format!("another export into {name} is in progress; wait until it ends")));
+        }
+        // Another export may have renamed the file since it was opened. If an older client was killed, the
+        // partial file can be a hard link to a complete export, which must not be overwritten.
+        let locked = file.metadata().map_err(failed)?;
+        let is_there = fs::metadata(partial).is_ok_and(|there| there.ino() == locked.ino());
+        match locked.nlink() {
+            0 | 1 if is_there => return Ok(file),
+            2.. if is_there => fs::remove_file(partial).map_err(failed)?,
+            _ => {}
+        }
+    }
+}

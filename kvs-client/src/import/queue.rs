@@ -1,0 +1,95 @@
+//! Passes the entries of an import from the task that reads them to the task that stores them.
+//!
+//! Invariants: entries keep their order. The number and the size of waiting entries are limited. A batch never waits
+//! for more entries, so a line from a slow pipe is stored at once.
+
+use std::sync::Arc;
+
+use kvs_protocol::{Action, Expected, Expiry, Request, Update};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+
+use crate::input::Position;
+
+/// The maximum number of entries in a batch. The server is idle between two batches, so a batch is several times as
+/// large as the server's limit for pending requests.
+const MAX_ENTRIES: usize = 8 * 1024;
+/// The maximum size of the keys and values in a batch, in bytes. A larger entry gets its own batch.
+const MAX_BYTES: u32 = 8 * 1024 * 1024;
+
+/// A key and its value, as they were read.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Entry {
+    pub(super) key: Vec<u8>,
+    pub(super) value: Vec<u8>,
+    pub(super) expiry: Expiry,
+}
+
+/// The place of an entry in the source.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Origin {
+    /// The number of the line on which the entry begins.
+    pub(super) line: u64,
+    /// The part of the source that is complete once the entry is stored.
+    pub(super) end: Position,
+}
+
+type Queued = (Request, Origin, OwnedSemaphorePermit);
+
+/// The end of the queue to which a source adds its entries.
+pub(super) struct Queue {
+    sender: mpsc::Sender<Queued>,
+    free_bytes: Arc<Semaphore>,
+    /// The condition for storing an entry.
+    condition: Expected,
+}
+
+/// The end of the queue that returns batches.
+pub(super) struct Batches(mpsc::Receiver<Queued>);
+
+pub(super) fn new(condition: Expected) -> (Queue, Batches) {
+    let (sender, receiver) = mpsc::channel(MAX_ENTRIES);
+    (Queue { sender, free_bytes: Arc::new(Semaphore::new(MAX_BYTES as usize)), condition }, Batches(receiver))
+}
+
+impl Queue {
+    /// Adds an entry. Waits while the queue is full.
+    pub(super) async fn push(&self, Entry { key, value, expiry }: Entry, origin: Origin) {
+        let bytes = u32::try_from(key.len() + value.len()).unwrap_or(MAX_BYTES).min(MAX_BYTES);
+        let permit = Arc::clone(&self.free_bytes).acquire_many_owned(bytes).await.expect("it is never closed");
+        let update = Update { key, condition: self.condition.clone(), action: Action::Set { value, expiry } };
+        // If the receiver is gone, the import has failed and the program is about to exit.
+        let _ = self.sender.send((update.into(), origin, permit)).await;
+    }
+}
+
+impl Batches {
+    /// Takes all waiting entries, and at least one. Returns `None` after the source has dropped its [`Queue`].
+    pub(super) async fn next(&mut self) -> Option<(Vec<Request>, Vec<Origin>)> {
+        let mut batch = Vec::new();
+        let count = self.0.recv_many(&mut batch, MAX_ENTRIES).await;
+        (count > 0).then(|| batch.into_iter().map(|(request, origin, _permit)| (request, origin)).unzip())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+    use tokio::task::unconstrained;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_batch_is_limited_in_entries_and_bytes() {
+        let max_bytes = MAX_BYTES as usize;
+        for (value_bytes, expected) in [(1, MAX_ENTRIES), (max_bytes / 4, 4), (max_bytes + 1, 1)] {
+            let (queue, mut batches) = new(Expected::Anything);
+            let push = || {
+                let entry = Entry { key: Vec::new(), value: vec![0; value_bytes], expiry: Expiry::Never };
+                unconstrained(queue.push(entry, Origin { line: 1, end: Position::default() })).now_or_never()
+            };
+            assert_eq!(std::iter::from_fn(push).count(), expected);
+            assert_eq!(batches.next().await.unwrap().0.len(), expected);
+            assert!(push().is_some(), "taking a batch makes room");
+        }
+    }
+}
