@@ -5,12 +5,12 @@
 //! names of the files, but a name that points outside the directory is refused. An older backup is removed only after
 //! the new backup is complete.
 //!
-//! | killed after                 | leaves                                                                      |
-//! |------------------------------|-----------------------------------------------------------------------------|
-//! | DIR.partial is created    | that directory, which the next run empties and fills again                  |
-//! | DIR.sha256 is written     | the same, and a checksum file without a backup, which the next run replaces |
-//! | DIR.partial is renamed    | the backup; `--reuse` reports it, a run without the flag fails              |
-//! | an older backup is renamed   | NAME.removing, which the next run with `--remove NAME` deletes              |
+//! | killed after               | leaves                                                                      |
+//! |----------------------------|-----------------------------------------------------------------------------|
+//! | DIR.partial is created     | that directory, which the next run empties and fills again                  |
+//! | DIR.sha256 is written      | the same, and a checksum file without a backup, which the next run replaces |
+//! | DIR.partial is renamed     | the backup; `--reuse` reports it, a run without the flag fails              |
+//! | an older backup is renamed | NAME.removing, which the next run with `--remove NAME` deletes              |
 
 mod existing;
 mod job;
@@ -21,7 +21,6 @@ use std::io::{self, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 
 use existing::{CompletedBackup, is_plain};
-use job::JobOptions;
 use kvs_protocol::backup_record::{BackupReport, CHECKSUMS_SUFFIX, Checksums, to_hex};
 use kvs_protocol::{Answer, BackupEnd, BackupPart, Verb};
 use ring::digest::{Context, SHA256, digest};
@@ -54,17 +53,18 @@ pub(crate) async fn run(session: &mut Session, flags: BackupFlags, output: Outpu
 
 async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBackup, Error> {
     let BackupFlags { directory, remove, .. } = flags;
-    let options = JobOptions::read(|name| std::env::var(name).ok());
     if flags.parents {
         make_parents(directory)?;
     }
     let mut backup = if flags.reuse && directory.exists() {
         CompletedBackup::existing(directory)?
-    } else if let Some(existing) = options.existing(directory) {
+    } else if job::is_set(job::REPORT_EXISTING)
+        && let Some(existing) = job::earlier_backup(directory)
+    {
         let mut backup = CompletedBackup::existing(&existing)?;
         backup.kept = remove.iter().filter(|name| parent_of(directory).join(name).exists()).cloned().collect();
         return Ok(backup);
-    } else if options.existing_only {
+    } else if job::is_set(job::EXISTING_ONLY) {
         let place = parent_of(directory).display();
         return Err(Error::Data(format!(
             "{place} holds no backup of this name; a new backup is impossible, because the store is missing or \
@@ -77,7 +77,7 @@ async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBac
         CompletedBackup::new(report.inspect_err(|_| drop(fs::remove_dir_all(&incoming.partial)))?, directory)
     };
     for name in remove {
-        if options.same_store && existing::is_of_another_store(directory, name, backup.store_id.as_deref()) {
+        if job::is_set(job::SAME_STORE) && existing::is_of_another_store(directory, name, backup.store_id.as_deref()) {
             backup.kept.push(name.clone());
         } else {
             existing::remove(directory, name)?;

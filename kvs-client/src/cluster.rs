@@ -102,11 +102,6 @@ impl Cluster {
         }
     }
 
-    /// A command of `kubectl kvs` for a store, as a user types it.
-    pub(crate) fn command(&self, verb: &str, name: &str) -> String {
-        format!("kubectl kvs {verb} {name} --namespace {}", self.namespace)
-    }
-
     /// Returns an untyped API for a custom resource of this project. The client reads the fields as JSON, so that it
     /// does not depend on the operator's crate.
     fn objects(&self, Kind(kind, plural): Kind) -> (Api<DynamicObject>, ApiResource) {

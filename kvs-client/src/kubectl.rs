@@ -8,19 +8,19 @@ mod backup;
 mod change;
 mod collect;
 mod doctor;
+mod finding;
 mod logs;
 mod repair;
 mod report;
 mod restore;
 mod status;
-mod store_view;
 
 use std::time::Duration;
 
 use crate::arguments::{KubectlCommand, StoreFlags};
 use crate::cluster::Cluster;
 use crate::error::Error;
-use crate::kubernetes::ClusterAccess;
+use crate::kubernetes::{ClusterAccess, StoreName};
 use crate::output::Output;
 
 /// Runs one command.
@@ -32,17 +32,18 @@ pub(crate) async fn run(
 ) -> Result<(), Error> {
     let StoreFlags { name, namespace } = command.store();
     let cluster = &Cluster::connect(access, namespace.clone(), timeout).await?;
+    let id = &StoreName { namespace: cluster.namespace.clone(), name: name.clone() };
     match &command {
-        KubectlCommand::Status { .. } => status::run(cluster, name, output).await,
-        KubectlCommand::Doctor { .. } => doctor::run(cluster, name, output).await,
-        KubectlCommand::Logs(flags) => logs::run(cluster, flags).await,
-        KubectlCommand::Report(flags) => report::run(cluster, flags, output).await,
-        KubectlCommand::Backup(flags) => backup::run(cluster, flags, output).await,
-        KubectlCommand::Restore(flags) => restore::run(cluster, flags, output).await,
-        KubectlCommand::Repair(flags) => repair::run(cluster, flags, output).await,
-        KubectlCommand::Hibernate(flags) => change::HIBERNATE.run(cluster, flags, output).await,
-        KubectlCommand::Resume(flags) => change::RESUME.run(cluster, flags, output).await,
-        KubectlCommand::Pause(flags) => change::PAUSE.run(cluster, flags, output).await,
-        KubectlCommand::Unpause(flags) => change::UNPAUSE.run(cluster, flags, output).await,
+        KubectlCommand::Status { .. } => status::run(cluster, id, output).await,
+        KubectlCommand::Doctor { .. } => doctor::run(cluster, id, output).await,
+        KubectlCommand::Logs(flags) => logs::run(cluster, id, flags).await,
+        KubectlCommand::Report(flags) => report::run(cluster, id, flags, output).await,
+        KubectlCommand::Backup(flags) => backup::run(cluster, id, flags, output).await,
+        KubectlCommand::Restore(flags) => restore::run(cluster, id, flags, output).await,
+        KubectlCommand::Repair(flags) => repair::run(cluster, id, flags, output).await,
+        KubectlCommand::Hibernate(flags) => change::HIBERNATE.run(cluster, id, flags, output).await,
+        KubectlCommand::Resume(flags) => change::RESUME.run(cluster, id, flags, output).await,
+        KubectlCommand::Pause(flags) => change::PAUSE.run(cluster, id, flags, output).await,
+        KubectlCommand::Unpause(flags) => change::UNPAUSE.run(cluster, id, flags, output).await,
     }
 }

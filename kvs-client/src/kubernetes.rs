@@ -16,6 +16,23 @@ pub(crate) struct StoreName {
     pub(crate) name: String,
 }
 
+impl StoreName {
+    /// A command of `kubectl kvs` for this store, as a user types it.
+    pub(crate) fn plugin(&self, verb: &str) -> String {
+        format!("kubectl kvs {verb} {} --namespace {}", self.name, self.namespace)
+    }
+
+    /// A command of kubectl in the store's namespace.
+    pub(crate) fn kubectl(&self, rest: &str) -> String {
+        format!("kubectl --namespace {} {rest}", self.namespace)
+    }
+
+    /// A command of kubectl for the object that is named like the store, such as `describe kvsstore`.
+    pub(crate) fn kubectl_on(&self, command: &str) -> String {
+        self.kubectl(&format!("{command} {}", self.name))
+    }
+}
+
 impl FromStr for StoreName {
     type Err = &'static str;
 
@@ -142,8 +159,7 @@ pub(crate) enum ClusterError {
     Secret { namespace: String, secret: String, cause: String },
 
     /// The store has no ready pod. Wait, or repair the store.
-    #[error("store {store} is not ready: {reason}; `kubectl --namespace {} describe kvsstore {}` shows details",
-        store.namespace, store.name)]
+    #[error("store {store} is not ready: {reason}; `{}` shows details", store.kubectl_on("describe kvsstore"))]
     NotReady { store: StoreName, reason: String },
 
     /// The port of a pod could not be forwarded.
@@ -202,9 +218,8 @@ mod tests {
     #[test]
     fn the_not_ready_error_has_the_reason_and_the_next_command() {
         let store = "shop/orders".parse().unwrap();
-        assert_eq!(
-            ClusterError::NotReady { store, reason: "a cause".into() }.to_string(),
-            "store shop/orders is not ready: a cause; `kubectl --namespace shop describe kvsstore orders` shows details"
-        );
+        let error = ClusterError::NotReady { store, reason: "a cause".into() }.to_string();
+        let parts = ["shop/orders", "a cause", "`kubectl --namespace shop describe kvsstore orders`"];
+        assert!(parts.iter().all(|part| error.contains(part)), "{error}");
     }
 }

@@ -11,10 +11,13 @@ mod words;
 use std::ffi::OsString;
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
+use clap::ValueEnum as _;
 use kvs_protocol::{Verb, without_byte_order_mark};
-use tokio::sync::mpsc;
+use tokio::runtime::Handle;
+use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
@@ -27,7 +30,7 @@ use crate::interrupt::interruptible;
 use crate::output::{self, Output, print_error};
 use crate::session::Session;
 
-use completion::{KeyRequest, Suggester};
+use completion::{Suggester, find_keys};
 use editor::{Editor, Read};
 
 /// The commands that end the prompt.
@@ -69,23 +72,20 @@ struct Prompt {
 
 impl Prompt {
     /// Reads lines from a terminal.
-    async fn edit(&mut self, mut session: Session, history: Option<PathBuf>) -> Result<(), Error> {
+    async fn edit(&mut self, session: Session, history: Option<PathBuf>) -> Result<(), Error> {
         let name = escape::line(&session.target_name());
         output::write(&[format!("{name}: `help` lists the commands, Ctrl-D ends\n").as_bytes()])?;
-        // A capacity of one is enough: the editor waits for each completion.
-        let (requests, mut pending) = mpsc::channel::<KeyRequest>(1);
-        let mut editor = Editor::new(Suggester::new(requests), format!("{name}> "), history)?;
+        // The editor blocks, so it runs on another thread. It uses the session to complete keys.
+        let session = Arc::new(Mutex::new(session));
+        let (shared, runtime) = (Arc::clone(&session), Handle::current());
+        let search = move |prefix| runtime.block_on(async { find_keys(&mut *shared.lock().await, prefix).await });
+        let mut editor = Editor::new(Suggester::new(search), format!("{name}> "), history)?;
         loop {
-            let mut reading = spawn_blocking(move || (editor.read(), editor));
-            let (read, returned) = loop {
-                tokio::select! {
-                    done = &mut reading => break done.map_err(|error| Error::Runtime(std::io::Error::other(error)))?,
-                    Some(request) = pending.recv() => request.answer(&mut session).await,
-                }
-            };
+            let reading = spawn_blocking(move || (editor.read(), editor));
+            let (read, returned) = reading.await.map_err(|error| Error::Runtime(error.into()))?;
             editor = returned;
             match read? {
-                Read::Lines(lines) => match interruptible(self.lines(&lines, &mut session)).await {
+                Read::Lines(lines) => match interruptible(self.lines(&lines, &mut *session.lock().await)).await {
                     Ok(Next::Line) => {}
                     Ok(Next::End) => return Ok(()),
                     Err(error @ Error::Interrupted) => {
@@ -180,17 +180,17 @@ fn is_quit(words: &[(OsString, bool)]) -> bool {
     matches!(words, [(word, _)] if QUIT_COMMANDS.iter().any(|last| word == last))
 }
 
-/// Whether one of the remaining lines may change the store. Flags can precede the command's name.
+/// Whether one of the remaining lines may change the store.
 async fn has_change(lines: &mut Lines) -> bool {
     while let Ok(Some((_, line))) = lines.next().await {
         let words = words::split(text_of(&line).unwrap_or_default()).unwrap_or_default();
         if is_quit(&words) {
             return false;
         }
-        // Parsing every line would take too long, so first check for the names of the commands. A key can be named like
-        // a command, so a match must still be parsed.
-        let is_named = words.iter().any(|(word, _)| CHANGES.iter().any(|change| word == change));
-        if is_named && matches!(PromptLine::parse(words), Ok(Some(line)) if line.command.is_change()) {
+        // The only flag that can precede the command's name is the output format.
+        let mut words = words.iter().filter_map(|(word, _)| word.to_str());
+        let name = words.find(|word| !word.starts_with('-') && Output::from_str(word, false).is_err());
+        if name.is_some_and(|name| CHANGES.contains(&name)) {
             return true;
         }
     }

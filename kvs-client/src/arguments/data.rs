@@ -143,18 +143,6 @@ pub(crate) enum DataCommand {
     },
 }
 
-impl DataCommand {
-    /// Whether the command changes the store.
-    pub(crate) fn is_change(&self) -> bool {
-        match self {
-            Self::Set { .. } | Self::Rm { .. } | Self::Expire { .. } | Self::Add { .. } => true,
-            Self::Clear { .. } | Self::Batch { .. } => true,
-            Self::Get { .. } | Self::Ttl { .. } | Self::Exists { .. } | Self::Scan { .. } => false,
-            Self::Count { .. } | Self::Status { .. } => false,
-        }
-    }
-}
-
 /// The condition and the expiry of a `set`.
 #[derive(Debug, Args)]
 pub(crate) struct SetOptions {

@@ -37,7 +37,7 @@ pub(super) fn parse<P: Parser>(command: impl Fn() -> clap::Command, words: &[OsS
         _ => {
             // clap can format a flag only after `build`.
             command.build();
-            with_variable(line, &error, &command, words, |name| std::env::var_os(name).is_some())
+            with_variable(line, &error, &command, |name| std::env::var(name).ok())
         }
     };
     Err(Error::Usage(format!("{line} (see --help)")))
@@ -74,23 +74,18 @@ fn command_names(command: &clap::Command, words: &[OsString]) -> String {
     innermost.get_subcommands().map(clap::Command::get_name).collect::<Vec<_>>().join(", ")
 }
 
-/// If an invalid value comes from an environment variable, puts the variable's name into the error message. clap's own
-/// message always names the flag.
+/// If the environment variable of a flag has the invalid value, puts the variable's name into the error message. clap's
+/// own message always names the flag.
 fn with_variable(
     line: String,
     error: &clap::Error,
     command: &clap::Command,
-    words: &[OsString],
-    is_set: impl Fn(&OsStr) -> bool,
+    variable: impl Fn(&OsStr) -> Option<String>,
 ) -> String {
     let Some(ContextValue::String(flag)) = error.get(ContextKind::InvalidArg) else { return line };
-    let Some(argument) = argument_of(command, flag) else { return line };
-    let (long, short) = (argument.get_long(), argument.get_short());
-    let is_given = words.iter().filter_map(|word| word.to_str()).any(|word| match word.strip_prefix("--") {
-        Some(word) => long == Some(word.split('=').next().unwrap_or(word)),
-        None => word.starts_with('-') && short.is_some_and(|short| word.contains(short)),
-    });
-    match argument.get_env().filter(|name| !is_given && is_set(name)) {
+    let Some(ContextValue::String(value)) = error.get(ContextKind::InvalidValue) else { return line };
+    let name = argument_of(command, flag).and_then(clap::Arg::get_env);
+    match name.filter(|name| variable(name).as_ref() == Some(value)) {
         Some(name) => line.replace(&format!(" for '{flag}'"), &format!(" in {}", name.display())),
         None => line,
     }
@@ -121,24 +116,20 @@ mod tests {
         use clap::CommandFactory as _;
         let mut command = Arguments::command();
         command.build();
-        for (line, set, expected) in [
-            ("--timeout x get k", "", "'x' for '--timeout <SECONDS>': "),
-            ("--timeout x get k", "KVS_TIMEOUT", "'x' for '--timeout <SECONDS>': "),
-            ("get k --timeout=x", "KVS_TIMEOUT", "'x' for '--timeout <SECONDS>': "),
-            ("get k -ox", "KVS_OUTPUT", "'x' for '--output <FORMAT>' "),
+        for (line, flag, variable) in [
+            ("--timeout x get k", "--timeout", "KVS_TIMEOUT"),
+            ("get k --timeout=x", "--timeout", "KVS_TIMEOUT"),
+            ("get k -ox", "--output", "KVS_OUTPUT"),
         ] {
-            let words: Vec<OsString> =
-                std::iter::once("kvs-client").chain(line.split_whitespace()).map(OsString::from).collect();
-            let error = Arguments::try_parse_from(&words).unwrap_err();
-            let message = |words: &[OsString]| {
-                let line = one_line(&error.render().to_string());
-                with_variable(line, &error, &command, words, |name| name == set)
-            };
-            assert!(message(&words).contains(expected), "{}", message(&words));
-            // clap reports the same error for an invalid environment variable. The only difference is that the flag is
-            // not among the arguments.
-            let without = message(&words[..1]);
-            assert_eq!(without.contains(&format!("'x' in {set}")), !set.is_empty(), "{without}");
+            // clap reports the same error for an invalid environment variable.
+            let error = Arguments::try_parse_from(["kvs-client"].into_iter().chain(line.split(' '))).unwrap_err();
+            for (value, named, other) in
+                [(None, flag, variable), (Some("5"), flag, variable), (Some("x"), variable, flag)]
+            {
+                let read = |name: &OsStr| value.filter(|_| name == variable).map(str::to_owned);
+                let message = with_variable(one_line(&error.render().to_string()), &error, &command, read);
+                assert!(message.contains("'x'") && message.contains(named) && !message.contains(other), "{message}");
+            }
         }
     }
 

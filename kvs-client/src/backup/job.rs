@@ -17,11 +17,11 @@ use serde_json::Value;
 use crate::files::{parent_of, with_suffix};
 
 /// `true`: if an earlier KvsBackup of the same name made a complete backup, report that one instead of making another.
-const REPORT_EXISTING: &str = "KVS_BACKUP_REPORT_EXISTING";
+pub(super) const REPORT_EXISTING: &str = "KVS_BACKUP_REPORT_EXISTING";
 /// `true`: the store can't be backed up, so only an existing backup can be reported.
-const EXISTING_ONLY: &str = "KVS_BACKUP_EXISTING_ONLY";
+pub(super) const EXISTING_ONLY: &str = "KVS_BACKUP_EXISTING_ONLY";
 /// `true`: `--remove` keeps backups of other stores.
-const SAME_STORE: &str = "KVS_BACKUP_REMOVE_SAME_STORE";
+pub(super) const SAME_STORE: &str = "KVS_BACKUP_REMOVE_SAME_STORE";
 
 /// The list of files, which each backup contains.
 pub(super) const LIST_NAME: &str = "BACKUP";
@@ -32,37 +32,21 @@ const IDENTITY_NAME: &str = "identity.json";
 /// The maximum size of [`IDENTITY_NAME`], in bytes.
 const MAX_IDENTITY_BYTES: u64 = 64 * 1024;
 
-/// The options of a Job. Without a Job they are all unset.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct JobOptions {
-    pub(super) report_existing: bool,
-    pub(super) existing_only: bool,
-    pub(super) same_store: bool,
+/// Whether the Job has set this option. Without a Job, all options are unset.
+pub(super) fn is_set(option: &str) -> bool {
+    std::env::var(option).as_deref() == Ok("true")
 }
 
-impl JobOptions {
-    /// Reads the options from the environment.
-    pub(super) fn read(variable: impl Fn(&str) -> Option<String>) -> Self {
-        let is_true = |name| variable(name).as_deref() == Some("true");
-        Self {
-            report_existing: is_true(REPORT_EXISTING),
-            existing_only: is_true(EXISTING_ONLY),
-            same_store: is_true(SAME_STORE),
-        }
-    }
-
-    /// Finds the newest backup that an earlier KvsBackup of the same name made in the parent of `directory`. The
-    /// directory of such a backup is named `NAME-` followed by eight digits of a uid.
-    pub(super) fn existing(&self, directory: &Path) -> Option<PathBuf> {
-        let name = name_of(directory).filter(|_| self.report_existing)?;
-        let entries = fs::read_dir(parent_of(directory)).ok()?;
-        let backups = entries.filter_map(|entry| {
-            let path = entry.ok()?.path();
-            let is_one = path != directory && name_of(&path) == Some(name) && path.join(LIST_NAME).is_file();
-            made_at(&path).filter(|_| is_one).map(|backup| (backup, path))
-        });
-        backups.max().map(|(_, path)| path)
-    }
+/// Finds the newest backup that an earlier KvsBackup of the same name made in the parent of `directory`. The directory
+/// of such a backup is named `NAME-` followed by eight digits of a uid.
+pub(super) fn earlier_backup(directory: &Path) -> Option<PathBuf> {
+    let name = name_of(directory)?;
+    let backups = fs::read_dir(parent_of(directory)).ok()?.filter_map(|entry| {
+        let path = entry.ok()?.path();
+        let is_one = path != directory && name_of(&path) == Some(name) && path.join(LIST_NAME).is_file();
+        made_at(&path).filter(|_| is_one).map(|backup| (backup, path))
+    });
+    backups.max().map(|(_, path)| path)
 }
 
 /// The name of the KvsBackup that made a directory.
@@ -90,13 +74,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn options_are_unset_without_a_job() {
-        assert_eq!(JobOptions::read(|_| None), JobOptions::default());
-        let options = JobOptions::read(|_| Some("true".to_owned()));
-        assert_eq!(options, JobOptions { report_existing: true, existing_only: true, same_store: true });
-    }
-
-    #[test]
     fn an_existing_backup_is_found_by_the_name_of_its_kvs_backup() {
         let here = tempfile::tempdir().unwrap();
         let path = |name: &str| here.path().join(name);
@@ -108,10 +85,8 @@ mod tests {
             fs::write(path(&format!("{name}.sha256")), "").unwrap();
         }
         fs::create_dir(path("monday-11111111")).unwrap();
-        let options = JobOptions { report_existing: true, ..JobOptions::default() };
-        assert_eq!(options.existing(&path("monday-99999999")), Some(path("monday-0a1b2c3d")));
-        assert_eq!(options.existing(&path("tuesday-99999999")), None);
-        assert_eq!(options.existing(&path("monday-0a1b2c3d")), None, "it belongs to the KvsBackup itself");
-        assert_eq!(JobOptions::default().existing(&path("monday-99999999")), None);
+        assert_eq!(earlier_backup(&path("monday-99999999")), Some(path("monday-0a1b2c3d")));
+        assert_eq!(earlier_backup(&path("tuesday-99999999")), None);
+        assert_eq!(earlier_backup(&path("monday-0a1b2c3d")), None, "it belongs to the KvsBackup itself");
     }
 }

@@ -9,21 +9,26 @@ use crate::arguments::KubectlBackupFlags;
 use crate::cluster::{BACKUP, Cluster, Condition, STORE};
 use crate::error::Error;
 use crate::escape;
-use crate::kubernetes::ClusterError;
+use crate::kubernetes::{ClusterError, StoreName};
 use crate::output::Output;
 
 /// The maximum length of a backup's name in its CRD, in bytes.
 const LONGEST_NAME_BYTES: usize = 48;
 
 /// Creates the KvsBackup and waits for it.
-pub(super) async fn run(cluster: &Cluster, flags: &KubectlBackupFlags, output: Output) -> Result<(), Error> {
+pub(super) async fn run(
+    cluster: &Cluster,
+    id: &StoreName,
+    flags: &KubectlBackupFlags,
+    output: Output,
+) -> Result<(), Error> {
     let store = &flags.store.name;
     // Check here that the store exists: the operator would only report that it waits for the store.
     cluster.get(STORE, store).await?;
     let name = flags.backup.clone().unwrap_or_else(|| name_at(store, Timestamp::now()));
     cluster.create(BACKUP, &name, spec(flags)).await?;
     let place = format!("{}/{name}", cluster.namespace);
-    let next = format!("kubectl --namespace {} get kvsbackup {name}", cluster.namespace);
+    let next = id.kubectl(&format!("get kvsbackup {name}"));
     let Some(limit) = flags.wait.limit() else {
         let object = json!({"backup": place, "store": store, "done": false});
         return output.report(&format!("{place} was created; `{next}` shows its progress"), &object);
@@ -33,8 +38,8 @@ pub(super) async fn run(cluster: &Cluster, flags: &KubectlBackupFlags, output: O
         let failure = match (outcome(&backup), existing(&backup)) {
             (None, _) => return Ok(Err(progress(&backup))),
             (Some(Ok(())), None) => return Ok(Ok(backup["status"].clone())),
-            (Some(Ok(())), Some(cause)) => format!("no new backup {place} was made: {}", escape::line(&cause)),
-            (Some(Err(cause)), _) => format!("backup {place} failed: {}", escape::line(&cause)),
+            (Some(Ok(())), Some(cause)) => format!("no new backup {place} was made: {cause}"),
+            (Some(Err(cause)), _) => format!("backup {place} failed: {cause}"),
         };
         Err(ClusterError::WrongState(failure).into())
     };

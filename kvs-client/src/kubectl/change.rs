@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::arguments::ChangeFlags;
 use crate::cluster::{Cluster, Condition, STORE};
 use crate::error::Error;
+use crate::kubernetes::StoreName;
 use crate::output::Output;
 
 /// One of the four commands.
@@ -54,21 +55,27 @@ pub(super) const UNPAUSE: Change = Change {
 
 impl Change {
     /// Sets the field and waits for the condition.
-    pub(super) async fn run(&self, cluster: &Cluster, flags: &ChangeFlags, output: Output) -> Result<(), Error> {
-        let (Self { done, field, value, .. }, name) = (self, &flags.store.name);
+    pub(super) async fn run(
+        &self,
+        cluster: &Cluster,
+        id: &StoreName,
+        flags: &ChangeFlags,
+        output: Output,
+    ) -> Result<(), Error> {
+        let (Self { done, field, value, .. }, name) = (self, &id.name);
         let mut store = cluster.get(STORE, name).await?;
         let is_new = !self.is_in_spec(&store);
         if is_new {
             store = cluster.patch_store(name, &json!({"spec": {*field: value}})).await?;
         }
-        let place = format!("{}/{name}", cluster.namespace);
-        let object = |is_done: bool| json!({"store": place, *field: value, "changed": is_new, "done": is_done});
+        let object =
+            |is_done: bool| json!({"store": id.to_string(), *field: value, "changed": is_new, "done": is_done});
         let Some(limit) = flags.wait.limit() else {
             let is_done = self.is_done(&store).is_ok();
-            let text = if is_done { format!("{place} {done}") } else { format!("{place}: {field} is {value} now") };
+            let text = if is_done { format!("{id} {done}") } else { format!("{id}: {field} is {value} now") };
             return output.report(&text, &object(is_done));
         };
-        let (awaited, next) = (format!("{place} {done}"), cluster.command("status", name));
+        let (awaited, next) = (format!("{id} {done}"), id.plugin("status"));
         cluster.wait_for(&awaited, limit, &next, async || Ok(self.is_done(&cluster.get(STORE, name).await?))).await?;
         output.report(&format!("{awaited}{}", if is_new { "" } else { " (unchanged)" }), &object(true))
     }

@@ -11,7 +11,7 @@ use super::collect::SERVER_CONTAINER;
 use crate::arguments::LogsFlags;
 use crate::cluster::{Cluster, STORE, name_of, selector};
 use crate::error::Error;
-use crate::kubernetes::{ClusterError, Permission};
+use crate::kubernetes::{ClusterError, Permission, StoreName};
 use crate::{escape, output};
 
 pub(super) const READ_LOGS: Permission = Permission::namespaced("get", "pods/log", "");
@@ -19,13 +19,10 @@ pub(super) const READ_LOGS: Permission = Permission::namespaced("get", "pods/log
 const MAX_BYTES: i64 = 64 * 1024 * 1024;
 
 /// Prints the logs.
-pub(super) async fn run(cluster: &Cluster, flags: &LogsFlags) -> Result<(), Error> {
-    let name = &flags.store.name;
-    let store = cluster.get(STORE, name).await?;
-    let pods = cluster.pods(&selector(&store, name)).await?;
+pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &LogsFlags) -> Result<(), Error> {
+    let pods = cluster.pods(&selector(&cluster.get(STORE, &id.name).await?, &id.name)).await?;
     if pods.is_empty() {
-        let (namespace, doctor) = (&cluster.namespace, cluster.command("doctor", name));
-        let cause = format!("{namespace}/{name} has no pod, so there is no log; `{doctor}` shows the cause");
+        let cause = format!("{id} has no pod, so there is no log; `{}` shows the cause", id.plugin("doctor"));
         return Err(ClusterError::WrongState(cause).into());
     }
     let mut printed = 0;
@@ -35,7 +32,8 @@ pub(super) async fn run(cluster: &Cluster, flags: &LogsFlags) -> Result<(), Erro
             let Some(text) = read(cluster, pod, is_previous, flags.tail).await? else { continue };
             // The arrows distinguish the title from the lines of the log.
             let title = format!("==> {pod}{} <==\n", if is_previous { ", the previous run" } else { "" });
-            let text = shown(text);
+            // A log may contain keys, which are untrusted text.
+            let text = if std::io::stdout().is_terminal() { escape::lines(&text) } else { text };
             output::write(&[title.as_bytes(), text.as_bytes(), if text.ends_with('\n') { b"" } else { b"\n" }])?;
             printed += 1;
         }
@@ -45,14 +43,6 @@ pub(super) async fn run(cluster: &Cluster, flags: &LogsFlags) -> Result<(), Erro
         return Err(ClusterError::WrongState(format!("there is no log: {what}")).into());
     }
     Ok(())
-}
-
-/// Escapes a log for a terminal, because it may contain keys, which are untrusted text.
-fn shown(text: String) -> String {
-    if !std::io::stdout().is_terminal() || escape::is_harmless(text.as_bytes()) {
-        return text;
-    }
-    text.lines().map(|line| escape::bytes(line.as_bytes()) + "\n").collect()
 }
 
 /// The last lines of the log of a server's current or previous run; `None` if there is no such run.

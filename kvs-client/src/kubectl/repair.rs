@@ -16,7 +16,7 @@ use crate::arguments::RepairFlags;
 use crate::cluster::{Cluster, Condition, STORE, selector};
 use crate::error::Error;
 use crate::escape;
-use crate::kubernetes::{ClusterError, Permission};
+use crate::kubernetes::{ClusterError, Permission, StoreName};
 use crate::output::{self, Output};
 
 /// The mount path of a member's volume, with the data directory in it.
@@ -41,18 +41,17 @@ enum Step {
 }
 
 /// Runs the first Job, prints its report, and runs the second Job with `--yes`.
-pub(super) async fn run(cluster: &Cluster, flags: &RepairFlags, output: Output) -> Result<(), Error> {
-    let name = &flags.store.name;
+pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RepairFlags, output: Output) -> Result<(), Error> {
+    let (name, place) = (&id.name, id.to_string());
     let store = cluster.get(STORE, name).await?;
     let pods = cluster.pods(&selector(&store, name)).await?.len();
-    let place = format!("{}/{name}", cluster.namespace);
-    if let Some(cause) = precondition_error(&store, pods, &cluster.namespace, name) {
+    if let Some(cause) = precondition_error(&store, pods, id) {
         return Err(ClusterError::WrongState(cause).into());
     }
     let limit = Duration::from_secs(flags.wait);
-    let plan = run_job(cluster, name, job(&store, name, Step::DryRun), limit).await?;
+    let plan = run_job(cluster, id, job(&store, name, Step::DryRun), limit).await?;
     let is_sound = is_sound(&plan);
-    let (resume, repair) = (cluster.command("resume", name), cluster.command("repair", name));
+    let (resume, repair) = (id.plugin("resume"), id.plugin("repair"));
     if !flags.yes || is_sound {
         let advice = match is_sound {
             true => format!("nothing is damaged, so nothing was changed; `{resume}` starts the store"),
@@ -65,7 +64,7 @@ pub(super) async fn run(cluster: &Cluster, flags: &RepairFlags, output: Output) 
     if output != Output::Json {
         output::write(&[text(&place, &plan).as_bytes(), b"\n"])?;
     }
-    let done = run_job(cluster, name, job(&store, name, Step::Replace), limit).await?;
+    let done = run_job(cluster, id, job(&store, name, Step::Replace), limit).await?;
     let keys = done["repaired"]["keys"].as_u64();
     let saved = keys.map_or_else(|| "nothing had to be saved".to_owned(), |keys| format!("saved {keys} keys"));
     let advice =
@@ -74,20 +73,20 @@ pub(super) async fn run(cluster: &Cluster, flags: &RepairFlags, output: Output) 
 }
 
 /// Checks whether the store can be repaired now. If not, returns a message with the reason and the next step.
-fn precondition_error(store: &Value, pods: usize, namespace: &str, name: &str) -> Option<String> {
+fn precondition_error(store: &Value, pods: usize, id: &StoreName) -> Option<String> {
     let is_hibernated = Condition::find(store, "Available")
         .is_some_and(|available| available.is_current && available.reason == "Hibernated");
     if store["spec"]["desiredState"] != "Hibernated" || !is_hibernated || pods > 0 {
         return Some(format!(
-            "{namespace}/{name} is not hibernated, and a running store can't be repaired; first \
-             `kubectl kvs hibernate {name} --namespace {namespace}`"
+            "{id} is not hibernated, and a running store can't be repaired; first `{}`",
+            id.plugin("hibernate")
         ));
     }
     let members = store["status"]["members"].as_array().map_or(0, Vec::len);
     (members > 1).then(|| {
         format!(
-            "{namespace}/{name} has {members} members; this command repairs only stores with one member. Resume the store: `kubectl kvs doctor \
-             {name} --namespace {namespace}` shows how the other members replace a damaged one. If they have no data, set replicas: 1"
+            "{id} has {members} members; this command repairs only stores with one member. Resume the store: `{}` shows how \
+             the other members replace a damaged one. If they have no data, set replicas: 1", id.plugin("doctor")
         )
     })
 }
@@ -145,16 +144,19 @@ fn job(store: &Value, name: &str, step: Step) -> Value {
 }
 
 /// Runs the Job of a step to its end and returns its report.
-async fn run_job(cluster: &Cluster, name: &str, job: Value, limit: Duration) -> Result<Value, Error> {
+async fn run_job(cluster: &Cluster, id: &StoreName, job: Value, limit: Duration) -> Result<Value, Error> {
     let jobs = cluster.api::<Job>();
     let job: Job = serde_json::from_value(job).expect("the fields of a Job");
     let created = cluster.call(CREATE_JOB, jobs.create(&PostParams::default(), &job)).await?;
     let job = created.metadata.name.unwrap_or_default();
-    let describe = format!("kubectl --namespace {} describe job {job}", cluster.namespace);
     let ours = format!("batch.kubernetes.io/job-name={job}");
-    let again = cluster.command("repair", name);
+    let describe = format!(
+        "{} && {}",
+        id.kubectl(&format!("describe job {job}")),
+        id.kubectl(&format!("describe pods --selector {ours}"))
+    );
+    let again = id.plugin("repair");
     let failed = |cause: &str| {
-        let cause = escape::line(cause);
         ClusterError::WrongState(format!(
             "Job {job} failed: {cause}; `{describe}` shows details, `{again}` tries again"
         ))
@@ -178,20 +180,13 @@ async fn run_job(cluster: &Cluster, name: &str, job: Value, limit: Duration) -> 
     })
 }
 
-/// The reason why the container of a Job's pod is still running or waiting, as Kubernetes reports it.
+/// The phase of a Job's pod, with the message that Kubernetes gives for it.
 fn progress(pod: &Value) -> String {
-    if pod.is_null() {
-        return "it has no pod".to_owned();
+    match (pod["status"]["phase"].as_str(), pod["status"]["message"].as_str()) {
+        (None, _) => "it has no pod".to_owned(),
+        (Some(phase), None) => format!("its pod is {phase}"),
+        (Some(phase), Some(message)) => format!("its pod is {phase}: {message}"),
     }
-    let status = &pod["status"];
-    let mut conditions = status["conditions"].as_array().into_iter().flatten();
-    let unscheduled =
-        conditions.find(|condition| condition["type"] == "PodScheduled" && condition["status"] == "False");
-    let waiting = &status["containerStatuses"][0]["state"]["waiting"];
-    let words = [Some(status), Some(waiting), unscheduled].into_iter().flatten().find_map(|object| {
-        Some(format!("{} {}", object["reason"].as_str()?, object["message"].as_str().unwrap_or_default()))
-    });
-    words.map_or_else(|| "its pod is reading the volume".to_owned(), |words| words.trim_end().to_owned())
 }
 
 fn is_sound(plan: &Value) -> bool {
@@ -255,13 +250,13 @@ mod tests {
 
     #[test]
     fn repair_requires_a_hibernated_store() {
-        assert_eq!(precondition_error(&hibernated_store(), 0, "shop", "orders"), None);
+        assert_eq!(precondition_error(&hibernated_store(), 0, &"shop/orders".parse().unwrap()), None);
         let mut awake = hibernated_store();
         awake["spec"]["desiredState"] = "Running".into();
         let mut unseen = hibernated_store();
         unseen["metadata"]["generation"] = 3.into();
         for (store, pods) in [(awake, 0), (unseen, 0), (hibernated_store(), 1)] {
-            let refused = precondition_error(&store, pods, "shop", "orders").unwrap();
+            let refused = precondition_error(&store, pods, &"shop/orders".parse().unwrap()).unwrap();
             assert!(refused.contains("kubectl kvs hibernate orders --namespace shop"), "{refused}");
         }
     }
@@ -302,15 +297,9 @@ mod tests {
     }
 
     #[test]
-    fn progress_reports_why_a_pod_has_not_finished() {
-        assert!(progress(&Value::Null).contains("no pod"));
-        let pod = |status: Value| json!({"metadata": {"name": "p"}, "status": status});
-        let waiting = pod(json!({"containerStatuses": [{"state": {"waiting": {"reason": "ErrImagePull"}}}]}));
-        assert_eq!(progress(&waiting), "ErrImagePull");
-        let evicted = pod(json!({"phase": "Failed", "reason": "Evicted", "message": "the node has no memory"}));
-        assert_eq!(progress(&evicted), "Evicted the node has no memory");
-        assert!(
-            progress(&pod(json!({"containerStatuses": [{"state": {"running": {}}}]}))).contains("reading the volume")
-        );
+    fn progress_has_the_phase_and_the_message_of_the_pod() {
+        assert!(progress(&json!({"status": {"phase": "Pending"}})).contains("Pending"));
+        let evicted = progress(&json!({"status": {"phase": "Failed", "message": "a cause"}}));
+        assert!(evicted.contains("Failed") && evicted.contains("a cause"), "{evicted}");
     }
 }

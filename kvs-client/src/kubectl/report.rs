@@ -18,11 +18,10 @@ use super::collect::Collected;
 use super::doctor::{self, diagnose};
 use super::logs::{self, READ_LOGS};
 use super::status;
-use super::store_view::StoreView;
 use crate::arguments::ReportFlags;
 use crate::cluster::{Cluster, name_of};
 use crate::error::Error;
-use crate::kubernetes::{ClusterError, Permission};
+use crate::kubernetes::{ClusterError, Permission, StoreName};
 use crate::output::Output;
 use crate::store::secrets::NamedSecrets;
 
@@ -36,15 +35,15 @@ const OPERATOR_SELECTOR: &str = "app.kubernetes.io/name=kvs-operator";
 const MISSING: &str = "missing.txt";
 
 /// Writes the report.
-pub(super) async fn run(cluster: &Cluster, flags: &ReportFlags, output: Output) -> Result<(), Error> {
-    let name = &flags.store.name;
+pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &ReportFlags, output: Output) -> Result<(), Error> {
+    let name = &id.name;
     let directory = flags.to.clone().unwrap_or_else(|| PathBuf::from(format!("{name}-report")));
     let collected = Collected::read(cluster, name).await?;
     let made = fs::DirBuilder::new().mode(0o700).create(&directory);
     made.map_err(|error| cannot_write(&directory, &error))?;
     let mut report = Report { directory, redaction: Redaction::default(), files: 0, missing: Vec::new() };
     report.read_secrets(cluster, &collected.store).await;
-    report.write_objects(cluster, &collected, name).await?;
+    report.write_objects(cluster, &collected, id).await?;
     report.write_logs(cluster, &collected).await?;
     let (missing, files) = (report.missing.len(), report.files + 1);
     let list = report.missing.join("\n");
@@ -106,12 +105,11 @@ impl Report {
         }
     }
 
-    async fn write_objects(&mut self, cluster: &Cluster, collected: &Collected, name: &str) -> Result<(), Error> {
-        let findings = diagnose(&StoreView::new(&collected.store, &cluster.namespace, name), collected);
-        self.write("doctor.txt", &doctor::text(collected, &findings, &format!("{}/{name}", cluster.namespace)))?;
-        self.write("status.txt", &status::describe(&collected.store, cluster, name))?;
+    async fn write_objects(&mut self, cluster: &Cluster, collected: &Collected, id: &StoreName) -> Result<(), Error> {
+        self.write("doctor.txt", &doctor::text(collected, &diagnose(collected, id), id))?;
+        self.write("status.txt", &status::text(&collected.store, id))?;
         self.write_object("store.yaml", collected.store.clone())?;
-        let managed = format!("app.kubernetes.io/managed-by=kvs-operator,app.kubernetes.io/instance={name}");
+        let managed = format!("app.kubernetes.io/managed-by=kvs-operator,app.kubernetes.io/instance={}", id.name);
         let ours = || ListParams::default().labels(&managed);
         let sets = cluster.list(cluster.api::<StatefulSet>(), ours()).await;
         let maps = cluster.list(cluster.api::<ConfigMap>(), ours()).await;

@@ -9,12 +9,12 @@ use super::backup::outcome;
 use crate::arguments::RestoreFlags;
 use crate::cluster::{BACKUP, Cluster, Condition, STORE};
 use crate::error::Error;
-use crate::kubernetes::ClusterError;
+use crate::kubernetes::{ClusterError, StoreName};
 use crate::output::Output;
 
 /// Creates the store.
-pub(super) async fn run(cluster: &Cluster, flags: &RestoreFlags, output: Output) -> Result<(), Error> {
-    let (namespace, name, from) = (&cluster.namespace, &flags.store.name, &flags.from);
+pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags, output: Output) -> Result<(), Error> {
+    let (namespace, name, from) = (&id.namespace, &id.name, &flags.from);
     let backup = cluster.get(BACKUP, from).await?;
     if outcome(&backup) != Some(Ok(())) {
         let cause = format!(
@@ -32,14 +32,11 @@ pub(super) async fn run(cluster: &Cluster, flags: &RestoreFlags, output: Output)
         error => error,
     })?;
     cluster.create(STORE, name, spec(&model, from)).await?;
-    let place = format!("{namespace}/{name}");
-    let mut object = json!({"store": place, "backup": from, "done": false});
+    let mut object = json!({"store": id.to_string(), "backup": from, "done": false});
     let Some(limit) = flags.wait.limit() else {
-        let next = cluster.command("status", name);
-        return output.report(&format!("{place} was created; `{next}` shows its progress"), &object);
+        return output.report(&format!("{id} was created; `{}` shows its progress", id.plugin("status")), &object);
     };
-    let awaited = format!("{place} is ready with the data of backup {from}");
-    let next = cluster.command("doctor", name);
+    let (awaited, next) = (format!("{id} is ready with the data of backup {from}"), id.plugin("doctor"));
     cluster.wait_for(&awaited, limit, &next, async || Ok(Condition::ready(&cluster.get(STORE, name).await?))).await?;
     object["done"] = true.into();
     output.report(&awaited, &object)

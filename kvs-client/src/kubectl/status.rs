@@ -3,37 +3,30 @@
 use serde_json::{Value, json};
 
 use super::doctor::from_status;
-use super::store_view::StoreView;
 use crate::cluster::{Cluster, Condition, STORE};
 use crate::error::Error;
 use crate::escape;
+use crate::kubernetes::StoreName;
 use crate::output::Output;
 
 /// Reads the store and prints its status. This needs only the permission `get` on the store.
-pub(super) async fn run(cluster: &Cluster, name: &str, output: Output) -> Result<(), Error> {
-    let store = cluster.get(STORE, name).await?;
+pub(super) async fn run(cluster: &Cluster, id: &StoreName, output: Output) -> Result<(), Error> {
+    let store = cluster.get(STORE, &id.name).await?;
     let ready = Condition::ready(&store).is_ok();
-    let status = store.get("status").cloned().unwrap_or_default();
-    let (place, next) = (format!("{}/{name}", cluster.namespace), next(&store, cluster, name));
-    let object = json!({"store": place, "ready": ready, "next": next, "status": status});
-    output.report(&text(&store, &place, &next), &object)
-}
-
-/// Describes the status of a store as text.
-pub(super) fn describe(store: &Value, cluster: &Cluster, name: &str) -> String {
-    text(store, &format!("{}/{name}", cluster.namespace), &next(store, cluster, name))
+    let object = json!({"store": id.to_string(), "ready": ready, "next": next(&store, id), "status": store["status"]});
+    output.report(&text(&store, id), &object)
 }
 
 /// The next command to type, in one line.
-fn next(store: &Value, cluster: &Cluster, name: &str) -> String {
+fn next(store: &Value, id: &StoreName) -> String {
     if Condition::ready(store).is_ok() {
         return "nothing".to_owned();
     }
-    let causes = from_status(&StoreView::new(store, &cluster.namespace, name));
-    causes.into_iter().next().map_or_else(|| cluster.command("doctor", name), |cause| cause.next)
+    from_status(store, id).into_iter().next().map_or_else(|| id.plugin("doctor"), |cause| cause.next)
 }
 
-fn text(store: &Value, place: &str, next: &str) -> String {
+/// Describes the status of a store as text.
+pub(super) fn text(store: &Value, id: &StoreName) -> String {
     let at = |path: &str| store.pointer(path).and_then(Value::as_str).unwrap_or("-");
     let summary = match Condition::ready(store) {
         Ok(ready) => format!("Ready, {}", ready.message),
@@ -41,7 +34,7 @@ fn text(store: &Value, place: &str, next: &str) -> String {
     };
     let (asked, has) = (at("/status/storage/requested"), at("/status/storage/capacity"));
     let mut lines = vec![
-        format!("{place}: {summary}"),
+        format!("{id}: {summary}"),
         format!("version  {} ({})", at("/status/version"), at("/status/image")),
         format!("clients  {}", at("/status/endpoints/client")),
         format!("storage  {asked} asked for, {has} there, class {}", at("/status/storage/storageClassName")),
@@ -59,7 +52,7 @@ fn text(store: &Value, place: &str, next: &str) -> String {
         let age = if known.is_current { "" } else { " (of an older spec)" };
         lines.push(format!("{kind:<21}{:<8}{}{age}", condition["status"].as_str().unwrap_or("-"), known.summary()));
     }
-    lines.push(format!("next: {next}"));
+    lines.push(format!("next: {}", next(store, id)));
     // The status can contain untrusted text, because other programs can write to it.
     escape::join(&lines)
 }
@@ -71,7 +64,7 @@ mod tests {
     #[test]
     fn status_shows_the_role_of_a_member() {
         let member = json!({"name": "orders-0", "ready": true, "role": "Leader", "node": "node1"});
-        let text = text(&json!({"status": {"members": [member]}}), "shop/orders", "nothing");
+        let text = text(&json!({"status": {"members": [member]}}), &"shop/orders".parse().unwrap());
         assert!(text.contains("orders-0 ready leader on node1"), "{text}");
     }
 
@@ -90,7 +83,7 @@ mod tests {
             ],
         }});
         assert_eq!(
-            text(&store, "shop/orders", "nothing"),
+            text(&store, &"shop/orders".parse().unwrap()),
             "shop/orders: Ready, 1/1 members ready\n\
              version  0.1.0 (registry/kvs-server:0.1.0)\n\
              clients  orders.shop.svc:4000\n\
@@ -100,6 +93,6 @@ mod tests {
              Degraded             False   AsExpected: all\\u{1b}[2J well (of an older spec)\n\
              next: nothing"
         );
-        assert!(text(&json!({}), "shop/orders", "x").contains("has not reported"));
+        assert!(text(&json!({}), &"shop/orders".parse().unwrap()).contains("kvs-operator"));
     }
 }

@@ -5,12 +5,12 @@
 //! inserted.
 
 use std::os::unix::ffi::OsStringExt as _;
-use std::sync::mpsc::{SyncSender, sync_channel};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
 use clap::CommandFactory as _;
 use rustyline::completion::Pair;
-use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
 
 use super::words;
 use crate::arguments::PromptLine;
@@ -33,14 +33,8 @@ const TIMEOUT: Duration = Duration::from_millis(700);
 /// during a request would drop the connection.
 const PAGING_TIME: Duration = Duration::from_millis(500);
 
-/// A request for keys with a prefix, sent when the user presses the tab key.
-pub(super) struct KeyRequest {
-    prefix: Vec<u8>,
-    reply: SyncSender<Found>,
-}
-
 /// The result of the search for keys.
-struct Found {
+pub(super) struct Found {
     keys: Vec<Vec<u8>>,
     /// Whether the scan completed, so that all matching keys have the common prefix of these keys.
     is_certain: bool,
@@ -48,48 +42,44 @@ struct Found {
     is_truncated: bool,
 }
 
-impl KeyRequest {
-    /// Searches for the keys and replies, even if no key is found.
-    pub(super) async fn answer(self, session: &mut Session) {
-        let (mut keys, mut is_certain, mut is_truncated) = (Vec::<Vec<u8>>::new(), false, false);
-        let typed = self.prefix.len();
-        let search = async {
-            let (mut scan, began) = (Scan::new(self.prefix.clone(), false), Instant::now());
-            while began.elapsed() < PAGING_TIME {
-                let Ok(page) = scan.next_page(session, PAGE_KEYS).await else { break };
-                is_certain = page.is_none();
-                let Some(page) = page else { break };
-                keys.extend(page.into_iter().map(|entry| entry.key));
-                keys.sort_unstable();
-                if keys.len() > MAX_KEYS {
-                    is_truncated = true;
-                    // Keep the first keys and the last key. In a sorted list, the first and the last key determine the
-                    // common prefix.
-                    keys.drain(MAX_KEYS - 1..keys.len() - 1);
-                    if keys[0].get(typed) != keys[MAX_KEYS - 1].get(typed) {
-                        // The keys already differ directly after the typed text, so more pages can't change their
-                        // common prefix.
-                        break;
-                    }
-                }
+/// Searches for the keys with a prefix, within the time limit.
+pub(super) async fn find_keys(session: &mut Session, prefix: Vec<u8>) -> Found {
+    let (mut keys, mut is_certain, mut is_truncated) = (Vec::<Vec<u8>>::new(), false, false);
+    let (typed, mut scan, began) = (prefix.len(), Scan::new(prefix, false), Instant::now());
+    // If the time limit ends a call, its connection is dropped as well.
+    while began.elapsed() < PAGING_TIME
+        && let Ok(Ok(page)) = timeout_at(began + TIMEOUT, scan.next_page(session, PAGE_KEYS)).await
+    {
+        is_certain = page.is_none();
+        let Some(page) = page else { break };
+        keys.extend(page.into_iter().map(|entry| entry.key));
+        keys.sort_unstable();
+        if keys.len() > MAX_KEYS {
+            is_truncated = true;
+            // Keep the first keys and the last key. In a sorted list, the first and the last key determine the common
+            // prefix.
+            keys.drain(MAX_KEYS - 1..keys.len() - 1);
+            if keys[0].get(typed) != keys[MAX_KEYS - 1].get(typed) {
+                // The keys already differ directly after the typed text, so more pages can't change their common
+                // prefix.
+                break;
             }
-        };
-        // If the time limit ends a call, its connection is dropped as well.
-        let _ = tokio::time::timeout(TIMEOUT, search).await;
-        let _ = self.reply.try_send(Found { keys, is_certain, is_truncated });
+        }
     }
+    Found { keys, is_certain, is_truncated }
 }
 
 /// Finds suggestions.
 #[derive(Clone)]
 pub(super) struct Suggester {
-    requests: mpsc::Sender<KeyRequest>,
+    /// Finds the keys with a prefix.
+    search: Arc<dyn Fn(Vec<u8>) -> Found + Send + Sync>,
     /// The names of the commands, with their flags.
     commands: Vec<(String, Vec<String>)>,
 }
 
 impl Suggester {
-    pub(super) fn new(requests: mpsc::Sender<KeyRequest>) -> Self {
+    pub(super) fn new(search: impl Fn(Vec<u8>) -> Found + Send + Sync + 'static) -> Self {
         let flags = |command: &clap::Command| -> Vec<String> {
             command.get_arguments().filter_map(|argument| Some(format!("--{}", argument.get_long()?))).collect()
         };
@@ -100,7 +90,7 @@ impl Suggester {
         let mut commands: Vec<_> = line.get_subcommands().map(with_flags).collect();
         commands.extend(["help", "quit"].map(|word| (word.to_owned(), Vec::new())));
         commands.sort_unstable();
-        Self { requests, commands }
+        Self { search: Arc::new(search), commands }
     }
 
     /// The start of the last word in the line, and its completions.
@@ -129,11 +119,7 @@ impl Suggester {
     fn keys(&self, word: &str) -> Vec<Pair> {
         let Ok(mut prefix) = words::split(word) else { return Vec::new() };
         let prefix = prefix.pop().map(|(prefix, _)| prefix.into_vec()).unwrap_or_default();
-        let (reply, answer) = sync_channel(1);
-        if self.requests.try_send(KeyRequest { prefix, reply }).is_err() {
-            return Vec::new();
-        }
-        let Ok(Found { keys, is_certain, is_truncated }) = answer.recv_timeout(TIMEOUT * 2) else { return Vec::new() };
+        let Found { keys, is_certain, is_truncated } = (self.search)(prefix);
         // The editor inserts the common prefix of all suggestions. If the scan is incomplete, the typed word is added
         // as a suggestion, so that the editor inserts nothing.
         let last = keys.last().filter(|_| is_certain).map_or_else(|| word.to_owned(), |key| words::quoted(key));
@@ -178,17 +164,12 @@ mod tests {
     use super::*;
 
     fn suggestions(line: &str, keys: &[&str]) -> Vec<String> {
-        let (requests, mut pending) = mpsc::channel::<KeyRequest>(1);
-        let keys: Vec<String> = keys.iter().map(|key| (*key).to_owned()).collect();
-        let store = std::thread::spawn(move || {
-            while let Some(request) = pending.blocking_recv() {
-                let found = keys.iter().filter(|key| key.as_bytes().starts_with(&request.prefix));
-                let keys = found.map(|key| key.clone().into_bytes()).collect();
-                request.reply.send(Found { keys, is_certain: true, is_truncated: false }).unwrap();
-            }
-        });
-        let found = Suggester::new(requests).of(line).1;
-        store.join().unwrap();
+        let keys: Vec<Vec<u8>> = keys.iter().map(|key| key.as_bytes().to_vec()).collect();
+        let search = move |prefix: Vec<u8>| {
+            let keys = keys.iter().filter(|key| key.starts_with(&prefix)).cloned().collect();
+            Found { keys, is_certain: true, is_truncated: false }
+        };
+        let found = Suggester::new(search).of(line).1;
         found.into_iter().map(|suggestion| suggestion.replacement).collect()
     }
 

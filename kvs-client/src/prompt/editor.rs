@@ -17,6 +17,7 @@ use rustyline::{CompletionType, Config, Context, Helper};
 use super::completion::Suggester;
 use super::words;
 use crate::error::Error;
+use crate::files::parent_of;
 use crate::output::print_info;
 
 /// The maximum number of lines in the history.
@@ -90,10 +91,8 @@ impl Editor {
 
     fn load(&mut self) {
         let Some(file) = &self.history else { return };
-        if let Some(directory) = file.parent() {
-            // If this fails, saving the first line will report the error.
-            let _ = std::fs::create_dir_all(directory);
-        }
+        // If this fails, saving the first line will report the error.
+        let _ = std::fs::create_dir_all(parent_of(file));
         if file.exists()
             && let Err(error) = self.lines.load_history(file)
         {

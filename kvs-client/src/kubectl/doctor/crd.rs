@@ -6,23 +6,25 @@
 use serde::Deserialize as _;
 use serde_json::Value;
 
+use crate::cluster::Condition;
 use crate::kubectl::collect::Collected;
-use crate::kubectl::store_view::{Finding, StoreView};
+use crate::kubectl::finding::Finding;
 
 /// The CRDs of this version, one YAML document each.
 const OWN: &str = include_str!("../../../../deploy/crds.yaml");
 /// The path of the schema in a CRD, which has only one version.
 const SCHEMA: &str = "/spec/versions/0/schema/openAPIV3Schema";
 
-pub(super) fn find(view: &StoreView<'_>, collected: &Collected) -> Option<Finding> {
+pub(super) fn find(collected: &Collected) -> Option<Finding> {
     let operator = collected.operators.iter().flatten().next();
     let version = operator.and_then(|operator| operator.pointer("/metadata/labels/app.kubernetes.io~1version"));
     let installed = collected.crd.iter().flatten().next();
     let is_comparable = version.is_none_or(|version| version == env!("CARGO_PKG_VERSION"));
     let missing = installed.filter(|_| is_comparable).and_then(|installed| missing_field(&own()?, installed));
+    let warning = Condition::find(&collected.store, "ConfigurationWarning");
     let evidence = match missing {
         Some(field) => format!("the installed CRD of KvsStore has no {field}"),
-        None => view.condition("ConfigurationWarning").filter(|warning| warning.reason == "DefinitionOld")?.message,
+        None => warning.filter(|warning| warning.reason == "DefinitionOld")?.message,
     };
     let description = "the CRD of KvsStore is older than the operator: fields that it lacks are dropped";
     let text = |field: &str| operator.and_then(|operator| operator["metadata"][field].as_str());

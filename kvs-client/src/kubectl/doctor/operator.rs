@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::cluster::name_of;
 use crate::kubectl::collect::Collected;
-use crate::kubectl::store_view::{Finding, StoreView};
+use crate::kubectl::finding::Finding;
 
 /// A Lease that was not renewed for this many seconds counts as abandoned. An operator renews its Lease every 2 s, but
 /// the limit must allow for clock differences between machines.
@@ -16,8 +16,8 @@ const UNSEEN_LIMIT_S: i64 = 60;
 /// The command that lists the pods of operators.
 const LIST: &str = "kubectl get pods --all-namespaces --selector app.kubernetes.io/name=kvs-operator";
 
-pub(super) fn find(view: &StoreView<'_>, collected: &Collected) -> Option<Finding> {
-    if let Some((evidence, next)) = down(view, collected) {
+pub(super) fn find(collected: &Collected) -> Option<Finding> {
+    if let Some((evidence, next)) = down(collected) {
         let description = "no operator is running: stores keep serving, but nothing is repaired or changed";
         return Some(Finding::new("OperatorDown", description, evidence, next));
     }
@@ -29,11 +29,11 @@ pub(super) fn find(view: &StoreView<'_>, collected: &Collected) -> Option<Findin
         }
         _ => LIST.to_owned(),
     };
-    Some(Finding::new("StoreUnseen", description, unseen(view, collected)?, next))
+    Some(Finding::new("StoreUnseen", description, unseen(collected)?, next))
 }
 
 /// The evidence that no operator is running, and the next command.
-fn down(view: &StoreView<'_>, collected: &Collected) -> Option<(String, String)> {
+fn down(collected: &Collected) -> Option<(String, String)> {
     let is_available = |operator: &Value| operator["status"]["availableReplicas"].as_i64().unwrap_or(0) > 0;
     let renewed = |lease: &Value| -> Option<Timestamp> {
         let is_held = lease["spec"]["holderIdentity"].as_str().is_some_and(|holder| !holder.is_empty());
@@ -58,19 +58,19 @@ fn down(view: &StoreView<'_>, collected: &Collected) -> Option<(String, String)>
             None => Some(("no operator holds the Lease kvs-operator".to_owned(), LIST.to_owned())),
         },
         (Ok(_), _) => None,
-        (Err(_), _) => unseen(view, collected).map(|unseen| (unseen, LIST.to_owned())),
+        (Err(_), _) => unseen(collected).map(|unseen| (unseen, LIST.to_owned())),
     }
 }
 
 /// Detects that no operator has processed the last change of the store.
-fn unseen(view: &StoreView<'_>, collected: &Collected) -> Option<String> {
-    let store = view.store;
+fn unseen(collected: &Collected) -> Option<String> {
+    let store = &collected.store;
     if store["status"]["observedGeneration"].as_i64() == store["metadata"]["generation"].as_i64() {
         return None;
     }
     // Find the time of the last change in `managedFields`. If the store was created or changed recently, the operator
     // may simply not have processed it yet.
-    let created: Timestamp = view.text("/metadata/creationTimestamp").parse().ok()?;
+    let created: Timestamp = store["metadata"]["creationTimestamp"].as_str()?.parse().ok()?;
     let fields = store.pointer("/metadata/managedFields").and_then(Value::as_array);
     let changes = fields.into_iter().flatten().filter(|entry| entry["subresource"].is_null());
     let times = changes.filter_map(|entry| entry["time"].as_str()?.parse::<Timestamp>().ok());
