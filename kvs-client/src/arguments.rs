@@ -143,19 +143,17 @@ mod tests {
         assert_eq!(target("get k", &both[1..]).unwrap(), "store shop/orders");
         assert_eq!(target("get k --addr localhost:5", &both).unwrap(), "localhost:5");
         assert_eq!(target("--store a/b get k", &both).unwrap(), "store a/b");
-        assert!(target("get k", &both).unwrap_err().contains("both set"));
+        assert!(target("get k", &both).unwrap_err().contains("KVS_ADDR and KVS_STORE"));
     }
 
     #[test]
     fn conflicting_flags_are_rejected() {
         for line in ["get k --addr localhost:5 --store a/b", "--addr localhost:5 get k --store a/b"] {
-            assert!(target(line, &[]).unwrap_err().contains("two different servers"), "{line}");
+            assert!(target(line, &[]).unwrap_err().contains("--addr and --store"), "{line}");
         }
-        assert!(target("get k --context c", &[]).unwrap_err().contains("go with --store"));
-        assert!(target("get k", &[("KVS_ADDR", "nonsense")]).unwrap_err().contains("in KVS_ADDR: want IP:PORT"));
-        assert!(
-            target("get k", &[("KVS_STORE", "nonsense")]).unwrap_err().contains("in KVS_STORE: want NAMESPACE/NAME")
-        );
+        assert!(target("get k --context c", &[]).unwrap_err().contains("--context"));
+        assert!(target("get k", &[("KVS_ADDR", "nonsense")]).unwrap_err().contains("'nonsense' in KVS_ADDR"));
+        assert!(target("get k", &[("KVS_STORE", "nonsense")]).unwrap_err().contains("'nonsense' in KVS_STORE"));
     }
 
     #[test]

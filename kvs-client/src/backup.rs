@@ -292,7 +292,7 @@ mod tests {
         let mut cut_off = PartialBackup::begin(&directory).unwrap();
         cut_off.file("MANIFEST").unwrap();
         let error = PartialBackup::begin(&directory).err().unwrap().to_string();
-        assert!(error.contains("is in progress"), "{error}");
+        assert!(error.contains("another backup") && error.contains("monday.partial"), "{error}");
         drop(cut_off);
         assert!(here.path().join("monday.partial/MANIFEST").exists());
         receive(&directory).unwrap();

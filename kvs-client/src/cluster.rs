@@ -335,7 +335,7 @@ mod tests {
         let summary = api(403, "Forbidden").to_string();
         assert!(summary.contains("`get` on kvsstores.kvs.aryavarth.io in namespace shop"), "{summary}");
         let summary = api(404, "NotFound").to_string();
-        assert!(summary.contains("no KvsStore orders in namespace shop"), "{summary}");
+        assert!(summary.contains("KvsStore orders") && summary.contains("namespace shop"), "{summary}");
         assert!(matches!(api(401, "Unauthorized"), ClusterError::Forbidden { .. }));
         assert!(matches!(api(404, "Failed to parse error data"), ClusterError::NotInstalled { .. }));
         assert!(matches!(api(422, "Invalid"), ClusterError::Refused { .. }));

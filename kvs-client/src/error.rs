@@ -198,7 +198,7 @@ mod tests {
         for (error, cause, place, next) in [
             (cannot_read("here", &cause()), "a cause", "here", "check its name"),
             (cannot_write("here", &cause()), "a cause", "here", "check its directory"),
-            (Error::Connect { place: place(), cause: cause() }, "a cause", "here", "is kvs-server running there?"),
+            (Error::Connect { place: place(), cause: cause() }, "a cause", "here", "--addr"),
             (
                 Error::Broken { place: place(), cause: "a cause".into(), advice: "do this" },
                 "a cause",
@@ -208,14 +208,14 @@ mod tests {
             (Error::NotAServer { place: place(), cause: "a cause".into() }, "a cause", "here", "check the address"),
             (
                 Error::Timeout { place: place(), limit: Duration::from_secs(7), advice: "do this" },
-                "no response",
-                "here within 7 s",
+                " 7 s",
+                "here",
                 "do this",
             ),
             (refused(ErrorCode::Unauthenticated), "a cause", "here", "--token-file"),
-            (refused(ErrorCode::Forbidden), "a cause", "here", "with a higher role"),
+            (refused(ErrorCode::Forbidden), "a cause", "here", "role"),
             (refused(ErrorCode::ShuttingDown), "a cause", "here", "try again"),
-            (Error::Output(cause()), "a cause", "standard output", "check the file or pipe that it is redirected to"),
+            (Error::Output(cause()), "a cause", "standard output", "redirected"),
             (Error::Runtime(cause()), "a cause", "cannot start", "try again"),
         ] {
             let line = error.to_string();

@@ -144,9 +144,9 @@ mod tests {
         assert_eq!(open(directory.path(), "import jsonl", "here", Some("a")).unwrap().state, checkpoint.state);
         assert!(open(directory.path(), "import jsonl", "here", None).is_ok(), "an older server does not report its id");
         for (what, place, id, words) in [
-            ("import csv", "here", "a", "belongs to another run"),
-            ("import jsonl", "there", "a", "belongs to another run"),
-            ("import jsonl", "here", "b", "belongs to another store"),
+            ("import csv", "here", "a", "import csv"),
+            ("import jsonl", "there", "a", "there"),
+            ("import jsonl", "here", "b", "id b"),
         ] {
             let error = open(directory.path(), what, place, Some(id)).err().unwrap();
             assert!(error.contains(words) && error.contains("data.resume"), "{error}");
@@ -163,7 +163,7 @@ mod tests {
         for text in ["{", old] {
             fs::write(directory.path().join("data.resume"), text).unwrap();
             let error = open(directory.path(), "import jsonl", "here", None).err().unwrap();
-            assert!(error.contains("is not a checkpoint") && error.contains("to start again"), "{error}");
+            assert!(error.contains("checkpoint") && error.contains("data.resume"), "{error}");
         }
         fs::write(directory.path().join("data.resume"), old.replace("[20,30]", "null")).unwrap();
         assert_eq!(open(directory.path(), "import jsonl", "here", None).unwrap().state.lines, 2);

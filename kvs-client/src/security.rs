@@ -178,13 +178,13 @@ mod tests {
     fn incomplete_flags_and_unusable_files_are_rejected() {
         let file = Some(PathBuf::from("/nonexistent"));
         let alone = Security { tls_cert: file.clone(), ..Security::default() };
-        assert!(alone.options().unwrap_err().to_string().contains("go with --tls-ca"));
+        assert!(matches!(alone.options(), Err(Error::Usage(line)) if line.contains("--tls-ca")));
         let missing = Security { tls_ca: file.clone(), ..Security::default() };
-        assert!(missing.options().unwrap_err().to_string().contains("cannot read /nonexistent"));
+        assert!(matches!(missing.options(), Err(Error::Security(line)) if line.contains("/nonexistent")));
         let other = tempfile::NamedTempFile::new().unwrap();
         let wrong = Security { tls_ca: Some(other.path().to_owned()), ..Security::default() };
         let error = wrong.options().unwrap_err().to_string();
-        assert!(error.contains(other.path().to_str().unwrap()) && error.contains("holds no certificate"), "{error}");
+        assert!(error.contains(other.path().to_str().unwrap()) && error.contains("PEM"), "{error}");
         let missing = Security { token_file: file, ..Security::default() };
         assert!(matches!(missing.options(), Err(Error::Security(_))));
         assert!(Security::default().options().unwrap().tls.is_none());

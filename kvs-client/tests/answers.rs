@@ -93,10 +93,9 @@ fn values_come_from_files_and_standard_input() {
         server.run(["get", "k"]).assert_prints(&format!("{literal}\n"));
     }
     let missing = server.run(["set", "k", "@/nonexistent/value"]);
-    let line = missing.assert_fails(7);
-    assert!(line.contains("cannot read '/nonexistent/value': No such file") && line.contains("--literal"), "{line}");
+    missing.assert_fails_naming(7, &["'/nonexistent/value'", "os error 2", "--literal"]);
     let endless = run(server.client(["set", "k", "-"]).stdin(File::open("/dev/zero").unwrap()));
-    assert!(endless.assert_fails(7).contains("standard input is larger than 67108864 bytes"), "{}", endless.errors);
+    endless.assert_fails_naming(7, &["standard input", "67108864"]);
 }
 
 #[test]
@@ -185,11 +184,10 @@ fn a_batch_is_all_or_nothing() {
     server.run(["scan"]).assert_prints("c\n");
     let wrong =
         with_input(&server, &["batch"], b"{\"set\":{\"key\":\"d\",\"value\":\"4\"}}\n{\"get\":{\"key\":\"c\"}}\n");
-    let line = wrong.assert_fails(7);
-    assert!(line.contains("standard input:2: want {\"set\"") && line.ends_with("nothing was changed"), "{line}");
+    wrong.assert_fails_naming(7, &["standard input:2: ", "{\"set\""]);
     server.run(["exists", "d"]).assert_exits(1, "false\n");
-    assert!(server.run(["batch", "put", "a", "1"]).assert_fails(2).contains("found 'put'"));
-    assert!(server.run(["batch", "set", "a"]).assert_fails(2).contains("no VALUE"));
+    server.run(["batch", "put", "a", "1"]).assert_fails_naming(2, &["'put'"]);
+    server.run(["batch", "set", "a"]).assert_fails_naming(2, &["`set`", "VALUE"]);
     // Values have the same sources as for `set`.
     assert_eq!(with_input(&server, &["batch", "set", "piped", "-", "set", "-", "1"], b"\x00\xff").code, Some(0));
     assert_eq!(server.run(["get", "piped", "-o", "raw"]).output, b"\x00\xff");
@@ -198,9 +196,9 @@ fn a_batch_is_all_or_nothing() {
     server.run(["get", "a"]).assert_prints("@nobody\n");
     server.run(["get", "b"]).assert_prints("-\n");
     let twice = server.run(["batch", "set", "a", "-", "set", "b", "-"]);
-    assert!(twice.assert_fails(2).contains("only one value"), "{}", twice.errors);
+    twice.assert_fails_naming(2, &["`-`", "standard input"]);
     let missing = server.run(["batch", "rm", "a", "set", "b", "@/nonexistent"]);
-    assert!(missing.assert_fails(7).contains("cannot read '/nonexistent'"), "{}", missing.errors);
+    missing.assert_fails_naming(7, &["'/nonexistent'"]);
     server.run(["get", "a"]).assert_prints("@nobody\n");
 }
 

@@ -138,5 +138,5 @@ fn the_result_is_printed_even_if_cleanup_fails() {
 #[test]
 fn conflicting_flags_are_rejected() {
     let outcome = run(&mut support::client(["bench", "--rate", "10", "--pipeline", "2"]));
-    assert!(outcome.assert_fails(2).contains("--pipeline needs a closed loop"), "{}", outcome.errors);
+    outcome.assert_fails_naming(2, &["--pipeline", "--rate"]);
 }

@@ -79,7 +79,7 @@ fn clear_removes_keys_only_with_yes() {
     let (server, _data_dir) = server();
     server.run(["batch", "set", "a/1", "1", "set", "a/2", "2", "set", "b", "3"]).assert_prints("");
     let told = server.run(["clear", "--prefix", "a/"]);
-    assert!(told.assert_fails(2).contains("--yes to remove the 2 keys that begin with 'a/'"), "{told:?}");
+    told.assert_fails_naming(2, &["--yes", " 2 ", "'a/'"]);
     server.run(["count"]).assert_prints("3\n");
     let done = server.run(["clear", "--prefix", "a/", "--yes", "-o", "json"]);
     done.assert_prints("{\"cleared\":true,\"prefix\":\"a/\"}\n");
@@ -101,14 +101,14 @@ fn export_keeps_expiry_and_import_skips_expired_entries() {
     let listed: Value = serde_json::from_str(server.run(["scan", "--values", "-o", "json"]).text()).unwrap();
     assert_eq!(listed, entry);
     let outcome = server.run(["export".as_ref(), table.as_os_str()]);
-    assert!(outcome.errors.contains("1 of these keys expire, which CSV does not record"), "{outcome:?}");
+    assert!(outcome.errors.contains("kvs-client: 1 ") && outcome.errors.contains("--format jsonl"), "{outcome:?}");
 
     let expired = json!({"key": "old", "value": "v", "expiresAtMs": 1});
     fs::write(&lines, format!("{expired}\n{entry}\n")).unwrap();
     server.run(["rm", "k"]).assert_prints("");
     let outcome = server.run(["import".as_ref(), lines.as_os_str()]);
     assert_eq!(outcome.code, Some(0));
-    assert!(outcome.errors.starts_with("imported 1 keys") && outcome.errors.contains("1 entries were skipped"));
+    assert!(outcome.errors.starts_with("imported 1 keys") && outcome.errors.contains("kvs-client: 1 entries"));
     assert!(server.run(["ttl", "k"]).text().starts_with("59m "), "{:?}", server.run(["ttl", "k"]));
 }
 

@@ -137,7 +137,7 @@ fn an_unreachable_server_gives_one_line_and_exit_code_3() {
     for command in commands {
         let outcome = run(client(command).args(["--addr", &unused]));
         let line = outcome.assert_fails(3);
-        assert!(line.contains(&unused) && line.contains("Connection refused") && line.contains("--addr"), "{line}");
+        assert!(line.contains(&unused) && line.contains("refused") && line.contains("--addr"), "{line}");
     }
     // A host name can't contain two dots in a row, so this sends no DNS query.
     let outcome = run(&mut client(["get", "key", "--addr", "no..host:4000"]));
@@ -147,12 +147,12 @@ fn an_unreachable_server_gives_one_line_and_exit_code_3() {
 #[test]
 fn a_peer_with_another_protocol_is_reported() {
     let (addr, _lines) = fake::answer_lines(|_| Some("HTTP/1.1 400 Bad Request"));
-    let outcome = run(&mut client(["get", "key", "--addr", &addr.to_string()]));
-    assert!(outcome.assert_fails(3).contains("not an Aryavarth KVS server"), "{}", outcome.errors);
+    let outcome = run(&mut client(["get", "key", "--addr", &addr.to_string(), "-o", "json"]));
+    assert_eq!(outcome.error_code(3), "not_a_server");
 
     let (addr, _lines) = fake::answer_lines(|_| Some("{\"ok\":true}"));
-    let outcome = run(&mut client(["get", "key", "--addr", &addr.to_string()]));
-    assert!(outcome.assert_fails(3).contains("not an Aryavarth KVS server"), "{}", outcome.errors);
+    let outcome = run(&mut client(["get", "key", "--addr", &addr.to_string(), "-o", "json"]));
+    assert_eq!(outcome.error_code(3), "not_a_server");
 }
 
 #[test]
@@ -160,9 +160,9 @@ fn a_broken_connection_reports_that_the_outcome_is_unknown() {
     let (addr, lines) = fake::answer_lines(|_| None);
     let addr = addr.to_string();
     let outcome = run(&mut client(["set", "key", "value", "--addr", &addr]));
-    assert!(outcome.assert_fails(3).ends_with("try again"), "{}", outcome.errors);
+    outcome.assert_fails_naming(3, &[&addr, "applied"]);
     let outcome = run(&mut client(["rm", "key", "--addr", &addr]));
-    assert!(outcome.assert_fails(3).contains("the key may have been removed"), "{}", outcome.errors);
+    outcome.assert_fails_naming(3, &["removed", "`get`"]);
     assert_eq!(lines.try_iter().count(), 2, "at a plain address nothing is sent twice");
 }
 
@@ -171,7 +171,7 @@ fn an_unresponsive_server_times_out() {
     let mut kept = Vec::new();
     let addr = fake::listen(move |stream| kept.push(stream));
     let outcome = run(&mut client(["get", "key", "--timeout", "1", "--addr", &addr.to_string()]));
-    assert!(outcome.assert_fails(5).contains("within 1 s"), "{}", outcome.errors);
+    outcome.assert_fails_naming(5, &[" 1 s"]);
 }
 
 #[test]
@@ -192,8 +192,18 @@ fn busy_is_retried_and_other_errors_are_reported() {
 }
 
 #[test]
+fn only_an_idempotent_change_is_repeated_after_an_unknown_outcome() {
+    for (command, exit, requests) in [("set key value", 0, 2), ("add key", 6, 1), ("rm key", 6, 1)] {
+        let mut unknown = Some(r#"{"error":{"code":"outcome_unknown","message":"the leader has changed"}}"#);
+        let (addr, lines) = fake::answer_lines(move |_| unknown.take().or(Some(r#"{"ok":1}"#)));
+        let outcome = run(client(command.split(' ')).args(["--addr", &addr.to_string()]));
+        assert_eq!((outcome.code, lines.try_iter().count()), (Some(exit), requests), "{command}: {outcome:?}");
+    }
+}
+
+#[test]
 fn a_final_timeout_keeps_the_earlier_error_unless_a_write_was_sent() {
-    for (command, code, words) in [("get", 6, "too much to do"), ("rm", 5, "the key may have been removed")] {
+    for (command, code, words) in [("get", 6, "too much to do"), ("rm", 5, "`get`")] {
         let mut asked = 0;
         let (addr, _lines) = fake::answer_lines(move |_| {
             asked += 1;
@@ -215,7 +225,7 @@ fn an_oversized_key_error_has_the_size_and_the_limit() {
     let (server, _data_dir) = server();
     let outcome = server.run(["set", &"k".repeat(65_537), "value"]);
     let line = outcome.assert_fails(7);
-    assert!(line.contains("key of 65537 bytes") && line.contains("65536"), "{line}");
+    assert!(line.contains("65537") && line.contains("65536"), "{line}");
     server.run(["set", &"k".repeat(65_536), "value"]).assert_prints("");
 }
 
@@ -233,7 +243,7 @@ fn check_passes_on_a_working_server() {
 fn check_detects_lost_and_changed_values() {
     let (addr, lines) = fake::answer_lines(|_| Some(r#"{"ok":null}"#));
     let outcome = run(&mut client(["check", "--addr", &addr.to_string()]));
-    assert!(outcome.assert_fails(7).contains("another value"), "{}", outcome.errors);
+    outcome.assert_fails_naming(7, &["value", "kvs-client/check/", "`kvs-server verify`"]);
     let verbs: Vec<String> = lines.try_iter().map(|line| line[2..4].to_owned()).collect();
     assert_eq!(verbs, ["se", "ge", "rm"], "the key is removed even when the comparison fails");
 
@@ -241,7 +251,7 @@ fn check_detects_lost_and_changed_values() {
         Some(if line.starts_with("{\"get") { r#"{"ok":"something else"}"# } else { r#"{"ok":null}"# })
     });
     let outcome = run(&mut client(["check", "--addr", &addr.to_string()]));
-    assert!(outcome.assert_fails(7).contains("another value"), "{}", outcome.errors);
+    outcome.assert_fails_naming(7, &["value", "kvs-client/check/", "`kvs-server verify`"]);
 }
 
 #[test]

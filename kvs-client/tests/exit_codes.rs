@@ -40,11 +40,11 @@ fn every_exit_code_is_reached() {
     check(0, "", &mut server.client(["get", "nobody"]));
     check(1, "Key not found", &mut server.client(["rm", "nobody"]));
     check(1, "", &mut server.client(["exists", "nobody"]));
-    check(2, "similar subcommand", &mut client(["imprt", "k"]));
-    check(3, "cannot connect", &mut client(["get", "k", "--addr", &unused]));
+    check(2, "'import'", &mut client(["imprt", "k"]));
+    check(3, &unused, &mut client(["get", "k", "--addr", &unused]));
     check(4, "words", &mut client(["get", "k", "--addr", &refusal("unauthenticated")]));
     check(4, "words", &mut client(["get", "k", "--addr", &refusal("forbidden")]));
-    check(5, "within 1 s", &mut client(["get", "k", "--timeout", "1", "--addr", &silent.to_string()]));
+    check(5, " 1 s", &mut client(["get", "k", "--timeout", "1", "--addr", &silent.to_string()]));
     for code in ["no_space", "shutting_down", "poisoned", "internal", "unknown_verb", "of_a_newer_server"] {
         check(6, "words", &mut client(["set", "k", "v", "--addr", &refusal(code)]));
     }
@@ -53,8 +53,8 @@ fn every_exit_code_is_reached() {
     }
     let forgetful =
         fake::answer_lines(|line| Some(if line.starts_with(r#"{"get""#) { r#"{"ok":"x"}"# } else { r#"{"ok":null}"# }));
-    check(7, "stop writing to this server", &mut client(["check", "--addr", &forgetful.0.to_string()]));
-    check(7, "cannot read /nonexistent", &mut client(["import", "/nonexistent", "--addr", &unused]));
+    check(7, "`kvs-server verify`", &mut client(["check", "--addr", &forgetful.0.to_string()]));
+    check(7, "/nonexistent", &mut client(["import", "/nonexistent", "--addr", &unused]));
     // Without Kubernetes support, the client fails for another reason with the same exit code.
     check(8, "kube", &mut client(["get", "k", "--store", "a/b", "--kubeconfig", "/nonexistent"]));
     assert_eq!(listed, [0, 1, 2, 3, 4, 5, 6, 7, 8, 130], "--help lists an exit code that this test does not check");

@@ -44,7 +44,7 @@ fn strings_are_copied_with_expiry_and_other_types_are_counted() {
     let addr = redis.addr.to_string();
     let told = import(&server, &["--from-redis", &addr]);
     assert!(told.starts_with(&format!("imported {} keys in ", KEYS + 202)), "{told}");
-    assert!(told.contains("3 keys were not copied") && told.contains("1 hash, 2 list"), "{told}");
+    assert!(told.contains("kvs-client: 3 keys") && told.contains("1 hash, 2 list"), "{told}");
     server.run(["count"]).assert_prints(&format!("{}\n", KEYS + 202));
     server.run(["get", "key/4711"]).assert_prints("value-4711\n");
     server.run(["ttl", "key/4711"]).assert_prints("never\n");
@@ -56,7 +56,7 @@ fn strings_are_copied_with_expiry_and_other_types_are_counted() {
     redis.run("SET key/1 newer\nSET another one");
     server.run(["set", "key/2", "written here"]).assert_prints("");
     let told = import(&server, &["--from-redis", &addr, "--if-missing"]);
-    assert!(told.contains(&format!("{} of these keys existed already", KEYS + 202)), "{told}");
+    assert!(told.contains(&format!("kvs-client: {} ", KEYS + 202)), "{told}");
     server.run(["get", "another"]).assert_prints("one\n");
     server.run(["get", "key/1"]).assert_prints("value-1\n");
     import(&server, &["--from-redis", &addr]);
@@ -75,7 +75,7 @@ fn user_password_and_database_come_from_the_address_a_file_or_a_variable() {
     let (addr, file) = (redis.addr, directory.path().join("password"));
     fs::write(&file, format!("{PASSWORD}\n")).unwrap();
     let told = import(&server, &["--from-redis", &format!("redis://default:p%40ss%2fword@{addr}/3")]);
-    assert!(told.contains("database 0 has keys") && !told.contains("database 3"), "{told}");
+    assert!(told.contains("database 0") && !told.contains("database 3"), "{told}");
     server.run(["scan"]).assert_prints("three\n");
     import(&server, &["--from-redis", &format!("redis://{addr}"), "--redis-password-file", file.to_str().unwrap()]);
     server.run(["get", "zero"]).assert_prints("0\n");
@@ -144,7 +144,7 @@ fn an_unreachable_or_non_redis_source_is_reported() {
     assert!(outcome.assert_fails(3).contains(&format!("Redis at {unused}")), "{outcome:?}");
     let (other, _lines) = fake::answer_lines(|_| Some("HTTP/1.1 400 Bad Request"));
     let outcome = server.run(["import", "--from-redis", &other.to_string()]);
-    assert!(outcome.assert_fails(3).contains("does not speak Redis"), "{outcome:?}");
+    outcome.assert_fails_naming(3, &["Redis at ", "protocol"]);
     server.run(["import", "--from-redis", "http://host"]).assert_fails(2);
     server.run(["import", "file", "--from-redis", &unused]).assert_fails(2);
 }

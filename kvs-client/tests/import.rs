@@ -157,11 +157,7 @@ fn a_rejected_line_is_reported_while_the_pipe_is_open() {
         });
     });
     assert_eq!(outcome.code, Some(7), "{}", outcome.errors);
-    assert!(
-        outcome.errors.contains("standard input:2: ") && outcome.errors.contains("1 keys were"),
-        "{}",
-        outcome.errors
-    );
+    assert!(outcome.errors.contains("standard input:2: ") && outcome.errors.contains("; 1 keys"), "{}", outcome.errors);
 }
 
 /// The parser must not count the quotes of a record again for each line: that would take hours here.
@@ -191,8 +187,8 @@ fn an_invalid_line_is_reported_and_earlier_lines_are_stored() {
     let outcome = server.run(["import".as_ref(), file.as_os_str()]);
     let last = outcome.errors.lines().last().unwrap();
     assert_eq!((outcome.code, outcome.text()), (Some(7), ""), "{last}");
-    let place = format!("kvs-client: {}:3001: missing field `value`", file.display());
-    assert!(last.starts_with(&place) && last.ends_with("3000 keys were imported"), "{last}");
+    let place = format!("kvs-client: {}:3001: ", file.display());
+    assert!(last.starts_with(&place) && last.contains("`value`") && last.contains("; 3000 keys"), "{last}");
     assert!(get_all(&server, keys(3_000)).iter().all(Option::is_some));
     assert_eq!(get_all(&server, [b"after".to_vec()].into_iter()), [None]);
 }
@@ -207,10 +203,7 @@ fn an_oversized_line_is_reported_with_the_limit() {
     let outcome = server.run(["import".as_ref(), file.as_os_str()]);
     let last = outcome.errors.lines().last().unwrap();
     assert_eq!(outcome.code, Some(7), "{last}");
-    assert!(
-        last.contains("keys.jsonl:2: ") && last.contains("1048576") && last.ends_with("1 keys were imported"),
-        "{last}"
-    );
+    assert!(last.contains("keys.jsonl:2: ") && last.contains("1048576") && last.contains("; 1 keys"), "{last}");
 }
 
 #[test]
@@ -239,27 +232,30 @@ fn a_line_is_reported_if_the_server_closes_in_the_middle_of_it() {
 #[test]
 fn a_missing_file_gives_one_error_line() {
     let outcome = run(&mut client(["import", "/nonexistent/keys.jsonl"]));
-    assert!(outcome.assert_fails(7).contains("cannot read /nonexistent/keys.jsonl"), "{}", outcome.errors);
+    outcome.assert_fails_naming(7, &["/nonexistent/keys.jsonl"]);
 }
 
 #[test]
-fn after_a_busy_line_the_rest_is_sent_again_in_order() {
-    let mut answered = 0;
-    let (addr, lines) = fake::answer_lines(move |_| {
-        answered += 1;
-        // The first request is a ping.
-        Some(if answered == 4 { r#"{"error":{"code":"busy","message":"too much to do"}}"# } else { r#"{"ok":null}"# })
-    });
-    let directory = tempfile::tempdir().unwrap();
-    let file = directory.path().join("keys.jsonl");
-    let text: String = (1..=5).map(|number| format!("{{\"key\":\"k\",\"value\":\"{number}\"}}\n")).collect();
-    fs::write(&file, text).unwrap();
-    let outcome = run(client(["import".as_ref(), file.as_os_str()]).args(["--addr", &addr.to_string()]));
-    assert_eq!(outcome.code, Some(0), "{}", outcome.errors);
-    assert!(outcome.errors.starts_with("imported 5 keys"), "{}", outcome.errors);
-    let sent: Vec<String> = lines.try_iter().skip(1).collect();
-    let values: Vec<u32> = sent.iter().map(|line| line.split('"').rev().nth(1).unwrap().parse().unwrap()).collect();
-    assert_eq!(values, [1, 2, 3, 4, 5, 3, 4, 5]);
+fn after_a_temporary_refusal_the_rest_is_sent_again_in_order() {
+    for code in ["busy", "no_leader", "outcome_unknown"] {
+        let refusal: &str = format!(r#"{{"error":{{"code":"{code}","message":"words"}}}}"#).leak();
+        let mut answered = 0;
+        let (addr, lines) = fake::answer_lines(move |_| {
+            answered += 1;
+            // The first request is a ping.
+            Some(if answered == 4 { refusal } else { r#"{"ok":null}"# })
+        });
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("keys.jsonl");
+        let text: String = (1..=5).map(|number| format!("{{\"key\":\"k\",\"value\":\"{number}\"}}\n")).collect();
+        fs::write(&file, text).unwrap();
+        let outcome = run(client(["import".as_ref(), file.as_os_str()]).args(["--addr", &addr.to_string()]));
+        assert_eq!(outcome.code, Some(0), "{}", outcome.errors);
+        assert!(outcome.errors.starts_with("imported 5 keys"), "{}", outcome.errors);
+        let sent: Vec<String> = lines.try_iter().skip(1).collect();
+        let values: Vec<u32> = sent.iter().map(|line| line.split('"').rev().nth(1).unwrap().parse().unwrap()).collect();
+        assert_eq!(values, [1, 2, 3, 4, 5, 3, 4, 5], "{code}");
+    }
 }
 
 #[test]

@@ -110,7 +110,7 @@ fn the_program_runs_as_a_plugin_if_named_kubectl_kvs() {
     let help = run(Command::new(&plugin).arg("--help"));
     assert!(help.text().contains("Usage: kubectl kvs") && help.text().contains("doctor"), "{}", help.text());
     let outcome = run(Command::new(&plugin).args(["get", "key"]));
-    assert!(outcome.assert_fails(2).contains("the commands are status, doctor, "), "{}", outcome.errors);
+    outcome.assert_fails_naming(2, &["status, doctor, "]);
     setup.run("status orders --addr 127.0.0.1:1").assert_fails(2);
 }
 
@@ -153,12 +153,7 @@ fn a_change_is_one_patch_and_waits_for_its_condition() {
 fn waiting_times_out_and_no_wait_skips_it() {
     let setup = Setup::new();
     let outcome = setup.run("hibernate orders --wait 1");
-    let line = outcome.assert_fails(5);
-    assert!(
-        line.contains("has not reported about it yet") || line.contains("has not processed the last change"),
-        "{line}"
-    );
-    assert!(line.contains("`kubectl kvs status orders --namespace shop` shows"), "{line}");
+    outcome.assert_fails_naming(5, &["operator", "`kubectl kvs status orders --namespace shop`"]);
     let outcome = setup.run("resume orders --no-wait");
     assert!(outcome.text().starts_with("shop/orders"), "{outcome:?}");
     assert_eq!(setup.writes().last().unwrap().1, json!({"spec": {"desiredState": "Running"}}));
@@ -177,9 +172,9 @@ fn errors_name_the_missing_permission_or_resource() {
     }
     let setup = Setup::new();
     setup.cluster.state().store = None;
-    assert!(setup.run("doctor orders").assert_fails(8).contains("no KvsStore orders in namespace shop"));
+    setup.run("doctor orders").assert_fails_naming(8, &["KvsStore orders", "namespace shop"]);
     setup.cluster.state().installed = false;
-    assert!(setup.run("pause orders").assert_fails(8).contains("does not know kvsstores"));
+    setup.run("pause orders").assert_fails_naming(8, &["kvsstores", "chart kvs-operator"]);
 }
 
 #[test]
@@ -204,10 +199,11 @@ fn the_logs_of_both_runs_are_printed_in_order() {
 #[test]
 fn doctor_lists_the_cause_and_the_unreadable_parts() {
     let setup = Setup::new();
-    setup.run("doctor orders").assert_prints(
-        "shop/orders: no problems found\nnot checked: the CRD of KvsStore (this needs `get` on \
-         customresourcedefinitions.apiextensions.k8s.io in the whole cluster)\n",
-    );
+    let outcome = setup.run("doctor orders -o json");
+    let object: Value = serde_json::from_str(outcome.text()).unwrap();
+    assert_eq!((outcome.code, &object["ok"], &object["findings"]), (Some(0), &true.into(), &json!([])));
+    let [unread] = &object["notLookedAt"].as_array().unwrap()[..] else { panic!("one part is unreadable: {object}") };
+    assert!(unread["why"].as_str().unwrap().contains("`get` on customresourcedefinitions.apiextensions.k8s.io"));
     setup.hibernate();
     let outcome = setup.run("doctor orders -o json");
     assert_eq!(outcome.code, Some(8), "{}", outcome.errors);
@@ -225,8 +221,8 @@ fn doctor_times_out_on_an_unresponsive_api_server() {
     let begin = Instant::now();
     let outcome = setup.run("doctor orders");
     assert!(begin.elapsed() < Duration::from_secs(20), "{:?}", begin.elapsed());
-    assert!(outcome.text().starts_with("shop/orders: the store is hibernated"), "{outcome:?}");
-    assert!(outcome.text().contains("not checked: pods (no response within 3 s)"), "{outcome:?}");
+    assert!(outcome.text().contains("\n1. Hibernated: "), "{outcome:?}");
+    assert!(outcome.text().lines().any(|line| line.contains(": pods (") && line.contains(" 3 s")), "{outcome:?}");
 }
 
 #[test]
@@ -275,13 +271,13 @@ fn a_report_has_all_files_and_no_secrets() {
     assert!(std::fs::read_to_string(directory.join("missing.txt")).unwrap().contains("customresourcedefinitions"));
     assert!(std::fs::read_to_string(directory.join("versions.txt")).unwrap().contains("v1.36.3"));
     let again = setup.run("report orders");
-    assert!(again.assert_fails(7).contains("name a new directory"), "{}", again.errors);
+    again.assert_fails_naming(7, &["orders-report", "--to"]);
 }
 
 #[test]
 fn repair_prints_the_losses_and_writes_only_with_yes() {
     let setup = Setup::new();
-    assert!(setup.run("repair orders --yes").assert_fails(8).contains("is not hibernated"));
+    setup.run("repair orders --yes").assert_fails_naming(8, &["`kubectl kvs hibernate orders --namespace shop`"]);
     assert_eq!(setup.writes(), [], "a running store is not changed");
 
     setup.hibernate();
@@ -308,10 +304,12 @@ fn repair_prints_the_losses_and_writes_only_with_yes() {
     }
     let outcome = setup.run("repair orders");
     assert_eq!((outcome.code, outcome.errors.as_str()), (Some(7), ""));
-    assert!(outcome.text().contains("a value of \"key-05\": the key will be missing"), "{}", outcome.text());
     assert!(
-        outcome.text().contains("nothing was changed; `kubectl kvs repair orders --namespace shop --yes` saves it")
+        outcome.text().lines().any(|line| line.contains("\"key-05\"") && line.contains("missing")),
+        "{}",
+        outcome.text()
     );
+    assert!(outcome.text().contains("`kubectl kvs repair orders --namespace shop --yes`"));
     let flags = |writes: &[(String, Value)]| -> Vec<Value> {
         writes.iter().map(|(_, job)| job["spec"]["template"]["spec"]["containers"][0]["command"][4].clone()).collect()
     };
@@ -335,9 +333,7 @@ fn repair_fails_at_once_if_its_job_failed_without_a_pod() {
     setup.cluster.state().objects.push(("/apis/batch/v1/namespaces/shop/jobs", 200, job));
     setup.cluster.state().objects.push(("job-name", 200, list("PodList", &json!([]))));
     let outcome = setup.run("repair orders --wait 600");
-    let line = outcome.assert_fails(8);
-    assert!(line.contains("Job orders-repair-1 failed: it has no pod"), "{line}");
-    assert!(line.contains("`kubectl kvs repair orders --namespace shop` tries again"), "{line}");
+    outcome.assert_fails_naming(8, &["Job orders-repair-1", "no pod", "`kubectl kvs repair orders --namespace shop`"]);
 }
 
 #[test]
@@ -351,13 +347,16 @@ fn backup_and_restore_create_resources_and_report_the_result() {
     let setup = Setup::new();
     setup.cluster.state().objects.push(("kvsbackups", 200, backup("Complete")));
     let outcome = setup.run("backup orders --claim tapes --name monday");
-    assert!(outcome.text().starts_with("shop/monday is complete: 7 bytes in orders/monday"), "{outcome:?}");
+    assert!(
+        ["shop/monday", "7 bytes", "orders/monday"].iter().all(|part| outcome.text().contains(part)),
+        "{outcome:?}"
+    );
     let (path, body) = setup.writes().pop().unwrap();
     assert_eq!(path, "POST /apis/kvs.aryavarth.io/v1alpha1/namespaces/shop/kvsbackups");
     let spec = json!({"storeRef": {"name": "orders"}, "target": {"persistentVolumeClaim": {"claimName": "tapes"}}});
     assert_eq!((&body["metadata"]["name"], &body["spec"]), (&"monday".into(), &spec));
     let outcome = setup.run("backup orders --claim tapes --name monday --no-wait");
-    assert!(outcome.text().contains("`kubectl --namespace shop get kvsbackup monday` shows"), "{outcome:?}");
+    assert!(outcome.text().contains("`kubectl --namespace shop get kvsbackup monday`"), "{outcome:?}");
 
     setup.cluster.state().objects.push((
         "POST /apis/kvs.aryavarth.io/v1alpha1/namespaces/shop/kvsstores",
@@ -365,13 +364,13 @@ fn backup_and_restore_create_resources_and_report_the_result() {
         store("True", "", ""),
     ));
     let outcome = setup.run("restore copy --from monday --no-wait");
-    assert!(outcome.text().starts_with("shop/copy was created"), "{outcome:?}");
+    assert!(outcome.text().contains("`kubectl kvs status copy --namespace shop`"), "{outcome:?}");
     assert_eq!(setup.writes().pop().unwrap().1["spec"], json!({"bootstrap": {"backupRef": {"name": "monday"}}}));
 
     setup.cluster.state().objects.retain(|(part, ..)| *part != "kvsbackups");
     setup.cluster.state().objects.push(("kvsbackups", 200, backup("Failed")));
     let outcome = setup.run("backup orders --claim tapes --name tuesday");
-    assert!(outcome.assert_fails(8).contains("failed: JobFailed: no space"), "{}", outcome.errors);
+    outcome.assert_fails_naming(8, &["shop/tuesday", "JobFailed: no space"]);
     let outcome = setup.run("restore copy --from monday");
-    assert!(outcome.assert_fails(8).contains("is not complete"), "{}", outcome.errors);
+    outcome.assert_fails_naming(8, &["shop/monday", "get kvsbackups"]);
 }

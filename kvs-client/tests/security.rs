@@ -80,7 +80,7 @@ fn a_token_and_tls_come_from_flags_and_variables() {
     run(server.client(["get", "k"]).env("KVS_TLS_CA", &ca).env("KVS_TOKEN_FILE", &writer)).assert_prints("v\n");
 
     let forbidden = with_token(&reader, &["set", "k", "w"]);
-    assert!(forbidden.assert_fails(4).contains("(forbidden); use a token"), "{}", forbidden.errors);
+    forbidden.assert_fails_naming(4, &["(forbidden)", "role"]);
     let unknown = run(server.client(["get", "k"]).args(tls));
     assert!(unknown.assert_fails(4).contains("--token-file FILE"), "{}", unknown.errors);
     let long = run(server.client(["set", "k", &"v".repeat(20_000)]).args(tls));
@@ -92,7 +92,7 @@ fn a_token_and_tls_come_from_flags_and_variables() {
     let line = wrong.assert_fails(4);
     assert!(line.contains("unauthenticated") && !line.contains("another-token"), "{line}");
     let missing = with_token(Path::new("/nonexistent"), &["get", "k"]);
-    assert!(missing.assert_fails(4).contains("cannot read /nonexistent"), "{}", missing.errors);
+    missing.assert_fails_naming(4, &["/nonexistent"]);
 }
 
 /// The environment variable may be meant for another server.
@@ -104,7 +104,7 @@ fn a_token_for_a_server_without_authentication_gives_advice() {
     fs::write(&token, CANARY).unwrap();
     let outcome = run(server.client(["get", "k"]).env("KVS_TOKEN_FILE", &token));
     let line = outcome.assert_fails(4);
-    assert!(line.contains("leave --token-file and KVS_TOKEN_FILE out") && !line.contains(CANARY), "{line}");
+    assert!(line.contains("--token-file") && line.contains("KVS_TOKEN_FILE") && !line.contains(CANARY), "{line}");
 }
 
 /// Other users of a machine can see the arguments of a process, and its own user can see its environment.
@@ -151,7 +151,7 @@ fn tls_requires_a_trusted_certificate_with_the_right_name() {
     let other = Certificates::new();
     for (ca, name) in [(other.file("ca.crt"), "localhost"), (certificates.file("ca.crt"), "another.example")] {
         let outcome = server.run(["get", "k", "--tls-ca", &ca, "--tls-server-name", name]);
-        assert!(outcome.assert_fails(4).contains("no TLS with 127.0.0.1"), "{}", outcome.errors);
+        outcome.assert_fails_naming(4, &["127.0.0.1", "--tls-ca", "--tls-server-name"]);
     }
     let outcome = server.run(["get", "k", "--tls-ca", &stranger]);
     assert!(outcome.assert_fails(4).contains("cannot read"), "its directory was deleted: {}", outcome.errors);
@@ -159,17 +159,17 @@ fn tls_requires_a_trusted_certificate_with_the_right_name() {
     server.run(["get", "k", "--tls-ca", &ca, "--tls-server-name", "localhost"]).assert_prints("Key not found\n");
     // The server does not respond to plain TCP.
     let plain = server.run(["get", "k"]);
-    assert!(plain.assert_fails(3).contains("if it uses TLS, add --tls-ca FILE"), "{}", plain.errors);
+    plain.assert_fails_naming(3, &["--tls-ca FILE"]);
     let lines = directory.path().join("lines.jsonl");
     fs::write(&lines, "{\"key\":\"k\",\"value\":\"v\"}\n").unwrap();
     for (verb, path) in [("import", lines), ("backup", directory.path().join("backup"))] {
         let outcome = server.run([verb.as_ref(), path.as_os_str()]);
-        assert!(outcome.assert_fails(3).contains("if it uses TLS, add --tls-ca FILE"), "{}", outcome.errors);
+        outcome.assert_fails_naming(3, &["--tls-ca FILE"]);
     }
     // Conversely, a server without TLS does not accept a TLS connection.
     let plain = Server::start(&directory.path().join("plain"));
     let outcome = plain.run(["get", "k", "--tls-ca", &ca]);
-    assert!(outcome.assert_fails(4).contains("whether that port speaks TLS"), "{}", outcome.errors);
+    outcome.assert_fails_naming(4, &["--tls-ca", "port"]);
 }
 
 /// By default, openssl marks a self-signed certificate as a CA certificate.
@@ -203,9 +203,9 @@ fn the_client_presents_its_certificate() {
     let shown = ["check", "--tls-ca", &ca, "--tls-cert", &certificate, "--tls-key", &key];
     assert_eq!(server.run(shown).code, Some(0));
     let outcome = server.run(["check", "--tls-ca", &ca]);
-    assert!(outcome.assert_fails(4).contains("with --tls-cert and --tls-key"), "{}", outcome.errors);
+    outcome.assert_fails_naming(4, &["--tls-cert", "--tls-key"]);
     let outcome = server.run(["check", "--tls-ca", &ca, "--tls-cert", &certificate]);
-    assert!(outcome.assert_fails(2).contains("go together"), "{}", outcome.errors);
+    outcome.assert_fails_naming(2, &["--tls-cert", "--tls-key"]);
 }
 
 /// A cluster with a store that has this spec.
@@ -242,14 +242,10 @@ fn credentials_come_from_the_secrets_of_a_store() {
     let ask = |arguments: &[&str]| run(client(arguments).args(["--store", STORE, "--kubeconfig"]).arg(&kubeconfig));
 
     let missing = ask(&["get", "k"]);
-    assert!(
-        missing.assert_fails(8).contains("Secret orders-auth in namespace shop does not exist"),
-        "{}",
-        missing.errors
-    );
+    missing.assert_fails_naming(8, &["Secret orders-auth", "namespace shop", "exist"]);
     cluster.state().secrets.insert("orders-auth".into(), fields([("other", CANARY.to_owned())]));
     let missing = ask(&["get", "k"]);
-    assert!(missing.assert_fails(8).contains("has no `tokens.yaml`"), "{}", missing.errors);
+    missing.assert_fails_naming(8, &["`tokens.yaml`"]);
     // The Secret contains either the server's token file or a single token.
     for secret in [fs::read_to_string(&tokens).unwrap(), format!("{CANARY}\n")] {
         cluster.state().secrets.insert("orders-auth".into(), fields([("tokens.yaml", secret)]));
@@ -261,7 +257,7 @@ fn credentials_come_from_the_secrets_of_a_store() {
     assert!(!wrong.assert_fails(8).contains(CANARY), "{}", wrong.errors);
     cluster.state().forbidden = Some("/secrets/");
     let refused = ask(&["get", "k"]);
-    assert!(refused.assert_fails(8).contains("may not be read: this needs `get` on secrets"), "{}", refused.errors);
+    refused.assert_fails_naming(8, &["Secret ", "`get` on secrets"]);
     // A flag replaces a Secret that the user may not read.
     let reader = directory.path().join("reader");
     fs::write(&reader, READER).unwrap();

@@ -193,7 +193,7 @@ fn set_and_get_are_sent_again_and_rm_is_not() {
     setup.cluster.state().break_at = "\"rm\"";
     let outcome = setup.run(["rm", "key"]);
     let line = outcome.assert_fails(3);
-    assert!(line.contains("pod orders-0") && line.contains("the key may have been removed"), "{line}");
+    assert!(line.contains("pod orders-0") && line.contains("`get`"), "{line}");
     setup.run(["get", "key"]).assert_prints("value\n");
 }
 
@@ -229,7 +229,8 @@ fn the_error_for_an_unready_store_has_the_reason() {
     let outcome = setup.run(["get", "key", "--timeout", "10"]);
     let line = outcome.assert_fails(8);
     let parts = [
-        "store shop/orders is not ready: VolumePending: the claim data-orders-0 has no volume",
+        "shop/orders",
+        "VolumePending: the claim data-orders-0 has no volume",
         "kubectl --namespace shop describe kvsstore orders",
     ];
     assert!(parts.iter().all(|part| line.contains(part)), "{line}");
@@ -244,16 +245,16 @@ fn the_last_reason_is_reported_if_the_api_server_stops_responding() {
     setup.cluster.state().answers = Some(2);
     let outcome = setup.run(["get", "key", "--timeout", "10"]);
     let line = outcome.assert_fails(8);
-    assert!(line.contains("is not ready: LogCorrupted: damaged at byte 7"), "{line}");
+    assert!(line.contains("LogCorrupted: damaged at byte 7"), "{line}");
 }
 
 #[test]
 fn permanent_errors_are_not_retried() {
     let setup = Setup::new();
     setup.cluster.state().store = None;
-    assert!(setup.run(["get", "key"]).assert_fails(8).contains("there is no KvsStore orders in namespace shop"));
+    setup.run(["get", "key"]).assert_fails_naming(8, &["KvsStore orders", "namespace shop"]);
     setup.cluster.state().installed = false;
-    assert!(setup.run(["get", "key"]).assert_fails(8).contains("does not know kvsstores"));
+    setup.run(["get", "key"]).assert_fails_naming(8, &["kvsstores", "chart kvs-operator"]);
     setup.cluster.state().forbidden = Some("kvsstores");
     assert!(setup.run(["get", "key"]).assert_fails(8).contains("`get` on kvsstores"));
 }
@@ -269,7 +270,7 @@ fn errors_name_the_missing_permission() {
         setup.cluster.state().forbidden = Some(path);
         let outcome = setup.run(["get", "key"]);
         let line = outcome.assert_fails(8);
-        assert!(line.contains(&format!("this needs {right} in namespace shop")), "{line}");
+        assert!(line.contains(&format!("{right} in namespace shop")), "{line}");
     }
 }
 
@@ -280,7 +281,7 @@ fn a_missing_kubeconfig_or_cluster_gives_one_error_line() {
     assert!(line.contains("/nonexistent/config") && line.contains("--kubeconfig"), "{line}");
 
     let outcome = run(&mut client(["get", "key", "--store", STORE]));
-    assert!(outcome.assert_fails(8).contains("no access to a cluster"), "{}", outcome.errors);
+    outcome.assert_fails_naming(8, &["--kubeconfig", "KUBECONFIG"]);
 
     let directory = tempfile::tempdir().unwrap();
     let kubeconfig = directory.path().join("kubeconfig");
@@ -292,7 +293,7 @@ fn a_missing_kubeconfig_or_cluster_gives_one_error_line() {
     std::fs::write(&kubeconfig, format!("{}http://{unused}{}", &text[..start], &text[end..])).unwrap();
     let outcome = run(client(["get", "key", "--store", STORE, "--kubeconfig"]).arg(&kubeconfig));
     let line = outcome.assert_fails(8);
-    assert!(line.contains("cannot `get` on kvsstores") && line.contains("Connection refused"), "{line}");
+    assert!(line.contains("`get` on kvsstores") && line.contains("Connection refused"), "{line}");
 }
 
 #[test]

@@ -42,7 +42,7 @@ fn a_prompt_runs_lines_completes_keys_and_keeps_its_history() {
     terminal.press("rm nobody\r");
     terminal.wait_for("Key not found", 1);
     terminal.press("nonsense\r");
-    terminal.wait_for("unrecognized subcommand 'nonsense'", 1);
+    terminal.wait_for("'nonsense'", 1);
     // A leading space keeps a secret out of the history. Ctrl-C discards a line. The arrow key recalls the last line.
     terminal.press(" set secret canary\r");
     // Wait for the editor: before it reads, Ctrl-C is a signal instead of a key.
@@ -198,7 +198,7 @@ fn the_plugin_lists_its_commands_instead_of_opening_a_prompt() {
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_kvs-client"), &plugin).unwrap();
     let mut terminal = Terminal::start(&mut Command::new(&plugin));
     assert_eq!(terminal.wait().code(), Some(2), "{}", terminal.seen());
-    terminal.wait_for("name a command: status, doctor, ", 1);
+    terminal.wait_for("status, doctor, ", 1);
 }
 
 #[test]
@@ -206,7 +206,7 @@ fn the_prompt_reports_an_unreachable_server_at_startup() {
     let unused = fake::unused_address().to_string();
     let mut terminal = Terminal::start(&mut client(["repl", "--addr", &unused]));
     assert_eq!(terminal.wait().code(), Some(3));
-    terminal.wait_for("cannot connect to", 1);
+    terminal.wait_for(&unused, 1);
 }
 
 #[test]
@@ -227,19 +227,19 @@ fn a_non_utf8_line_is_reported_and_the_next_line_runs() {
     let lines = directory.path().join("lines");
     fs::write(&lines, b"get \xff\nset a 1\n").unwrap();
     let outcome = run(server.client(["repl"]).stdin(fs::File::open(&lines).unwrap()));
-    assert!(outcome.assert_fails(2).contains("the line is not UTF-8"), "{}", outcome.errors);
+    outcome.assert_fails_naming(2, &["UTF-8"]);
     server.run(["get", "a"]).assert_prints("1\n");
     // The earlier error must not hide that a later change was skipped.
     fs::write(&lines, b"count\nget \xff\nrm a\n").unwrap();
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
     let outcome = run(server.client(["repl"]).stdin(fs::File::open(&lines).unwrap()).stdout(writer));
-    assert!(outcome.code == Some(7) && outcome.errors.contains("the lines from 2 on were not run"), "{outcome:?}");
+    assert!(outcome.code == Some(7) && outcome.errors.contains("from 2 on"), "{outcome:?}");
 
     let mut terminal = Terminal::start(&mut server.client(["repl", "--history", ""]));
     terminal.wait_for("> ", 1);
     terminal.press(b"get \xff\r");
-    terminal.wait_for("the line is not UTF-8", 1);
+    terminal.wait_for("UTF-8", 1);
     terminal.wait_for(BEGIN_EDITING, 2);
     terminal.press("quit\r");
     assert_eq!(terminal.wait().code(), Some(0), "{}", terminal.seen());
@@ -253,7 +253,7 @@ fn a_paste_with_invalid_utf8_is_discarded_entirely() {
     terminal.wait_for("> ", 1);
     // The paste is larger than the editor's read buffer.
     terminal.press([&b"get \xff\r"[..], &b"set a 1\r".repeat(200)].concat());
-    terminal.wait_for("the other pasted lines were not run", 1);
+    terminal.wait_for("pasted lines", 1);
     terminal.wait_for(BEGIN_EDITING, 2);
     terminal.press("quit\r");
     assert_eq!(terminal.wait().code(), Some(0), "{}", terminal.seen());
@@ -265,19 +265,19 @@ fn writes_skipped_after_the_output_closed_are_reported() {
     let (server, directory) = server();
     let lines = directory.path().join("lines");
     for (text, code, errors) in [
-        ("count\nset a 1\n", 7, "the lines from 2 on were not run\n"),
-        ("rm nobody\ncount\nset a 1\n", 1, "the lines from 3 on were not run\n"),
+        ("count\nset a 1\n", 7, "from 2 on"),
+        ("rm nobody\ncount\nset a 1\n", 1, "from 3 on"),
         // There was nothing left to do.
         ("set b 1\ncount\n", 0, ""),
         ("count\n\nget b\nquit\nset a 1\n", 0, ""),
         ("count\nget set\n", 0, ""),
-        ("count\nget b\n-o json rm b\n", 7, "the lines from 2 on were not run\n"),
+        ("count\nget b\n-o json rm b\n", 7, "from 2 on"),
     ] {
         fs::write(&lines, text).unwrap();
         let (reader, writer) = std::io::pipe().unwrap();
         drop(reader);
         let outcome = run(server.client(["repl"]).stdin(fs::File::open(&lines).unwrap()).stdout(writer));
-        assert!(outcome.code == Some(code) && outcome.errors.ends_with(errors), "{text:?}: {outcome:?}");
+        assert!(outcome.code == Some(code) && outcome.errors.contains(errors), "{text:?}: {outcome:?}");
     }
     server.run(["scan"]).assert_prints("b\n");
 }

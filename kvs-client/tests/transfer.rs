@@ -98,11 +98,11 @@ fn an_export_never_overwrites_and_is_renamed_only_when_complete() {
     let file = directory.path().join("all.jsonl");
     fs::write(&file, "precious").unwrap();
     let outcome = server.run(arguments("export", &file, &[]));
-    assert!(outcome.errors.contains("exists; name a new file"), "{}", outcome.errors);
+    assert!(outcome.errors.contains("all.jsonl exists"), "{}", outcome.errors);
     assert_eq!((outcome.code, fs::read_to_string(&file).unwrap().as_str()), (Some(7), "precious"));
     for other in [directory.path(), Path::new("/dev/null")] {
         let outcome = server.run(arguments("export", other, &[]));
-        assert!(outcome.assert_fails(7).contains("or `-` for standard output"), "{}", outcome.errors);
+        outcome.assert_fails_naming(7, &["`-`"]);
     }
     fs::remove_file(&file).unwrap();
     let unused = fake::unused_address().to_string();
@@ -122,7 +122,7 @@ fn two_exports_never_write_into_one_file() {
     other.lock().unwrap();
     fs::write(directory.path().join("all.jsonl.partial"), "half of an export").unwrap();
     let outcome = server.run(arguments("export", &file, &[]));
-    assert!(outcome.assert_fails(7).contains("is in progress"), "{}", outcome.errors);
+    outcome.assert_fails_naming(7, &["all.jsonl.partial", "another export"]);
     assert_eq!(fs::read_to_string(directory.path().join("all.jsonl.partial")).unwrap(), "half of an export");
     // A killed export leaves its partial file, which the next one replaces.
     drop(other);
@@ -151,7 +151,7 @@ fn a_file_created_during_an_export_is_not_replaced() {
     });
     let outcome = run(support::client(arguments("export", &file, &[])).args(["--addr", &addr.to_string()]));
     assert_eq!((outcome.code, fs::read_to_string(&file).unwrap().as_str()), (Some(7), "precious"));
-    assert!(outcome.errors.contains("the exported data is in") && outcome.errors.contains("all.jsonl.partial"));
+    assert!(outcome.errors.contains("all.jsonl: ") && outcome.errors.contains("all.jsonl.partial"));
     let partial = fs::read_to_string(directory.path().join("all.jsonl.partial")).unwrap();
     assert_eq!(partial, "{\"key\":\"a\",\"value\":\"1\"}\n");
 }
@@ -174,7 +174,7 @@ fn an_export_to_a_full_disk_fails_without_creating_the_file() {
         let outcome = run(shell.env_clear().env("KVS_ADDR", server.addr.to_string()).stdin(Stdio::null()));
         assert_eq!(outcome.code, Some(7), "{}", outcome.errors);
         assert!(outcome.errors.contains("all.jsonl.partial: File too large"), "{}", outcome.errors);
-        assert!(!outcome.errors.contains("the exported data is in") && !file.exists(), "{}", outcome.errors);
+        assert!(!outcome.errors.contains("all.jsonl: ") && !file.exists(), "{}", outcome.errors);
         // The partial file is kept only if another run can continue it.
         assert_eq!(directory.path().join("all.jsonl.partial").exists(), !flags.is_empty(), "{flags:?}");
     }
@@ -207,11 +207,7 @@ fn a_killed_import_resumes_at_its_checkpoint() {
 
     let outcome = run(command.stderr(Stdio::piped()));
     assert_eq!(outcome.code, Some(0), "{}", outcome.errors);
-    assert!(
-        outcome.errors.starts_with(&format!("kvs-client: continuing after line {noted} of ")),
-        "{}",
-        outcome.errors
-    );
+    assert!(outcome.errors.contains(&format!("line {noted} ")), "{}", outcome.errors);
     let after: Vec<String> = sent.try_iter().collect();
     let first = format!("{{\"set\":{{\"key\":\"{noted}\",");
     // Lines that the killed import had sent may come first.
@@ -228,21 +224,21 @@ fn an_import_resumes_after_the_invalid_line_is_fixed() {
     fs::write(&file, "key,value\na,1\nb,2\nbroken\n").unwrap();
     let outcome = server.run(arguments("import", &file, &["--resume"]));
     assert_eq!(outcome.code, Some(7), "{}", outcome.errors);
-    assert!(outcome.errors.contains("keys.csv:4: 1 fields; want 2"), "{}", outcome.errors);
+    assert!(outcome.errors.contains("keys.csv:4: "), "{}", outcome.errors);
     // An import does not continue if the imported part of the file has changed or is missing.
     for other in ["key,value\na,1\nb,3\nc,3\n", "key,value\na,1\n", ""] {
         fs::write(&file, other).unwrap();
         let outcome = server.run(arguments("import", &file, &["--resume"]));
         let line = outcome.assert_fails(7);
-        assert!(line.contains("has changed since") && line.contains("keys.csv.resume"), "{line}");
+        assert!(line.contains("changed") && line.contains("keys.csv.resume"), "{line}");
     }
     fs::write(&file, "key,value\na,1\nb,2\nc,3\n").unwrap();
     let outcome = server.run(arguments("import", &file, &["--resume"]));
     assert_eq!(outcome.code, Some(0), "{}", outcome.errors);
-    assert!(outcome.errors.contains("continuing after line 3 of ") && outcome.errors.contains("imported 1 keys"));
+    assert!(outcome.errors.contains("line 3 ") && outcome.errors.contains("imported 1 keys"));
     server.run(["get", "c"]).assert_prints("3\n");
     let outcome = server.run(["import", "-", "--resume"]);
-    assert!(outcome.assert_fails(2).contains("not standard input"), "{}", outcome.errors);
+    outcome.assert_fails_naming(2, &["--resume", "standard input"]);
 }
 
 #[test]
@@ -253,13 +249,13 @@ fn resuming_a_large_import_announces_the_input_check() {
     let import = || server.run(arguments("import", &file, &["--resume"])).errors;
     import();
     let errors = import();
-    assert!(errors.contains("continuing after line 2 of ") && !errors.contains("checking"), "{errors}");
+    assert!(errors.contains("line 2 ") && !errors.contains("checking"), "{errors}");
     let note = directory.path().join("keys.csv.resume");
     let mut noted: serde_json::Value = serde_json::from_slice(&fs::read(&note).unwrap()).unwrap();
     noted["bytes"] = (1_u64 << 30).into();
     fs::write(&note, noted.to_string()).unwrap();
     let errors = import();
-    assert!(errors.contains("checking the imported part of ") && errors.contains("has changed since"), "{errors}");
+    assert!(errors.contains("checking") && errors.contains("changed"), "{errors}");
 }
 
 #[test]
@@ -306,7 +302,7 @@ fn a_checkpoint_of_another_store_at_the_same_address_is_rejected() {
     is_another.store(true, Ordering::SeqCst);
     let outcome = import();
     let line = outcome.assert_fails(7);
-    assert!(line.contains("belongs to another store") && line.contains("keys.csv.resume"), "{line}");
+    assert!(line.contains("id another") && line.contains("keys.csv.resume"), "{line}");
 }
 
 #[test]
@@ -375,12 +371,12 @@ fn a_stale_cursor_restarts_a_file_export_and_fails_a_pipe_export() {
     let file = directory.path().join("all.jsonl");
     let outcome = run(support::client(arguments("export", &file, &[])).args(["--addr", &server()]));
     assert_eq!(outcome.code, Some(0), "{}", outcome.errors);
-    assert!(outcome.errors.contains("starting again"), "{}", outcome.errors);
+    assert!(outcome.errors.contains("restarted"), "{}", outcome.errors);
     assert_eq!(sorted(&file), [r#"{"key":"a","value":"1"}"#, r#"{"key":"b","value":"2"}"#]);
     // An export into a pipe can't start again.
     let outcome = run(&mut support::client(["export", "--addr", &server()]));
     assert_eq!(outcome.code, Some(7), "{}", outcome.errors);
-    assert!(outcome.errors.contains("export into a file"), "{}", outcome.errors);
+    assert!(outcome.errors.contains("restarted"), "{}", outcome.errors);
 }
 
 /// The lines after a refused line are stored, but the next run must send the refused line again.

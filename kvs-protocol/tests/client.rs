@@ -96,6 +96,6 @@ async fn the_response_to_a_cancelled_call_never_reaches_the_next_call() {
 async fn a_response_in_another_protocol_is_reported() {
     let (ours, mut theirs) = tokio::io::duplex(1024);
     theirs.write_all(b"-ERR unknown command\r\n").await.unwrap();
-    let error = Client::new(ours).ping().await.unwrap_err().to_string();
-    assert!(error.starts_with("the peer is not an Aryavarth KVS server"), "{error}");
+    let error = Client::new(ours).ping().await.unwrap_err();
+    assert!(matches!(error, ClientError::NotAResponse(_)), "{error}");
 }

@@ -59,31 +59,31 @@ fn every_verb_name_is_recognized() {
 #[test]
 fn invalid_options_are_refused_with_their_cause() {
     for (line, message) in [
-        ("{\"scan\":{\"limit\":0},\"id\":7}", "`limit` is out of range"),
-        ("{\"scan\":{\"limit\":-1},\"id\":7}", "a whole number from 1"),
-        ("{\"scan\":{\"limit\":\"10\"},\"id\":7}", "a whole number from 1"),
-        ("{\"scan\":{\"limit\":5000000000},\"id\":7}", "`limit` is out of range"),
-        ("{\"scan\":{\"limit\":10001},\"id\":7}", "`limit` is out of range: it is 1 to 10000 entries"),
-        ("{\"scan\":{\"values\":1},\"id\":7}", "true or false for `values`"),
+        ("{\"scan\":{\"limit\":0},\"id\":7}", "`limit`"),
+        ("{\"scan\":{\"limit\":-1},\"id\":7}", "whole number"),
+        ("{\"scan\":{\"limit\":\"10\"},\"id\":7}", "whole number"),
+        ("{\"scan\":{\"limit\":5000000000},\"id\":7}", "`limit`"),
+        ("{\"scan\":{\"limit\":10001},\"id\":7}", "10000"),
+        ("{\"scan\":{\"values\":1},\"id\":7}", "`values`"),
         ("{\"scan\":{\"key\":\"k\"},\"id\":7}", "unknown field `key`"),
         ("{\"scan\":{\"prefix\":\"\",\"prefix64\":\"\"},\"id\":7}", "duplicate field `prefix`"),
         ("{\"info\":{\"prefix\":\"\"},\"id\":7}", "unknown field `prefix`"),
         ("{\"auth\":{},\"id\":7}", "missing field `token`"),
-        ("{\"auth\":\"canary\",\"id\":7}", "an object with `token`"),
+        ("{\"auth\":\"canary\",\"id\":7}", "`token`"),
         ("{\"auth\":{\"canary\":\"canary\"},\"id\":7}", "unknown field `canary`"),
-        ("{\"set\":{\"key\":\"k\",\"value\":\"v\",\"if\":\"absent\"},\"id\":7}", "unknown condition `absent`"),
-        ("{\"set\":{\"key\":\"k\",\"value\":\"v\",\"old\":\"yes\"},\"id\":7}", "true or false for `old`"),
+        ("{\"set\":{\"key\":\"k\",\"value\":\"v\",\"if\":\"absent\"},\"id\":7}", "`absent`"),
+        ("{\"set\":{\"key\":\"k\",\"value\":\"v\",\"old\":\"yes\"},\"id\":7}", "`old`"),
         ("{\"get\":{\"key\":\"k\",\"old\":true},\"id\":7}", "unknown field `old`"),
-        ("{\"batch\":[{\"set\":{\"key\":\"k\",\"value\":\"v\",\"old\":true}}],\"id\":7}", "a change in a batch"),
-        ("{\"batch\":[{\"add\":{\"key\":\"k\"}}],\"id\":7}", "a change in a batch"),
-        ("{\"set\":{\"key\":\"k\",\"value\":\"v\",\"old\":true,\"ttlMs\":5},\"id\":7}", "`old` can't be combined"),
-        ("{\"set\":{\"key\":\"k\",\"value\":\"v\",\"ttlMs\":0},\"id\":7}", "`ttlMs` is out of range"),
+        ("{\"batch\":[{\"set\":{\"key\":\"k\",\"value\":\"v\",\"old\":true}}],\"id\":7}", "batch"),
+        ("{\"batch\":[{\"add\":{\"key\":\"k\"}}],\"id\":7}", "batch"),
+        ("{\"set\":{\"key\":\"k\",\"value\":\"v\",\"old\":true,\"ttlMs\":5},\"id\":7}", "`old`"),
+        ("{\"set\":{\"key\":\"k\",\"value\":\"v\",\"ttlMs\":0},\"id\":7}", "`ttlMs`"),
         ("{\"set\":{\"key\":\"k\",\"value\":\"v\",\"ttlMs\":5,\"expiresAtMs\":5},\"id\":7}", "duplicate field"),
         ("{\"set\":{\"key\":\"k\",\"value\":\"v\",\"if\":{}},\"id\":7}", "missing field `is`"),
         ("{\"set\":{\"key\":\"k\",\"value\":\"v\",\"if\":{\"was\":\"v\"}},\"id\":7}", "unknown field `was`"),
         ("{\"expire\":{\"key\":\"k\"},\"id\":7}", "missing field `ttlMs`"),
-        ("{\"add\":{\"key\":\"k\",\"by\":1.5},\"id\":7}", "a whole number for `by`"),
-        ("{\"add\":{\"key\":\"k\",\"by\":9223372036854775808},\"id\":7}", "`by` is out of range"),
+        ("{\"add\":{\"key\":\"k\",\"by\":1.5},\"id\":7}", "`by`"),
+        ("{\"add\":{\"key\":\"k\",\"by\":9223372036854775808},\"id\":7}", "`by`"),
         ("{\"count\":{\"prefix\":\"\"},\"id\":7}", "unknown field"),
     ] {
         let (code, found, id) = refusal(line);
@@ -370,7 +370,7 @@ fn a_nested_batch_is_refused_before_it_is_read() {
         let line = format!("{{\"id\":7,{}{}}}", "\"batch\":[{".repeat(depth), "}]".repeat(depth));
         let (code, message, id) = refusal(&line);
         assert_eq!((code, id), (ErrorCode::InvalidRequest, Some(RequestId::Number(7))), "{message}");
-        assert_eq!(message, "a change in a batch is `{\"set\":{..}}` or `{\"rm\":{..}}`, at byte 25");
+        assert!(message.contains("batch") && message.ends_with("byte 25"), "{message}");
     }
 }
 

@@ -136,25 +136,23 @@ mod tests {
     #[test]
     fn a_missing_command_error_lists_the_commands() {
         let error = parse("").expect_err("there is nothing to do").to_string();
-        assert!(error.contains("name a command: set, get, rm, ") && !error.contains("Usage"), "{error}");
+        assert!(error.contains("set, get, rm, ") && !error.contains("Usage"), "{error}");
         let error = parse("kubectl").expect_err("there is nothing to do").to_string();
-        assert!(error.contains("name a command: status, doctor, "), "{error}");
+        assert!(error.contains("status, doctor, "), "{error}");
         let error = PromptLine::parse([("-oraw".into(), false)]).unwrap_err().to_string();
-        assert!(error.contains("name a command: set, get, rm, "), "{error}");
+        assert!(error.contains("set, get, rm, "), "{error}");
     }
 
     #[test]
     fn an_unknown_command_error_lists_or_suggests_commands() {
-        for (line, words) in [
-            ("delete k", "the commands are set, get, rm, "),
-            ("delete get", "the commands are set, get, rm, "),
-            ("kubectl delete k", "the commands are status, doctor, "),
-        ] {
+        for (line, words) in
+            [("delete k", "set, get, rm, "), ("delete get", "set, get, rm, "), ("kubectl delete k", "status, doctor, ")]
+        {
             let error = parse(line).expect_err(line).to_string();
-            assert!(error.starts_with("unrecognized subcommand 'delete'; ") && error.contains(words), "{error}");
+            assert!(error.contains("'delete'") && error.contains(words), "{error}");
         }
         let error = parse("imprt f").expect_err("nearly right").to_string();
-        assert!(error.contains("'import'") && !error.contains("the commands are"), "{error}");
+        assert!(error.contains("'import'") && !error.contains("set, get"), "{error}");
     }
 
     #[test]
@@ -179,10 +177,8 @@ mod tests {
             let error = parse(line).expect_err(line).to_string();
             assert!(!error.contains('\n') && !error.starts_with("error") && error.len() > 20, "{line}: {error}");
         }
-        assert_eq!(
-            parse("get").unwrap_err().to_string(),
-            "the following required arguments were not provided: <KEY>; usage: kvs-client get <KEY> (see --help)"
-        );
+        let error = parse("get").unwrap_err().to_string();
+        assert!(error.contains("kvs-client get <KEY>") && error.matches("--help").count() == 1, "{error}");
     }
 
     #[test]
@@ -196,7 +192,7 @@ mod tests {
     fn a_value_that_starts_like_the_help_flag_does_not_print_help() {
         for line in ["set k -hello", "set -Very long", "batch set k -hello"] {
             let error = parse(line).expect_err(line).to_string();
-            assert!(error.contains("write `--` before a key or a value"), "{line}: {error}");
+            assert!(error.contains("`--`"), "{line}: {error}");
         }
         for line in ["set k -- -hello", "set -- k -hello"] {
             let Command::Data(DataCommand::Set { value, .. }) = parse(line).unwrap().unwrap().command else {

@@ -111,7 +111,10 @@ fn columns(fields: &[Vec<u8>]) -> Result<Columns, String> {
 mod tests {
     use super::*;
 
-    fn read(text: &[u8]) -> Result<Vec<(Vec<u8>, Vec<u8>)>, String> {
+    /// A key and its value.
+    type Pair = (Vec<u8>, Vec<u8>);
+
+    fn read(text: &[u8]) -> Result<Vec<Pair>, String> {
         let (mut records, mut found) = (Records::new(), Vec::new());
         for line in text.split_inclusive(|byte| *byte == b'\n') {
             found.extend(records.parse(line.to_vec())?.into_iter().map(|entry| (entry.key, entry.value)));

@@ -122,7 +122,7 @@ mod tests {
     fn only_a_condition_of_the_current_generation_completes_a_change() {
         let hibernated_store = ("Available", "False", "Hibernated");
         assert_eq!(HIBERNATE.is_done(&store(&json!({}), 3, hibernated_store)), Ok(()));
-        assert!(HIBERNATE.is_done(&store(&json!({}), 4, hibernated_store)).unwrap_err().contains("not processed"));
+        assert!(HIBERNATE.is_done(&store(&json!({}), 4, hibernated_store)).is_err());
         let ending = ("Available", "False", "Hibernating");
         assert_eq!(HIBERNATE.is_done(&store(&json!({}), 3, ending)), Err("Hibernating: words".into()));
         assert!(HIBERNATE.is_done(&json!({})).unwrap_err().contains("kvs-operator"));

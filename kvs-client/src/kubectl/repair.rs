@@ -287,12 +287,17 @@ mod tests {
             "keys": [{"key": "a\u{1b}b", "was_removal": true, "then": "removedKeyComesBack"}],
         }]});
         let text = text("shop/orders", &plan);
-        assert!(
-            text.starts_with("shop/orders: 21 keys can be saved, from 24 intact records\nlost: data/1.log"),
-            "{text}"
-        );
-        assert!(text.contains("a removal of \"a\\u{1b}b\": the removed key comes back"), "{text}");
-        assert!(text.contains("unreadable keys") && text.ends_with("2 more damaged places; see the Job's log"));
+        let expected: [&[&str]; 5] = [
+            &["shop/orders", "21 keys", "24 "],
+            &["data/1.log", "byte 7", "60 bytes", "the checksum differs"],
+            &["removal", "\"a\\u{1b}b\"", "comes back"],
+            &["unreadable"],
+            &[" 2 ", "log"],
+        ];
+        assert_eq!(text.lines().count(), expected.len(), "{text}");
+        for (line, parts) in text.lines().zip(expected) {
+            assert!(parts.iter().all(|part| line.contains(part)), "{line}");
+        }
         assert!(!is_sound(&plan) && is_sound(&json!({"savedKeys": 1, "losses": []})));
     }
 

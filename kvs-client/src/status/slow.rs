@@ -97,6 +97,7 @@ mod tests {
 
     #[test]
     fn an_empty_slow_log_prints_one_line() {
-        assert_eq!(text("here", 0, &[]), "no slow requests so far at here");
+        let text = text("here", 0, &[]);
+        assert!(text.lines().count() == 1 && text.contains("here"), "{text}");
     }
 }

@@ -100,6 +100,20 @@ impl Outcome {
         assert!(!line.is_empty() && !line.contains('\n'), "one line: {line:?}");
         line
     }
+
+    /// Like [`assert_fails`](Self::assert_fails), and asserts that the line contains each of these names.
+    #[track_caller]
+    pub fn assert_fails_naming(&self, code: i32, names: &[&str]) {
+        let line = self.assert_fails(code);
+        assert!(names.iter().all(|name| line.contains(name)), "want {names:?} in: {line}");
+    }
+
+    /// Like [`assert_fails`](Self::assert_fails), for a command with `-o json`. Returns the error's code for programs.
+    #[track_caller]
+    pub fn error_code(&self, exit: i32) -> String {
+        let error: serde_json::Value = serde_json::from_str(self.assert_fails(exit)).unwrap();
+        error["error"]["code"].as_str().unwrap().to_owned()
+    }
 }
 
 /// `kvs-client` with these arguments.
