@@ -132,14 +132,26 @@ impl FrameBuffer {
     }
 
     /// Shrinks the buffer after a long line has been consumed.
-    pub fn give_back(&mut self) {
+    pub fn shrink(&mut self) {
         self.shrink_above(KEPT_BUFFER_BYTES);
     }
 
     /// Frees all unused memory, even if the next line must allocate it again. Use this for idle connections and under
     /// memory pressure.
-    pub fn give_all_back(&mut self) {
+    pub fn shrink_fully(&mut self) {
         self.shrink_above(INITIAL_BUFFER_BYTES);
+    }
+
+    /// An alias of [`shrink`](Self::shrink).
+    #[doc(hidden)]
+    pub fn give_back(&mut self) {
+        self.shrink();
+    }
+
+    /// An alias of [`shrink_fully`](Self::shrink_fully).
+    #[doc(hidden)]
+    pub fn give_all_back(&mut self) {
+        self.shrink_fully();
     }
 
     fn shrink_above(&mut self, max_bytes: usize) {
@@ -160,7 +172,7 @@ impl FrameBuffer {
     /// Returns the free part of the buffer, which is never empty. After writing received bytes into it, call
     /// [`filled`](Self::filled) with their number.
     pub fn space(&mut self) -> &mut [u8] {
-        self.give_back();
+        self.shrink();
         let needed = self.capacity_needed_bytes();
         if self.start > 0 && (self.start == self.end || self.end == self.bytes.len()) {
             self.move_to_front();
@@ -268,7 +280,7 @@ mod tests {
         assert!(buffer.capacity_bytes() <= limit + 2, "{}", buffer.capacity_bytes());
         feed(&mut buffer, b"\n");
         assert!(buffer.next_line().unwrap().is_some());
-        buffer.give_back();
+        buffer.shrink();
         assert_eq!(buffer.capacity_bytes(), INITIAL_BUFFER_BYTES);
     }
 
@@ -285,7 +297,7 @@ mod tests {
         let mut buffer = FrameBuffer::new(1024 * 1024);
         feed(&mut buffer, &[&vec![b'x'; 1_000_000][..], b"\nthe next"].concat());
         assert!(buffer.next_line().unwrap().is_some());
-        buffer.give_back();
+        buffer.shrink();
         assert_eq!(buffer.capacity_bytes(), INITIAL_BUFFER_BYTES);
         feed(&mut buffer, b" line\n");
         assert_eq!(buffer.next_line(), Ok(Some(&b"the next line"[..])));

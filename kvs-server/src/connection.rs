@@ -9,6 +9,7 @@
 
 mod buffers;
 pub(crate) mod client;
+mod clock;
 pub(crate) mod close_reason;
 mod deadlines;
 mod dispatcher;
@@ -66,7 +67,7 @@ enum Event {
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     pub(crate) fn new(transport: Transport<S>, client: Arc<Client>, responses: Arc<ResponseQueue>) -> Self {
-        let now = Instant::now();
+        let now = clock::now();
         Self {
             transport,
             buffers: Buffers::new(Arc::clone(&client), responses, now),
@@ -83,14 +84,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         // When the current turn began; `None` if other connections have just had a turn.
         let mut turn_began = None;
         // The steps of a pass share one timestamp, because reading the clock costs as much as taking a lock.
-        let mut now = Instant::now();
+        let mut now = clock::now();
         loop {
             let is_long = now.duration_since(*turn_began.get_or_insert(now)) >= TURN_TIME;
             if has_more || is_long || self.buffers.writer.is_turn_over() {
                 self.buffers.writer.begin_turn();
                 self.buffers.record_memory();
                 tokio::task::yield_now().await;
-                now = Instant::now();
+                now = clock::now();
                 turn_began = Some(now);
             }
             if self.buffers.pipeline.responses.is_draining() {
@@ -123,7 +124,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 })
                 .await;
                 self.buffers.pipeline.responses.clear_waker();
-                now = Instant::now();
+                now = clock::now();
                 let Ok(Event::Wrote(count)) = event else { break event };
                 self.deadlines.record_progress(now);
                 self.buffers.writer.record_sent(count, now);
@@ -150,7 +151,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let has_worked = self.dispatcher.run_requests(&mut self.buffers, now) || has_input;
         let room_bytes = self.buffers.output_room_bytes();
         let Buffers { pipeline, writer, .. } = &mut self.buffers;
-        writer.write_completed(pipeline, room_bytes, || if has_worked { Instant::now() } else { now });
+        writer.write_completed(pipeline, room_bytes, || if has_worked { clock::now() } else { now });
         if writer.has_unknown_outcome() {
             self.intake.stop(CloseReason::OutcomeUnknown);
         }
@@ -174,7 +175,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
 
     /// Whether the connection has no work until more input arrives: all responses are sent and all input is decoded.
     fn is_idle(&self) -> bool {
-        let needs_pass = self.buffers.writer.is_turn_over() || self.buffers.is_memory_short();
+        let needs_pass = self.buffers.writer.is_turn_over() || self.buffers.is_pool_full();
         let is_closing = self.intake.close_reason().is_some() || self.client.session.is_locked_out();
         !(self.buffers.owes_responses() || self.buffers.reader.pending_bytes() > 0 || needs_pass || is_closing)
     }
@@ -200,7 +201,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             return Poll::Ready(Ok(Event::Woken));
         }
         if !writer.output.is_empty() {
-            writer.output.start_clock(Instant::now());
+            writer.output.start_clock(clock::now());
         }
         pipeline.responses.register_waker(context.waker());
         if self.has_work() {
@@ -213,10 +214,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Whether work arrived between the last pass and the registration of the waker.
     fn has_work(&self) -> bool {
         let pipeline = &self.buffers.pipeline;
-        let has_queued_work = !pipeline.has_only_new()
-            && pipeline.responses.has_work(self.buffers.output_room_bytes() > 0, self.dispatcher.may_start_job());
         let must_drain = pipeline.responses.is_draining() && self.intake.close_reason().is_none();
-        has_queued_work || !pipeline.new.is_empty() || must_drain || self.deadlines.has_authentication_changed()
+        pipeline.has_work(self.buffers.output_room_bytes() > 0, self.dispatcher.may_start_job())
+            || must_drain
+            || self.deadlines.has_authentication_changed()
     }
 
     /// Handles one event. Returns the close reason if the connection must be closed at once.

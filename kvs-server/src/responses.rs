@@ -1,9 +1,8 @@
-//! Keeps the pending requests of one connection in order until their responses are sent. The connection, its jobs and
-//! the engine's threads share this `ResponseQueue`.
+//! Keeps the requests of one connection in order, from their start until their responses are written. The connection,
+//! its jobs and the engine's threads share this `ResponseQueue`.
 //!
 //! Invariants:
 //! * requests begin, and responses are sent, in the order in which the requests were read;
-//! * a connection has at most one job;
 //! * the thread that completes the request at the front of the queue, or ends a job, wakes the connection;
 //! * the lock is held only for a push or a pop, never while waiting for the engine, a socket or another lock;
 //! * values beyond the connection's allowance are kept only if the memory pool has room for them.
@@ -22,21 +21,19 @@ use std::time::Instant;
 
 use futures::task::AtomicWaker;
 use kvs_engine::{Complete, Completion, Error, Outcome};
-use kvs_protocol::{Verb, WireError};
+use kvs_protocol::WireError;
 
 use crate::limits::TURN_BYTES;
 use crate::memory::{MemoryPool, MemoryReservation, too_many_bytes};
+use crate::operation::OperationName;
 
 use activity::ClientActivity;
 use commit_groups::{CommitGroup, CommitGroups};
-use pending::{PendingRequest, Progress, Times};
+use pending::{PendingRequest, Times, WaitingRequests};
 use reply::{Reply, internal_error};
 use watched::Watched;
 
-/// A request that a job has begun, with its number.
-pub(crate) type BegunRequest = (u64, Verb);
-
-/// The pending requests of one connection.
+/// The running and completed requests of one connection.
 pub(crate) struct ResponseQueue {
     /// This lock is last in the lock order: no other lock is taken while it is held.
     state: Mutex<State>,
@@ -52,29 +49,28 @@ pub(crate) struct ResponseQueue {
 }
 
 struct State {
-    requests: VecDeque<PendingRequest>,
-    /// The number of the first request that no job has begun.
-    next: u64,
-    /// How many requests wait for a job.
-    waiting: usize,
-    has_job: bool,
+    requests: VecDeque<(PendingRequest, Progress)>,
+    /// The requests that a job has not begun, from the end of the job until the connection takes them back.
+    returned: Option<WaitingRequests>,
     /// The size of the values in completed replies plus the size reserved for running requests, in bytes.
     value_bytes: usize,
     memory: MemoryReservation,
+}
+
+enum Progress {
+    Running {
+        began: Instant,
+        /// The memory that is reserved for the request's value, in bytes.
+        value_bytes: usize,
+    },
+    Done(Reply, Times),
 }
 
 impl ResponseQueue {
     pub(crate) fn new(pool: Arc<MemoryPool>, output_bytes: usize, commit_groups: Arc<CommitGroups>) -> Arc<Self> {
         let memory = MemoryReservation::new(pool);
         Arc::new(Self {
-            state: Mutex::new(State {
-                requests: VecDeque::new(),
-                next: 1,
-                waiting: 0,
-                has_job: false,
-                value_bytes: 0,
-                memory,
-            }),
+            state: Mutex::new(State { requests: VecDeque::new(), returned: None, value_bytes: 0, memory }),
             max_value_bytes: output_bytes.min(TURN_BYTES),
             commit_groups,
             draining: AtomicBool::default(),
@@ -84,60 +80,26 @@ impl ResponseQueue {
         })
     }
 
-    /// Adds requests that were just read.
-    pub(crate) fn push(&self, requests: &mut VecDeque<PendingRequest>) {
-        let mut state = self.lock();
-        state.waiting += requests.iter().filter(|request| matches!(request.progress, Progress::Waiting(_))).count();
-        state.requests.append(requests);
+    /// Adds a request that begins to run.
+    pub(crate) fn begin(&self, request: PendingRequest, now: Instant) {
+        self.lock().requests.push_back((request, Progress::Running { began: now, value_bytes: 0 }));
     }
 
-    /// Takes the completed requests at the front, until their values exceed `max_bytes`. `done` must be empty.
-    pub(crate) fn take_done(&self, max_bytes: usize, done: &mut VecDeque<PendingRequest>) {
-        let (mut count, mut taken_bytes) = (0, 0);
-        let mut state = self.lock();
-        while taken_bytes < max_bytes
-            && let Some(PendingRequest { progress: Progress::Done(reply, _), .. }) = state.requests.get(count)
-        {
-            taken_bytes += reply.value_bytes();
-            count += 1;
-        }
-        if count == state.requests.len() {
-            // Usually all requests are completed. Swapping the queues then avoids copying them.
-            std::mem::swap(&mut state.requests, done);
-        } else {
-            done.extend(state.requests.drain(..count));
-        }
-        state.set_value_bytes(|bytes| bytes - taken_bytes);
+    /// Adds a request and completes it with an error.
+    pub(crate) fn refuse(&self, request: PendingRequest, error: WireError, now: Instant) {
+        let number = request.number;
+        self.begin(request, now);
+        self.finish(number, Reply::Refused(error));
     }
 
-    /// Marks a job as running and returns `true`, if no job is running and a request waits for one.
-    pub(crate) fn start_job(&self) -> bool {
+    /// Takes the first request, if it is completed.
+    pub(crate) fn take_done(&self) -> Option<(PendingRequest, Reply, Times)> {
         let mut state = self.lock();
-        let starts = self.needs_job(&state);
-        state.has_job |= starts;
-        starts
-    }
-
-    fn needs_job(&self, state: &State) -> bool {
-        state.waiting > 0 && !state.has_job && state.value_bytes < self.max_value_bytes
-    }
-
-    /// Marks up to `count` waiting requests as running, and moves their verbs into `begun`.
-    pub(crate) fn begin_requests(&self, count: usize, now: Instant, begun: &mut VecDeque<BegunRequest>) {
-        let mut state = self.lock();
-        let State { requests, next, waiting, .. } = &mut *state;
-        let index = requests.partition_point(|request| request.number < *next);
-        begun.reserve(count.min(requests.len() - index));
-        for request in requests.range_mut(index..).take(count) {
-            *next = request.number + 1;
-            let running = Progress::Running { began: now, value_bytes: 0 };
-            if matches!(request.progress, Progress::Waiting(_))
-                && let Progress::Waiting(verb) = std::mem::replace(&mut request.progress, running)
-            {
-                begun.push_back((request.number, verb));
-                *waiting -= 1;
-            }
-        }
+        let (request, Progress::Done(reply, times)) = state.requests.pop_front_if(|(_, first)| first.is_done())? else {
+            return None;
+        };
+        state.set_value_bytes(|bytes| bytes - reply.value_bytes());
+        Some((request, reply, times))
     }
 
     /// Whether there is room for the value of another request.
@@ -145,34 +107,15 @@ impl ResponseQueue {
         self.lock().value_bytes < self.max_value_bytes
     }
 
-    /// Ends a job. The requests in `begun` have not reached the engine, and return to the queue.
-    pub(crate) fn end_job(&self, begun: &mut VecDeque<BegunRequest>) {
-        let mut state = self.lock();
-        state.has_job = false;
-        if let Some((first, _)) = begun.front() {
-            state.next = *first;
-            state.waiting += begun.len();
-        }
-        for (number, verb) in begun.drain(..) {
-            if let Some(request) = state.request(number) {
-                request.progress = Progress::Waiting(verb);
-            }
-        }
-        drop(state);
+    /// Ends a job, and returns the requests that it has not begun to the connection.
+    pub(crate) fn end_job(&self, waiting: WaitingRequests) {
+        self.lock().returned = Some(waiting);
         self.connection.wake();
     }
 
-    /// Refuses all requests that wait for a job.
-    pub(crate) fn refuse_waiting(&self, error: &WireError) {
-        let now = Instant::now();
-        let mut state = self.lock();
-        state.waiting = 0;
-        for request in &mut state.requests {
-            if matches!(request.progress, Progress::Waiting(_)) {
-                let times = Times { began: now, ended: now, sync: None };
-                request.progress = Progress::Done(Reply::Refused(error.clone()), times);
-            }
-        }
+    /// The requests that the job has not begun; `None` until the job ends.
+    pub(crate) fn take_returned(&self) -> Option<WaitingRequests> {
+        self.lock().returned.take()
     }
 
     /// Reserves memory for the value that a request reads. Returns `false` if there is no room.
@@ -182,7 +125,7 @@ impl ResponseQueue {
         if !state.memory.try_set(all_bytes, bytes) {
             return false;
         }
-        if let Some(PendingRequest { progress: Progress::Running { value_bytes, .. }, .. }) = state.request(number) {
+        if let Some((_, Progress::Running { value_bytes, .. })) = state.request(number) {
             *value_bytes = bytes;
             state.value_bytes = all_bytes;
         }
@@ -202,9 +145,8 @@ impl ResponseQueue {
     /// Completes a request. `group` is the commit group that is being completed. A second reply is ignored.
     fn finish_after(&self, number: u64, reply: Reply, group: Option<CommitGroup>) {
         let mut state = self.lock();
-        let Some(request) = state.request(number) else { return };
-        let Progress::Running { began, value_bytes: reserved_bytes } = request.progress else { return };
-        let operation = request.operation;
+        let Some((request, Progress::Running { began, value_bytes })) = state.request(number) else { return };
+        let (operation, began, reserved_bytes) = (request.operation, *began, *value_bytes);
         let mut reply = reply.without_unused_value(operation);
         let bytes = reply.value_bytes();
         // The value can be larger than the reservation if another client has replaced it meanwhile. A value that was
@@ -220,9 +162,9 @@ impl ResponseQueue {
         let group = group.filter(|_| operation.is_change());
         let ended = group.map_or_else(Instant::now, |group| group.ended);
         let times = Times { began, ended, sync: group.map(|group| group.sync) };
-        let is_first = state.requests.front().is_some_and(|first| first.number == number);
-        if let Some(request) = state.request(number) {
-            request.progress = Progress::Done(reply, times);
+        let is_first = state.requests.front().is_some_and(|(first, _)| first.number == number);
+        if let Some((_, progress)) = state.request(number) {
+            *progress = Progress::Done(reply, times);
         }
         drop(state);
         if is_first && let Some(waker) = self.connection.take() {
@@ -230,18 +172,15 @@ impl ResponseQueue {
         }
     }
 
-    /// When the oldest pending request was received, if the connection is waiting for the server to complete it.
-    pub(crate) fn oldest(&self) -> Option<Instant> {
-        let state = self.lock();
-        let first = state.requests.front()?;
-        first.operation.is_short().then_some(first.received)
+    /// The operation and the arrival time of the first request.
+    pub(crate) fn first(&self) -> Option<(OperationName, Instant)> {
+        self.lock().requests.front().map(|(first, _)| (first.operation, first.received))
     }
 
-    /// Whether the connection has work: it can write a response (`may_write`) or start a job (`may_start`).
-    pub(crate) fn has_work(&self, may_write: bool, may_start: bool) -> bool {
+    /// Whether a job has ended, or the connection can write a response (`may_write`).
+    pub(crate) fn has_work(&self, may_write: bool) -> bool {
         let state = self.lock();
-        let is_done = state.requests.front().is_some_and(|first| matches!(first.progress, Progress::Done(..)));
-        is_done && may_write || may_start && self.needs_job(&state)
+        state.returned.is_some() || may_write && state.requests.front().is_some_and(|(_, first)| first.is_done())
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -286,14 +225,20 @@ impl ResponseQueue {
 
 impl State {
     /// The request with this number, if it is still in the queue.
-    fn request(&mut self, number: u64) -> Option<&mut PendingRequest> {
-        let index = number.checked_sub(self.requests.front()?.number)?;
+    fn request(&mut self, number: u64) -> Option<&mut (PendingRequest, Progress)> {
+        let index = number.checked_sub(self.requests.front()?.0.number)?;
         self.requests.get_mut(usize::try_from(index).ok()?)
     }
 
     fn set_value_bytes(&mut self, change: impl FnOnce(usize) -> usize) {
         self.value_bytes = change(self.value_bytes);
         self.memory.set(self.value_bytes);
+    }
+}
+
+impl Progress {
+    const fn is_done(&self) -> bool {
+        matches!(self, Self::Done(..))
     }
 }
 

@@ -13,6 +13,7 @@ use tokio::time::Sleep;
 
 use super::buffers::Buffers;
 use super::client::Client;
+use super::clock;
 use super::close_reason::CloseReason;
 use super::intake::Intake;
 use super::stalled_reader;
@@ -48,7 +49,7 @@ impl Deadlines {
             self.authenticate_by = None;
             return false;
         }
-        let now = Instant::now();
+        let now = clock::now();
         now >= *self.authenticate_by.get_or_insert(now + self.client.limits.auth_deadline)
     }
 
@@ -71,9 +72,9 @@ impl Deadlines {
         let deadline = has_deadline.then(|| self.next(intake, buffers).0);
         // The use of the memory pool can change without waking this connection, so the connection checks the pool
         // periodically.
-        let depends_on_pool = is_unread && (buffers.memory.is_beyond_allowance() || buffers.is_memory_short());
-        let check_pool_at = depends_on_pool.then(|| Instant::now() + UNTAKEN_RETRY);
-        let retry_read_at = intake.starved_since().map(|_| Instant::now() + IN_FLIGHT_RETRY);
+        let depends_on_pool = is_unread && (buffers.memory.is_beyond_allowance() || buffers.is_pool_full());
+        let check_pool_at = depends_on_pool.then(|| clock::now() + UNTAKEN_RETRY);
+        let retry_read_at = intake.starved_since().map(|_| clock::now() + IN_FLIGHT_RETRY);
         // The timer is reset only if the new deadline is earlier. Resetting it for each request would cost more than an
         // occasional early wake-up.
         if let Some(earliest) = [deadline, check_pool_at, retry_read_at, retry_job_at].into_iter().flatten().min()
@@ -91,7 +92,7 @@ impl Deadlines {
         let (deadline, reason) = if let Some(deadline) = read_by {
             (deadline, CloseReason::Unread)
         } else if buffers.owes_responses() {
-            (Instant::now() + limits.idle_time(), CloseReason::Timeout)
+            (clock::now() + limits.idle_time(), CloseReason::Timeout)
         } else if let Some(began) = intake.request_began() {
             (began + limits.frame_deadline + transfer_time(buffers.reader.pending_bytes()), CloseReason::Timeout)
         } else {

@@ -1,4 +1,4 @@
-//! Passes the new requests of a connection to the thread pool as one job, and retries while the pool's queue is full.
+//! Passes the waiting requests of a connection to the thread pool as one job, and retries while the pool is full.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -30,19 +30,23 @@ impl Dispatcher {
         self.retry_at().is_none_or(|retry_at| Instant::now() >= retry_at)
     }
 
-    /// Runs the new requests: on the fast path if possible, else in a job. Returns `true` if requests may have run
+    /// Runs the waiting requests: on the fast path if possible, else in a job. Returns `true` if requests may have run
     /// during the call.
     pub(super) fn run_requests(&mut self, buffers: &mut Buffers, now: Instant) -> bool {
+        buffers.pipeline.reclaim();
         if !fast_path::answer_gets(&self.client, buffers, now) {
             return true;
         }
         let (shared, pipeline) = (&self.client.shared, &mut buffers.pipeline);
-        pipeline.submit();
-        if pipeline.is_empty() || !self.may_start_job() || !pipeline.responses.start_job() {
+        pipeline.complete_refused(now);
+        if !pipeline.needs_job() || !self.may_start_job() {
             return false;
         }
-        let job = Job::new(&self.client, Arc::clone(&pipeline.responses));
-        if shared.pool.spawn(move || job.run()).is_ok() {
+        let job = Job::new(&self.client, Arc::clone(&pipeline.responses), pipeline.lend());
+        let is_accepted = shared.pool.spawn(move || job.run()).is_ok();
+        // A job that ran inline, or that the pool refused, has already ended.
+        pipeline.reclaim();
+        if is_accepted {
             self.backoff = None;
             return true;
         }
@@ -54,7 +58,10 @@ impl Dispatcher {
         self.backoff = (!gives_up).then_some((since, now + QUEUE_RETRY));
         if gives_up {
             shared.metrics.pool.refused();
-            pipeline.responses.refuse_waiting(&queue_is_full());
+            for (_, verb) in pipeline.waiting.iter_mut().filter(|(_, verb)| verb.is_ok()) {
+                *verb = Err(queue_is_full());
+            }
+            pipeline.complete_refused(now);
         }
         false
     }

@@ -11,13 +11,13 @@ use crate::handler::{PREFETCHED_REQUESTS, key_batch};
 use crate::limits::TURN_TIME;
 use crate::responses::pending::Times;
 
-/// Writes the responses to the `get` requests that come first among the new requests. All other requests, and gets that
-/// fail, are left to a job. Returns `false` if the connection's turn is over.
+/// Writes the responses to the `get` requests that come first among the waiting requests. All other requests, and gets
+/// that fail, are left to a job. Returns `false` if the connection's turn is over.
 pub(super) fn answer_gets(client: &Client, buffers: &mut Buffers, now: Instant) -> bool {
     let may_begin = client.shared.pool.is_inline()
-        && buffers.pipeline.has_only_new()
+        && buffers.pipeline.are_all_waiting()
         && buffers.output_room_bytes() > 0
-        && !buffers.is_memory_short();
+        && !buffers.is_pool_full();
     if !may_begin || buffers.pipeline.plain_gets(0).next().is_none() {
         return true;
     }
@@ -35,7 +35,7 @@ pub(super) fn answer_gets(client: &Client, buffers: &mut Buffers, now: Instant) 
                 if bytes > 0 && !memory.try_set(used_bytes, bytes) {
                     return false;
                 }
-                writer.write_value(&pipeline.new[done].format, value);
+                writer.write_value(&pipeline.waiting[done].0.format, value);
                 hits += u64::from(value.is_some());
                 done += 1;
                 // The limits are checked after the value is written, so one value may exceed them.
@@ -55,14 +55,14 @@ pub(super) fn answer_gets(client: &Client, buffers: &mut Buffers, now: Instant) 
     has_room
 }
 
-/// Removes the first `count` new requests, which began to run at `began`, and records them as completed.
+/// Removes the first `count` waiting requests, which began to run at `began`, and records them as completed.
 fn complete_gets(client: &Client, buffers: &mut Buffers, count: usize, hits: u64, began: Instant) {
     let now = Instant::now();
     let (pipeline, stalled_until) = (&mut buffers.pipeline, buffers.writer.stalled_until());
-    let times = pipeline.new.range(..count).map(|get| now.duration_since(get.received.max(stalled_until)));
+    let times = pipeline.waiting.range(..count).map(|(get, _)| now.duration_since(get.received.max(stalled_until)));
     client.shared.metrics.requests.gets_answered(hits, times);
     for _ in 0..count {
-        let request = pipeline.new.pop_front().expect("each value belongs to a new request");
+        let (request, _) = pipeline.waiting.pop_front().expect("each value belongs to a waiting request");
         pipeline.release(&request);
         if now.duration_since(request.received) >= client.limits.slow_request {
             client.log_slow(&request, Times { began, ended: now, sync: None }, None, now);

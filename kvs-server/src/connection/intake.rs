@@ -12,6 +12,7 @@ use tokio::net::TcpStream;
 
 use super::buffers::Buffers;
 use super::client::Client;
+use super::clock;
 use super::close_reason::CloseReason;
 use super::reader::Received;
 use crate::operation::OperationName;
@@ -85,7 +86,7 @@ impl Intake {
         self.close_reason = Some(reason);
         self.request_began = None;
         buffers.reader.discard();
-        buffers.pipeline.push_refused(error, format, now);
+        buffers.pipeline.push(Err(error), format, now);
     }
 
     /// Decides what happens to the next input, and reserves the memory for a long request. `is_backing_off` means that
@@ -96,10 +97,8 @@ impl Intake {
             return Input::Discard;
         }
         let may_read = self.close_reason.is_none() && !is_backing_off;
-        let accepts_requests = may_read
-            && buffers.may_accept_request()
-            && buffers.output_room_bytes() > 0
-            && (buffers.pipeline.has_only_new() || buffers.pipeline.responses.has_room());
+        let accepts_requests =
+            may_read && buffers.may_accept_request() && buffers.output_room_bytes() > 0 && buffers.pipeline.has_room();
         if !accepts_requests {
             self.starved_since = None;
             // The client can't complete a request while the server does not read, so the request's deadline is
@@ -109,7 +108,7 @@ impl Intake {
                 && !buffers.writer.output.is_empty()
                 && !self.client.session.is_unauthenticated()
                 && !buffers.reader.is_full()
-                && !buffers.is_memory_short();
+                && !buffers.is_pool_full();
             if !reads_ahead {
                 return Input::Pause;
             }
@@ -120,7 +119,7 @@ impl Intake {
             return Input::Buffer;
         }
         if accepts_requests {
-            self.starved_since.get_or_insert_with(Instant::now);
+            self.starved_since.get_or_insert_with(clock::now);
         }
         Input::Pause
     }
@@ -148,10 +147,10 @@ impl Intake {
             }
             return false;
         }
-        buffers.shrink_if_memory_is_short();
+        buffers.shrink_if_pool_is_full();
         self.client.shared.handler.commit_if_due(|| now);
         let has_more = self.decode(buffers, now);
-        buffers.reader.buffer().give_back();
+        buffers.reader.buffer().shrink();
         let received = std::mem::take(&mut buffers.reader.received);
         if received > 0 {
             self.client.shared.metrics.requests.received(protocol, received);
@@ -176,17 +175,17 @@ impl Intake {
             };
             match received {
                 Received::Nothing => {}
-                Received::Request(verb, format) => buffers.pipeline.push(verb, format, now),
+                Received::Request(verb, format) => buffers.pipeline.push(Ok(verb), format, now),
                 Received::LastRequest(verb, format) => {
-                    buffers.pipeline.push(verb, format, now);
+                    buffers.pipeline.push(Ok(verb), format, now);
                     self.close_reason = Some(CloseReason::Quit);
                 }
-                Received::Refused(error, format) => buffers.pipeline.push_refused(error, format, now),
+                Received::Refused(error, format) => buffers.pipeline.push(Err(error), format, now),
                 Received::Unsupported(missing, error) => {
                     if is_authenticated {
                         self.client.shared.unsupported.note(missing, &buffers.reader.library(), self.client.number);
                     }
-                    buffers.pipeline.push_refused(error, buffers.reader.plain_format(), now);
+                    buffers.pipeline.push(Err(error), buffers.reader.plain_format(), now);
                 }
                 Received::Unreadable(error, format) => {
                     self.end_with(buffers, CloseReason::Protocol, error, format, now)

@@ -1,9 +1,8 @@
 //! Runs the waiting requests of one connection as a `Job`, on a thread that the pool chooses.
 //!
-//! Invariant: when a job ends, each request that it has begun gets a reply or returns to the queue, and the connection
-//! is woken. This also holds if the job is refused or panics.
+//! Invariant: when a job ends, each request that it has begun gets a reply, and the other requests return to the
+//! connection. This also holds if the job is refused or panics.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -13,8 +12,9 @@ use super::client::Client;
 use crate::access::Session;
 use crate::handler::{Handler, PREFETCHED_REQUESTS};
 use crate::limits::TURN_TIME;
+use crate::responses::ResponseQueue;
+use crate::responses::pending::WaitingRequests;
 use crate::responses::reply::{Reply, internal_error};
-use crate::responses::{BegunRequest, ResponseQueue};
 
 /// A job that runs the waiting requests of one connection.
 pub(super) struct Job {
@@ -24,50 +24,52 @@ pub(super) struct Job {
     /// Whether the job runs on a thread that serves sockets. In that case, its writes are committed when that thread
     /// has nothing else to do.
     is_inline: bool,
-    /// Requests that the job has begun and not completed.
-    begun: VecDeque<BegunRequest>,
+    waiting: WaitingRequests,
     /// The number of the request that is running.
     current: Option<u64>,
 }
 
 impl Job {
-    pub(super) fn new(client: &Client, responses: Arc<ResponseQueue>) -> Self {
+    pub(super) fn new(client: &Client, responses: Arc<ResponseQueue>, waiting: WaitingRequests) -> Self {
         let (handler, session) = (Arc::clone(&client.shared.handler), Arc::clone(&client.session));
         let is_inline = client.shared.pool.is_inline();
-        Self { handler, session, responses, is_inline, begun: VecDeque::new(), current: None }
+        Self { handler, session, responses, is_inline, waiting, current: None }
     }
 
     /// Runs requests until the response queue has no room for more values, or for at most [`TURN_TIME`].
     pub(super) fn run(mut self) {
         let began = Instant::now();
-        let (mut now, mut is_first) = (began, true);
-        while now.duration_since(began) < TURN_TIME {
-            self.responses.begin_requests(PREFETCHED_REQUESTS, now, &mut self.begun);
-            let has_more = self.begun.len() == PREFETCHED_REQUESTS;
-            self.handler.prefetch(self.begun.iter().map(|(_, verb)| verb));
-            let mut has_room = self.responses.has_room();
-            while has_room && let Some((number, verb)) = self.begun.pop_front() {
-                self.current = Some(number);
-                if self.handler.is_slow(&verb) {
-                    return self.run_slowly(number, verb);
-                }
-                if is_first {
-                    is_first = false;
-                } else {
-                    // Commits earlier writes if they have waited long enough, because the previous request may have
-                    // been a slow disk read.
-                    self.handler.commit_if_due(Instant::now);
-                }
-                // The response to a `set` has no value. So a `set` skips the check for room in the response queue,
-                // which takes a lock.
-                let has_value = !matches!(verb, Verb::Set { .. });
-                self.do_request(number, verb);
-                has_room = !has_value || self.responses.has_room();
+        let mut now = began;
+        for count in 0.. {
+            if count % PREFETCHED_REQUESTS == 0 {
+                self.handler.prefetch(self.waiting.iter().take(PREFETCHED_REQUESTS).flat_map(|(_, verb)| verb));
             }
-            if !has_more || !self.begun.is_empty() {
+            let (request, verb) = match self.waiting.pop_front() {
+                Some((request, Ok(verb))) => (request, verb),
+                Some((request, Err(error))) => {
+                    self.responses.refuse(request, error, now);
+                    continue;
+                }
+                None => return,
+            };
+            let number = request.number;
+            self.responses.begin(request, now);
+            self.current = Some(number);
+            if self.handler.is_slow(&verb) {
+                return self.run_slowly(number, verb);
+            }
+            // The response to a `set` has no value, so a `set` skips the check for room, which takes a lock.
+            let has_value = !matches!(verb, Verb::Set { .. });
+            self.do_request(number, verb);
+            if self.waiting.is_empty() || has_value && !self.responses.has_room() {
                 return;
             }
+            // The request may have been a slow disk read, so earlier writes may be due for their commit.
             now = Instant::now();
+            self.handler.commit_if_due(|| now);
+            if now.duration_since(began) >= TURN_TIME {
+                return;
+            }
         }
     }
 
@@ -93,7 +95,7 @@ impl Drop for Job {
         if !self.is_inline {
             self.handler.commit();
         }
-        self.responses.end_job(&mut self.begun);
+        self.responses.end_job(std::mem::take(&mut self.waiting));
     }
 }
 

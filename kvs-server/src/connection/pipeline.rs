@@ -1,7 +1,9 @@
-//! Counts the pending requests of a connection and their memory, without a lock. Newly decoded requests wait here until
-//! they are submitted to the [`ResponseQueue`].
+//! Tracks the pending requests of a connection and their memory, without a lock. A request passes through two queues:
+//! it waits here until it begins, and then stays in the [`ResponseQueue`] until its response is written.
+//!
+//! Invariant: a connection has at most one job. The job borrows the waiting requests, and returns those that it has not
+//! begun. No other request begins meanwhile.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -10,7 +12,7 @@ use kvs_protocol::{Verb, WireError};
 
 use crate::operation::{OperationName, payload_bytes};
 use crate::responses::ResponseQueue;
-use crate::responses::pending::{PendingRequest, Progress, ResponseFormat, Times};
+use crate::responses::pending::{PendingRequest, ResponseFormat, Times, WaitingRequests};
 use crate::responses::reply::Reply;
 
 /// The memory that the queue entries of a pending request use, in bytes. It excludes the key and the value.
@@ -20,11 +22,12 @@ const SPARE_REQUESTS: usize = 32;
 
 /// The pending requests of one connection.
 pub(super) struct Pipeline {
-    /// Requests that are decoded and not submitted yet.
-    pub(super) new: VecDeque<PendingRequest>,
+    pub(super) waiting: WaitingRequests,
     pub(super) responses: Arc<ResponseQueue>,
-    /// How many requests are in `responses`.
-    queued: usize,
+    /// The operation and the arrival time of the first request that a job has borrowed; `None` if there is no job.
+    lent: Option<(OperationName, Instant)>,
+    /// The number of pending requests in both queues and in the job.
+    len: usize,
     /// The memory of all pending requests, in bytes.
     bytes: usize,
     /// The number of the last request.
@@ -34,74 +37,102 @@ pub(super) struct Pipeline {
 
 impl Pipeline {
     pub(super) fn new(responses: Arc<ResponseQueue>) -> Self {
-        Self { new: VecDeque::new(), responses, queued: 0, bytes: 0, last: 0, last_is_backup: false }
+        Self {
+            waiting: WaitingRequests::new(),
+            responses,
+            lent: None,
+            len: 0,
+            bytes: 0,
+            last: 0,
+            last_is_backup: false,
+        }
     }
 
-    /// Adds a request.
-    pub(super) fn push(&mut self, verb: Verb, format: ResponseFormat, now: Instant) {
-        let operation = OperationName::of(&verb);
-        self.last_is_backup = operation == OperationName::Backup;
-        let bytes = payload_bytes(&verb) + format.held_bytes();
-        self.add(operation, format, bytes, Progress::Waiting(verb), now);
-    }
-
-    /// Adds a refused request, so that its error is sent in order.
-    pub(super) fn push_refused(&mut self, error: WireError, format: ResponseFormat, now: Instant) {
-        let bytes = error.message.len();
-        let progress = Progress::Done(Reply::Refused(error), Times { began: now, ended: now, sync: None });
-        self.add(OperationName::Invalid, format, bytes, progress, now);
-    }
-
-    fn add(
-        &mut self,
-        operation: OperationName,
-        format: ResponseFormat,
-        bytes: usize,
-        progress: Progress,
-        now: Instant,
-    ) {
+    /// Adds a request. A refused request is added with its error, so that the error is sent in order.
+    pub(super) fn push(&mut self, verb: Result<Verb, WireError>, format: ResponseFormat, received: Instant) {
+        let operation = verb.as_ref().map_or(OperationName::Invalid, OperationName::of);
+        let own_bytes = verb.as_ref().map_or_else(|error| error.message.len(), payload_bytes);
+        let bytes = REQUEST_OVERHEAD_BYTES + own_bytes + format.held_bytes();
         self.last += 1;
-        let bytes = REQUEST_OVERHEAD_BYTES + bytes;
+        self.last_is_backup = operation == OperationName::Backup;
+        self.len += 1;
         self.bytes += bytes;
-        self.new.push_back(PendingRequest { number: self.last, operation, format, bytes, received: now, progress });
+        self.waiting.push_back((PendingRequest { number: self.last, operation, format, bytes, received }, verb));
     }
 
-    /// Passes the new requests to the queue.
-    pub(super) fn submit(&mut self) {
-        if !self.new.is_empty() {
-            self.queued += self.new.len();
-            self.responses.push(&mut self.new);
+    /// Whether the first waiting request can run in a new job.
+    pub(super) fn needs_job(&self) -> bool {
+        self.lent.is_none() && !self.waiting.is_empty() && self.has_room()
+    }
+
+    /// Hands the waiting requests to a new job.
+    pub(super) fn lend(&mut self) -> WaitingRequests {
+        self.lent = self.waiting.front().map(|(first, _)| (first.operation, first.received));
+        std::mem::take(&mut self.waiting)
+    }
+
+    /// Takes back the requests that the job has not begun, if the job has ended.
+    pub(super) fn reclaim(&mut self) {
+        if self.lent.is_some()
+            && let Some(mut returned) = self.responses.take_returned()
+        {
+            returned.append(&mut self.waiting);
+            self.waiting = returned;
+            self.lent = None;
         }
     }
 
-    /// Takes the completed requests at the front, until their values exceed `max_bytes`. `done` must be empty.
-    pub(super) fn take_done(&mut self, max_bytes: usize, done: &mut VecDeque<PendingRequest>) {
-        if self.queued > 0 {
-            self.responses.take_done(max_bytes, done);
-            self.queued -= done.len();
+    /// Completes the refused requests at the front, which need no job.
+    pub(super) fn complete_refused(&mut self, now: Instant) {
+        while self.is_first_refused()
+            && let Some((request, Err(error))) = self.waiting.pop_front()
+        {
+            self.responses.refuse(request, error, now);
         }
     }
 
-    /// Subtracts the memory of a request from the total after its response is written.
+    fn is_first_refused(&self) -> bool {
+        self.lent.is_none() && self.waiting.front().is_some_and(|(_, verb)| verb.is_err())
+    }
+
+    /// Takes the first request, if it is completed.
+    pub(super) fn take_done(&mut self) -> Option<(PendingRequest, Reply, Times)> {
+        if self.are_all_waiting() { None } else { self.responses.take_done() }
+    }
+
+    /// Stops counting a request after its response is written.
     pub(super) fn release(&mut self, request: &PendingRequest) {
+        self.len -= 1;
         self.bytes -= request.bytes;
     }
 
-    /// The keys of the consecutive plain gets among the new requests, from index `first` on. A plain get is a `get`
+    /// The keys of the consecutive plain gets among the waiting requests, from index `first` on. A plain get is a `get`
     /// whose response contains only the value.
     pub(super) fn plain_gets(&self, first: usize) -> impl Iterator<Item = &[u8]> {
-        self.new.range(first..).map_while(|request| match (&request.progress, &request.format) {
-            (
-                Progress::Waiting(Verb::Get { key }),
-                ResponseFormat::Json(_) | ResponseFormat::Resp(RespReply::Value),
-            ) => Some(key.as_slice()),
+        self.waiting.range(first..).map_while(|(request, verb)| match (verb, &request.format) {
+            (Ok(Verb::Get { key }), ResponseFormat::Json(_) | ResponseFormat::Resp(RespReply::Value)) => {
+                Some(key.as_slice())
+            }
             _ => None,
         })
     }
 
-    /// Whether no request is in the queue, so that a new one may run at once.
-    pub(super) fn has_only_new(&self) -> bool {
-        self.queued == 0
+    /// Whether no pending request has begun, so that the first one may be answered at once.
+    pub(super) fn are_all_waiting(&self) -> bool {
+        self.len == self.waiting.len()
+    }
+
+    /// Whether the response queue has room for the value of another request.
+    pub(super) fn has_room(&self) -> bool {
+        self.are_all_waiting() || self.responses.has_room()
+    }
+
+    /// Whether a job has ended, a response can be written (`may_write`), or a request can begin (`may_start_job`).
+    pub(super) fn has_work(&self, may_write: bool, may_start_job: bool) -> bool {
+        let is_in_progress = self.lent.is_some() || !self.are_all_waiting();
+        self.is_first_refused()
+            || may_start_job && self.needs_job()
+            || is_in_progress && self.responses.has_work(may_write)
     }
 
     /// Whether the last pending request is a backup. A backup runs on its own thread, so later requests would overtake
@@ -111,11 +142,11 @@ impl Pipeline {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.queued + self.new.len()
+        self.len
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.len() == 0
+        self.len == 0
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -124,20 +155,19 @@ impl Pipeline {
 
     /// When the oldest request was received; `None` if its operation is expected to take long, such as a scan.
     pub(super) fn oldest(&self) -> Option<Instant> {
-        if self.queued > 0 {
-            return self.responses.oldest();
-        }
-        self.new.front().filter(|first| first.operation.is_short()).map(|first| first.received)
+        let begun = if self.are_all_waiting() { None } else { self.responses.first().or(self.lent) };
+        let first = begun.or_else(|| self.waiting.front().map(|(first, _)| (first.operation, first.received)));
+        first.filter(|(operation, _)| operation.is_short()).map(|(_, received)| received)
     }
 
     /// Whether a burst of requests has left spare memory behind.
     pub(super) fn has_spare_memory(&self) -> bool {
-        self.new.capacity() > SPARE_REQUESTS
+        self.waiting.capacity() > SPARE_REQUESTS
     }
 
     /// Frees spare memory.
     pub(super) fn trim(&mut self) {
-        self.new.shrink_to_fit();
+        self.waiting.shrink_to_fit();
         self.responses.trim();
     }
 }

@@ -193,7 +193,7 @@ impl RequestReader {
     /// Frees input that will not be decoded.
     pub(super) fn discard(&mut self) {
         self.frames.consume(self.frames.pending().len());
-        self.frames.give_all_back();
+        self.frames.shrink_fully();
     }
 
     /// The number of received bytes that are not decoded yet.

@@ -1,7 +1,6 @@
 //! Encodes the responses to completed requests into the output buffer, in the order of the requests and in the client's
 //! protocol.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
@@ -25,8 +24,6 @@ pub(super) struct ResponseWriter {
     /// The backup that is being sent. No request is accepted meanwhile.
     backup: Option<BackupResponse>,
     has_unknown_outcome: bool,
-    /// Requests whose responses are being written. The queue is empty between turns, and is kept to reuse its memory.
-    pub(super) done: VecDeque<PendingRequest>,
     /// Bytes of values that were written in this turn.
     turn_bytes: usize,
     stalled_until: Instant,
@@ -47,7 +44,6 @@ impl ResponseWriter {
             resp: Replies::default(),
             backup: None,
             has_unknown_outcome: false,
-            done: VecDeque::new(),
             turn_bytes: 0,
             stalled_until: now,
         }
@@ -59,19 +55,12 @@ impl ResponseWriter {
 
     /// Writes the responses to the completed requests at the front of the pipeline, until their values exceed
     /// `room_bytes`. Calls `now` only if a request is completed.
-    pub(super) fn write_completed(
-        &mut self,
-        pipeline: &mut Pipeline,
-        room_bytes: usize,
-        now: impl FnOnce() -> Instant,
-    ) {
-        pipeline.take_done(room_bytes, &mut self.done);
-        if self.done.is_empty() {
-            return;
-        }
-        let now = now();
-        while let Some(mut request) = self.done.pop_front() {
-            let (reply, times) = request.take_reply().expect("take_done returns only completed requests");
+    pub(super) fn write_completed(&mut self, pipeline: &mut Pipeline, room_bytes: usize, now: impl Fn() -> Instant) {
+        let (mut written_at, max_turn_bytes) = (None, self.turn_bytes + room_bytes);
+        while self.turn_bytes < max_turn_bytes
+            && let Some((request, reply, times)) = pipeline.take_done()
+        {
+            let now = *written_at.get_or_insert_with(&now);
             if matches!(&reply, Reply::Engine(Err(error)) if error.is_fatal()) {
                 self.client.shared.fatal_error.notify_one();
             }
@@ -162,11 +151,5 @@ impl ResponseWriter {
 
     pub(super) fn begin_turn(&mut self) {
         self.turn_bytes = 0;
-    }
-
-    /// Frees spare memory.
-    pub(super) fn trim(&mut self) {
-        self.output.trim();
-        self.done.shrink_to_fit();
     }
 }

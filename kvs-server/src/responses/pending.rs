@@ -1,12 +1,11 @@
-//! Defines `PendingRequest`, a request that was read and has no response yet, with its progress and its response
-//! format.
+//! Defines `PendingRequest`, a request that was read and has no response yet, with its response format.
 
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use kvs_protocol::resp::Reply as RespReply;
 use kvs_protocol::{Answer, ErrorCode, RequestId, Verb, WireError};
 
-use super::reply::Reply;
 use crate::diagnostics::slowlog::Parts;
 use crate::operation::OperationName;
 
@@ -19,20 +18,10 @@ pub(crate) struct PendingRequest {
     /// The memory that the request uses, in bytes.
     pub(crate) bytes: usize,
     pub(crate) received: Instant,
-    pub(crate) progress: Progress,
 }
 
-/// The state of a request.
-pub(crate) enum Progress {
-    Waiting(Verb),
-    /// A job has begun the request.
-    Running {
-        began: Instant,
-        /// The memory that is reserved for its value, in bytes.
-        value_bytes: usize,
-    },
-    Done(Reply, Times),
-}
+/// Requests that have not begun, in order. Each has its verb, or the error with which it is refused.
+pub(crate) type WaitingRequests = VecDeque<(PendingRequest, Result<Verb, WireError>)>;
 
 /// The times at which a request began and ended, for the slow log.
 #[derive(Debug, Clone, Copy)]
@@ -44,15 +33,6 @@ pub(crate) struct Times {
 }
 
 impl PendingRequest {
-    /// Takes the reply from a completed request.
-    pub(crate) fn take_reply(&mut self) -> Option<(Reply, Times)> {
-        let taken = Progress::Running { began: self.received, value_bytes: 0 };
-        match std::mem::replace(&mut self.progress, taken) {
-            Progress::Done(reply, times) => Some((reply, times)),
-            _ => None,
-        }
-    }
-
     /// Breaks down the latency of a request whose response is written at `now`.
     pub(crate) fn parts(&self, times: Times, now: Instant) -> Parts {
         let work = times.ended.saturating_duration_since(times.began);

@@ -164,7 +164,7 @@ async fn a_client_that_waits_for_a_response_is_not_idle() {
     assert_eq!(serving.await.unwrap(), CloseReason::Timeout, "after its response, the client is idle");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn hanging_stream_shutdown_times_out() {
     let connection = connection_over(NeverFlushes, Duration::from_millis(100));
     let served = tokio::time::timeout(Duration::from_secs(60), connection.serve()).await;
@@ -175,9 +175,8 @@ async fn hanging_stream_shutdown_times_out() {
 #[tokio::test]
 async fn idle_connection_frees_the_queues_of_a_long_pipeline() {
     let mut connection = connection_over(StalledClient::default(), Duration::from_secs(1));
-    connection.buffers.pipeline.new.reserve(MAX_PIPELINE_REQUESTS);
-    connection.buffers.writer.done.reserve(MAX_PIPELINE_REQUESTS);
+    connection.buffers.pipeline.waiting.reserve(MAX_PIPELINE_REQUESTS);
     connection.deadlines.record_progress(Instant::now() - Duration::from_secs(2));
     assert_eq!(connection.check_deadlines(Instant::now()), None);
-    assert_eq!((connection.buffers.pipeline.new.capacity(), connection.buffers.writer.done.capacity()), (0, 0));
+    assert_eq!(connection.buffers.pipeline.waiting.capacity(), 0);
 }

@@ -15,7 +15,7 @@ use tokio::io::{
 use super::{CountingEngine, Server, connection_of, server_of, server_with};
 use crate::access::Credentials;
 use crate::connection::close_reason::CloseReason;
-use crate::limits::{CONNECTION_ALLOWANCE_BYTES, Limits, MAX_OUTPUT_BYTES, UNTAKEN_DEADLINE};
+use crate::limits::{CONNECTION_ALLOWANCE_BYTES, Limits, UNTAKEN_DEADLINE};
 use crate::memory::MemoryReservation;
 
 /// A client that sends the same request again and again, and reads nothing.
@@ -70,7 +70,7 @@ async fn used_by_floods(server: &Server, clients: usize, request: &[u8]) -> usiz
 const CLIENTS: usize = 100;
 const IN_FLIGHT_BYTES: usize = 1024 * 1024;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unread_responses_are_bounded_over_all_connections() {
     let limits = Limits { in_flight_bytes: IN_FLIGHT_BYTES, ..Limits::for_values(1024) };
     // Each response that is written meanwhile can exceed the bound by the output of one turn.
@@ -146,7 +146,7 @@ async fn full_memory_pool_refuses_get_but_returns_the_value_of_take() {
     assert!(response == format!("{{\"ok\":\"{taken}\"}}\n"), "the response has {} bytes", response.len());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn stalled_unauthenticated_clients_use_little_memory() {
     // The memory pool has more than enough room.
     for request in ["{\"ping\":{}}\n", "{\"get\":{\"key\":\"k\"}}\n", "*2\r\n$4\r\nECHO\r\n$9\r\n123456789\r\n"] {
@@ -158,18 +158,17 @@ async fn stalled_unauthenticated_clients_use_little_memory() {
 }
 
 /// Nearly all Redis clients send a pipeline this way. Without read-ahead, client and server would deadlock.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_client_may_write_a_whole_pipeline_before_it_reads() {
     const GETS: usize = 10_000;
     const MIB: usize = 1024 * 1024;
     let engine = MemoryEngine::new();
     engine.set("k", "v".repeat(1_000)).unwrap();
-    // In the second round, other connections use so much memory at first that nothing is read ahead.
-    for others_bytes in [0, 14 * MIB] {
+    // In the second round, other connections fill the memory pool at first, so that nothing is read ahead.
+    for others_bytes in [0, 17 * MIB] {
         let limits = Limits { in_flight_bytes: 16 * MIB, ..Limits::for_values(1_000) };
         let server = server_of(engine.clone(), limits, None);
-        let pool = Arc::clone(&server.0.memory);
-        let mut others = MemoryReservation::new(Arc::clone(&pool));
+        let mut others = MemoryReservation::new(Arc::clone(&server.0.memory));
         others.set(others_bytes);
         // The buffer is smaller than the requests.
         let (mut client, stream) = tokio::io::duplex(16 * 1024);
@@ -181,12 +180,8 @@ async fn a_client_may_write_a_whole_pipeline_before_it_reads() {
             client.read_to_string(&mut responses).await.unwrap();
             responses.lines().count()
         });
-        while others_bytes > 0 && pool.used_bytes() < others_bytes + MAX_OUTPUT_BYTES && !serving.is_finished() {
-            tokio::task::yield_now().await;
-        }
-        for _ in 0..100 {
-            tokio::task::yield_now().await;
-        }
+        // The paused clock advances only when client and server both wait.
+        tokio::time::sleep(Duration::from_millis(10)).await;
         drop(others);
         assert_eq!(sending.await.unwrap(), 2 * GETS, "each response has a length and a value");
         assert_eq!(serving.await.unwrap(), CloseReason::Client);
@@ -194,7 +189,7 @@ async fn a_client_may_write_a_whole_pipeline_before_it_reads() {
 }
 
 /// Both clients read nothing most of the time.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn memory_pressure_disconnects_stalled_readers_but_not_slow_ones() {
     const VALUE_BYTES: usize = 200_000;
     let engine = MemoryEngine::new();
