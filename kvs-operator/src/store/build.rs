@@ -19,6 +19,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
 use serde::Serialize;
 use serde_json::Value;
@@ -112,10 +113,11 @@ impl Manifest {
         }
     }
 
-    /// The hash of the manifest.
+    /// Whether this manifest was the last one that the operator applied to an object.
     #[must_use]
-    pub fn hash(&self) -> Option<&str> {
-        self.body["metadata"]["annotations"][names::APPLIED_HASH].as_str()
+    pub fn was_applied_to(&self, live: &DynamicObject) -> bool {
+        let hash = self.body["metadata"]["annotations"][names::APPLIED_HASH].as_str();
+        live.annotations().get(names::APPLIED_HASH).map(String::as_str) == hash
     }
 }
 

@@ -1,0 +1,55 @@
+//! Takes over the fields that `kubectl edit` or `kubectl patch` set on an object. Server-side apply alone can't revert
+//! such a change if it affects the key of a list entry: after a user changed a port, the apply would add a second port.
+//!
+//! Invariant: fields that another field manager set by server-side apply, and the status, keep their manager.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{FieldsV1, ManagedFieldsEntry};
+use kube::ResourceExt;
+use kube::api::DynamicObject;
+use serde_json::{Value, json};
+
+use crate::error::Error;
+use crate::names;
+use crate::runtime::cluster::Objects;
+
+/// Makes the operator the field manager of all fields that others set with an update, such as `kubectl edit`. The next
+/// apply then removes each of these fields that is not in the manifest. Metadata is excluded, because a rollout restart
+/// sets an annotation there. Returns the updated object, or `None` if there was no such field.
+pub(super) async fn take_over(
+    objects: &Objects<DynamicObject>,
+    live: &DynamicObject,
+) -> Result<Option<DynamicObject>, Error> {
+    let is_update = |entry: &ManagedFieldsEntry| {
+        entry.operation.as_deref() == Some("Update") && entry.subresource.as_deref().unwrap_or_default().is_empty()
+    };
+    let (updates, mut others): (Vec<_>, Vec<_>) = live.managed_fields().iter().cloned().partition(is_update);
+    let Some(first) = updates.first() else { return Ok(None) };
+    let is_own = |entry: &ManagedFieldsEntry| {
+        entry.manager.as_deref() == Some(names::OPERATOR) && entry.operation.as_deref() == Some("Apply")
+    };
+    let mut own = match others.iter().position(is_own) {
+        Some(index) => others.remove(index),
+        None => ManagedFieldsEntry {
+            manager: Some(names::OPERATOR.to_owned()),
+            operation: Some("Apply".to_owned()),
+            fields_v1: None,
+            ..first.clone()
+        },
+    };
+    let mut fields = own.fields_v1.take().map_or_else(|| json!({}), |fields| fields.0);
+    for update in updates {
+        add_fields(&mut fields, update.fields_v1.map(|fields| fields.0).unwrap_or_default());
+    }
+    own.fields_v1 = Some(FieldsV1(fields));
+    others.push(own);
+    let patch = json!({"metadata": {"resourceVersion": live.resource_version(), "managedFields": others}});
+    objects.merge(&live.name_any(), &patch).await.map(Some)
+}
+
+/// Merges a tree of managed fields into another one, except for metadata.
+fn add_fields(into: &mut Value, fields: Value) {
+    let (Value::Object(into), Value::Object(fields)) = (into, fields) else { return };
+    for (name, below) in fields.into_iter().filter(|(name, _)| name != "f:metadata") {
+        add_fields(into.entry(name).or_insert_with(|| json!({})), below);
+    }
+}

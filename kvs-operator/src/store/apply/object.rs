@@ -1,0 +1,96 @@
+//! Makes one object match its manifest, by server-side apply.
+//!
+//! If the manifest is unchanged, a dry run comes first, because the operator must detect a manual edit without a write:
+//! a paused store only lists the edit, a repair first takes over the edited fields, and an idle operator writes nothing.
+//!
+//! Invariants:
+//! * Fields that another field manager set by server-side apply are kept. A change made with `kubectl edit` or `kubectl
+//!   patch` is reverted in two cases: it affects a field of the manifest, or it makes the API server reject the
+//!   manifest.
+//! * The write that reverts such a change fails if the object has changed again after the operator read it. Otherwise,
+//!   if a user changed a port in the meantime, the apply could add a second port instead of reverting the change.
+
+use kube::ResourceExt;
+use kube::api::DynamicObject;
+use serde_json::{Value, json};
+
+use super::field_managers::take_over;
+use super::outcome::How;
+use crate::error::Error;
+use crate::runtime::cluster::{Mode, Objects};
+use crate::store::build::Manifest;
+
+/// The change that an object needs to match its manifest; `None` if it needs none. This function writes nothing.
+pub(super) async fn needed_change(
+    objects: &Objects<DynamicObject>,
+    manifest: &Manifest,
+    live: Option<&DynamicObject>,
+) -> Result<Option<How>, Error> {
+    let Some(live) = live else { return Ok(Some(How::Created)) };
+    // Wait until the old object is deleted before creating the new one.
+    if live.metadata.deletion_timestamp.is_some() {
+        return Ok(None);
+    }
+    if !manifest.was_applied_to(live) {
+        return Ok(Some(How::Updated));
+    }
+    match objects.apply(&manifest.name, &manifest.body, Mode::DryRun).await {
+        Ok(result) if has_same_content(&result, live) => Ok(None),
+        Err(error) if !error.is_invalid() => Err(error),
+        Ok(_) | Err(_) => Ok(Some(How::Restored)),
+    }
+}
+
+/// Writes a manifest. Returns the stored object, and whether its content changed.
+pub(super) async fn write(
+    objects: &Objects<DynamicObject>,
+    manifest: &Manifest,
+    live: Option<DynamicObject>,
+) -> Result<(DynamicObject, bool), Error> {
+    let Some(mut live) = live else {
+        return Ok((objects.apply(&manifest.name, &manifest.body, Mode::Write).await?, true));
+    };
+    let mut manifest = manifest.clone();
+    // The manifest is unchanged, so this write reverts a manual edit.
+    if manifest.was_applied_to(&live) {
+        live = take_over(objects, &live).await?.unwrap_or(live);
+        manifest.body["metadata"]["resourceVersion"] = live.resource_version().into();
+    }
+    let stored = update(objects, &manifest, &live, Mode::Write).await?;
+    let has_changed = !has_same_content(&stored, &live);
+    Ok((stored, has_changed))
+}
+
+/// Applies a manifest to an existing object. If the API server rejects the manifest, takes over the manually edited
+/// fields and tries again.
+pub(super) async fn update(
+    objects: &Objects<DynamicObject>,
+    manifest: &Manifest,
+    live: &DynamicObject,
+    mode: Mode,
+) -> Result<DynamicObject, Error> {
+    match objects.apply(&manifest.name, &manifest.body, mode).await {
+        Err(error) if error.is_invalid() => {
+            if take_over(objects, live).await?.is_none() {
+                // This empty patch changes nothing, but fails with a conflict if the object changed after it was read.
+                let version = json!({"metadata": {"resourceVersion": live.resource_version()}});
+                objects.merge(&manifest.name, &version).await?;
+                return Err(error);
+            }
+            objects.apply(&manifest.name, &manifest.body, mode).await
+        }
+        applied => applied,
+    }
+}
+
+/// Whether two objects are equal, except for the fields that the API server changes by itself.
+fn has_same_content(one: &DynamicObject, other: &DynamicObject) -> bool {
+    let [one, other] = [json!(one), json!(other)].map(|mut object| {
+        object["status"] = Value::Null;
+        for field in ["resourceVersion", "managedFields", "generation"] {
+            object["metadata"][field] = Value::Null;
+        }
+        object
+    });
+    one == other
+}
