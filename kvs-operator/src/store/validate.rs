@@ -1,7 +1,10 @@
 //! Validates the spec of a KvsStore and converts it to a [`ValidStore`].
 //!
-//! Invariants: this module is pure. It also checks the validation rules of the CRD, because a store may be older than
-//! the rules. Each error names the field and the solution. A [`ValidStore`] needs no further checks.
+//! The API server enforces the validation rules of the CRD. This module checks the conditions that the CRD can't
+//! express, and repeats only the rules for replication, authentication and TLS, because they protect the data.
+//!
+//! Invariants: this module is pure. Each error names the field and the solution. A [`ValidStore`] needs no further
+//! checks.
 
 mod checks;
 mod image;
@@ -41,28 +44,22 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
         checks.add("spec.replicas", "must be 1, 3 or 5; an even number survives no more failures");
         1
     });
-    checks.thread_pool(&spec.thread_pool);
-    let mut config = server_config::build(&mut checks, format!("{namespace}/{name}"), &spec);
+    let token_secret = checks.token(spec.auth.as_ref());
+    let tls = checks.tls(&name, spec.tls.as_ref());
+    let config = server_config::build(format!("{namespace}/{name}"), &spec, token_secret.is_some(), tls.as_ref());
     if members > 1 && spec.engine != EngineName::Kvs {
         checks.add("spec.replicas", "may be above 1 only when engine is kvs");
     }
     if members > 1 && config.sync.is_some_and(|sync| sync != SyncMode::Always) {
         checks.add("spec.engineConfig.syncPolicy", "must have mode always when replicas is above 1");
     }
-    checks.positive("spec.storage.size", &spec.storage.size);
-    if spec.bootstrap.is_some() && spec.engine != EngineName::Kvs {
-        checks.add("spec.bootstrap", "may be set only when engine is kvs; sled has no backup");
-    }
     checks.resources(spec.resources.as_ref());
     let image = spec.image.clone().unwrap_or_else(|| settings.server_image.clone());
-    checks.image(&image);
-    let token_secret = checks.token(spec.auth.as_ref());
-    let tls = checks.tls(&name, spec.tls.as_ref());
-    server_config::add_access(&mut config, token_secret.is_some(), tls.as_ref());
-    checks.service(&spec.service);
+    if image.is_empty() || image.contains(char::is_whitespace) {
+        checks.add("spec.image", "is not the name of an image");
+    }
     let affinity = checks.affinity(spec.scheduling.affinity.as_ref());
     let pod_overrides = checks.pod_overrides(spec.pod_template.as_ref());
-    checks.network_policy(&spec.network_policy);
 
     // The API server removes empty selectors, so remove them here too.
     spec.scheduling.node_selector = spec.scheduling.node_selector.filter(|labels| !labels.is_empty());
@@ -104,9 +101,8 @@ mod tests {
         serde_yaml::from_str(&yaml).unwrap()
     }
 
-    fn refusals(spec: &str) -> String {
-        let refusals = validate(&store(spec), &settings()).unwrap_err();
-        refusals.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+    fn invalid_fields(spec: &str) -> Vec<String> {
+        validate(&store(spec), &settings()).unwrap_err().into_iter().map(|error| error.field).collect()
     }
 
     #[test]
@@ -121,17 +117,36 @@ mod tests {
 
     #[test]
     fn all_errors_are_reported_together() {
-        let text = refusals(
-            "{replicas: 2, threadPool: {strategy: inline, size: 2}, storage: {size: lots}, resources: {requests: {memory: 2Gi, cpu: -1}, limits: {memory: 1Gi}}}",
-        );
-        for part in [
-            "spec.replicas: must be 1, 3 or 5",
-            "spec.threadPool.size: has no meaning",
-            "spec.storage.size: 'lots' is not a quantity",
-            "spec.resources.requests.cpu: '-1' is not a quantity",
-            "spec.resources.requests.memory: is above the limit",
+        let fields =
+            invalid_fields("{replicas: 2, resources: {requests: {memory: 2Gi, cpu: -1}, limits: {memory: 1Gi}}}");
+        assert_eq!(fields, ["spec.replicas", "spec.resources.requests.cpu", "spec.resources.requests.memory"]);
+    }
+
+    #[test]
+    fn replication_needs_the_engine_kvs_and_an_fsync_of_each_write() {
+        assert_eq!(invalid_fields("{replicas: 3, engine: sled}"), ["spec.replicas"]);
+        let fields = invalid_fields("{replicas: 3, engineConfig: {syncPolicy: {mode: os}}}");
+        assert_eq!(fields, ["spec.engineConfig.syncPolicy"]);
+    }
+
+    #[test]
+    fn the_crd_rejects_the_errors_that_the_operator_does_not_check() {
+        for (spec, field) in [
+            ("{threadPool: {strategy: inline, size: 2}}", "threadPool.size"),
+            ("{storage: {size: lots}}", "storage.size"),
+            ("{storage: {size: '0'}}", "storage.size"),
+            ("{engine: sled, bootstrap: {backupRef: {name: monday}}}", "bootstrap"),
+            ("{engine: sled, engineConfig: {compactionThreshold: 4Mi}}", "compactionThreshold"),
+            ("{engineConfig: {compactionThreshold: '0'}}", "compactionThreshold"),
+            ("{engineConfig: {cacheCapacity: 8Mi}}", "cacheCapacity"),
+            ("{engine: sled, engineConfig: {cacheCapacity: 8Ki}}", "cacheCapacity"),
+            ("{engineConfig: {syncPolicy: {mode: interval}}}", "intervalMilliseconds"),
+            ("{service: {externalTrafficPolicy: Local}}", "externalTrafficPolicy"),
+            ("{service: {loadBalancerSourceRanges: []}}", "loadBalancerSourceRanges"),
+            ("{networkPolicy: {clients: [{}]}}", "networkPolicy.clients"),
         ] {
-            assert!(text.contains(part), "{part} in {text}");
+            let errors = format!("{:?}", store(spec).validate_cel().expect_err(spec));
+            assert!(errors.contains(field), "{spec}: {errors}");
         }
     }
 
@@ -139,8 +154,6 @@ mod tests {
     fn sleds_cache_reaches_the_servers_configuration() {
         let valid = validate(&store("{engine: sled, engineConfig: {cacheCapacity: 8Mi}}"), &settings()).unwrap();
         assert_eq!(valid.config.sled_cache_bytes, Some(8 << 20));
-        assert!(refusals("{engineConfig: {cacheCapacity: 8Mi}}").contains("only when engine is sled"));
-        assert!(refusals("{engine: sled, engineConfig: {cacheCapacity: 8Ki}}").contains("must be 1Mi to 1Ti"));
     }
 
     #[test]
@@ -162,10 +175,10 @@ mod tests {
         let warnings = |spec: &str| validate(&store(spec), &settings()).unwrap().warnings.join("; ");
         assert_eq!(warnings("{}"), "");
         assert_eq!(warnings("{image: 'kvs@sha256:00'}"), "");
-        assert!(warnings("{image: kvs}").contains("names no version"));
-        assert!(warnings("{engineConfig: {syncPolicy: {mode: os}}}").contains("loses power"));
+        assert!(warnings("{image: kvs}").contains("image kvs"));
+        assert!(warnings("{engineConfig: {syncPolicy: {mode: os}}}").contains("syncPolicy.mode os"));
         let interval = warnings("{engineConfig: {syncPolicy: {mode: interval, intervalMilliseconds: 50}}}");
-        assert!(interval.contains("up to 50 ms"), "{interval}");
+        assert!(interval.contains("50 ms"), "{interval}");
     }
 
     #[test]
@@ -181,21 +194,17 @@ mod tests {
 
     #[test]
     fn access_and_pod_errors_name_their_field() {
-        let text = refusals(
-            "{auth: {mode: Token}, tls: {mode: Server}, service: {port: 0, externalTrafficPolicy: Local, loadBalancerSourceRanges: []}, \
-             networkPolicy: {clients: [{}]}, scheduling: {affinity: {nodeAfinity: {}}}, podTemplate: {spec: {hostname: x}}}",
+        let fields = invalid_fields(
+            "{auth: {mode: Token}, tls: {mode: Server}, image: 'a b', scheduling: {affinity: {nodeAfinity: {}}}, \
+             podTemplate: {spec: {hostname: x}}}",
         );
-        for part in [
-            "spec.auth.tokenSecretRef: is required",
-            "spec.tls: needs exactly one of",
-            "spec.service.port: must be",
-            "spec.service.externalTrafficPolicy: needs type",
-            "spec.service.loadBalancerSourceRanges: needs type",
-            "spec.networkPolicy.clients[0]: needs either",
-            "spec.scheduling.affinity: nodeAfinity is not a field",
-            "spec.podTemplate.spec.hostname: is set by the StatefulSet",
-        ] {
-            assert!(text.contains(part), "{part} in {text}");
-        }
+        let expected = [
+            "spec.auth.tokenSecretRef",
+            "spec.tls",
+            "spec.image",
+            "spec.scheduling.affinity",
+            "spec.podTemplate.spec.hostname",
+        ];
+        assert_eq!(fields, expected);
     }
 }

@@ -6,14 +6,10 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Affinity;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use kvs_protocol::names::PoolStrategy;
 use serde_json::Value;
 
 use super::{ServerTls, ValidStore};
-use crate::crd::{
-    Auth, AuthMode, NetworkPolicyOptions, PodTemplateOverlay, Resources, SecretKeyRef, ServiceOptions, ServiceType,
-    ThreadPool, Tls, TlsMode,
-};
+use crate::crd::{Auth, AuthMode, PodTemplateOverlay, Resources, SecretKeyRef, Tls, TlsMode};
 use crate::names;
 use crate::quantity::Amount;
 use crate::store::pod_overrides::{PodOverrides, typed};
@@ -37,31 +33,12 @@ impl Checks {
         self.0.push(ValidationError { field: field.to_owned(), problem: problem.into() });
     }
 
-    fn amount(&mut self, field: &str, text: &str) -> Option<Amount> {
-        Amount::parse(text).map_err(|error| self.add(field, error.to_string())).ok()
-    }
-
-    /// Parses a quantity above 0, rounded up to a whole number.
-    pub(super) fn positive(&mut self, field: &str, text: &str) -> Option<u64> {
-        let amount = self.amount(field, text)?.ceiling();
-        if amount == 0 {
-            self.add(field, "must be above 0");
-            return None;
-        }
-        Some(amount)
-    }
-
-    pub(super) fn thread_pool(&mut self, ThreadPool { strategy, size }: &ThreadPool) {
-        if size.is_some() && matches!(strategy, PoolStrategy::Naive | PoolStrategy::Inline) {
-            self.add("spec.threadPool.size", "has no meaning for naive or inline; leave it out");
-        }
-    }
-
     pub(super) fn resources(&mut self, resources: Option<&Resources>) {
         let Some(Resources { requests, limits }) = resources else { return };
         let mut amounts = |kind: &str, quantities: Option<&BTreeMap<String, Quantity>>| -> BTreeMap<String, Amount> {
             let amount = |(name, quantity): (&String, &Quantity)| {
-                let amount = self.amount(&format!("spec.resources.{kind}.{name}"), &quantity.0)?;
+                let field = format!("spec.resources.{kind}.{name}");
+                let amount = Amount::parse(&quantity.0).map_err(|error| self.add(&field, error.to_string())).ok()?;
                 Some((name.clone(), amount))
             };
             quantities.into_iter().flatten().filter_map(amount).collect()
@@ -82,12 +59,6 @@ impl Checks {
         token_secret_ref.clone()
     }
 
-    pub(super) fn image(&mut self, image: &str) {
-        if image.is_empty() || image.contains(char::is_whitespace) {
-            self.add("spec.image", "is not the name of an image");
-        }
-    }
-
     pub(super) fn tls(&mut self, store: &str, tls: Option<&Tls>) -> Option<ServerTls> {
         let Tls { mode, secret_name, issuer_ref } = tls.filter(|tls| tls.mode != TlsMode::Disabled)?;
         let is_mutual = *mode == TlsMode::Mutual;
@@ -98,18 +69,6 @@ impl Checks {
                 self.add("spec.tls", "needs exactly one of secretName and issuerRef while mode is not Disabled");
                 None
             }
-        }
-    }
-
-    pub(super) fn service(&mut self, service: &ServiceOptions) {
-        if service.external_traffic_policy.is_some() && service.service_type == ServiceType::ClusterIp {
-            self.add("spec.service.externalTrafficPolicy", "needs type NodePort or LoadBalancer; leave it out");
-        }
-        if service.load_balancer_source_ranges.is_some() && service.service_type != ServiceType::LoadBalancer {
-            self.add("spec.service.loadBalancerSourceRanges", "needs type LoadBalancer; leave it out");
-        }
-        if service.port.is_some_and(|port| !(1..=65535).contains(&port)) {
-            self.add("spec.service.port", "must be 1 to 65535");
         }
     }
 
@@ -125,16 +84,6 @@ impl Checks {
             }
             PodOverrides::default()
         })
-    }
-
-    pub(super) fn network_policy(&mut self, policy: &NetworkPolicyOptions) {
-        for (index, peer) in policy.clients.iter().flatten().enumerate() {
-            let selects = peer.pod_selector.is_some() || peer.namespace_selector.is_some();
-            if peer.ip_block.is_some() == selects {
-                let problem = "needs either ipBlock, or podSelector, namespaceSelector or both";
-                self.add(&format!("spec.networkPolicy.clients[{index}]"), problem);
-            }
-        }
     }
 
     pub(super) fn finish(self, store: ValidStore) -> Result<ValidStore, Vec<ValidationError>> {
