@@ -60,36 +60,39 @@ pub enum Response {
 #[derive(Debug)]
 pub struct Election {
     identity: String,
-    known: Known,
+    /// The last received Lease; `None` if it did not exist or was never read.
+    known: Option<Known>,
+    /// Whether `known` is current, as far as known. After a conflict or a lost response to a write, the Lease must be
+    /// read again before the next write.
+    is_current: bool,
     /// The time at which this process sent its last confirmed write as the holder.
     confirmed: Option<Instant>,
     /// The time of the next call.
     due: Instant,
 }
 
-/// The known state of the Lease.
+/// A version of the Lease.
 #[derive(Debug)]
-enum Known {
-    /// The state of the Lease is unknown, so it must be read.
-    Nothing,
-    /// The Lease did not exist.
-    Absent,
-    /// The Lease existed.
-    Lease {
-        lease: Box<Lease>,
-        /// The time at which this version was first received.
-        since: Instant,
-        /// Whether this version is current, as far as known. After a conflict or a lost response the Lease must be read
-        /// again before a write.
-        is_current: bool,
-    },
+struct Known {
+    lease: Box<Lease>,
+    /// The time at which this version was first received.
+    since: Instant,
+}
+
+impl Known {
+    /// The time at which the holder loses the Lease without a renewal. The duration is that in the Lease, but at least
+    /// [`LEASE_SECONDS`].
+    fn expires(&self) -> Instant {
+        let seconds = self.lease.spec.as_ref().and_then(|spec| spec.lease_duration_seconds).unwrap_or(0);
+        self.since + Duration::from_secs(u64::try_from(seconds).unwrap_or(0).max(LEASE_SECONDS.into()))
+    }
 }
 
 impl Election {
     /// Creates a candidate that has not read the Lease yet. No other running process may have the same identity.
     #[must_use]
     pub fn new(identity: String, now: Instant) -> Self {
-        Self { identity, known: Known::Nothing, confirmed: None, due: now }
+        Self { identity, known: None, is_current: false, confirmed: None, due: now }
     }
 
     /// The time of the next call.
@@ -108,30 +111,25 @@ impl Election {
     /// The holder of the Lease, as far as known.
     #[must_use]
     pub fn holder(&self) -> Option<&str> {
-        match &self.known {
-            Known::Lease { lease, .. } => holder(lease),
-            Known::Nothing | Known::Absent => None,
-        }
+        holder(&self.known.as_ref()?.lease)
     }
 
     /// The call to make at `now`. `clock` is the time of day; it is stored in the Lease for users only.
     #[must_use]
     pub fn call(&self, now: Instant, clock: &MicroTime) -> Call {
         match &self.known {
-            Known::Nothing | Known::Lease { is_current: false, .. } => Call::Read,
-            Known::Absent => Call::Create(Box::new(self.held(&Lease::default(), clock))),
-            Known::Lease { lease, since, .. } if self.may_write(lease, *since, now) => {
-                Call::Replace(Box::new(self.held(lease, clock)))
-            }
-            Known::Lease { .. } => Call::Read,
+            _ if !self.is_current => Call::Read,
+            None => Call::Create(Box::new(self.held(&Lease::default(), clock))),
+            Some(known) if self.may_write(known, now) => Call::Replace(Box::new(self.held(&known.lease, clock))),
+            Some(_) => Call::Read,
         }
     }
 
     /// The call that releases the Lease; `None` if this process does not hold it, as far as known.
     #[must_use]
     pub fn release(&self, clock: &MicroTime) -> Option<Call> {
-        let Known::Lease { lease, is_current, .. } = &self.known else { return None };
-        if !is_current {
+        let lease = &self.known.as_ref()?.lease;
+        if !self.is_current {
             return Some(Call::Read);
         }
         if holder(lease) != Some(self.identity.as_str()) {
@@ -160,68 +158,44 @@ impl Election {
                     Call::Read if is_ours => {}
                     _ => self.confirmed = None,
                 }
-                self.remember(lease, received);
-                self.due = received + self.pause(call, received);
+                let known = Known { since: self.first_received(&lease).unwrap_or(received), lease };
+                self.due = match call {
+                    Call::Create(_) | Call::Replace(_) => received + RETRY,
+                    Call::Read if self.may_write(&known, received) => received,
+                    Call::Read => known.expires().min(received + POLL),
+                };
+                (self.known, self.is_current) = (Some(known), true);
             }
             Response::Absent => {
                 // The Lease was deleted, so any candidate can take it.
                 self.confirmed = None;
-                self.known = Known::Absent;
+                (self.known, self.is_current) = (None, true);
                 self.due = received;
             }
             Response::Conflict => {
-                self.invalidate();
+                self.is_current = false;
                 self.due = received + AFTER_CONFLICT;
             }
             Response::Lost => {
-                if !matches!(call, Call::Read) {
-                    self.invalidate();
-                }
+                // A write may have changed the Lease.
+                self.is_current &= *call == Call::Read;
                 self.due = received + RETRY;
             }
         }
     }
 
-    /// Marks the known state as possibly outdated.
-    fn invalidate(&mut self) {
-        match &mut self.known {
-            Known::Lease { is_current, .. } => *is_current = false,
-            known @ (Known::Absent | Known::Nothing) => *known = Known::Nothing,
-        }
-    }
-
-    /// Stores the Lease, with the time at which this version was first received.
-    fn remember(&mut self, lease: Box<Lease>, received: Instant) {
-        let since = match &self.known {
-            // Compare versions and not contents: any change may be a renewal.
-            Known::Lease { lease: before, since, .. }
-                if before.metadata.uid == lease.metadata.uid
-                    && before.metadata.resource_version == lease.metadata.resource_version =>
-            {
-                *since
-            }
-            _ => received,
-        };
-        self.known = Known::Lease { lease, since, is_current: true };
-    }
-
-    /// The delay after a call that returned the Lease.
-    fn pause(&self, call: &Call, now: Instant) -> Duration {
-        let Known::Lease { lease, since, .. } = &self.known else { return Duration::ZERO };
-        if !matches!(call, Call::Read) {
-            return RETRY;
-        }
-        if self.may_write(lease, *since, now) {
-            return Duration::ZERO;
-        }
-        let expires = *since + expiry(lease);
-        POLL.min(expires.saturating_duration_since(now))
+    /// The time at which this version of the Lease was first received; `None` if the version is new. Versions are
+    /// compared instead of contents, because any change may be a renewal.
+    fn first_received(&self, lease: &Lease) -> Option<Instant> {
+        let known = self.known.as_ref()?;
+        let (old, new) = (&known.lease.metadata, &lease.metadata);
+        (old.uid == new.uid && old.resource_version == new.resource_version).then_some(known.since)
     }
 
     /// Whether this process may write the Lease: it is the holder, there is no holder, or the holder's time has
     /// expired.
-    fn may_write(&self, lease: &Lease, since: Instant, now: Instant) -> bool {
-        holder(lease).is_none_or(|holder| holder == self.identity || now >= since + expiry(lease))
+    fn may_write(&self, known: &Known, now: Instant) -> bool {
+        holder(&known.lease).is_none_or(|holder| holder == self.identity || now >= known.expires())
     }
 
     /// The Lease with this process as the holder.
@@ -242,12 +216,6 @@ impl Election {
             }),
         }
     }
-}
-
-/// How long a holder may go without a renewal. This is the duration in the Lease, but at least [`LEASE_SECONDS`].
-fn expiry(lease: &Lease) -> Duration {
-    let seconds = lease.spec.as_ref().and_then(|spec| spec.lease_duration_seconds).unwrap_or(0);
-    Duration::from_secs(u64::try_from(seconds).unwrap_or(0).max(LEASE_SECONDS.into()))
 }
 
 /// The holder of a Lease. An empty name means that there is none.
