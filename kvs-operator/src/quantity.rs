@@ -8,12 +8,13 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 /// The number of billionths in one.
-const NANOS: i128 = 1_000_000_000;
+const NANOS: u128 = 1_000_000_000;
 /// The maximum value, 2^63 - 1, in billionths.
-const MOST_NANOS: i128 = i64::MAX as i128 * NANOS;
-/// Larger exponents of ten are clamped to this one, because one billionth times 10^28 already exceeds the maximum
-/// value.
-const LARGEST_EXPONENT: i32 = 28;
+const MOST_NANOS: u128 = i64::MAX as u128 * NANOS;
+/// Each decimal suffix is 1,000 times as large as the previous one. The first means one billionth.
+const DECIMAL_SUFFIXES: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
+/// Each binary suffix is 1,024 times as large as the previous one.
+const BINARY_SUFFIXES: [&str; 6] = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
 
 /// The text is not a valid quantity.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -24,7 +25,7 @@ pub struct NotAQuantity(String);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Amount {
     /// The value in billionths.
-    nanos: i128,
+    nanos: u128,
 }
 
 impl Amount {
@@ -39,7 +40,7 @@ impl Amount {
     /// The value in whole units, rounded up; `u64::MAX` if it is larger.
     #[must_use]
     pub fn ceiling(self) -> u64 {
-        u64::try_from((self.nanos + NANOS - 1) / NANOS).unwrap_or(u64::MAX)
+        u64::try_from(self.nanos.div_ceil(NANOS)).unwrap_or(u64::MAX)
     }
 
     fn parse_exactly(text: &str) -> Option<Self> {
@@ -50,47 +51,28 @@ impl Amount {
         if (whole.is_empty() && fraction.is_empty()) || fraction.contains('.') {
             return None;
         }
-        let (multiplier, divisor) = unit_nanos(suffix)?;
-        let digits = format!("{whole}{fraction}");
-        let digits = digits.trim_start_matches('0');
-        // The value is digits * multiplier / (divisor * 10^fraction). A part that overflows becomes `None`.
-        let scale = u32::try_from(fraction.len()).ok().and_then(|places| 10_i128.checked_pow(places));
-        let divisor = scale.and_then(|scale| scale.checked_mul(divisor));
-        let dividend = match digits {
-            "" => Some(0),
-            digits => digits.parse::<i128>().ok().and_then(|digits| digits.checked_mul(multiplier)),
-        };
-        let nanos = match (dividend, divisor) {
-            (Some(dividend), Some(divisor)) => {
-                dividend.checked_add(divisor - 1).map_or(MOST_NANOS, |sum| sum / divisor)
-            }
-            (None, Some(_)) => MOST_NANOS,
-            // A value below the resolution is rounded up to one billionth, unless it is zero.
-            (dividend, None) => i128::from(dividend != Some(0)),
-        };
+        let (factor, exponent) = unit_nanos(suffix)?;
+        let fraction = fraction.trim_end_matches('0');
+        // A part that overflows is saturated, because the result has a lower maximum.
+        let digits: u128 = format!("0{whole}{fraction}").parse().unwrap_or(u128::MAX);
+        let exponent = exponent.saturating_sub(i32::try_from(fraction.len()).ok()?);
+        let (value, scale) = (digits.saturating_mul(factor), 10_u128.saturating_pow(exponent.unsigned_abs()));
+        let nanos = if exponent < 0 { value.div_ceil(scale) } else { value.saturating_mul(scale) };
         Some(Self { nanos: nanos.min(MOST_NANOS) })
     }
 }
 
-/// Returns the value of a suffix in billionths, as a numerator and a denominator.
-fn unit_nanos(suffix: &str) -> Option<(i128, i128)> {
-    let index_in = |suffixes: &[&str]| (0_u32..).zip(suffixes).find(|(_, one)| **one == suffix).map(|(index, _)| index);
-    if let Some(index) = index_in(&["n", "u", "m", "", "k", "M", "G", "T", "P", "E"]) {
-        return Some((1000_i128.pow(index), 1));
+/// Returns the value of a suffix in billionths, as a factor and an exponent of ten.
+fn unit_nanos(suffix: &str) -> Option<(u128, i32)> {
+    if let Some((thousands, _)) = (0..).zip(DECIMAL_SUFFIXES).find(|(_, known)| *known == suffix) {
+        return Some((1, 3 * thousands));
     }
-    if let Some(index) = index_in(&["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"]) {
-        return Some((NANOS * 1024_i128.pow(index + 1), 1));
+    if let Some((power, _)) = (1..).zip(BINARY_SUFFIXES).find(|(_, known)| *known == suffix) {
+        return Some((1024_u128.pow(power), 9));
     }
-    let exponent = suffix.strip_prefix(['e', 'E'])?;
-    let digits = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
-    if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
-        return None;
-    }
-    // With a larger exponent, every value is either zero or the maximum.
-    let size = digits.parse::<i32>().unwrap_or(LARGEST_EXPONENT).min(LARGEST_EXPONENT);
-    let exponent = 9 + if exponent.starts_with('-') { -size } else { size };
-    let power = 10_i128.checked_pow(exponent.unsigned_abs())?;
-    Some(if exponent < 0 { (1, power) } else { (power, 1) })
+    let exponent: i64 = suffix.strip_prefix(['e', 'E'])?.parse().ok()?;
+    // Beyond these limits, every value except zero is the minimum or the maximum.
+    Some((1, i32::try_from(exponent.clamp(-99, 99)).ok()? + 9))
 }
 
 /// The size of a PVC's volume; `None` if it has no volume yet.
@@ -119,6 +101,9 @@ mod tests {
             ("0e99", "0"),
             ("9999999Ei", "8Ei"),
             ("1e99", "8Ei"),
+            ("1e9999999999", "8Ei"),
+            ("1e-99", "1n"),
+            ("1.0000000000000000000000000000000000000000", "1"),
             ("0.00000000000000000000000000000000000000000000001", "1n"),
         ] {
             assert_eq!(Amount::parse(one).unwrap(), Amount::parse(other).unwrap(), "{one} and {other}");

@@ -57,9 +57,7 @@ impl Cron {
             weekdays: (weekdays | (weekdays >> 7)) & 0x7f,
             either_day: !day.starts_with('*') && !weekday.starts_with('*'),
         };
-        // If no date of these nine years matches, no date ever does.
-        let (begin, end) = (Date::constant(2024, 1, 1), Date::constant(2032, 12, 31));
-        if !begin.series(1.day()).take_while(|date| *date <= end).any(|date| cron.has_day(date)) {
+        if cron.next(Timestamp::UNIX_EPOCH, &TimeZone::UTC).is_none() {
             return Err("no date matches; correct day and month".to_owned());
         }
         Ok(cron)
@@ -112,44 +110,33 @@ fn has(set: u64, number: i8) -> bool {
 }
 
 /// Parses a field. `names` are aliases of the numbers, beginning with the first number of the range.
-fn set(field: &str, text: &str, range: RangeInclusive<u32>, names: &[&str]) -> Result<u64, String> {
-    let wrong = || {
+fn set(field: &str, text: &str, range: RangeInclusive<usize>, names: &[&str]) -> Result<u64, String> {
+    text.split(',').try_fold(0, |set, item| Some(set | list_item(item, &range, names)?)).ok_or_else(|| {
         let (least, most) = (range.start(), range.end());
-        Err(format!(
+        format!(
             "{field} '{text}': want *, numbers from {least} to {most}, ranges a-b, steps /n, or a \
              comma-separated list of these"
-        ))
-    };
+        )
+    })
+}
+
+/// Parses one item of a field's list; `None` if it is invalid.
+fn list_item(text: &str, range: &RangeInclusive<usize>, names: &[&str]) -> Option<u64> {
     let number = |word: &str| {
-        let named = (1..).zip(names).find(|(_, name)| name.eq_ignore_ascii_case(word));
-        let number = named.map(|(place, _): (u32, _)| place - 1 + u32::from(*range.start() == 1));
-        let is_number = !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit());
-        number.or_else(|| word.parse().ok().filter(|_| is_number)).filter(|number| range.contains(number))
+        let named = range.clone().zip(names).find(|(_, name)| name.eq_ignore_ascii_case(word));
+        let digits = word.parse().ok().filter(|_| !word.starts_with('+'));
+        named.map(|(number, _)| number).or(digits).filter(|number| range.contains(number))
     };
-    let mut set = 0;
-    for part in text.split(',') {
-        let (span, step) = part.split_once('/').map_or((part, None), |(span, step)| (span, Some(step)));
-        let step = match step.map(str::parse::<u32>) {
-            None => 1,
-            Some(Ok(step)) if (1..=*range.end()).contains(&step) => step,
-            Some(_) => return wrong(),
-        };
-        let (first, last) = match (span, span.split_once('-')) {
-            ("*", _) => (Some(*range.start()), Some(*range.end())),
-            (_, Some((first, last))) => (number(first), number(last)),
-            // As in other cron implementations, a number with a step starts a range that extends to the maximum.
-            (_, None) if part.contains('/') => (number(span), Some(*range.end())),
-            (_, None) => (number(span), number(span)),
-        };
-        match (first, last) {
-            (Some(first), Some(last)) if first <= last => {
-                let step = usize::try_from(step).unwrap_or(1);
-                set |= (first..=last).step_by(step).fold(0, |set, number| set | (1 << number));
-            }
-            _ => return wrong(),
-        }
-    }
-    Ok(set)
+    let (span, step) = text.split_once('/').unwrap_or((text, "1"));
+    let step = step.parse().ok().filter(|step| (1..=*range.end()).contains(step))?;
+    let (first, last) = match span.split_once('-') {
+        Some((first, last)) => (number(first)?, number(last)?),
+        None if span == "*" => (*range.start(), *range.end()),
+        // As in other cron implementations, a number with a step starts a range that extends to the maximum.
+        None if text.contains('/') => (number(span)?, *range.end()),
+        None => (number(span)?, number(span)?),
+    };
+    (first <= last).then(|| (first..=last).step_by(step).fold(0, |set, number| set | (1 << number)))
 }
 
 #[cfg(test)]
