@@ -3,13 +3,12 @@
 //! Invariants: overrides can't change fields that the operator sets, so they can't break a server. Unknown fields are
 //! an error, because ignoring them would hide a typing error.
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::api::core::v1::{Container, ContainerPort, PodSpec, PodTemplateSpec, VolumeMount};
+use kube::api::ObjectMeta;
 use kvs_protocol::config::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::crd::{OverlayMetadata, PodTemplateOverlay};
 use crate::names;
@@ -29,11 +28,7 @@ const OWN_FIELD: &str = "is set by the operator; leave it out";
 
 /// The additions of a user to the pod template.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct PodOverrides {
-    labels: BTreeMap<String, String>,
-    annotations: BTreeMap<String, String>,
-    spec: Map<String, Value>,
-}
+pub struct PodOverrides(PodTemplateSpec);
 
 /// A field that can't be overridden, and the advice for the user.
 pub type OverrideError = (String, String);
@@ -45,34 +40,20 @@ impl PodOverrides {
     /// Every field that must be removed or corrected.
     pub fn check(overlay: &PodTemplateOverlay) -> Result<Self, Vec<OverrideError>> {
         let OverlayMetadata { labels, annotations } = overlay.metadata.clone().unwrap_or_default();
-        let (labels, annotations) = (labels.unwrap_or_default(), annotations.unwrap_or_default());
         let mut errors = Vec::new();
-        let owned = names::labels("");
-        for label in labels.keys().filter(|label| owned.contains_key(*label) || label.starts_with(OWN_PREFIX)) {
-            errors.push((format!("metadata.labels.{label}"), OWN_FIELD.to_owned()));
+        let mut refuse = |place: String, problem: &str| errors.push((place, problem.to_owned()));
+        let metadata = ObjectMeta { labels, annotations, ..ObjectMeta::default() };
+        check_metadata(&metadata, &mut refuse);
+        let spec = overlay.spec.as_ref().map_or_else(|| Ok(PodSpec::default()), typed);
+        let mut spec = spec.inspect_err(|problem| refuse("spec".to_owned(), problem)).unwrap_or_default();
+        check_spec(&spec, &mut refuse);
+        let containers = spec.containers.iter_mut().chain(spec.init_containers.iter_mut().flatten());
+        for port in containers.flat_map(|container| container.ports.iter_mut().flatten()) {
+            // Kubernetes identifies a port by its number and protocol, so set the default protocol.
+            port.protocol.get_or_insert_with(|| "TCP".to_owned());
         }
-        for annotation in annotations.keys().filter(|annotation| annotation.starts_with(OWN_PREFIX)) {
-            errors.push((format!("metadata.annotations.{annotation}"), OWN_FIELD.to_owned()));
-        }
-        let mut spec = Map::new();
-        match overlay.spec.as_ref().map_or_else(|| Ok(PodSpec::default()), typed::<PodSpec>) {
-            Ok(mut typed) => {
-                check_spec(&typed, &mut |place, problem| errors.push((place, problem.to_owned())));
-                for container in typed.containers.iter_mut().chain(typed.init_containers.iter_mut().flatten()) {
-                    for port in container.ports.iter_mut().flatten() {
-                        // Kubernetes identifies a port by its number and protocol, so set the default protocol.
-                        port.protocol.get_or_insert_with(|| "TCP".to_owned());
-                    }
-                }
-                if let Value::Object(fields) = json!(typed) {
-                    spec = fields;
-                }
-                // Serializing a pod's spec always adds this list, even if it is empty.
-                spec.retain(|name, field| name != "containers" || field.as_array().is_some_and(|all| !all.is_empty()));
-            }
-            Err(problem) => errors.push(("spec".to_owned(), problem)),
-        }
-        if errors.is_empty() { Ok(Self { labels, annotations, spec }) } else { Err(errors) }
+        let template = PodTemplateSpec { metadata: Some(metadata), spec: Some(spec) };
+        if errors.is_empty() { Ok(Self(template)) } else { Err(errors) }
     }
 
     /// Merges the overrides into a template.
@@ -80,17 +61,10 @@ impl PodOverrides {
     /// # Panics
     /// Never: both inputs are typed, so the result is a valid pod template.
     #[must_use]
-    pub fn apply_to(&self, mut template: PodTemplateSpec) -> PodTemplateSpec {
-        if *self == Self::default() {
-            return template;
-        }
-        let Self { labels, annotations, spec } = self;
-        let metadata = template.metadata.get_or_insert_default();
-        metadata.labels.get_or_insert_default().extend(labels.clone());
-        metadata.annotations.get_or_insert_default().extend(annotations.clone());
+    pub fn apply_to(&self, template: PodTemplateSpec) -> PodTemplateSpec {
         let mut value = json!(template);
-        merge(&mut value["spec"], Value::Object(spec.clone()), "spec");
-        serde_json::from_value(value).expect("two pod specs, merged, are a pod spec")
+        merge(&mut value, json!(self.0), "");
+        serde_json::from_value(value).expect("two pod templates, merged, are a pod template")
     }
 }
 
@@ -119,6 +93,18 @@ fn first_lost(before: &Value, after: &Value, path: &str) -> Option<String> {
             .enumerate()
             .find_map(|(index, (before, after))| first_lost(before, after, &format!("{path}[{index}]"))),
         _ => None,
+    }
+}
+
+fn check_metadata(metadata: &ObjectMeta, refuse: &mut impl FnMut(String, &str)) {
+    let own_labels = names::labels("");
+    for (key, _) in metadata.labels.iter().flatten() {
+        if own_labels.contains_key(key) || key.starts_with(OWN_PREFIX) {
+            refuse(format!("metadata.labels.{key}"), OWN_FIELD);
+        }
+    }
+    for (key, _) in metadata.annotations.iter().flatten().filter(|(key, _)| key.starts_with(OWN_PREFIX)) {
+        refuse(format!("metadata.annotations.{key}"), OWN_FIELD);
     }
 }
 
@@ -194,7 +180,7 @@ fn is_own_mount(mount: &VolumeMount) -> bool {
 }
 
 /// Merges a value into another as the CRD documents it: maps are merged, lists with keys are merged by key, and other
-/// lists are replaced.
+/// lists are replaced. `DeepMerge` of k8s-openapi has other rules: for example, it replaces `nodeSelector`.
 fn merge(into: &mut Value, from: Value, name: &str) {
     let keys = list_keys(name);
     match (into, from) {
@@ -232,11 +218,8 @@ fn list_keys(list: &str) -> &'static [&'static str] {
 mod tests {
     use super::*;
 
-    fn check(yaml: &str) -> Result<PodOverrides, String> {
-        let overlay: PodTemplateOverlay = serde_yaml::from_str(yaml).unwrap();
-        PodOverrides::check(&overlay).map_err(|problems| {
-            problems.iter().map(|(place, problem)| format!("{place}: {problem}")).collect::<Vec<_>>().join("; ")
-        })
+    fn check(yaml: &str) -> Result<PodOverrides, Vec<OverrideError>> {
+        PodOverrides::check(&serde_yaml::from_str(yaml).unwrap())
     }
 
     fn template() -> PodTemplateSpec {
@@ -278,60 +261,55 @@ mod tests {
 
     #[test]
     fn overrides_of_operator_fields_are_rejected_with_their_path() {
-        for (yaml, words) in [
-            (
-                "{metadata: {labels: {app.kubernetes.io/instance: x}}}",
-                "metadata.labels.app.kubernetes.io/instance: is set by the operator",
-            ),
+        let places = |yaml: &str| check(yaml).unwrap_err().into_iter().map(|(place, _)| place).collect::<Vec<_>>();
+        for (yaml, place) in [
+            ("{metadata: {labels: {app.kubernetes.io/instance: x}}}", "metadata.labels.app.kubernetes.io/instance"),
             ("{metadata: {labels: {kvs.aryavarth.io/role: x}}}", "metadata.labels.kvs.aryavarth.io/role"),
-            (
-                "{metadata: {annotations: {kvs.aryavarth.io/config-hash: x}}}",
-                "metadata.annotations.kvs.aryavarth.io/config-hash",
-            ),
-            ("{spec: {hostname: x}}", "spec.hostname: is set by the StatefulSet"),
-            ("{spec: {volumes: [{name: data, emptyDir: {}}]}}", "spec.volumes[data]: is a volume of the operator"),
+            ("{metadata: {annotations: {kvs.aryavarth.io/a: x}}}", "metadata.annotations.kvs.aryavarth.io/a"),
+            ("{spec: {hostname: x}}", "spec.hostname"),
+            ("{spec: {volumes: [{name: data, emptyDir: {}}]}}", "spec.volumes[data]"),
             ("{spec: {volumes: [{name: tls, emptyDir: {}}]}}", "spec.volumes[tls]"),
             ("{spec: {volumes: [{name: kvs-backups, emptyDir: {}}]}}", "spec.volumes[kvs-backups]"),
-            ("{spec: {containers: [{name: kvs-server, image: x}]}}", "image: belongs in spec.image"),
-            ("{spec: {containers: [{name: kvs-server, command: [x]}]}}", "command: is set by the operator"),
-            ("{spec: {containers: [{name: kvs-server, args: [x]}]}}", "args: is set by the operator"),
-            ("{spec: {containers: [{name: kvs-server, resources: {}}]}}", "resources: belongs in spec.resources"),
-            ("{spec: {containers: [{name: kvs-server, envFrom: []}]}}", "envFrom: could change"),
-            (
-                "{spec: {containers: [{name: kvs-server, env: [{name: KVS_SYNC, value: os}]}]}}",
-                "env[KVS_SYNC]: is a setting",
-            ),
-            (
-                "{spec: {containers: [{name: kvs-server, ports: [{containerPort: 4000}]}]}}",
-                "ports[4000]: has the number",
-            ),
             (
                 "{spec: {containers: [{name: proxy, ports: [{name: client, containerPort: 1}]}]}}",
-                "ports[1]: has the number or the name",
+                "spec.containers[proxy].ports[1]",
             ),
-            (
-                "{spec: {containers: [{name: kvs-server, volumeMounts: [{name: x, mountPath: /var/lib/kvs/data}]}]}}",
-                "volumeMounts[/var/lib/kvs/data]",
-            ),
-            (
-                "{spec: {containers: [{name: kvs-server, volumeMounts: [{name: x, mountPath: /var}]}]}}",
-                "volumeMounts[/var]",
-            ),
-            (
-                "{spec: {containers: [{name: kvs-server, volumeMounts: [{name: data, mountPath: /x}]}]}}",
-                "volumeMounts[/x]",
-            ),
-            ("{spec: {initContainers: [{name: kvs-server}]}}", "initContainers[kvs-server]"),
-            ("{spec: {initContainers: [{name: kvs-restore}]}}", "initContainers[kvs-restore]"),
+            ("{spec: {initContainers: [{name: kvs-server}]}}", "spec.initContainers[kvs-server]"),
+            ("{spec: {initContainers: [{name: kvs-restore}]}}", "spec.initContainers[kvs-restore]"),
             ("{spec: {containers: [{name: kvs-restore}]}}", "spec.containers[kvs-restore]"),
-            ("{spec: {containers: [{image: x}]}}", "a container without a name"),
-            ("{spec: {contaniers: []}}", "spec: contaniers is not a field of a pod"),
-            ("{spec: {containers: [{name: a, imgae: x}]}}", "containers[0].imgae is not a field"),
-            ("{spec: {priority: null}}", "priority is not a field of a pod, or is null"),
-            ("{spec: {priority: high}}", "spec: is not understood"),
+            ("{spec: {containers: [{image: x}]}}", "spec.containers"),
+            ("{spec: {priority: high}}", "spec"),
         ] {
-            let refused = check(yaml).unwrap_err();
-            assert!(refused.contains(words), "{yaml}: {refused}");
+            assert_eq!(places(yaml), [place], "{yaml}");
+        }
+        for (fields, place) in [
+            ("image: x", "image"),
+            ("command: [x]", "command"),
+            ("args: [x]", "args"),
+            ("resources: {}", "resources"),
+            ("envFrom: []", "envFrom"),
+            ("env: [{name: KVS_SYNC, value: os}]", "env[KVS_SYNC]"),
+            ("ports: [{containerPort: 4000}]", "ports[4000]"),
+            ("volumeMounts: [{name: x, mountPath: /var/lib/kvs/data}]", "volumeMounts[/var/lib/kvs/data]"),
+            ("volumeMounts: [{name: x, mountPath: /var}]", "volumeMounts[/var]"),
+            ("volumeMounts: [{name: data, mountPath: /x}]", "volumeMounts[/x]"),
+        ] {
+            let yaml = format!("{{spec: {{containers: [{{name: kvs-server, {fields}}}]}}}}");
+            assert_eq!(places(&yaml), [format!("spec.containers[kvs-server].{place}")], "{yaml}");
+        }
+    }
+
+    #[test]
+    fn errors_name_the_unknown_field_or_the_field_to_use_instead() {
+        for (yaml, field) in [
+            ("{spec: {contaniers: []}}", "contaniers"),
+            ("{spec: {containers: [{name: a, imgae: x}]}}", "containers[0].imgae"),
+            ("{spec: {priority: null}}", "priority"),
+            ("{spec: {containers: [{name: kvs-server, image: x}]}}", "spec.image"),
+            ("{spec: {containers: [{name: kvs-server, resources: {}}]}}", "spec.resources"),
+        ] {
+            let (_, problem) = &check(yaml).unwrap_err()[0];
+            assert!(problem.contains(field), "{yaml}: {problem}");
         }
     }
 

@@ -7,16 +7,16 @@
 //! A running server reloads a changed Secret, and keeps working if the new content is unusable. A starting server would
 //! fail, so no pod is created or replaced while a Secret is unusable.
 
-use std::sync::Arc;
-
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use kvs_protocol::certificate::validity;
+use rustls::RootCertStore;
 use rustls::client::verify_server_name;
+use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::ParsedCertificate;
-use rustls::{RootCertStore, ServerConfig};
+use rustls::sign::CertifiedKey;
 
 use super::validate::{ServerTls, ValidStore};
 use crate::crd::SecretKeyRef;
@@ -127,8 +127,7 @@ pub async fn create_peers_secret(cluster: &Cluster, store: &ValidStore) -> Resul
         return Ok(());
     }
     let mut key = [0; 32];
-    let random = rustls::crypto::ring::default_provider().secure_random;
-    random.fill(&mut key).expect("the system has random numbers");
+    default_provider().secure_random.fill(&mut key).expect("the system has random numbers");
     let text = key.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let secret = Secret {
         metadata: store.metadata(name.clone()),
@@ -196,7 +195,8 @@ pub fn check_certificate(
         return Err(unusable(CA_KEY, "has no CA certificate"));
     }
     let leaf = chain.first().cloned().ok_or_else(|| no_certificate(CERTIFICATE_KEY))?;
-    can_serve(chain, private).map_err(|error| match error {
+    // kvs-server makes the same check when it starts.
+    CertifiedKey::from_der(chain, private, &default_provider()).map_err(|error| match error {
         rustls::Error::InconsistentKeys(_) => Problem::blocks(
             "CertificateMismatch",
             format!("tls.key of Secret {name} does not match its tls.crt; use the private key of this certificate"),
@@ -234,15 +234,6 @@ fn value<'a>(secret: &'a Secret, key: &str) -> Option<&'a [u8]> {
 fn certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     found.ok().filter(|found| !found.is_empty())
-}
-
-/// Whether a server can use the certificate and key, with the same check as in kvs-server.
-fn can_serve(chain: Vec<CertificateDer<'static>>, private: PrivateKeyDer<'static>) -> Result<(), rustls::Error> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let builder = ServerConfig::builder_with_provider(provider)
-        .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
-        .expect("ring has suites for both versions");
-    builder.with_no_client_auth().with_single_cert(chain, private).map(drop)
 }
 
 /// Whether each of these certificates is usable as a CA for client certificates.
