@@ -76,7 +76,7 @@ impl Reconcile<KvsStore> for StoreReconciler {
         self.write_status(store, &report.status).await?;
         record(&self.cluster, store, report.events).await;
         let has_several = |valid: &ValidStore| valid.group.is_some() || valid.spec.replicas > 1;
-        let is_changing = validation.as_ref().is_ok_and(has_several) && !report.status.is_stable();
+        let is_changing = validation.as_ref().is_ok_and(has_several) && report.is_progressing;
         let next = next_reconcile(&observed, &outcome, is_changing);
         if let Some(error) = outcome.failure.or(outcome.expansion_failure) {
             return Err(error);

@@ -7,6 +7,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 use kvs_operator::store::group::Group;
+use kvs_operator::store::member_poller::Reports;
 use kvs_operator::store::members::next_members;
 use kvs_operator::store::observe::Observed;
 use kvs_operator::store::restarts::next_restart;
@@ -55,16 +56,16 @@ fn a_store_has_at_least_as_many_pods_as_its_group_has_members() {
     assert_eq!(world.apply("{}"), (1, 0), "a store with one member does not replicate");
     assert_eq!(world.apply("{replicas: 3, update: {rollout: Paused}}"), (1, 0), "new pods would start alone");
     assert_eq!(world.apply("{replicas: 3}"), (3, 3));
-    world.0.group = group(0, &[0, 1, 2], 0);
+    world.0.reports.group = group(0, &[0, 1, 2], 0);
     assert_eq!(world.apply("{replicas: 1}"), (3, 1), "the members leave the group first");
     assert_eq!(world.apply("{replicas: 1, desiredState: Hibernated}"), (0, 1));
-    world.0.group = None;
+    world.0.reports.group = None;
     assert_eq!(world.apply("{replicas: 1}"), (3, 1), "the quorum needs the other pods");
     let before = template(world.0.stateful_set.as_ref());
-    world.0.group = group(0, &[0], 0);
+    world.0.reports.group = group(0, &[0], 0);
     assert_eq!(world.apply("{replicas: 1}"), (1, 1));
     assert_eq!(template(world.0.stateful_set.as_ref()), before, "the last member does not restart");
-    world.0.group = None;
+    world.0.reports.group = None;
     assert_eq!(world.apply("{replicas: 1}"), (1, 1));
     assert_eq!(world.apply("{replicas: 5}"), (5, 5));
     assert_eq!(world.apply("{replicas: 5, desiredState: Hibernated}"), (0, 5));
@@ -80,10 +81,10 @@ fn the_founded_mark_persists_and_restarts_no_pod() {
     world.apply("{replicas: 3}");
     assert!(!is_founded(&world));
     let before = template(world.0.stateful_set.as_ref());
-    world.0.group = group(0, &[0], 0);
+    world.0.reports.group = group(0, &[0], 0);
     world.apply("{replicas: 3}");
     assert_eq!(template(world.0.stateful_set.as_ref()), before);
-    world.0.group = None;
+    world.0.reports.group = None;
     world.apply("{replicas: 3, desiredState: Hibernated}");
     assert!(is_founded(&world));
 }
@@ -146,7 +147,8 @@ fn pods_are_replaced_one_at_a_time_and_the_leader_last() {
     set.metadata.generation = Some(1);
     let next = |store: &ValidStore, pods: [(&str, bool); 3], group: Option<Group>| {
         let pods = (0..).zip(pods).map(|(ordinal, (revision, is_ready))| pod(ordinal, revision, is_ready)).collect();
-        let observed = Observed { stateful_set: Some(set.clone()), pods, group, ..Observed::default() };
+        let reports = Reports { group, ..Reports::default() };
+        let observed = Observed { stateful_set: Some(set.clone()), pods, reports, ..Observed::default() };
         next_restart(store, &observed).map(ResourceExt::name_any)
     };
     let (old, new) = (("old", true), ("new", true));

@@ -226,7 +226,8 @@ fn a_full_volume_is_reported_until_it_has_free_space() {
     let quiet = Outcome::default();
     let mut store = store_with("{storage: {size: 64Mi}}");
     let well = Observed { pods: vec![ready_pod()], claims: vec![claim("64Mi", "")], ..cluster(1, 1) };
-    let mut full = Observed { full_volumes: vec!["orders-0".into()], ..well.clone() };
+    let mut full = well.clone();
+    full.reports.full_volumes = vec!["orders-0".into()];
     store.status = Some(reported(&store, &well, &quiet, 1).status);
 
     let actual = reported(&store, &full, &quiet, 2);
@@ -246,7 +247,7 @@ fn a_full_volume_is_reported_until_it_has_free_space() {
     assert_eq!(condition(&growing.status, "Degraded"), ("True", "VolumeFull", 2), "writes still fail");
     store.status = Some(growing.status);
 
-    (full.claims, full.full_volumes) = (vec![claim("96Mi", "")], Vec::new());
+    (full.claims, full.reports.full_volumes) = (vec![claim("96Mi", "")], Vec::new());
     let grown = reported(&store, &full, &quiet, 6);
     assert_eq!(condition(&grown.status, "Degraded"), ("False", "AsExpected", 6));
     assert_eq!(events(&grown), [(EventType::Normal, "VolumeGrown"), (EventType::Normal, "Ready")]);
@@ -268,7 +269,7 @@ fn the_most_urgent_problem_is_reported() {
         warnings.concat()
     };
     assert_eq!(actual(&observed, &Outcome::default()), "CertificateExpired");
-    observed.full_volumes = vec!["orders-0".into()];
+    observed.reports.full_volumes = vec!["orders-0".into()];
     assert_eq!(actual(&observed, &Outcome::default()), "VolumeFull");
     observed.claims = vec![claim("1Gi", ", deletionTimestamp: '2026-01-01T00:00:00Z'")];
     assert_eq!(actual(&observed, &Outcome::default()), "VolumeClaimDeleted");

@@ -223,14 +223,6 @@ pub fn find_condition(conditions: &[Condition], condition: ConditionType) -> Opt
     conditions.iter().find(|candidate| candidate.type_ == condition.as_str())
 }
 
-impl KvsStoreStatus {
-    /// Whether the condition Progressing is False.
-    #[must_use]
-    pub fn is_stable(&self) -> bool {
-        find_condition(&self.conditions, ConditionType::Progressing).is_some_and(|found| found.status == "False")
-    }
-}
-
 impl super::KvsStore {
     /// Whether a condition of the status is True.
     #[must_use]

@@ -61,14 +61,15 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
             // All members of a hibernated store must start before they can change their group.
             let is_hibernated = live.replicas == Some(0);
             let group = if is_held || is_hibernated { listed } else { store.members };
-            let is_done = observed.group.as_ref().is_some_and(|found| found.is_within(&store.name, group));
+            let is_done = observed.reports.group.as_ref().is_some_and(|found| found.is_within(&store.name, group));
             (if is_done { group } else { noted.unwrap_or(listed).max(group) }, Some(group))
         }
         // One member restores the backup, and the others get the data from it.
         _ if is_held || is_restoring(observed) || former_claims(&store.name, observed).next().is_some() => (1, None),
         _ => (store.members, store.group),
     };
-    let is_founded = observed.group.is_some() || set.is_some_and(|set| set.annotations().contains_key(names::FOUNDED));
+    let is_founded =
+        observed.reports.group.is_some() || set.is_some_and(|set| set.annotations().contains_key(names::FOUNDED));
     ValidStore { members, group, is_founded, ..store }
 }
 

@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 use tokio::sync::watch;
 
-use super::group::{self, Group};
+use super::group::recorded_pods;
 use super::member_poller::{MemberPoller, Reports};
 use super::restore::BootstrapSource;
 use super::secrets::Secrets;
@@ -38,12 +38,8 @@ pub struct Observed {
     pub pods: Vec<Pod>,
     /// The PVCs of its members.
     pub claims: Vec<PersistentVolumeClaim>,
-    /// The names of the pods whose volume is full.
-    pub full_volumes: Vec<String>,
-    /// The leader's report of the group; `None` if the store does not replicate its data, or if there is no leader.
-    pub group: Option<Group>,
-    /// Whether a ready member reports that it can serve requests.
-    pub is_serving: bool,
+    /// The reports of its members.
+    pub reports: Reports,
     /// Whether its Secrets are usable.
     pub secrets: Secrets,
     /// The backup that the store is restored from.
@@ -76,7 +72,7 @@ impl Observer {
         let stateful_set = self.cluster.objects::<StatefulSet>(&namespace).get(&name).await?;
         let mut pods = self.cluster.objects::<Pod>(&namespace).list(&names::selector(&name)).await?;
         pods.retain(|pod| (0..names::MOST_MEMBERS).any(|ordinal| pod.name_any() == names::member(&name, ordinal)));
-        let before = stateful_set.as_ref().and_then(group::recorded_pods).unwrap_or(1);
+        let before = stateful_set.as_ref().and_then(recorded_pods).unwrap_or(1);
         let members = valid.map_or(before, |valid| valid.members.max(before));
         let mut claims = Vec::new();
         for ordinal in 0..members {
@@ -87,17 +83,8 @@ impl Observer {
             Some(valid) => Secrets::read(&self.cluster, valid, kinds.certificates).await?,
             None => Secrets::default(),
         };
-        let Reports { full_volumes, group, is_serving } = self.poller.reports(store, &pods).await;
-        Ok(Observed {
-            full_volumes,
-            group,
-            is_serving,
-            source: BootstrapSource::find(&self.cluster, store, stateful_set.as_ref()).await?,
-            stateful_set,
-            pods,
-            claims,
-            secrets,
-            kinds,
-        })
+        let reports = self.poller.reports(store, &pods).await;
+        let source = BootstrapSource::find(&self.cluster, store, stateful_set.as_ref()).await?;
+        Ok(Observed { stateful_set, pods, claims, reports, secrets, source, kinds })
     }
 }

@@ -46,7 +46,7 @@ pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'
     if observed.pods.iter().any(|pod| pod.metadata.deletion_timestamp.is_some()) {
         return None;
     }
-    if observed.group.is_none() && !observed.pods.iter().any(is_ready) {
+    if observed.reports.group.is_none() && !observed.pods.iter().any(is_ready) {
         // No pod is ready, so a restart can't affect any client. The old template may even be the cause of the outage.
         return outdated.first().copied();
     }
@@ -55,7 +55,7 @@ pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'
     if let Some(broken) = outdated.iter().find(is_broken) {
         return Some(broken);
     }
-    let role = |pod: &Pod| observed.group.as_ref().and_then(|group| group.role(&pod.name_any()));
+    let role = |pod: &Pod| observed.reports.group.as_ref().and_then(|group| group.role(&pod.name_any()));
     // When a store is scaled down, a member that leaves the group stays unready after its restart. The remaining
     // members therefore restart first, so that they can serve the clients while the others leave.
     let staying = store.group.unwrap_or(store.members);
@@ -66,7 +66,7 @@ pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'
         // If a scale-up added a pod that was never scheduled, that pod must not block scaling back down.
         None => has_started(pod) || leaves(pod),
     };
-    let may_stop = match &observed.group {
+    let may_stop = match &observed.reports.group {
         // The first member has the data and is not in a group yet. The others wait for it.
         None => observed.pods.iter().filter(|pod| is_ready(pod)).count() == 1,
         Some(group) => group.is_complete(),

@@ -57,6 +57,8 @@ pub struct Report {
     pub status: KvsStoreStatus,
     /// The events for its changes.
     pub events: Vec<Event>,
+    /// Whether the operator or Kubernetes is changing the store.
+    pub is_progressing: bool,
 }
 
 /// Builds the status.
@@ -108,7 +110,7 @@ pub fn report(input: &StatusInput<'_>) -> Report {
     };
 
     let mut conditions = Conditions::new(&previous.conditions, store.metadata.generation, now);
-    conditions.set(ConditionType::Available.as_str(), available(rollout, own.is_serving, ready_summary));
+    conditions.set(ConditionType::Available.as_str(), available(rollout, own.reports.is_serving, ready_summary));
     conditions.set(ConditionType::Progressing.as_str(), progress.condition());
     conditions.set(ConditionType::Degraded.as_str(), degraded(fault));
     conditions.set(ConditionType::SpecAccepted.as_str(), accepted);
@@ -148,7 +150,7 @@ pub fn report(input: &StatusInput<'_>) -> Report {
         restored: observed.source.restored(observed.stateful_set.as_ref(), &observed.pods),
         members: members(store, valid.map_or(names::MOST_MEMBERS, |valid| valid.members), observed),
     };
-    Report { status, events }
+    Report { status, events, is_progressing: progress.condition().is_true() }
 }
 
 /// The most urgent problem that a user must resolve. A PVC that is being deleted comes first, because its data is lost
@@ -188,7 +190,7 @@ fn fault(input: &StatusInput<'_>, own: &Observed, cause: Option<&Problem>) -> Op
 }
 
 fn full_volume(observed: &Observed) -> Option<Problem> {
-    let pod = observed.pods.iter().find(|pod| observed.full_volumes.contains(&pod.name_any()))?;
+    let pod = observed.pods.iter().find(|pod| observed.reports.full_volumes.contains(&pod.name_any()))?;
     let claim = claim_of(pod, &observed.claims);
     let size = claim.and_then(capacity).map_or("all", |size| size.0.as_str());
     let message = format!(
@@ -285,7 +287,7 @@ fn members(store: &KvsStore, count: u8, observed: &Observed) -> Vec<Member> {
         (pod.is_some() || claim.is_some()).then(|| Member {
             name: names::member(&name, ordinal),
             ready: pod.is_some_and(is_ready),
-            role: observed.group.as_ref().and_then(|group| group.role(&names::member(&name, ordinal))),
+            role: observed.reports.group.as_ref().and_then(|group| group.role(&names::member(&name, ordinal))),
             node: pod.and_then(|pod| pod.spec.as_ref()?.node_name.clone()),
             volume_claim: claim.map(ResourceExt::name_any),
             volume_capacity: claim.and_then(capacity).map(|size| size.0.clone()),
