@@ -6,11 +6,10 @@ use serde::{Deserialize, Serialize};
 
 /// Availability of the store while nodes are drained.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
+#[serde(default, rename_all = "camelCase")]
 pub struct Disruption {
     /// Managed: the operator creates a PodDisruptionBudget that keeps a quorum of the members. Disabled: no
     /// PodDisruptionBudget. A store with one member has none, because it would block the drain of its node.
-    #[serde(default)]
     pub budget: DisruptionBudget,
 }
 

@@ -7,14 +7,12 @@ use serde::{Deserialize, Serialize};
 
 /// Settings of the server's log.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
+#[serde(default, rename_all = "camelCase")]
 pub struct Logging {
     /// Minimum level of the log lines.
-    #[serde(default)]
     pub level: LogLevel,
 
     /// Format of the log lines: `json`, `text`, or `auto` for JSON unless the server runs in a terminal.
-    #[serde(default)]
     pub format: LogFormat,
 }
 

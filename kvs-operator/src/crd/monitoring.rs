@@ -8,15 +8,14 @@ use serde::{Deserialize, Serialize};
 
 /// Monitoring with Prometheus.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
+#[serde(default, rename_all = "camelCase")]
 pub struct Monitoring {
     /// Auto: create a PodMonitor if the cluster has this kind. Enabled: create a PodMonitor, and warn if the cluster
     /// does not have this kind. Disabled: no PodMonitor.
-    #[serde(default)]
     pub pod_monitor: PodMonitorMode,
 
     /// Additional labels of the PodMonitor, for the podMonitorSelector of a Prometheus.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxProperties" = 32))]
     pub labels: Option<BTreeMap<String, String>>,
 }

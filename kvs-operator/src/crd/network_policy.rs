@@ -8,15 +8,14 @@ use serde::{Deserialize, Serialize};
 
 /// Network access to the pods. Needs a cluster network that enforces NetworkPolicies.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq)]
-#[serde(rename_all = "camelCase")]
+#[serde(default, rename_all = "camelCase")]
 pub struct NetworkPolicyOptions {
     /// Managed: the operator creates a NetworkPolicy for the pods. Disabled: no NetworkPolicy.
-    #[serde(default)]
     pub mode: NetworkPolicyMode,
 
     /// Sources that can connect to the client port. If empty: all pods in the same namespace, or everyone for a Service
     /// of type NodePort or LoadBalancer.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub clients: Option<Vec<NetworkPeer>>,
 }

@@ -79,18 +79,17 @@ pub enum ConcurrencyPolicy {
 
 /// Retention of backups.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
+#[serde(default, rename_all = "camelCase")]
 pub struct Keep {
     /// Number of complete backups to keep. When a new backup is complete, the oldest ones are deleted with their data.
     /// Backups with another storeId are not counted and not deleted.
-    #[serde(default = "seven")]
     #[schemars(range(min = 1, max = 1000))]
     pub last: i32,
 }
 
 impl Default for Keep {
     fn default() -> Self {
-        Self { last: seven() }
+        Self { last: 7 }
     }
 }
 
@@ -126,9 +125,4 @@ pub struct KvsBackupScheduleStatus {
 /// The default of `timeZone`.
 fn utc() -> String {
     "UTC".to_owned()
-}
-
-/// The default of `keep.last`.
-const fn seven() -> i32 {
-    7
 }

@@ -12,40 +12,38 @@ use super::network_policy::selector_schema;
 
 /// Scheduling of the pods. A change restarts the server.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, PartialEq)]
-#[serde(rename_all = "camelCase")]
+#[serde(default, rename_all = "camelCase")]
 pub struct Scheduling {
     /// Whether several members run on different nodes: Preferred, Required or Disabled. Has no effect with one member.
-    #[serde(default)]
     pub spread: Spread,
 
     /// Node label across whose values the members are spread.
-    #[serde(default = "hostname")]
     #[schemars(length(min = 1, max = 317))]
     pub topology_key: String,
 
     /// Node selector of the pods.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxProperties" = 32))]
     pub node_selector: Option<BTreeMap<String, String>>,
 
     /// Tolerations of the pods.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "tolerations_schema")]
     pub tolerations: Option<Vec<Toleration>>,
 
     /// Affinity of the pods. The operator rejects unknown fields.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "any_object_schema")]
     pub affinity: Option<Value>,
 
     /// Additional topology spread constraints of the pods. A constraint with the same topologyKey and whenUnsatisfiable
     /// replaces the constraint that `spread` creates.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "constraints_schema")]
     pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
 
     /// Priority class of the pods.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub priority_class_name: Option<String>,
 }
@@ -54,7 +52,7 @@ impl Default for Scheduling {
     fn default() -> Self {
         Self {
             spread: Spread::default(),
-            topology_key: hostname(),
+            topology_key: "kubernetes.io/hostname".to_owned(),
             node_selector: None,
             tolerations: None,
             affinity: None,
@@ -74,11 +72,6 @@ pub enum Spread {
     Required,
     /// Several members may run on the same node.
     Disabled,
-}
-
-/// The default of `topologyKey`.
-fn hostname() -> String {
-    "kubernetes.io/hostname".to_owned()
 }
 
 /// A schema that accepts any object. It is used for Kubernetes types whose full schema would be larger than the rest of

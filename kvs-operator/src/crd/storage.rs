@@ -46,11 +46,10 @@ fn default_size() -> String {
 
 /// Whether the PVC is kept after the store is deleted.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
+#[serde(default, rename_all = "camelCase")]
 pub struct RetentionPolicy {
     /// What happens to the PVC when the store is deleted. Retain: the PVC stays, and a new store with the same name
     /// uses its data. Delete: the PVC and its data are deleted.
-    #[serde(default)]
     pub when_deleted: ClaimRetention,
 }
 

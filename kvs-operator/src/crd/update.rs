@@ -6,14 +6,12 @@ use serde::{Deserialize, Serialize};
 
 /// How a change of the pod template is rolled out.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
+#[serde(default, rename_all = "camelCase")]
 pub struct UpdateOptions {
     /// LeaderLast: replace the pods one after the other. OnDelete: replace a pod when you delete it.
-    #[serde(default)]
     pub strategy: UpdateStrategy,
 
     /// Paused: keep the current pod template and configuration. Active: resume the rollout.
-    #[serde(default)]
     pub rollout: RolloutMode,
 }
 
