@@ -7,14 +7,13 @@
 //! | [`crd`] | the custom resources |
 //! | [`store`] | the reconcile of a `KvsStore` |
 //! | [`backup`] | the reconciles of a `KvsBackup` and of a `KvsBackupSchedule` |
-//! | [`runtime`] | calls to the API server, watches, leader election |
+//! | [`runtime`] | calls to the API server, watches, leader election, conditions and events |
 //! | [`telemetry`] | metrics and health checks |
 
 #![forbid(unsafe_code)]
 
 pub mod backup;
 pub mod cli;
-mod condition;
 pub mod controllers;
 pub mod crd;
 pub mod diagnosis;

@@ -1,8 +1,9 @@
-//! Provides the infrastructure that all reconcilers share: calls to the API server, watches, back-off and leader
-//! election.
+//! Provides the infrastructure that all reconcilers share: calls to the API server, watches, back-off, leader
+//! election, conditions and events.
 
 pub mod backoff;
 pub mod cluster;
+pub(crate) mod condition;
 pub mod leader;
 pub mod reconciler;
 pub mod reporter;

@@ -18,9 +18,9 @@ use kube::api::ObjectMeta;
 use super::cron::parse_schedule;
 use super::former::{self, directory, newest_first, scheduled_at};
 use super::status::seconds;
-use crate::condition::{ConditionValue, Conditions, Trigger};
 use crate::crd::{KvsBackup, KvsBackupSchedule, KvsBackupScheduleStatus, KvsBackupSpec, KvsStore};
 use crate::names;
+use crate::runtime::condition::{ConditionValue, Conditions, Trigger};
 use crate::runtime::reporter::Event;
 
 /// The maximum length of `spec.replaces`. If more old backups than this are due for removal, the following backups

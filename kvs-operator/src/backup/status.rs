@@ -11,10 +11,10 @@ use kvs_protocol::backup_record::BackupReport;
 use super::job;
 use super::plan::{Observed, PodResult, Step, ended};
 use super::report::Report;
-use crate::condition::{ConditionValue, Conditions, Trigger};
 use crate::crd::{KvsBackup, KvsBackupStatus};
 use crate::names;
 use crate::problem::Problem;
+use crate::runtime::condition::{ConditionValue, Conditions, Trigger};
 use crate::runtime::reporter::Event;
 
 /// The time limit for a manually created backup to wait for its prerequisites. A scheduled backup waits without a

@@ -25,12 +25,12 @@ use super::build::server_image;
 use super::observe::Observed;
 use super::validate::{ValidStore, ValidationError, image_tag};
 use super::volumes;
-use crate::condition::{ConditionValue, Conditions, Trigger};
 use crate::crd::{ConditionType, Endpoints, KvsStore, KvsStoreStatus, Member, StorageStatus};
 use crate::diagnosis::{VOLUME_FULL, explain, is_ready};
 use crate::names;
 use crate::problem::{Effect, PodFailure, Problem};
 use crate::quantity::{Amount, capacity};
+use crate::runtime::condition::{ConditionValue, Conditions, Trigger};
 use crate::runtime::reporter::Event;
 
 /// The input of a status: the observations and the writes of a reconcile.

@@ -5,9 +5,9 @@
 
 use k8s_openapi::jiff::Timestamp;
 
-use crate::condition::ConditionValue;
 use crate::crd::TlsStatus;
 use crate::problem::{Effect, Problem};
+use crate::runtime::condition::ConditionValue;
 use crate::store::secrets::{Certificate, Secrets, Validity};
 use crate::store::validate::{ServerTls, ValidStore};
 

@@ -3,11 +3,11 @@
 use kube::ResourceExt;
 
 use super::rollout::Rollout;
-use crate::condition::ConditionValue;
 use crate::crd::{KvsStore, RolloutMode, UpdateStrategy};
 use crate::diagnosis::WAITING_FOR_MEMBERS;
 use crate::problem::{Effect, Problem};
 use crate::quantity::capacity;
+use crate::runtime::condition::ConditionValue;
 use crate::store::members::former_claims;
 use crate::store::observe::Observed;
 

@@ -4,9 +4,9 @@
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
 
-use crate::condition::{ConditionValue, Trigger};
 use crate::error::Error;
 use crate::quantity::{Amount, capacity};
+use crate::runtime::condition::{ConditionValue, Trigger};
 use crate::runtime::reporter::Event;
 
 /// The condition, and whether a volume is being expanded.

@@ -1,8 +1,8 @@
 //! Builds the condition ConfigurationWarning, which reports settings that are valid but possibly unintended. This
 //! module is pure.
 
-use crate::condition::ConditionValue;
 use crate::crd::{PodMonitorMode, ServiceType};
+use crate::runtime::condition::ConditionValue;
 use crate::store::apply::NameConflict;
 use crate::store::observe::Observed;
 use crate::store::validate::ValidStore;

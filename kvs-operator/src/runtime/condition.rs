@@ -7,8 +7,8 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 
+use super::reporter::Event;
 use crate::problem::Problem;
-use crate::runtime::reporter::Event;
 
 /// The maximum length of a condition's message in the API server, in characters.
 const MESSAGE_LIMIT: usize = 32_768;
