@@ -5,6 +5,9 @@ use std::collections::BTreeSet;
 use std::future::Future;
 use std::time::Duration;
 
+// Aliases with the names of version 0.1.0.
+pub use with_timeout as in_time;
+
 /// The time limit of a call. A reconcile that waited longer would delay other reconciles.
 pub const CALL_LIMIT: Duration = Duration::from_secs(15);
 
@@ -73,6 +76,11 @@ impl Error {
         self.is_refusal() || (is_server_failure && failures_before + 1 >= FAILURES_BEFORE_REPORT)
     }
 
+    /// Alias of [`Self::is_reportable`].
+    pub fn is_news(&self, failures_before: u32) -> bool {
+        self.is_reportable(failures_before)
+    }
+
     /// The message for the status. It does not change while the failure lasts, even if the responses differ.
     #[must_use]
     pub fn stable_message(&self) -> String {
@@ -83,6 +91,11 @@ impl Error {
                  that does not respond"
             ),
         }
+    }
+
+    /// Alias of [`Self::stable_message`].
+    pub fn in_steady_words(&self) -> String {
+        self.stable_message()
     }
 
     /// The reason as a metric label.

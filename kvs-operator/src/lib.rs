@@ -12,6 +12,7 @@
 
 #![forbid(unsafe_code)]
 
+mod aliases;
 pub mod backup;
 pub mod cli;
 pub mod controllers;
@@ -28,5 +29,4 @@ pub mod selftest;
 pub mod store;
 pub mod telemetry;
 
-/// Aliases of [`crd`] and [`telemetry::metrics`].
-pub use crate::{crd as resource, telemetry::metrics};
+pub use aliases::*;

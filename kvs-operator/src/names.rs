@@ -9,7 +9,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, OwnerReferen
 use kube::Resource;
 use serde_json::{Value, json};
 
-use crate::pod_layout::DATA_VOLUME;
+// Aliases with the names of version 0.1.0.
+pub use crate::pod_layout::{DATA_VOLUME, RESTORE_CONTAINER, SERVER_CONTAINER};
+pub use MANAGED_SELECTOR as ALL_CHILDREN;
 
 /// The operator's name as field manager, event reporter and value of `app.kubernetes.io/managed-by`.
 pub const OPERATOR: &str = "kvs-operator";

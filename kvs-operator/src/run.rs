@@ -23,7 +23,7 @@ use tracing_subscriber::EnvFilter;
 use crate::cli::{Cli, Command, RunArguments};
 use crate::controllers;
 use crate::crd::{definitions_yaml, store_values_schema};
-use crate::runtime::leader::write_fence::{WriteDeadline, fence_layer};
+use crate::runtime::leader::write_fence::{WriteDeadline, WriteFenceLayer};
 use crate::runtime::leader::{self, Candidate};
 use crate::selftest;
 use crate::telemetry::health;
@@ -178,7 +178,7 @@ async fn client() -> Result<Client, Error> {
 /// Creates a client that sends writes only while this process is the leader.
 async fn fenced_client(write_deadline: &Arc<WriteDeadline>) -> Result<Client, Error> {
     let builder = ClientBuilder::try_from(configuration().await?).map_err(|error| Error::NoCluster(error.into()))?;
-    Ok(builder.with_layer(&fence_layer(Arc::clone(write_deadline))).build())
+    Ok(builder.with_layer(&WriteFenceLayer(Arc::clone(write_deadline))).build())
 }
 
 /// The configuration for the connection to the cluster.

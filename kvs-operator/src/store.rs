@@ -78,7 +78,7 @@ impl Reconcile<KvsStore> for StoreReconciler {
         let has_several = |valid: &ValidStore| valid.group.is_some() || valid.spec.replicas > 1;
         let is_changing = validation.as_ref().is_ok_and(has_several) && report.is_progressing;
         let next = next_reconcile(&observed, &outcome, is_changing);
-        if let Some(error) = outcome.failure.or(outcome.expansion_failure) {
+        if let Some(error) = outcome.failure.or(outcome.growth_failure) {
             return Err(error);
         }
         let name = format!("{}/{}", store.namespace().unwrap_or_default(), store.name_any());

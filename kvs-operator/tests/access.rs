@@ -62,15 +62,15 @@ fn a_usable_certificate_reports_its_validity_and_dns_name() {
     let (chain, key) = pair(&["orders.shop.svc"], -1, 90);
     let found = certificate(TLS, Some(&secret(&[("tls.crt", &chain), ("tls.key", &key), ("ca.crt", &chain)]))).unwrap();
     assert_eq!((found.not_before, found.not_after), (at(-1), at(90)));
-    assert!(found.names_service && found.has_ca);
+    assert!(found.names_service && found.has_authorities);
     for (days, age) in
-        [(-2, Validity::NotYetValid), (0, Validity::Valid), (77, Validity::ExpiresSoon), (91, Validity::Expired)]
+        [(-2, Validity::NotYetValid), (0, Validity::Valid), (77, Validity::EndsSoon), (91, Validity::Expired)]
     {
         assert_eq!(found.validity(at(days)), age, "day {days}");
     }
     let (chain, key) = pair(&["elsewhere.example"], -1, 90);
     let found = certificate(TLS, Some(&secret(&[("tls.crt", &chain), ("tls.key", &key)]))).unwrap();
-    assert!(!found.names_service && !found.has_ca);
+    assert!(!found.names_service && !found.has_authorities);
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn condition<'a>(report: &'a Report, name: &str) -> Option<(&'a str, &'a str, &'
 
 #[test]
 fn an_expired_certificate_is_reported_once_with_its_expiry_date() {
-    let found = Certificate { not_before: at(-90), not_after: at(-1), names_service: true, has_ca: true };
+    let found = Certificate { not_before: at(-90), not_after: at(-1), names_service: true, has_authorities: true };
     let mut store = store_with(TLS);
     let secrets = Secrets { token: None, certificate: Some(Ok(found)) };
     let first = reported(&store, secrets.clone(), NOW);
@@ -163,7 +163,7 @@ fn an_expired_certificate_is_reported_once_with_its_expiry_date() {
 #[test]
 fn the_tls_ready_condition_exists_only_with_tls() {
     assert_eq!(condition(&reported(&store_with("{}"), Secrets::default(), NOW), "TLSReady"), None);
-    let found = Certificate { not_before: at(-1), not_after: at(9), names_service: false, has_ca: false };
+    let found = Certificate { not_before: at(-1), not_after: at(9), names_service: false, has_authorities: false };
     let ends_soon = reported(&store_with(TLS), Secrets { token: None, certificate: Some(Ok(found)) }, NOW);
     assert_eq!(condition(&ends_soon, "TLSReady").unwrap().1, "CertificateEndsSoon");
     let (status, reason, message) = condition(&ends_soon, "ConfigurationWarning").unwrap();

@@ -120,12 +120,12 @@ fn jobs_match_their_golden_files() {
     }
 }
 
-fn certificate(has_ca: bool) -> Certificate {
+fn certificate(has_authorities: bool) -> Certificate {
     Certificate {
         not_before: at("2026-01-01T00:00:00Z"),
         not_after: at("2027-01-01T00:00:00Z"),
         names_service: true,
-        has_ca,
+        has_authorities,
     }
 }
 

@@ -2,6 +2,7 @@
 //! only once.
 
 mod access;
+mod aliases;
 mod apply;
 mod backup;
 mod cases;

@@ -257,7 +257,8 @@ fn a_full_volume_is_reported_until_it_has_free_space() {
 fn the_most_urgent_problem_is_reported() {
     let mut store = store_with("{tls: {mode: Server, secretName: c}}");
     let second = |second| Timestamp::from_second(second).unwrap();
-    let expired = Certificate { not_before: second(0), not_after: second(1), names_service: true, has_ca: true };
+    let expired =
+        Certificate { not_before: second(0), not_after: second(1), names_service: true, has_authorities: true };
     let secrets = Secrets { token: None, certificate: Some(Ok(expired)) };
     let mut observed = Observed { pods: vec![ready_pod()], secrets, ..cluster(1, 1) };
     let mut actual = |observed: &Observed, outcome: &Outcome| {

@@ -22,6 +22,10 @@ use crate::pod_layout::{
 };
 use crate::store::validate::ValidStore;
 
+// Aliases with the names of version 0.1.0.
+pub use crate::names::backup_selector_labels as selector_labels;
+pub use crate::pod_layout::{BACKUP_CONTAINER as CONTAINER, BACKUP_MOUNT as MOUNT, BACKUP_VOLUME as VOLUME};
+
 /// The path of the client in the server's image.
 const CLIENT_BINARY: &str = "/kvs-client";
 /// The time limit of a backup with all retries, in seconds: six hours.

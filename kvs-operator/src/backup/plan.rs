@@ -15,6 +15,10 @@ use crate::problem::{Effect, Problem};
 use crate::store::secrets::Secrets;
 use crate::store::validate::{ValidStore, ValidationError};
 
+// Aliases with the names of version 0.1.0.
+pub use self::{PodResult as Words, Prerequisites as Ground};
+pub use crate::problem::Problem as Obstacle;
+
 /// The input of a plan.
 #[derive(Debug, Default)]
 pub struct Observed {
@@ -143,7 +147,7 @@ fn check(prerequisites: &Prerequisites, backup: &KvsBackup) -> Result<Job, Probl
         return wait(problem.reason, problem.message.clone());
     }
     if let (Some(tls), Some(Ok(certificate))) = (&valid.tls, &secrets.certificate)
-        && !certificate.has_ca
+        && !certificate.has_authorities
     {
         let secret = &tls.secret;
         let message =

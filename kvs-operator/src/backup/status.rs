@@ -17,6 +17,9 @@ use crate::problem::Problem;
 use crate::runtime::condition::{ConditionValue, Conditions, Trigger};
 use crate::runtime::reporter::Event;
 
+// Aliases with the names of version 0.1.0.
+pub use self::report as assess;
+
 /// The time limit for a manually created backup to wait for its prerequisites. A scheduled backup waits without a
 /// limit, because a schedule has only one waiting backup at a time.
 const LONGEST_WAIT: SignedDuration = SignedDuration::from_hours(24);

@@ -55,8 +55,13 @@ impl Backoff {
         self.map().get(&key_of(object)).copied().unwrap_or(0)
     }
 
-    /// Resets the failures of an object that was reconciled or deleted.
-    pub fn reset<K: Resource<DynamicType = ()>>(&self, namespace: &str, name: &str) {
+    /// Resets the failures of an object that was reconciled.
+    pub fn reset<K: Resource<DynamicType = ()>>(&self, object: &K) {
+        self.reset_name::<K>(&object.namespace().unwrap_or_default(), &object.name_any());
+    }
+
+    /// Resets the failures of the object with this name, for example after its deletion.
+    pub fn reset_name<K: Resource<DynamicType = ()>>(&self, namespace: &str, name: &str) {
         let mut failures = self.map();
         failures.remove(&(K::kind(&()).into_owned(), namespace.to_owned(), name.to_owned()));
         self.metrics.objects_in_backoff.set(i64::try_from(failures.len()).unwrap_or(i64::MAX));
@@ -105,13 +110,13 @@ mod tests {
             let longest = Duration::from_secs(expected_seconds);
             assert!(wait <= longest && wait >= longest / 2, "{wait:?} for {longest:?}");
         }
-        backoff.reset::<KvsBackup>("", "orders");
+        backoff.reset_name::<KvsBackup>("", "orders");
         let waiting = backoff.metrics.objects_in_backoff.get();
         assert_eq!((waiting, backoff.failures(&store)), (1, 11), "a backup with this name has its own count");
-        backoff.reset::<KvsStore>("", "orders");
+        backoff.reset(&store);
         assert_eq!(backoff.failures(&store), 0);
         assert!(backoff.failed(&store, &timed_out()) <= FIRST);
-        backoff.reset::<KvsStore>("", "orders");
+        backoff.reset_name::<KvsStore>("", "orders");
         assert_eq!(backoff.metrics.objects_in_backoff.get(), 0);
     }
 

@@ -69,7 +69,7 @@ impl Runner {
             match result {
                 Ok(_) => {}
                 Err(ControllerError::ObjectNotFound(gone)) => {
-                    backoff.reset::<K>(gone.namespace.as_deref().unwrap_or_default(), &gone.name);
+                    backoff.reset_name::<K>(gone.namespace.as_deref().unwrap_or_default(), &gone.name);
                 }
                 Err(ControllerError::ReconcilerFailed(error, failed)) => {
                     log_failure::<K>(&error, failed.namespace.as_deref().unwrap_or_default(), &failed.name);
@@ -96,7 +96,7 @@ impl Runner {
         };
         self.cluster.metrics.count_reconcile(started.elapsed(), result.as_ref().err());
         if result.is_ok() {
-            self.backoff.reset::<K>(&namespace, &name);
+            self.backoff.reset(cached);
         }
         result
     }

@@ -172,7 +172,7 @@ impl Applier<'_> {
                     *claim = expanded;
                     self.outcome.changes.push(Change::Expansion(expansion));
                 }
-                Err(error) => _ = self.outcome.expansion_failure.get_or_insert(error),
+                Err(error) => _ = self.outcome.growth_failure.get_or_insert(error),
             }
         }
         Ok(())

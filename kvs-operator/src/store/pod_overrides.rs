@@ -66,6 +66,11 @@ impl PodOverrides {
         merge(&mut value, json!(self.0), "");
         serde_json::from_value(value).expect("two pod templates, merged, are a pod template")
     }
+
+    /// Alias of [`Self::apply_to`].
+    pub fn lay_over(&self, template: PodTemplateSpec) -> PodTemplateSpec {
+        self.apply_to(template)
+    }
 }
 
 /// Parses a value as a Kubernetes type.

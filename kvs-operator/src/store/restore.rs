@@ -23,6 +23,9 @@ use crate::pod_layout::{
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
 
+/// The reason for a store whose backup is not complete yet.
+pub const WAITING_FOR_BACKUP: &str = "WaitingForBackup";
+
 /// The initial data of a store.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum BootstrapSource {
@@ -38,6 +41,10 @@ pub enum BootstrapSource {
 }
 
 impl BootstrapSource {
+    /// Alias of [`Self::None`].
+    #[expect(non_upper_case_globals, reason = "an alias of a variant")]
+    pub const Nothing: Self = Self::None;
+
     /// Finds the initial data of a store. `set` is its StatefulSet, if it exists.
     ///
     /// # Errors
@@ -89,9 +96,14 @@ impl BootstrapSource {
                 let why = why.unwrap_or_default();
                 let message =
                     format!("KvsBackup {name} is not complete yet{why}; the store starts when it is complete");
-                Self::Unavailable(Problem::waits("WaitingForBackup", message))
+                Self::Unavailable(Problem::waits(WAITING_FOR_BACKUP, message))
             }
         }
+    }
+
+    /// Alias of [`Self::of_backup`].
+    pub fn judge(name: &str, restored: Option<&Restored>, backup: Option<&KvsBackup>) -> Self {
+        Self::of_backup(name, restored, backup)
     }
 
     /// Determines the source for a store whose `spec.bootstrap` names a directory. The init container verifies the
@@ -114,10 +126,20 @@ impl BootstrapSource {
         }
     }
 
+    /// Alias of [`Self::or_in_progress`].
+    pub fn or_begun(self, name: &str, store_uid: &str, set: Option<&StatefulSet>) -> Self {
+        self.or_in_progress(name, store_uid, set)
+    }
+
     /// The problem that keeps the store from having pods.
     #[must_use]
     pub fn problem(&self) -> Option<&Problem> {
         if let Self::Unavailable(problem) = self { Some(problem) } else { None }
+    }
+
+    /// Alias of [`Self::problem`].
+    pub fn blocked(&self) -> Option<&Problem> {
+        self.problem()
     }
 
     /// Adds the init container that restores the backup. After the restore, the container stays in the template for as

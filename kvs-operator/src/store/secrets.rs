@@ -26,6 +26,9 @@ use crate::pod_layout::{CA_KEY, CERTIFICATE_KEY, PEERS_KEY, PRIVATE_KEY_KEY};
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
 
+/// The reason for a Secret that cert-manager has not created yet.
+pub const CERTIFICATE_PENDING: &str = "CertificatePending";
+
 /// A certificate should be renewed when it expires in less than this many seconds (two weeks).
 const RENEWAL_MARGIN_S: i64 = 14 * 24 * 3600;
 
@@ -48,7 +51,7 @@ pub struct Certificate {
     /// Whether it contains the DNS name that kvs-client and clients in other namespaces use.
     pub names_service: bool,
     /// Whether the Secret contains the CA with which kvs-client --store verifies the certificate.
-    pub has_ca: bool,
+    pub has_authorities: bool,
 }
 
 /// The validity of a certificate at a given time.
@@ -59,7 +62,7 @@ pub enum Validity {
     /// It is valid.
     Valid,
     /// It is valid, and expires within two weeks.
-    ExpiresSoon,
+    EndsSoon,
     /// It has expired.
     Expired,
 }
@@ -73,10 +76,15 @@ impl Certificate {
         } else if now > self.not_after {
             Validity::Expired
         } else if self.not_after.as_second() - now.as_second() < RENEWAL_MARGIN_S {
-            Validity::ExpiresSoon
+            Validity::EndsSoon
         } else {
             Validity::Valid
         }
+    }
+
+    /// Alias of [`Self::validity`].
+    pub fn age(&self, now: Timestamp) -> Validity {
+        self.validity(now)
     }
 }
 
@@ -175,7 +183,7 @@ pub fn check_certificate(
                  create the Secret yourself and set spec.tls.secretName",
             ),
             Some(_) => Problem::waits(
-                "CertificatePending",
+                CERTIFICATE_PENDING,
                 format!(
                     "cert-manager has not created Secret {name} yet; if this takes long, see kubectl --namespace {} describe certificate {}",
                     store.namespace, store.name
@@ -212,7 +220,7 @@ pub fn check_certificate(
         not_before,
         not_after,
         names_service: has_name(&leaf, &store.host()),
-        has_ca: value(secret, CA_KEY).and_then(certificates).is_some(),
+        has_authorities: value(secret, CA_KEY).and_then(certificates).is_some(),
     })
 }
 

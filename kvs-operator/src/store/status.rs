@@ -83,7 +83,7 @@ pub fn report(input: &StatusInput<'_>) -> Report {
     let fault = fault(input, own, cause.as_ref());
     let accepted = accepted(validation, outcome);
     let (resized, is_expanding) = match valid {
-        Some(valid) => storage::resized(&valid.spec.storage.size, &observed.claims, outcome.expansion_failure.as_ref()),
+        Some(valid) => storage::resized(&valid.spec.storage.size, &observed.claims, outcome.growth_failure.as_ref()),
         None => (needs_correction(), false),
     };
     let ready_summary = describe_ready(rollout, cause.as_ref());

@@ -87,7 +87,7 @@ impl Metrics {
             drop(metrics.errors.with_label_values(&[reason]));
         }
         drop(metrics.store_not_ready.with_label_values(&NO_STORE));
-        set_counts(&metrics.stores, &StoreState::LABELS.map(|(_, label)| (label, 0)));
+        set_counts(&metrics.stores, &StoreState::ALL.map(|state| (state.as_str(), 0)));
         set_counts(&metrics.backups, &count_backups(&[]));
         set_counts(&metrics.schedules, &count_schedules(&[], Timestamp::now()));
         Ok(metrics)
@@ -138,7 +138,7 @@ impl Metrics {
         let mut collector = self.store_collector.get().map(|lock| lock.lock().unwrap_or_else(PoisonError::into_inner));
         if let Some(collector) = &mut collector {
             let StoreCounts { states, not_ready } = collector.count(Timestamp::now());
-            set_counts(&self.stores, &states);
+            set_counts(&self.stores, &states.map(|(state, count)| (state.as_str(), count)));
             self.store_not_ready.reset();
             if not_ready.is_empty() {
                 drop(self.store_not_ready.with_label_values(&NO_STORE));

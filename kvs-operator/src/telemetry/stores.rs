@@ -30,14 +30,20 @@ pub enum StoreState {
 }
 
 impl StoreState {
-    /// Each state with its value of the label `state`, in the order of the documentation.
-    pub const LABELS: [(Self, &'static str); 5] = [
-        (Self::Ready, "ready"),
-        (Self::Degraded, "degraded"),
-        (Self::NotReady, "not_ready"),
-        (Self::Paused, "paused"),
-        (Self::Hibernated, "hibernated"),
-    ];
+    /// All states, in the order of the documentation.
+    pub const ALL: [Self; 5] = [Self::Ready, Self::Degraded, Self::NotReady, Self::Paused, Self::Hibernated];
+
+    /// The value of the label `state`.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Ready => "ready",
+            Self::Degraded => "degraded",
+            Self::NotReady => "not_ready",
+            Self::Paused => "paused",
+            Self::Hibernated => "hibernated",
+        }
+    }
 
     /// The state of a store.
     #[must_use]
@@ -72,7 +78,7 @@ pub const MOST_NAMED: usize = 20;
 #[derive(Debug, PartialEq, Eq)]
 pub struct StoreCounts {
     /// The number of stores by state.
-    pub states: [(&'static str, usize); 5],
+    pub states: [(StoreState, usize); 5],
     /// The duration of each outage with the store's namespace and name, the longest first. At most [`MOST_NAMED`]
     /// entries.
     pub not_ready: Vec<(Duration, [String; 2])>,
@@ -89,7 +95,7 @@ impl StoreCollector {
     pub fn count(&mut self, now: Timestamp) -> StoreCounts {
         let stores = self.stores.state();
         let with = |state| stores.iter().filter(move |store| StoreState::of(store) == state);
-        let states = StoreState::LABELS.map(|(state, label)| (label, with(state).count()));
+        let states = StoreState::ALL.map(|state| (state, with(state).count()));
         let mut not_ready = HashMap::new();
         let mut waiting = Vec::new();
         for store in with(StoreState::NotReady) {
@@ -110,6 +116,11 @@ impl StoreCollector {
         waiting.sort_unstable_by(|one, other| other.cmp(one));
         waiting.truncate(MOST_NAMED);
         StoreCounts { states, not_ready: waiting }
+    }
+
+    /// Alias of [`Self::count`].
+    pub fn take(&mut self, now: Timestamp) -> StoreCounts {
+        self.count(now)
     }
 }
 

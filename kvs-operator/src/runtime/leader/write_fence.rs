@@ -12,7 +12,6 @@ use std::time::Instant;
 
 use hyper::{Method, Request};
 use kube::client::Body;
-use tower::layer::layer_fn;
 use tower::{BoxError, Layer, Service};
 
 /// The time until which this process may write.
@@ -23,13 +22,21 @@ pub struct WriteDeadline {
 }
 
 /// The error for a write that was not sent, or was cancelled.
-const NOT_LEADING: &str = "the write was blocked or cancelled, because this process is not the leader";
+#[derive(Debug, thiserror::Error)]
+#[error("the write was blocked or cancelled, because this process is not the leader")]
+pub struct NotLeading;
 
 impl WriteDeadline {
     /// Permits writes until this time; `None` forbids them.
     pub fn set(&self, until: Option<Instant>) {
         // The lock guards a single value, so it is consistent after a panic in another thread.
         *self.until.write().unwrap_or_else(PoisonError::into_inner) = until;
+    }
+
+    /// Whether a write may be sent at present.
+    #[must_use]
+    pub fn is_valid(&self) -> bool {
+        self.valid_until().is_some()
     }
 
     /// The deadline; `None` if no write may be sent at present.
@@ -45,13 +52,20 @@ impl WriteDeadline {
                 return response;
             }
         }
-        Err(NOT_LEADING.into())
+        Err(NotLeading.into())
     }
 }
 
 /// The layer that adds the write fence to a client.
-pub fn fence_layer<S>(write_deadline: Arc<WriteDeadline>) -> impl Layer<S, Service = WriteFence<S>> {
-    layer_fn(move |inner| WriteFence { inner, write_deadline: Arc::clone(&write_deadline) })
+#[derive(Debug, Clone)]
+pub struct WriteFenceLayer(pub Arc<WriteDeadline>);
+
+impl<S> Layer<S> for WriteFenceLayer {
+    type Service = WriteFence<S>;
+
+    fn layer(&self, inner: S) -> WriteFence<S> {
+        WriteFence { inner, write_deadline: Arc::clone(&self.0) }
+    }
 }
 
 /// An HTTP client that sends writes only before the [`WriteDeadline`].
@@ -79,8 +93,8 @@ where
         if matches!(*request.method(), Method::GET | Method::HEAD) {
             return Box::pin(self.inner.call(request));
         }
-        if self.write_deadline.valid_until().is_none() {
-            return Box::pin(async { Err(NOT_LEADING.into()) });
+        if !self.write_deadline.is_valid() {
+            return Box::pin(async { Err(NotLeading.into()) });
         }
         let (response, write_deadline) = (self.inner.call(request), Arc::clone(&self.write_deadline));
         Box::pin(async move { write_deadline.while_valid(response).await })
@@ -110,7 +124,8 @@ mod tests {
             }
             count
         });
-        let client = ClientBuilder::new(service, "shop").with_layer(&fence_layer(Arc::clone(write_deadline))).build();
+        let client =
+            ClientBuilder::new(service, "shop").with_layer(&WriteFenceLayer(Arc::clone(write_deadline))).build();
         (client, requests)
     }
 
@@ -139,8 +154,8 @@ mod tests {
         let write = async || maps.patch("a", &PatchParams::default(), &patch).await;
 
         maps.get("a").await.unwrap();
-        let refused = write().await.unwrap_err().to_string();
-        assert!(refused.contains("this process is not the leader"), "{refused}");
+        let refused = write().await.unwrap_err();
+        assert!(matches!(&refused, kube::Error::Service(error) if error.is::<NotLeading>()), "{refused:?}");
         write_deadline.set(Some(Instant::now() + Duration::from_secs(60)));
         write().await.unwrap();
         // This is the state after the process was suspended for a minute: the deadline is still set, but it has passed.

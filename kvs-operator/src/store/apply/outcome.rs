@@ -17,7 +17,7 @@ pub struct Outcome {
     /// The error that stopped the apply, or the first error with which the API server rejected an object.
     pub failure: Option<Error>,
     /// The reason why a volume can't be expanded.
-    pub expansion_failure: Option<Error>,
+    pub growth_failure: Option<Error>,
 }
 
 impl Outcome {

@@ -22,7 +22,7 @@ pub(super) fn problem(store: &ValidStore, certificate: &Certificate, now: Timest
         None => "put a valid certificate there; the servers reload it without a restart".to_owned(),
     };
     let (reason, what) = match certificate.validity(now) {
-        Validity::Valid | Validity::ExpiresSoon => return None,
+        Validity::Valid | Validity::EndsSoon => return None,
         Validity::Expired => ("CertificateExpired", format!("expired at {}", certificate.not_after)),
         Validity::NotYetValid => ("CertificateNotYetValid", format!("is valid from {}", certificate.not_before)),
     };
@@ -45,7 +45,7 @@ pub(super) fn condition(store: &ValidStore, secrets: &Secrets, now: Timestamp) -
     }
     let until = format!("the certificate in Secret {secret} is valid until {}", certificate.not_after);
     Some(match certificate.validity(now) {
-        Validity::ExpiresSoon => ConditionValue::yes("CertificateEndsSoon", format!("{until}; renew it")).warn(),
+        Validity::EndsSoon => ConditionValue::yes("CertificateEndsSoon", format!("{until}; renew it")).warn(),
         _ => ConditionValue::yes("CertificateValid", until),
     })
 }

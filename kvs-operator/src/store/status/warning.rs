@@ -72,7 +72,7 @@ fn of_secrets(store: &ValidStore, observed: &Observed) -> Vec<(&'static str, Str
             );
             warnings.push(("NameNotInCertificate", text));
         }
-        if !certificate.has_ca {
+        if !certificate.has_authorities {
             let text = format!(
                 "Secret {} has no ca.crt, so kvs-client --store can't verify the server unless --tls-ca is given; add it",
                 tls.secret
