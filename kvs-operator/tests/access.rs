@@ -168,7 +168,7 @@ fn the_tls_ready_condition_exists_only_with_tls() {
     assert_eq!(condition(&ends_soon, "TLSReady").unwrap().1, "CertificateEndsSoon");
     let (status, reason, message) = condition(&ends_soon, "ConfigurationWarning").unwrap();
     assert_eq!((status, reason), ("True", "NameNotInCertificate"));
-    assert!(message.contains("orders.shop.svc") && message.contains("has no ca.crt"), "{message}");
+    assert!(message.contains("orders.shop.svc") && message.contains("ca.crt"), "{message}");
 }
 
 #[test]

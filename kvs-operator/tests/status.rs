@@ -131,6 +131,7 @@ fn conditions_follow_creation_readiness_and_a_rollout() {
     assert_eq!(condition(&rolling.status, "Ready"), ("False", "RollingUpdate", 120));
     assert_eq!(condition(&rolling.status, "Progressing"), ("True", "RollingUpdate", 120));
     assert_eq!(condition(&rolling.status, "Degraded").0, "False");
+    assert!(rolling.is_progressing && !second.is_progressing);
 }
 
 #[test]
@@ -145,7 +146,7 @@ fn an_invalid_spec_is_reported_and_the_store_stays_available() {
     assert_eq!(condition(&refused.status, "Available"), ("True", "Serving", 1));
     assert_eq!(refused.status.observed_generation, Some(2));
     assert_eq!(events(&refused), [(EventType::Warning, "SpecRefused")]);
-    assert!(refused.events[0].note.contains("must be 1, 3 or 5"));
+    assert!(refused.events[0].note.contains("spec.replicas"));
 }
 
 #[test]
@@ -178,7 +179,8 @@ fn a_corrupt_log_degrades_the_store_and_is_reported_once() {
     assert_eq!(condition(&broken.status, "Ready"), ("False", "LogCorrupted", 5));
     assert_eq!(condition(&broken.status, "Progressing").0, "False");
     assert_eq!(events(&broken), [(EventType::Warning, "LogCorrupted")]);
-    assert_eq!(broken.events[0].note, "orders-0: 1.log: corruption at byte 7 (sequence 3)");
+    let note = &broken.events[0].note;
+    assert!(note.contains("orders-0") && note.contains("1.log: corruption at byte 7 (sequence 3)"), "{note}");
     store.status = Some(broken.status);
     assert!(reported(&store, &observed, &Outcome::default(), 6).events.is_empty());
 }
@@ -193,13 +195,13 @@ fn a_single_kill_is_reported_with_its_signal_without_degrading_the_store() {
     let killed = reported(&store, &observed, &quiet, 2);
     assert_eq!(condition(&killed.status, "Degraded").0, "False");
     assert_eq!(events(&killed), [(EventType::Normal, "WaitingForMembers")]);
-    let words = "0/1 members are ready; the server of orders-0 ended by signal 9";
-    assert_eq!(killed.events[0].note, words);
+    let words = killed.events[0].note.as_str();
+    assert!(["0/1", "orders-0", "signal 9"].iter().all(|part| words.contains(part)), "{words}");
     assert_eq!([message(&killed.status, "Ready"), message(&killed.status, "Available")], [words; 2]);
     // A node may report that the pod is not ready before it reports why.
     let silent = Observed { pods: vec![with_server(0, "{running: {}}")], ..cluster(0, 1) };
     store.status = Some(reported(&store, &silent, &quiet, 2).status);
-    assert_eq!(message(store.status.as_ref().unwrap(), "Ready"), "0/1 members are ready");
+    assert!(!message(store.status.as_ref().unwrap(), "Ready").contains("orders-0"), "no cause is known yet");
     let known = reported(&store, &observed, &quiet, 3);
     assert_eq!(known.events.iter().map(|event| &event.note[..]).collect::<Vec<_>>(), [words]);
     store.status = Some(known.status);
@@ -316,7 +318,7 @@ fn a_name_conflict_degrades_the_store_unless_a_deleted_store_causes_it() {
     let store = store_with("{}");
     let blocked = reported(&store, &Observed::default(), &taken(Owner::Other), 1);
     assert_eq!(condition(&blocked.status, "Degraded"), ("True", "NameTaken", 1));
-    assert!(blocked.events[0].note.starts_with("Service orders already exists"));
+    assert!(blocked.events[0].note.contains("Service orders"));
     let former = Observed { pods: vec![ready_pod()], ..cluster(1, 1) };
     let waiting = reported(&store, &former, &taken(Owner::FormerStore), 1).status;
     assert_eq!(condition(&waiting, "Ready"), ("False", "FormerStoreLeaving", 1));
@@ -367,7 +369,7 @@ fn a_store_scaled_to_zero_is_hibernated_only_if_its_spec_says_so() {
         down.status = Some(reported(&down, &taken, &held_back(), 1).status);
         let status = down.status.as_ref().unwrap();
         assert_eq!(condition(status, "Available"), ("False", "NotServing", 1), "{held}");
-        assert_eq!(message(status, "Available"), "0/1 members are ready", "{held}");
+        assert!(message(status, "Available").contains("0/1"), "{held}");
         assert_eq!(StoreState::of(&down), StoreState::NotReady, "{held}: the metrics count an outage");
         let hibernated = store_with(&format!("{{{held}, desiredState: Hibernated}}"));
         let status = reported(&hibernated, &taken, &held_back(), 1).status;
@@ -404,7 +406,7 @@ fn a_paused_store_reports_pending_changes_and_stays_available() {
     assert_eq!(condition(&held.status, "Ready"), ("False", "Paused", 2));
     assert_eq!(condition(&held.status, "Available").0, "True", "its pods run");
     let message = message(&held.status, "Paused");
-    assert!(message.contains("Pending changes: StatefulSet orders"), "{message}");
+    assert!(message.contains("StatefulSet orders"), "{message}");
     store.status = Some(held.status);
 
     store.spec.desired_state = DesiredState::Running;

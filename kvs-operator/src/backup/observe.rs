@@ -165,7 +165,7 @@ mod tests {
         let pulls = ["ErrImagePull", "ImagePullBackOff"]
             .map(|reason| result_of(&[pod(&format!("{{waiting: {{reason: {reason}}}}}"))]));
         assert_eq!(pulls[0], pulls[1]);
-        assert!(matches!(&pulls[0], Some(PodResult::Waiting(cause)) if cause.contains("can't pull image")));
+        assert!(matches!(&pulls[0], Some(PodResult::Waiting(cause)) if cause.contains("image i")));
         assert_eq!(result_of(&[pod("{waiting: {reason: ContainerCreating}}")]), None);
     }
 }

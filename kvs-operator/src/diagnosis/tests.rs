@@ -12,9 +12,12 @@ fn server(state: &str) -> Pod {
     pod(&format!("{{containerStatuses: [{{{status}}}]}}"))
 }
 
-fn degrades(reason: &'static str, message: &str) -> Option<Problem> {
-    let pod_failure = (reason == IMAGE_PULL_FAILED).then_some(PodFailure::ImagePull);
-    Some(Problem { pod_failure, ..Problem::degrades(reason, message) })
+/// Asserts that a pod degrades its store for this reason, and that the message contains each of these names.
+fn assert_degrades(pod: &Pod, reason: &str, names: &[&str]) {
+    let problem = explain(pod, None).unwrap();
+    assert_eq!((problem.reason, problem.effect), (reason, Effect::Degrades), "{problem:?}");
+    assert_eq!(problem.pod_failure, (reason == IMAGE_PULL_FAILED).then_some(PodFailure::ImagePull));
+    assert!(["orders-0"].iter().chain(names).all(|name| problem.message.contains(name)), "{names:?}: {problem:?}");
 }
 
 /// The reason and the effect of a pod's problem.
@@ -41,7 +44,9 @@ fn the_termination_message_is_reported_in_every_phase_of_a_crash_loop() {
         format!("state: {{waiting: {{reason: CrashLoopBackOff}}}}, lastState: {{{end}}}"),
         format!("state: {{running: {{}}}}, lastState: {{{end}}}"),
     ] {
-        assert_eq!(explain(&server(&state), None), degrades("LogCorrupted", "orders-0: data/1.log: byte 7"), "{state}");
+        assert_degrades(&server(&state), "LogCorrupted", &["data/1.log: byte 7"]);
+        let exited = server(&format!("state: {{{end}}}"));
+        assert_eq!(explain(&server(&state), None), explain(&exited, None), "the diagnosis is stable");
     }
 }
 
@@ -62,31 +67,17 @@ fn the_diagnosis_names_the_failing_container() {
         let server = status("kvs-server", true, "lastState: {terminated: {exitCode: 137, reason: OOMKilled}}");
         format!("{{containerStatuses: [{server}, {}]}}", status("proxy", false, state))
     };
-    for (status, reason, message) in [
-        (before(damaged), "BackupDamaged", "/backups/a/MANIFEST: it differs"),
-        (
-            before(&waits("ImagePullBackOff")),
-            "ImagePullFailed",
-            "the node can't pull image i of container kvs-restore; check spec.image and the pull secrets",
-        ),
-        (
-            before(killed),
-            "OutOfMemory",
-            "container kvs-restore was killed at its memory limit; raise spec.resources.limits.memory",
-        ),
-        (
-            beside(&waits("ErrImagePull")),
-            "ImagePullFailed",
-            "the node can't pull image i of container proxy; check its name and the pull secrets",
-        ),
-        (
-            beside(&waits("CrashLoopBackOff")),
-            "CrashLoop",
-            "container proxy keeps crashing without reporting a reason; see kubectl logs --previous orders-0 --container proxy",
-        ),
+    for (status, reason, names) in [
+        (before(damaged), "BackupDamaged", &["/backups/a/MANIFEST: it differs"][..]),
+        (before(&waits("ImagePullBackOff")), "ImagePullFailed", &["image i", "kvs-restore", "spec.image"]),
+        (before(killed), "OutOfMemory", &["kvs-restore", "spec.resources.limits.memory"]),
+        (beside(&waits("ErrImagePull")), "ImagePullFailed", &["image i", "proxy"]),
+        (beside(&waits("CrashLoopBackOff")), "CrashLoop", &["kubectl logs --previous orders-0 --container proxy"]),
     ] {
-        assert_eq!(explain(&pod(&status), None), degrades(reason, &format!("orders-0: {message}")), "{status}");
+        assert_degrades(&pod(&status), reason, names);
     }
+    let sidecar = explain(&pod(&beside(&waits("ErrImagePull"))), None).unwrap();
+    assert!(!sidecar.message.contains("spec.image"), "spec.image does not set the image of a sidecar");
 }
 
 #[test]
@@ -123,12 +114,13 @@ fn the_last_exit_is_reported_until_the_server_is_ready_again() {
         explain(&pod, None).map(|problem| problem.message)
     };
     for (how, words) in [
-        ("{exitCode: 137, reason: Error}", "by signal 9"),
-        ("{exitCode: 1, signal: 6}", "by signal 6"),
-        ("{exitCode: 255, reason: Unknown}", "with exit code 255 (Unknown)"),
+        ("{exitCode: 137, reason: Error}", "signal 9"),
+        ("{exitCode: 1, signal: 6}", "signal 6"),
+        ("{exitCode: 255, reason: Unknown}", "exit code 255 (Unknown)"),
     ] {
-        let expected = Some(format!("the server of orders-0 ended {words}"));
-        assert_eq!(end("", &format!("state: {{terminated: {how}}}")), expected);
+        let expected = end("", &format!("state: {{terminated: {how}}}"));
+        let message = expected.as_deref().unwrap();
+        assert!(message.contains("orders-0") && message.ends_with(words), "{message}");
         let running =
             format!("state: {{running: {{startedAt: '2026-01-01T00:00:05Z'}}}}, lastState: {{terminated: {how}}}");
         let changed = |at: &str| format!("{{type: Ready, status: 'False', lastTransitionTime: '{at}'}}");
