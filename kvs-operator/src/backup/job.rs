@@ -7,9 +7,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::batch::v1::{Job, JobSpec};
-use k8s_openapi::api::core::v1::{
-    Container, EnvVar, PodSpec, PodTemplateSpec, ResourceRequirements, Volume, VolumeMount,
-};
+use k8s_openapi::api::core::v1::{Container, EnvVar, PodSpec, PodTemplateSpec, ResourceRequirements};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
@@ -17,8 +15,8 @@ use kube::api::ObjectMeta;
 use crate::crd::KvsBackup;
 use crate::names;
 use crate::pod_layout::{
-    AUTH_FILE, AUTH_MOUNT, AUTH_VOLUME, BACKUP_CONTAINER, BACKUP_MOUNT, BACKUP_VOLUME, CA_KEY, CERTIFICATE_KEY,
-    PRIVATE_KEY_KEY, TERMINATION_LOG, TLS_MOUNT, TLS_VOLUME, backup_volume, mount, mount_read_only, secret_volume,
+    AUTH_FILE, AUTH_MOUNT, BACKUP_CONTAINER, BACKUP_MOUNT, BACKUP_VOLUME, CA_KEY, CERTIFICATE_KEY, PRIVATE_KEY_KEY,
+    TERMINATION_LOG, TLS_MOUNT, backup_volume, mount,
 };
 use crate::store::validate::ValidStore;
 
@@ -129,12 +127,14 @@ fn pod(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>) -> PodSpe
     let container = Container {
         env: Some(variables),
         resources: Some(ResourceRequirements { requests, limits, claims: None }),
-        volume_mounts: Some(mounts(store)),
+        volume_mounts: Some([vec![mount(BACKUP_VOLUME, BACKUP_MOUNT)], store.secret_mounts()].concat()),
         ..store.base_container(BACKUP_CONTAINER, command(backup, store))
     };
+    let mut volumes = vec![backup_volume(&backup.spec.target.persistent_volume_claim.claim_name)];
+    volumes.extend(store.secret_volumes(&[CA_KEY], &[CERTIFICATE_KEY, PRIVATE_KEY_KEY]));
     PodSpec {
         containers: vec![container],
-        volumes: Some(volumes(backup, store)),
+        volumes: Some(volumes),
         // Never restart the container in the same pod, so that each attempt keeps its termination message.
         restart_policy: Some("Never".to_owned()),
         ..store.base_pod()
@@ -175,25 +175,6 @@ fn environment(backup: &KvsBackup) -> Vec<EnvVar> {
 
 fn enabled(name: &str) -> EnvVar {
     EnvVar { name: name.to_owned(), value: Some("true".to_owned()), value_from: None }
-}
-
-fn mounts(store: &ValidStore) -> Vec<VolumeMount> {
-    let mut mounts = vec![mount(BACKUP_VOLUME, BACKUP_MOUNT)];
-    mounts.extend(store.token_secret.is_some().then(|| mount_read_only(AUTH_VOLUME, AUTH_MOUNT)));
-    mounts.extend(store.tls.is_some().then(|| mount_read_only(TLS_VOLUME, TLS_MOUNT)));
-    mounts
-}
-
-fn volumes(backup: &KvsBackup, store: &ValidStore) -> Vec<Volume> {
-    let mut volumes = vec![backup_volume(&backup.spec.target.persistent_volume_claim.claim_name)];
-    volumes.extend(store.token_volume());
-    volumes.extend(store.tls.as_ref().map(|tls| {
-        let own = [(CERTIFICATE_KEY, CERTIFICATE_KEY), (PRIVATE_KEY_KEY, PRIVATE_KEY_KEY)];
-        let own = own.into_iter().filter(|_| tls.is_mutual);
-        let items: Vec<_> = std::iter::once((CA_KEY, CA_KEY)).chain(own).collect();
-        secret_volume(TLS_VOLUME, &tls.secret, &items)
-    }));
-    volumes
 }
 
 fn labels(backup: &KvsBackup) -> BTreeMap<String, String> {

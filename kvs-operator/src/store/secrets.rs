@@ -9,6 +9,7 @@
 
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
+use kvs_protocol::backup_record::to_hex;
 use kvs_protocol::certificate::validity;
 use rustls::RootCertStore;
 use rustls::client::verify_server_name;
@@ -136,10 +137,9 @@ pub async fn create_peers_secret(cluster: &Cluster, store: &ValidStore) -> Resul
     }
     let mut key = [0; 32];
     default_provider().secure_random.fill(&mut key).expect("the system has random numbers");
-    let text = key.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let secret = Secret {
         metadata: store.metadata(name.clone()),
-        string_data: Some([(PEERS_KEY.to_owned(), text)].into()),
+        string_data: Some([(PEERS_KEY.to_owned(), to_hex(&key))].into()),
         ..Secret::default()
     };
     secrets.create(&name, &secret).await

@@ -16,12 +16,12 @@ use kvs_protocol::config::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 use crate::crd::Spread;
 use crate::names;
 use crate::pod_layout::{
-    ADMIN_PORT_NAME, AUTH_MOUNT, AUTH_VOLUME, CA_KEY, CERTIFICATE_KEY, CLIENT_PORT_NAME, CONFIG_FILE, CONFIG_MOUNT,
-    CONFIG_VOLUME, DATA_MOUNT, DATA_VOLUME, FOUNDED_KEY, PEER_PORT_NAME, PEERS_KEY, PEERS_MOUNT, PEERS_VOLUME,
-    PRIVATE_KEY_KEY, SERVER_BINARY, SERVER_CONTAINER, TLS_MOUNT, TLS_VOLUME, mount, mount_read_only, secret_volume,
+    ADMIN_PORT_NAME, CA_KEY, CERTIFICATE_KEY, CLIENT_PORT_NAME, CONFIG_FILE, CONFIG_MOUNT, CONFIG_VOLUME, DATA_MOUNT,
+    DATA_VOLUME, FOUNDED_KEY, PEER_PORT_NAME, PEERS_KEY, PEERS_MOUNT, PEERS_VOLUME, PRIVATE_KEY_KEY, SERVER_BINARY,
+    SERVER_CONTAINER, mount, mount_read_only, secret_volume,
 };
 use crate::store::members::{self, MEMBERS_FLAG};
-use crate::store::validate::{ServerTls, ValidStore};
+use crate::store::validate::ValidStore;
 
 /// The time from SIGTERM to SIGKILL, in seconds. In this time the server finishes the requests in progress and closes
 /// its log.
@@ -125,8 +125,7 @@ fn delayed_stop() -> Lifecycle {
 
 fn volume_mounts(store: &ValidStore) -> Vec<VolumeMount> {
     let mut mounts = vec![mount_read_only(CONFIG_VOLUME, CONFIG_MOUNT), mount(DATA_VOLUME, DATA_MOUNT)];
-    mounts.extend(store.token_secret.is_some().then(|| mount_read_only(AUTH_VOLUME, AUTH_MOUNT)));
-    mounts.extend(store.tls.is_some().then(|| mount_read_only(TLS_VOLUME, TLS_MOUNT)));
+    mounts.extend(store.secret_mounts());
     mounts.extend(store.group.is_some().then(|| mount_read_only(PEERS_VOLUME, PEERS_MOUNT)));
     mounts
 }
@@ -161,13 +160,7 @@ fn probe(path: &str, period_seconds: i32, failure_threshold: i32) -> Probe {
 /// directory mounts.
 fn volumes(store: &ValidStore) -> Vec<Volume> {
     let mut volumes = vec![config_volume(store)];
-    volumes.extend(store.token_volume());
-    volumes.extend(store.tls.as_ref().map(|ServerTls { secret, is_mutual, issuer: _ }| {
-        let own = [(CERTIFICATE_KEY, CERTIFICATE_KEY), (PRIVATE_KEY_KEY, PRIVATE_KEY_KEY)];
-        let authorities = is_mutual.then_some((CA_KEY, CA_KEY));
-        let items: Vec<_> = own.into_iter().chain(authorities).collect();
-        secret_volume(TLS_VOLUME, secret, &items)
-    }));
+    volumes.extend(store.secret_volumes(&[CERTIFICATE_KEY, PRIVATE_KEY_KEY], &[CA_KEY]));
     let secret = names::peers_secret(&store.name, &store.owner.uid);
     volumes.extend(store.group.is_some().then(|| secret_volume(PEERS_VOLUME, &secret, &[(PEERS_KEY, PEERS_KEY)])));
     volumes

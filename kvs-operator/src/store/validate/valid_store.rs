@@ -1,7 +1,7 @@
 //! Defines `ValidStore`, which holds a validated spec and the values derived from it. The modules that build manifests
 //! take it as their input.
 
-use k8s_openapi::api::core::v1::{Affinity, Container, PodSpec, ResourceRequirements, Volume};
+use k8s_openapi::api::core::v1::{Affinity, Container, PodSpec, ResourceRequirements, Volume, VolumeMount};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::api::ObjectMeta;
 use kvs_protocol::config::{CLIENT_PORT, ServerConfig};
@@ -9,7 +9,10 @@ use kvs_protocol::config::{CLIENT_PORT, ServerConfig};
 use super::image::default_pull_policy;
 use crate::crd::{DesiredState, ImagePullPolicy, IssuerRef, KvsStoreSpec, ReconcilePolicy, Resources, SecretKeyRef};
 use crate::names;
-use crate::pod_layout::{AUTH_FILE, AUTH_VOLUME, TERMINATION_LOG, container_security, pod_security, secret_volume};
+use crate::pod_layout::{
+    AUTH_FILE, AUTH_MOUNT, AUTH_VOLUME, TERMINATION_LOG, TLS_MOUNT, TLS_VOLUME, container_security, mount_read_only,
+    pod_security, secret_volume,
+};
 use crate::store::pod_overrides::PodOverrides;
 
 /// A store with a valid spec, and the values derived from it.
@@ -111,10 +114,24 @@ impl ValidStore {
         }
     }
 
-    /// The volume with the token; `None` if clients need no token.
+    /// The volumes for the store's token and TLS Secret. `tls_keys` are the keys that the pod needs; with mutual TLS, it
+    /// needs `mutual_keys` too.
     #[must_use]
-    pub fn token_volume(&self) -> Option<Volume> {
-        self.token_secret.as_ref().map(|token| secret_volume(AUTH_VOLUME, &token.name, &[(&token.key, AUTH_FILE)]))
+    pub fn secret_volumes(&self, tls_keys: &[&str], mutual_keys: &[&str]) -> Vec<Volume> {
+        let token = self.token_secret.as_ref();
+        let token = token.map(|token| secret_volume(AUTH_VOLUME, &token.name, &[(&token.key, AUTH_FILE)]));
+        let tls = self.tls.as_ref().map(|tls| {
+            let keys = tls_keys.iter().chain(mutual_keys.iter().filter(|_| tls.is_mutual));
+            secret_volume(TLS_VOLUME, &tls.secret, &keys.map(|key| (*key, *key)).collect::<Vec<_>>())
+        });
+        token.into_iter().chain(tls).collect()
+    }
+
+    /// The mounts of [`Self::secret_volumes`].
+    #[must_use]
+    pub fn secret_mounts(&self) -> Vec<VolumeMount> {
+        let token = self.token_secret.as_ref().map(|_| mount_read_only(AUTH_VOLUME, AUTH_MOUNT));
+        token.into_iter().chain(self.tls.as_ref().map(|_| mount_read_only(TLS_VOLUME, TLS_MOUNT))).collect()
     }
 
     /// The host name of the store for kvs-client and clients in other namespaces. The certificate must contain this
