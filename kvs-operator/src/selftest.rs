@@ -12,7 +12,7 @@ use kube::api::{DeleteParams, PostParams};
 use kube::{Api, Client};
 
 use crate::cli::SelftestArguments;
-use crate::crd::{ClaimRetention, KvsStore, KvsStoreSpec, RetentionPolicy, Storage};
+use crate::crd::{ClaimRetention, ConditionType, KvsStore, KvsStoreSpec, RetentionPolicy, Storage, find_condition};
 use crate::error::{Error as CallError, with_timeout};
 use crate::names;
 
@@ -77,13 +77,11 @@ async fn wait_until_ready(stores: &Api<KvsStore>, namespace: &str, name: &str, l
     let deadline = Instant::now() + limit;
     loop {
         let store = with_timeout(format!("reading KvsStore {name}"), stores.get(name)).await?;
-        let conditions = store.status.unwrap_or_default().conditions;
-        let ready = conditions.into_iter().find(|condition| condition.type_ == "Ready");
-        if ready.as_ref().is_some_and(|ready| ready.status == "True") {
+        if store.has(ConditionType::Ready) {
             return Ok(());
         }
         if Instant::now() >= deadline {
-            let cause = ready.map_or_else(
+            let cause = find_condition(store.conditions(), ConditionType::Ready).map_or_else(
                 || "the operator has not written a status; is it running?".to_owned(),
                 |ready| format!("{}: {}", ready.reason, ready.message),
             );

@@ -224,11 +224,15 @@ pub fn find_condition(conditions: &[Condition], condition: ConditionType) -> Opt
 }
 
 impl super::KvsStore {
+    /// The conditions of the status; empty if the store has no status yet.
+    pub(crate) fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |status| &status.conditions)
+    }
+
     /// Whether a condition of the status is True.
     #[must_use]
     pub fn has(&self, condition: ConditionType) -> bool {
-        let conditions = self.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
-        find_condition(conditions, condition).is_some_and(|found| found.status == "True")
+        find_condition(self.conditions(), condition).is_some_and(|found| found.status == "True")
     }
 
     /// Whether the desired state is Running and the store serves requests.

@@ -64,9 +64,8 @@ pub struct Report {
 /// Builds the status.
 #[must_use]
 pub fn report(input: &StatusInput<'_>) -> Report {
-    let StatusInput { store, validation, observed, outcome, is_crd_outdated, now } = *input;
+    let StatusInput { store, validation, observed, outcome, .. } = *input;
     let valid = validation.ok();
-    let previous = store.status.clone().unwrap_or_default();
     let is_former_leaving = outcome.waits_for_former_store();
     // Pods and PVCs of a former store with this name don't belong to this store.
     let nothing = Observed::default();
@@ -79,6 +78,38 @@ pub fn report(input: &StatusInput<'_>) -> Report {
         true => Rollout { is_running: true, ..Rollout::default() },
         false => Rollout::count(store, valid.filter(|_| held.is_empty()), observed),
     };
+    let (Conditions { list: conditions, events, .. }, is_progressing) = conditions(input, own, rollout, &held);
+    let previous_tls = store.status.as_ref().and_then(|status| status.tls.clone());
+    let live_image = own.stateful_set.as_ref().and_then(server_image);
+    let image = live_image.or_else(|| valid.map(|valid| valid.image.as_str()));
+    let status = KvsStoreStatus {
+        observed_generation: store.metadata.generation,
+        conditions,
+        replicas: Some(rollout.existing),
+        ready_replicas: Some(rollout.ready),
+        updated_replicas: Some(rollout.updated),
+        selector: Some(names::selector(&store.name_any())),
+        version: image.and_then(image_tag).map(str::to_owned),
+        image: image.map(str::to_owned),
+        endpoints: Some(endpoints(store)),
+        tls: valid.map_or(previous_tls, |valid| certificate::status(valid, &observed.secrets)),
+        storage: Some(storage_status(store, observed)),
+        restored: observed.source.restored(observed.stateful_set.as_ref(), &observed.pods),
+        members: members(store, valid.map_or(names::MOST_MEMBERS, |valid| valid.members), observed),
+    };
+    Report { status, events, is_progressing }
+}
+
+/// Builds the conditions with their events, and returns whether Progressing is True. `own` excludes the objects of a
+/// former store, and `held` contains the pending changes of a paused store.
+fn conditions<'a>(
+    input: &StatusInput<'a>,
+    own: &Observed,
+    rollout: Rollout,
+    held: &[String],
+) -> (Conditions<'a>, bool) {
+    let StatusInput { store, validation, observed, outcome, is_crd_outdated, now } = *input;
+    let (valid, is_former_leaving) = (validation.ok(), outcome.waits_for_former_store());
     let cause = own.pods.iter().find_map(|pod| explain(pod, claim_of(pod, &own.claims)));
     let fault = fault(input, own, cause.as_ref());
     let accepted = accepted(validation, outcome);
@@ -87,7 +118,7 @@ pub fn report(input: &StatusInput<'_>) -> Report {
         None => (needs_correction(), false),
     };
     let ready_summary = describe_ready(rollout, cause.as_ref());
-    let work = progress::of_members(store, observed, rollout, &held, cause.as_ref(), &ready_summary);
+    let work = progress::of_members(store, observed, rollout, held, cause.as_ref(), &ready_summary);
     let is_ready = accepted.is_true() && fault.is_none() && work.stage == Stage::Stable && !is_former_leaving;
     let expansion = is_expanding.then_some(resized.message.as_str());
     let progress = if is_former_leaving {
@@ -109,7 +140,7 @@ pub fn report(input: &StatusInput<'_>) -> Report {
         None => ConditionValue::no(progress.reason, progress.message.clone()),
     };
 
-    let mut conditions = Conditions::new(&previous.conditions, store.metadata.generation, now);
+    let mut conditions = Conditions::new(store.conditions(), store.metadata.generation, now);
     conditions.set(ConditionType::Available.as_str(), available(rollout, own.reports.is_serving, ready_summary));
     conditions.set(ConditionType::Progressing.as_str(), progress.condition());
     conditions.set(ConditionType::Degraded.as_str(), degraded(fault));
@@ -117,7 +148,7 @@ pub fn report(input: &StatusInput<'_>) -> Report {
     conditions.set(ConditionType::StorageResized.as_str(), resized);
     let warning = valid.map(|valid| warning::find(valid, observed, &outcome.conflicts, is_crd_outdated));
     conditions.set(ConditionType::ConfigurationWarning.as_str(), warning.unwrap_or_else(needs_correction));
-    conditions.set(ConditionType::Paused.as_str(), paused(valid, &held));
+    conditions.set(ConditionType::Paused.as_str(), paused(valid, held));
     if let Some(tls_ready) = valid.and_then(|valid| certificate::condition(valid, &observed.secrets, now)) {
         conditions.set(ConditionType::TlsReady.as_str(), tls_ready);
     }
@@ -129,28 +160,9 @@ pub fn report(input: &StatusInput<'_>) -> Report {
         && progress.stage == Stage::Starting;
     let trigger = if has_exit { Trigger::FlippedOrNewMessage } else { Trigger::Flipped };
     conditions.set(ConditionType::Ready.as_str(), if needs_event { ready.inform(trigger) } else { ready });
-    let Conditions { list: mut conditions, events, .. } = conditions;
     // Move Ready to the front of the list.
-    conditions.rotate_right(1);
-
-    let live_image = own.stateful_set.as_ref().and_then(server_image);
-    let image = live_image.or_else(|| valid.map(|valid| valid.image.as_str()));
-    let status = KvsStoreStatus {
-        observed_generation: store.metadata.generation,
-        conditions,
-        replicas: Some(rollout.existing),
-        ready_replicas: Some(rollout.ready),
-        updated_replicas: Some(rollout.updated),
-        selector: Some(names::selector(&store.name_any())),
-        version: image.and_then(image_tag).map(str::to_owned),
-        image: image.map(str::to_owned),
-        endpoints: Some(endpoints(store)),
-        tls: valid.map_or(previous.tls, |valid| certificate::status(valid, &observed.secrets)),
-        storage: Some(storage_status(store, observed)),
-        restored: observed.source.restored(observed.stateful_set.as_ref(), &observed.pods),
-        members: members(store, valid.map_or(names::MOST_MEMBERS, |valid| valid.members), observed),
-    };
-    Report { status, events, is_progressing: progress.condition().is_true() }
+    conditions.list.rotate_right(1);
+    (conditions, progress.condition().is_true())
 }
 
 /// The most urgent problem that a user must resolve. A PVC that is being deleted comes first, because its data is lost

@@ -105,8 +105,7 @@ impl StoreCollector {
             // The outage starts at the later of two times. The first is the last transition of Available, which covers
             // a store that recovered between two scrapes. The second is the first scrape that found the store
             // unavailable, which excludes the time that it was hibernated.
-            let conditions = store.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
-            let available = find_condition(conditions, ConditionType::Available);
+            let available = find_condition(store.conditions(), ConditionType::Available);
             let since = available.map_or(seen, |available| available.last_transition_time.0.max(seen));
             // If the clock was set back, the duration is 0.
             waiting.push((Duration::try_from(now.duration_since(since)).unwrap_or_default(), [namespace, name]));
