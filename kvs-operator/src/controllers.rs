@@ -62,9 +62,9 @@ pub async fn run(
         ApiResource::erase::<Pod>(&()),
         ApiResource::erase::<PersistentVolumeClaim>(&()),
     ];
-    let (poller, full_volumes) = MemberPoller::new();
+    let (poller, member_changes) = MemberPoller::new();
     let poller = Arc::new(poller);
-    let mut of_stores = Controller::for_stream(store_stream, stores.clone()).reconcile_on(full_volumes);
+    let mut of_stores = Controller::for_stream(store_stream, stores.clone()).reconcile_on(member_changes);
     let mut listed = Vec::new();
     for kind in &kinds {
         let (is_listed, triggers) = watches.owners_of(kind, &[names::INSTANCE, names::STORE], stores.clone());

@@ -114,8 +114,8 @@ impl StoreReconciler {
 fn next_reconcile(observed: &Observed, outcome: &Outcome, is_changing: bool) -> Duration {
     let waits = observed.source.problem().is_some() || observed.secrets.problems().next().is_some();
     let has_secrets = observed.secrets.token.is_some() || observed.secrets.certificate.is_some();
-    // No watch reports the replication progress of the members.
     Duration::from_secs(if outcome.waits_for_former_store() || is_changing {
+        // No watch reports the replication progress of the members.
         2
     } else if waits {
         // No watch reports changes of Secrets and backups.

@@ -124,8 +124,8 @@ pub struct MemberPoller {
 }
 
 impl MemberPoller {
-    /// Creates a poller. The stream triggers the reconcile of a store when one of its volumes becomes full, or is no
-    /// longer full.
+    /// Creates a poller. The stream triggers the reconcile of a store when a member reports a change: a volume is full
+    /// or has space again, or the group has another leader or other members.
     #[must_use]
     pub fn new() -> (Self, mpsc::Receiver<ObjectRef<KvsStore>>) {
         let (wake, woken) = mpsc::channel(WAKE_QUEUE);

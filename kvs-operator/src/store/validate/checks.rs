@@ -1,4 +1,4 @@
-//! Checks the fields of a store.
+//! Checks the fields of a store's spec, and collects the errors.
 //!
 //! Invariant: all checks run even after an error, so that the user sees all errors at once.
 
