@@ -1,7 +1,8 @@
 //! Makes one object match its manifest, by server-side apply.
 //!
 //! If the manifest is unchanged, a dry run comes first, because the operator must detect a manual edit without a write:
-//! a paused store only lists the edit, a repair first takes over the edited fields, and an idle operator writes nothing.
+//! a paused store only lists the edit, a repair must first take over the edited fields, and an idle operator sends no
+//! write.
 //!
 //! Invariants:
 //! * Fields that another field manager set by server-side apply are kept. A change made with `kubectl edit` or `kubectl

@@ -114,8 +114,8 @@ impl ValidStore {
         }
     }
 
-    /// The volumes for the store's token and TLS Secret. `tls_keys` are the keys that the pod needs; with mutual TLS, it
-    /// needs `mutual_keys` too.
+    /// The volumes for the store's token and TLS Secret. The pod needs `tls_keys` of the TLS Secret, and with mutual
+    /// TLS also `mutual_keys`.
     #[must_use]
     pub fn secret_volumes(&self, tls_keys: &[&str], mutual_keys: &[&str]) -> Vec<Volume> {
         let token = self.token_secret.as_ref();
