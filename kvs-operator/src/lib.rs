@@ -7,14 +7,14 @@
 //! | [`crd`] | the custom resources |
 //! | [`store`] | the reconcile of a `KvsStore` |
 //! | [`backup`] | the reconciles of a `KvsBackup` and of a `KvsBackupSchedule` |
-//! | [`runtime`] | calls to the API server, watches, leader election |
+//! | [`runtime`] | calls to the API server, watches, leader election, conditions and events |
 //! | [`telemetry`] | metrics and health checks |
 
 #![forbid(unsafe_code)]
 
+mod aliases;
 pub mod backup;
 pub mod cli;
-mod condition;
 pub mod controllers;
 pub mod crd;
 pub mod diagnosis;
@@ -29,5 +29,4 @@ pub mod selftest;
 pub mod store;
 pub mod telemetry;
 
-/// Aliases of [`crd`] and [`telemetry::metrics`].
-pub use crate::{crd as resource, telemetry::metrics};
+pub use aliases::*;

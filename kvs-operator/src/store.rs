@@ -76,9 +76,9 @@ impl Reconcile<KvsStore> for StoreReconciler {
         self.write_status(store, &report.status).await?;
         record(&self.cluster, store, report.events).await;
         let has_several = |valid: &ValidStore| valid.group.is_some() || valid.spec.replicas > 1;
-        let is_changing = validation.as_ref().is_ok_and(has_several) && !report.status.is_stable();
+        let is_changing = validation.as_ref().is_ok_and(has_several) && report.is_progressing;
         let next = next_reconcile(&observed, &outcome, is_changing);
-        if let Some(error) = outcome.failure.or(outcome.expansion_failure) {
+        if let Some(error) = outcome.failure.or(outcome.growth_failure) {
             return Err(error);
         }
         let name = format!("{}/{}", store.namespace().unwrap_or_default(), store.name_any());
@@ -114,8 +114,8 @@ impl StoreReconciler {
 fn next_reconcile(observed: &Observed, outcome: &Outcome, is_changing: bool) -> Duration {
     let waits = observed.source.problem().is_some() || observed.secrets.problems().next().is_some();
     let has_secrets = observed.secrets.token.is_some() || observed.secrets.certificate.is_some();
-    // No watch reports the replication progress of the members.
     Duration::from_secs(if outcome.waits_for_former_store() || is_changing {
+        // No watch reports the replication progress of the members.
         2
     } else if waits {
         // No watch reports changes of Secrets and backups.

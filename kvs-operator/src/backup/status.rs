@@ -11,11 +11,14 @@ use kvs_protocol::backup_record::BackupReport;
 use super::job;
 use super::plan::{Observed, PodResult, Step, ended};
 use super::report::Report;
-use crate::condition::{ConditionValue, Conditions, Trigger};
 use crate::crd::{KvsBackup, KvsBackupStatus};
 use crate::names;
 use crate::problem::Problem;
+use crate::runtime::condition::{ConditionValue, Conditions, Trigger};
 use crate::runtime::reporter::Event;
+
+// Aliases with the names of version 0.1.0.
+pub use self::report as assess;
 
 /// The time limit for a manually created backup to wait for its prerequisites. A scheduled backup waits without a
 /// limit, because a schedule has only one waiting backup at a time.

@@ -223,20 +223,16 @@ pub fn find_condition(conditions: &[Condition], condition: ConditionType) -> Opt
     conditions.iter().find(|candidate| candidate.type_ == condition.as_str())
 }
 
-impl KvsStoreStatus {
-    /// Whether the condition Progressing is False.
-    #[must_use]
-    pub fn is_stable(&self) -> bool {
-        find_condition(&self.conditions, ConditionType::Progressing).is_some_and(|found| found.status == "False")
-    }
-}
-
 impl super::KvsStore {
+    /// The conditions of the status; empty if the store has no status yet.
+    pub(crate) fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |status| &status.conditions)
+    }
+
     /// Whether a condition of the status is True.
     #[must_use]
     pub fn has(&self, condition: ConditionType) -> bool {
-        let conditions = self.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
-        find_condition(conditions, condition).is_some_and(|found| found.status == "True")
+        find_condition(self.conditions(), condition).is_some_and(|found| found.status == "True")
     }
 
     /// Whether the desired state is Running and the store serves requests.

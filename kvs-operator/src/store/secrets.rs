@@ -7,16 +7,17 @@
 //! A running server reloads a changed Secret, and keeps working if the new content is unusable. A starting server would
 //! fail, so no pod is created or replaced while a Secret is unusable.
 
-use std::sync::Arc;
-
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
+use kvs_protocol::backup_record::to_hex;
 use kvs_protocol::certificate::validity;
+use rustls::RootCertStore;
 use rustls::client::verify_server_name;
+use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::ParsedCertificate;
-use rustls::{RootCertStore, ServerConfig};
+use rustls::sign::CertifiedKey;
 
 use super::validate::{ServerTls, ValidStore};
 use crate::crd::SecretKeyRef;
@@ -25,6 +26,9 @@ use crate::names;
 use crate::pod_layout::{CA_KEY, CERTIFICATE_KEY, PEERS_KEY, PRIVATE_KEY_KEY};
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
+
+/// The reason for a Secret that cert-manager has not created yet.
+pub const CERTIFICATE_PENDING: &str = "CertificatePending";
 
 /// A certificate should be renewed when it expires in less than this many seconds (two weeks).
 const RENEWAL_MARGIN_S: i64 = 14 * 24 * 3600;
@@ -48,7 +52,7 @@ pub struct Certificate {
     /// Whether it contains the DNS name that kvs-client and clients in other namespaces use.
     pub names_service: bool,
     /// Whether the Secret contains the CA with which kvs-client --store verifies the certificate.
-    pub has_ca: bool,
+    pub has_authorities: bool,
 }
 
 /// The validity of a certificate at a given time.
@@ -59,7 +63,7 @@ pub enum Validity {
     /// It is valid.
     Valid,
     /// It is valid, and expires within two weeks.
-    ExpiresSoon,
+    EndsSoon,
     /// It has expired.
     Expired,
 }
@@ -73,10 +77,15 @@ impl Certificate {
         } else if now > self.not_after {
             Validity::Expired
         } else if self.not_after.as_second() - now.as_second() < RENEWAL_MARGIN_S {
-            Validity::ExpiresSoon
+            Validity::EndsSoon
         } else {
             Validity::Valid
         }
+    }
+
+    /// Alias of [`Self::validity`].
+    pub fn age(&self, now: Timestamp) -> Validity {
+        self.validity(now)
     }
 }
 
@@ -127,12 +136,10 @@ pub async fn create_peers_secret(cluster: &Cluster, store: &ValidStore) -> Resul
         return Ok(());
     }
     let mut key = [0; 32];
-    let random = rustls::crypto::ring::default_provider().secure_random;
-    random.fill(&mut key).expect("the system has random numbers");
-    let text = key.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    default_provider().secure_random.fill(&mut key).expect("the system has random numbers");
     let secret = Secret {
         metadata: store.metadata(name.clone()),
-        string_data: Some([(PEERS_KEY.to_owned(), text)].into()),
+        string_data: Some([(PEERS_KEY.to_owned(), to_hex(&key))].into()),
         ..Secret::default()
     };
     secrets.create(&name, &secret).await
@@ -176,7 +183,7 @@ pub fn check_certificate(
                  create the Secret yourself and set spec.tls.secretName",
             ),
             Some(_) => Problem::waits(
-                "CertificatePending",
+                CERTIFICATE_PENDING,
                 format!(
                     "cert-manager has not created Secret {name} yet; if this takes long, see kubectl --namespace {} describe certificate {}",
                     store.namespace, store.name
@@ -196,7 +203,8 @@ pub fn check_certificate(
         return Err(unusable(CA_KEY, "has no CA certificate"));
     }
     let leaf = chain.first().cloned().ok_or_else(|| no_certificate(CERTIFICATE_KEY))?;
-    can_serve(chain, private).map_err(|error| match error {
+    // kvs-server makes the same check when it starts.
+    CertifiedKey::from_der(chain, private, &default_provider()).map_err(|error| match error {
         rustls::Error::InconsistentKeys(_) => Problem::blocks(
             "CertificateMismatch",
             format!("tls.key of Secret {name} does not match its tls.crt; use the private key of this certificate"),
@@ -212,7 +220,7 @@ pub fn check_certificate(
         not_before,
         not_after,
         names_service: has_name(&leaf, &store.host()),
-        has_ca: value(secret, CA_KEY).and_then(certificates).is_some(),
+        has_authorities: value(secret, CA_KEY).and_then(certificates).is_some(),
     })
 }
 
@@ -234,15 +242,6 @@ fn value<'a>(secret: &'a Secret, key: &str) -> Option<&'a [u8]> {
 fn certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     found.ok().filter(|found| !found.is_empty())
-}
-
-/// Whether a server can use the certificate and key, with the same check as in kvs-server.
-fn can_serve(chain: Vec<CertificateDer<'static>>, private: PrivateKeyDer<'static>) -> Result<(), rustls::Error> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let builder = ServerConfig::builder_with_provider(provider)
-        .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
-        .expect("ring has suites for both versions");
-    builder.with_no_client_auth().with_single_cert(chain, private).map(drop)
 }
 
 /// Whether each of these certificates is usable as a CA for client certificates.

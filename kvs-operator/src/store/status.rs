@@ -25,12 +25,12 @@ use super::build::server_image;
 use super::observe::Observed;
 use super::validate::{ValidStore, ValidationError, image_tag};
 use super::volumes;
-use crate::condition::{ConditionValue, Conditions, Trigger};
 use crate::crd::{ConditionType, Endpoints, KvsStore, KvsStoreStatus, Member, StorageStatus};
 use crate::diagnosis::{VOLUME_FULL, explain, is_ready};
 use crate::names;
 use crate::problem::{Effect, PodFailure, Problem};
 use crate::quantity::{Amount, capacity};
+use crate::runtime::condition::{ConditionValue, Conditions, Trigger};
 use crate::runtime::reporter::Event;
 
 /// The input of a status: the observations and the writes of a reconcile.
@@ -57,14 +57,15 @@ pub struct Report {
     pub status: KvsStoreStatus,
     /// The events for its changes.
     pub events: Vec<Event>,
+    /// Whether the operator or Kubernetes is changing the store.
+    pub is_progressing: bool,
 }
 
 /// Builds the status.
 #[must_use]
 pub fn report(input: &StatusInput<'_>) -> Report {
-    let StatusInput { store, validation, observed, outcome, is_crd_outdated, now } = *input;
+    let StatusInput { store, validation, observed, outcome, .. } = *input;
     let valid = validation.ok();
-    let previous = store.status.clone().unwrap_or_default();
     let is_former_leaving = outcome.waits_for_former_store();
     // Pods and PVCs of a former store with this name don't belong to this store.
     let nothing = Observed::default();
@@ -77,15 +78,47 @@ pub fn report(input: &StatusInput<'_>) -> Report {
         true => Rollout { is_running: true, ..Rollout::default() },
         false => Rollout::count(store, valid.filter(|_| held.is_empty()), observed),
     };
+    let (Conditions { list: conditions, events, .. }, is_progressing) = conditions(input, own, rollout, &held);
+    let previous_tls = store.status.as_ref().and_then(|status| status.tls.clone());
+    let live_image = own.stateful_set.as_ref().and_then(server_image);
+    let image = live_image.or_else(|| valid.map(|valid| valid.image.as_str()));
+    let status = KvsStoreStatus {
+        observed_generation: store.metadata.generation,
+        conditions,
+        replicas: Some(rollout.existing),
+        ready_replicas: Some(rollout.ready),
+        updated_replicas: Some(rollout.updated),
+        selector: Some(names::selector(&store.name_any())),
+        version: image.and_then(image_tag).map(str::to_owned),
+        image: image.map(str::to_owned),
+        endpoints: Some(endpoints(store)),
+        tls: valid.map_or(previous_tls, |valid| certificate::status(valid, &observed.secrets)),
+        storage: Some(storage_status(store, observed)),
+        restored: observed.source.restored(observed.stateful_set.as_ref(), &observed.pods),
+        members: members(store, valid.map_or(names::MOST_MEMBERS, |valid| valid.members), observed),
+    };
+    Report { status, events, is_progressing }
+}
+
+/// Builds the conditions with their events, and returns whether Progressing is True. `own` excludes the objects of a
+/// former store, and `held` contains the pending changes of a paused store.
+fn conditions<'a>(
+    input: &StatusInput<'a>,
+    own: &Observed,
+    rollout: Rollout,
+    held: &[String],
+) -> (Conditions<'a>, bool) {
+    let StatusInput { store, validation, observed, outcome, is_crd_outdated, now } = *input;
+    let (valid, is_former_leaving) = (validation.ok(), outcome.waits_for_former_store());
     let cause = own.pods.iter().find_map(|pod| explain(pod, claim_of(pod, &own.claims)));
     let fault = fault(input, own, cause.as_ref());
     let accepted = accepted(validation, outcome);
     let (resized, is_expanding) = match valid {
-        Some(valid) => storage::resized(&valid.spec.storage.size, &observed.claims, outcome.expansion_failure.as_ref()),
+        Some(valid) => storage::resized(&valid.spec.storage.size, &observed.claims, outcome.growth_failure.as_ref()),
         None => (needs_correction(), false),
     };
     let ready_summary = describe_ready(rollout, cause.as_ref());
-    let work = progress::of_members(store, observed, rollout, &held, cause.as_ref(), &ready_summary);
+    let work = progress::of_members(store, observed, rollout, held, cause.as_ref(), &ready_summary);
     let is_ready = accepted.is_true() && fault.is_none() && work.stage == Stage::Stable && !is_former_leaving;
     let expansion = is_expanding.then_some(resized.message.as_str());
     let progress = if is_former_leaving {
@@ -107,15 +140,15 @@ pub fn report(input: &StatusInput<'_>) -> Report {
         None => ConditionValue::no(progress.reason, progress.message.clone()),
     };
 
-    let mut conditions = Conditions::new(&previous.conditions, store.metadata.generation, now);
-    conditions.set(ConditionType::Available.as_str(), available(rollout, own.is_serving, ready_summary));
+    let mut conditions = Conditions::new(store.conditions(), store.metadata.generation, now);
+    conditions.set(ConditionType::Available.as_str(), available(rollout, own.reports.is_serving, ready_summary));
     conditions.set(ConditionType::Progressing.as_str(), progress.condition());
     conditions.set(ConditionType::Degraded.as_str(), degraded(fault));
     conditions.set(ConditionType::SpecAccepted.as_str(), accepted);
     conditions.set(ConditionType::StorageResized.as_str(), resized);
     let warning = valid.map(|valid| warning::find(valid, observed, &outcome.conflicts, is_crd_outdated));
     conditions.set(ConditionType::ConfigurationWarning.as_str(), warning.unwrap_or_else(needs_correction));
-    conditions.set(ConditionType::Paused.as_str(), paused(valid, &held));
+    conditions.set(ConditionType::Paused.as_str(), paused(valid, held));
     if let Some(tls_ready) = valid.and_then(|valid| certificate::condition(valid, &observed.secrets, now)) {
         conditions.set(ConditionType::TlsReady.as_str(), tls_ready);
     }
@@ -127,28 +160,9 @@ pub fn report(input: &StatusInput<'_>) -> Report {
         && progress.stage == Stage::Starting;
     let trigger = if has_exit { Trigger::FlippedOrNewMessage } else { Trigger::Flipped };
     conditions.set(ConditionType::Ready.as_str(), if needs_event { ready.inform(trigger) } else { ready });
-    let Conditions { list: mut conditions, events, .. } = conditions;
     // Move Ready to the front of the list.
-    conditions.rotate_right(1);
-
-    let live_image = own.stateful_set.as_ref().and_then(server_image);
-    let image = live_image.or_else(|| valid.map(|valid| valid.image.as_str()));
-    let status = KvsStoreStatus {
-        observed_generation: store.metadata.generation,
-        conditions,
-        replicas: Some(rollout.existing),
-        ready_replicas: Some(rollout.ready),
-        updated_replicas: Some(rollout.updated),
-        selector: Some(names::selector(&store.name_any())),
-        version: image.and_then(image_tag).map(str::to_owned),
-        image: image.map(str::to_owned),
-        endpoints: Some(endpoints(store)),
-        tls: valid.map_or(previous.tls, |valid| certificate::status(valid, &observed.secrets)),
-        storage: Some(storage_status(store, observed)),
-        restored: observed.source.restored(observed.stateful_set.as_ref(), &observed.pods),
-        members: members(store, valid.map_or(names::MOST_MEMBERS, |valid| valid.members), observed),
-    };
-    Report { status, events }
+    conditions.list.rotate_right(1);
+    (conditions, progress.condition().is_true())
 }
 
 /// The most urgent problem that a user must resolve. A PVC that is being deleted comes first, because its data is lost
@@ -188,7 +202,7 @@ fn fault(input: &StatusInput<'_>, own: &Observed, cause: Option<&Problem>) -> Op
 }
 
 fn full_volume(observed: &Observed) -> Option<Problem> {
-    let pod = observed.pods.iter().find(|pod| observed.full_volumes.contains(&pod.name_any()))?;
+    let pod = observed.pods.iter().find(|pod| observed.reports.full_volumes.contains(&pod.name_any()))?;
     let claim = claim_of(pod, &observed.claims);
     let size = claim.and_then(capacity).map_or("all", |size| size.0.as_str());
     let message = format!(
@@ -285,7 +299,7 @@ fn members(store: &KvsStore, count: u8, observed: &Observed) -> Vec<Member> {
         (pod.is_some() || claim.is_some()).then(|| Member {
             name: names::member(&name, ordinal),
             ready: pod.is_some_and(is_ready),
-            role: observed.group.as_ref().and_then(|group| group.role(&names::member(&name, ordinal))),
+            role: observed.reports.group.as_ref().and_then(|group| group.role(&names::member(&name, ordinal))),
             node: pod.and_then(|pod| pod.spec.as_ref()?.node_name.clone()),
             volume_claim: claim.map(ResourceExt::name_any),
             volume_capacity: claim.and_then(capacity).map(|size| size.0.clone()),

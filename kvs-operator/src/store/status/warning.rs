@@ -1,8 +1,8 @@
 //! Builds the condition ConfigurationWarning, which reports settings that are valid but possibly unintended. This
 //! module is pure.
 
-use crate::condition::ConditionValue;
 use crate::crd::{PodMonitorMode, ServiceType};
+use crate::runtime::condition::ConditionValue;
 use crate::store::apply::NameConflict;
 use crate::store::observe::Observed;
 use crate::store::validate::ValidStore;
@@ -72,7 +72,7 @@ fn of_secrets(store: &ValidStore, observed: &Observed) -> Vec<(&'static str, Str
             );
             warnings.push(("NameNotInCertificate", text));
         }
-        if !certificate.has_ca {
+        if !certificate.has_authorities {
             let text = format!(
                 "Secret {} has no ca.crt, so kvs-client --store can't verify the server unless --tls-ca is given; add it",
                 tls.secret
