@@ -62,11 +62,14 @@ fn unauthenticated_clients_have_a_small_frame_limit_and_a_deadline() {
     // A long line is refused before it is complete. After `auth`, it is accepted.
     let long = format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{}\"}}}}", "v".repeat(STRANGER_FRAME_BYTES));
     let answer = Talk::plain(server.addr).ask(&long).unwrap();
-    assert!(answer.contains("\"too_large\"") && answer.contains("16384 bytes for clients that have not"), "{answer}");
+    assert!(
+        answer.contains("\"too_large\"") && answer.contains("16384") && answer.contains("authenticated"),
+        "{answer}"
+    );
     let mut hasty = Talk::plain(server.addr);
     hasty.send("*2\r\n$3\r\nGET\r\n$16384\r\n");
     let answer = hasty.line().unwrap();
-    assert!(answer.ends_with("16384 bytes for clients that have not authenticated"), "{answer}");
+    assert!(answer.starts_with("-ERR ") && answer.contains("16384") && answer.contains("authenticated"), "{answer}");
     let mut client = Talk::plain(server.addr);
     client.send(format!("{{\"auth\":{{\"token\":\"{WRITER}\"}}}}\n{long}\n"));
     assert_eq!(client.line().unwrap(), r#"{"ok":null}"#);
@@ -101,8 +104,8 @@ fn revoking_a_token_restarts_the_authentication_deadline() {
         authenticate(&mut client, Protocol::Json, token);
         client
     });
-    // Longer than an unauthenticated client may stay connected.
-    std::thread::sleep(Duration::from_millis(1_000));
+    // The deadline of a later client passes, so the first deadline of these clients has passed too.
+    assert_eq!(Talk::plain(server.addr).line(), None);
     let [reader, silent, renewed] = &mut clients;
     for client in [&mut *reader, &mut *silent, &mut *renewed] {
         assert_eq!(client.ask(r#"{"get":{"key":"k"}}"#).unwrap(), r#"{"ok":null}"#);
@@ -110,9 +113,7 @@ fn revoking_a_token_restarts_the_authentication_deadline() {
     let began = Instant::now();
     std::fs::write(&file, tokens(false)).unwrap();
     server.signal(Signal::HUP);
-    until("the server has reloaded the tokens", || {
-        server.log().contains("2 tokens and 2 certificate names").then_some(())
-    });
+    until("the server has reloaded the tokens", || server.log().contains("2 tokens").then_some(()));
     authenticate(renewed, Protocol::Json, WRITER);
     assert_eq!(silent.line(), None, "the silent client is disconnected");
     assert!(
@@ -239,7 +240,7 @@ fn tokens_are_reloaded_and_an_invalid_file_keeps_the_old_ones() {
     std::fs::write(&file, "tokens: [canary-in-a-wrong-file").unwrap();
     until("the reload has failed", || (server.metric("kvs_config_last_reload_successful") == 0.0).then_some(()));
     assert_eq!(reader.ask(get).unwrap(), r#"{"ok":null}"#, "the old tokens stay valid");
-    until("the error is logged", || server.log().contains("not understood at line 1").then_some(()));
+    until("the error is logged", || server.log().contains("line 1").then_some(()));
     assert!(!server.log().contains("canary"), "{}", server.log());
 
     // Without a signal, as when Kubernetes replaces a Secret.

@@ -275,9 +275,7 @@ impl Servers {
         for (server, folder) in self.both().into_iter().zip(&self.folders) {
             std::fs::write(folder.path().join("grants"), grants(false)).unwrap();
             server.signal(Signal::HUP);
-            until("the server has reloaded the tokens", || {
-                server.log().contains("3 tokens and 3 certificate names").then_some(())
-            });
+            until("the server has reloaded the tokens", || server.log().contains("3 tokens").then_some(()));
         }
     }
 

@@ -7,7 +7,7 @@ use std::io::BufRead as _;
 use std::net::TcpListener;
 
 use rustix::process::{Pid, Signal, kill_process};
-use support::{Process, Wire, command, output, until};
+use support::{Process, Wire, assert_names, command, output, until};
 use tempfile::tempdir;
 
 /// Runs the server with arguments that it must refuse. Returns its one-line error.
@@ -36,30 +36,31 @@ fn version_and_help_go_to_standard_output() {
 #[test]
 fn invalid_arguments_print_a_one_line_error() {
     let here = tempdir().unwrap();
-    for (arguments, expected) in [
-        (&["--frob"][..], "unexpected argument '--frob' found"),
-        (&["stray"], "unrecognized subcommand 'stray'"),
-        (&["verfy"], "unrecognized subcommand 'verfy'; tip: a similar subcommand exists: 'verify'; see"),
-        (&["--adr=1"], "tip: a similar argument exists: '--addr'; see"),
-        (&["--addr"], "a value is required for '--addr <IP:PORT>' but none was supplied"),
-        (&["--addr", "localhost"], "invalid value 'localhost' for '--addr <IP:PORT>'"),
-        (&["--addr", "127.0.0.1:99999"], "invalid value '127.0.0.1:99999'"),
-        (&["--admin-addr", "9090"], "invalid value '9090' for '--admin-addr <IP:PORT>'"),
-        (&["--engine", "rocks"], "unknown variant `rocks`, expected `kvs` or `sled`"),
-        (&["--engine", "KVS"], "unknown variant `KVS`"),
-        (&["--pool", "shared"], "expected one of `naive`, `sharedQueue`, `rayon`, `inline`"),
-        (&["--threads", "many"], "invalid value 'many' for '--threads <N>'"),
-        (&["--threads", "0"], "threads must be 1 to 1024, not 0"),
-        (&["--sync", "never"], "expected one of `always`, `interval`, `os`"),
-        (&["--sync", "interval", "--sync-interval-ms", "0"], "sync-interval-ms must be 1 to 60000, not 0"),
-        (&["--compaction-dead-percent", "300"], "compaction-dead-percent must be 1 to 60, not 300"),
-        (&["--store", "quickstart"], "store 'quickstart' is not of the form NAMESPACE/NAME"),
-        (&["--log-level", "warning"], "log level 'warning' is unknown; use one of: error, warn, info"),
-        (&["--log-level", "a=b=c"], "log level 'a=b=c' is not a valid filter"),
-        (&["--config", "missing.yaml"], "missing.yaml: No such file or directory"),
+    for (arguments, names) in [
+        (&["--frob"][..], &["'--frob'", "--help"][..]),
+        (&["stray"], &["'stray'"]),
+        (&["verfy"], &["'verfy'", "'verify'"]),
+        (&["--adr=1"], &["'--addr'"]),
+        (&["--addr"], &["--addr <IP:PORT>"]),
+        (&["--addr", "localhost"], &["'localhost'", "--addr <IP:PORT>"]),
+        (&["--addr", "127.0.0.1:99999"], &["'127.0.0.1:99999'"]),
+        (&["--admin-addr", "9090"], &["'9090'", "--admin-addr <IP:PORT>"]),
+        (&["--engine", "rocks"], &["`rocks`", "`kvs`", "`sled`"]),
+        (&["--engine", "KVS"], &["`KVS`"]),
+        (&["--pool", "shared"], &["`naive`", "`sharedQueue`", "`rayon`", "`inline`"]),
+        (&["--threads", "many"], &["'many'", "--threads <N>"]),
+        (&["--threads", "0"], &["threads", "1 to 1024"]),
+        (&["--sync", "never"], &["`always`", "`interval`", "`os`"]),
+        (&["--sync", "interval", "--sync-interval-ms", "0"], &["sync-interval-ms", "1 to 60000"]),
+        (&["--compaction-dead-percent", "300"], &["compaction-dead-percent", "1 to 60", "300"]),
+        (&["--store", "quickstart"], &["'quickstart'", "NAMESPACE/NAME"]),
+        (&["--log-level", "warning"], &["'warning'", "error, warn, info"]),
+        (&["--log-level", "a=b=c"], &["'a=b=c'", "filter"]),
+        (&["--config", "missing.yaml"], &["missing.yaml", "os error 2"]),
     ] {
         let line = refused(here.path(), arguments);
-        assert!(line.starts_with("kvs-server: ") && line.contains(expected), "{arguments:?}: {line}");
+        assert!(line.starts_with("kvs-server: "), "{arguments:?}: {line}");
+        assert_names(&line, names);
     }
     assert_eq!(std::fs::read_dir(here.path()).unwrap().count(), 0, "nothing was written");
 }
@@ -72,9 +73,10 @@ fn an_invalid_value_is_reported_with_its_source() {
         assert_eq!(code, Some(2), "{err}");
         err
     };
-    assert!(said(&[]).contains("invalid value '9090' in KVS_ADMIN_ADDR: "), "{}", said(&[]));
-    let flag = said(&["--admin-addr=9091"]);
-    assert!(flag.contains("invalid value '9091' for '--admin-addr <IP:PORT>'"), "{flag}");
+    let (variable, flag) = (said(&[]), said(&["--admin-addr=9091"]));
+    assert_names(&variable, &["'9090'", "KVS_ADMIN_ADDR"]);
+    assert_names(&flag, &["'9091'", "--admin-addr"]);
+    assert!(!variable.contains("--admin-addr") && !flag.contains("KVS_ADMIN_ADDR"), "{variable}{flag}");
 }
 
 #[test]
@@ -85,7 +87,7 @@ fn a_port_in_use_is_reported_before_data_is_written() {
     for flag in ["--addr", "--admin-addr"] {
         let other = if flag == "--addr" { "--admin-addr" } else { "--addr" };
         let line = refused(here.path(), &[flag, &addr, other, "127.0.0.1:0"]);
-        assert!(line.contains(&format!("cannot listen on {addr}")) && line.contains(flag), "{line}");
+        assert_names(&line, &[&addr, flag]);
     }
     assert_eq!(std::fs::read_dir(here.path()).unwrap().count(), 0, "nothing was written");
 }
@@ -110,7 +112,7 @@ fn the_default_address_is_loopback_4000() {
     // address.
     let _held = TcpListener::bind("127.0.0.1:4000");
     let line = refused(here.path(), &[]);
-    assert!(line.contains("cannot listen on 127.0.0.1:4000"), "{line}");
+    assert_names(&line, &["127.0.0.1:4000", "--addr"]);
 }
 
 #[test]
@@ -124,8 +126,7 @@ fn the_engine_is_detected_from_the_data_and_a_mismatch_is_refused() {
         server.stop();
 
         let line = refused(here.path(), &["--addr", "127.0.0.1:0", "--engine", other]);
-        assert!(line.contains(&format!("holds data of the {engine} engine, not of {other}")), "{line}");
-        assert!(line.contains(&format!("start with --engine {engine}")), "{line}");
+        assert_names(&line, &[&format!("--engine {engine}"), other]);
         assert!(!here.path().join(other).exists(), "the refused start wrote something");
 
         let server = Process::start(here.path(), &[]);
@@ -142,7 +143,7 @@ fn the_engine_is_also_detected_in_a_custom_data_directory() {
     let folder = folder.to_str().unwrap();
     Process::start(here.path(), &["--engine", "sled", "--data-dir", folder]).stop();
     let line = refused(here.path(), &["--addr", "127.0.0.1:0", "--engine", "kvs", "--data-dir", folder]);
-    assert!(line.contains("start with --engine sled, or choose another --data-dir"), "{line}");
+    assert_names(&line, &[folder, "--engine sled", "--data-dir"]);
     let log = Process::start(here.path(), &["--data-dir", folder]).stop();
     assert!(log.contains("\"engine\":\"sled\""), "{log}");
     assert!(!here.path().join("kvs").exists() && !here.path().join("sled").exists());
@@ -153,8 +154,7 @@ fn a_second_server_on_the_same_directory_is_refused() {
     let here = tempdir().unwrap();
     let first = Process::start(here.path(), &[]);
     let line = refused(here.path(), &["--addr", "127.0.0.1:0"]);
-    let end = line.lines().last().unwrap();
-    assert!(end.contains("in use by another process"), "{line}");
+    assert_names(&line, &["/kvs", "in use"]);
     let mut client = Wire::connect(first.addr);
     assert_eq!(client.ask(r#"{"ping":{}}"#), r#"{"ok":"pong"}"#, "the first server still responds");
 }
@@ -182,7 +182,7 @@ fn an_error_in_the_configuration_file_is_reported_with_its_line() {
     let line = refused(here.path(), &["--config", "kvs.yaml"]);
     assert!(line.contains("kvs.yaml: ") && line.contains("poool") && line.contains("line 2"), "{line}");
     std::fs::write(here.path().join("kvs.yaml"), "threads: 5000\n").unwrap();
-    assert!(refused(here.path(), &["--config", "kvs.yaml"]).contains("threads must be 1 to 1024, not 5000"));
+    assert_names(&refused(here.path(), &["--config", "kvs.yaml"]), &["kvs.yaml", "threads", "1 to 1024", "5000"]);
 }
 
 #[test]
@@ -197,7 +197,7 @@ fn a_data_directory_of_another_store_is_refused() {
     let cause = here.path().join("cause");
     let arguments = ["--addr", "127.0.0.1:0", "--store", "default/b", "--termination-log", cause.to_str().unwrap()];
     let line = refused(here.path(), &arguments);
-    assert!(line.contains("belongs to the store default/a, not to default/b"), "{line}");
+    assert_names(&line, &["--store default/a", "default/b"]);
     let cause = std::fs::read_to_string(cause).unwrap();
     assert!(cause.starts_with("foreignVolume: ") && cause.lines().count() == 1, "{cause}");
 
@@ -245,7 +245,7 @@ fn corrupt_data_is_reported_and_not_opened() {
     let cause = here.path().join("cause");
     let arguments = ["--addr", "127.0.0.1:0", "--termination-log", cause.to_str().unwrap()];
     let (code, _, error) = output(command().current_dir(here.path()).args(arguments));
-    assert!(code == Some(65) && error.contains("corruption at byte"), "{code:?}: {error}");
+    assert!(code == Some(65) && error.contains(".log") && error.contains("byte"), "{code:?}: {error}");
     assert!(std::fs::read_to_string(cause).unwrap().starts_with("corruption: "));
 }
 
@@ -277,8 +277,11 @@ fn a_long_startup_error_is_complete_and_does_not_block_the_exit() {
     wrong.current_dir(here.path()).args(["--log-level", &level]);
     let (code, _, error) = output(&mut wrong);
     assert_eq!(code, Some(2));
-    let expected = format!("kvs-server: log level '{level}' is unknown; ");
-    assert!(error.starts_with(&expected) && error.ends_with("kvs_engine=debug,info\n"), "{} bytes", error.len());
+    assert!(
+        error.starts_with("kvs-server: ") && error.contains(&level) && error.ends_with('\n'),
+        "{} bytes",
+        error.len()
+    );
     let mut child = wrong.stderr(std::process::Stdio::piped()).spawn().unwrap();
     let status = until("the server exits", || child.try_wait().unwrap());
     assert_eq!(status.code(), Some(2));

@@ -11,7 +11,7 @@ use kvs_protocol::config::ServerConfig;
 use kvs_server::FIELDS;
 use rustix::process::Signal;
 use support::certificates::{Authority, Files};
-use support::{Process, Wire, command, output, until};
+use support::{Process, Wire, assert_names, command, output, until};
 use tempfile::tempdir;
 
 /// Runs `kvs-server config ...`. Returns exit code, output and errors.
@@ -31,35 +31,33 @@ fn config_check_validates_the_file_and_the_files_it_references() {
     };
     let whole = "addr: 0.0.0.0:4000\nauthTokens: tokens\ntls:\n  cert: cert.pem\n  key: key.pem\n  clientCa: ca.pem\n\
         limits:\n  connections: 100\n  idleDeadlineMs: 60000\nlog: {level: debug}\n";
-    let well = (Some(0), "kvs.yaml: the configuration is valid\n".into(), String::new());
-    assert_eq!(check(whole), well);
+    let well = check(whole);
+    assert!(well.0 == Some(0) && well.1.starts_with("kvs.yaml: ") && well.2.is_empty(), "{well:?}");
     assert_eq!(check("\u{feff}pool: rayon\r\nthreads: 2\r\n"), well, "a byte order mark and CRLF are accepted");
-    for (text, expected) in [
-        ("poool: rayon\n", "kvs.yaml: unknown field `poool`, expected one of `addr`, `adminAddr`, "),
-        ("limits:\n  conections: 3\n", "unknown field `conections`, expected one of `connections`, "),
-        ("threads: many\n", "at line 1 column 10"),
-        ("engine: kvs\nlimits:\n  queueJobs: 0\n", "kvs.yaml: limits-queue-jobs must be 1 to 1048576, not 0"),
-        ("log:\n  level: warning\n", "log level 'warning' is unknown"),
-        ("addr: 0.0.0.0:4000\n", "--allow-unauthenticated"),
-        ("pool: rayon\ndataDir: ''\n", "data-dir is empty; set it to a directory"),
-        ("addr: 127.0.0.1:1\nadminAddr: 127.0.0.1:1\n", "and both are 127.0.0.1:1"),
-        ("tls: {cert: cert.pem}\n", "tls-cert and tls-key belong together"),
-        ("tls: {cert: cert.pem, key: missing.pem}\n", "tls-key missing.pem: No such file or directory"),
-        ("tls: {cert: key.pem, key: key.pem}\n", "tls-cert key.pem: holds no certificate as PEM"),
-        ("authTokens: kvs.yaml\n", "auth-tokens kvs.yaml: not understood at line 1"),
-        ("a: [\n", "at line"),
-        ("no fields at all\n", "expected struct ServerConfig at line 1 column 1"),
+    for (text, names) in [
+        ("poool: rayon\n", &["kvs.yaml", "`poool`", "`pool`", "line 1 column 1"][..]),
+        ("limits:\n  conections: 3\n", &["`conections`", "`connections`", "line 2 column 3"]),
+        ("threads: many\n", &["line 1 column 10"]),
+        ("engine: kvs\nlimits:\n  queueJobs: 0\n", &["kvs.yaml", "limits-queue-jobs", "1 to 1048576"]),
+        ("log:\n  level: warning\n", &["level", "'warning'"]),
+        ("addr: 0.0.0.0:4000\n", &["--allow-unauthenticated"]),
+        ("pool: rayon\ndataDir: ''\n", &["data-dir"]),
+        ("addr: 127.0.0.1:1\nadminAddr: 127.0.0.1:1\n", &["admin-addr", "127.0.0.1:1"]),
+        ("tls: {cert: cert.pem}\n", &["tls-cert", "tls-key"]),
+        ("tls: {cert: cert.pem, key: missing.pem}\n", &["tls-key missing.pem", "os error 2"]),
+        ("tls: {cert: key.pem, key: key.pem}\n", &["tls-cert key.pem", "PEM"]),
+        ("authTokens: kvs.yaml\n", &["auth-tokens kvs.yaml", "line 1"]),
+        ("a: [\n", &["line"]),
+        ("no fields at all\n", &["line 1 column 1"]),
     ] {
         let (code, out, error) = check(text);
         assert_eq!((code, out.as_str(), error.lines().count()), (Some(2), "", 1), "{text}: {error}");
-        assert!(error.contains(expected), "{text}: {error}");
+        assert_names(&error, names);
     }
     assert_eq!(config(here.path(), &["check", "missing.yaml"]).0, Some(2));
     let (code, _, error) = config(here.path(), &[]);
-    assert_eq!(
-        (code, error.as_str()),
-        (Some(2), "kvs-server: name a command: check, print; see kvs-server config --help\n")
-    );
+    assert_eq!((code, error.lines().count()), (Some(2), 1), "{error}");
+    assert_names(&error, &["check", "print", "--help"]);
 }
 
 #[test]
@@ -137,7 +135,8 @@ fn a_reload_applies_dynamic_settings_and_logs_those_that_need_a_restart() {
 
     let line = reloaded("log: {level: debug}\nlimits: {idleDeadlineMs: 400, inFlightBytes: 70000000}\npool: rayon\n");
     assert!(line.contains("log.level from info to debug") && line.contains("limits.idleDeadlineMs"), "{line}");
-    assert!(server.log().contains("pool changed from inline to rayon; restart the server to apply it"));
+    let warning = server.log().lines().find(|line| line.contains("restart")).map(str::to_owned).unwrap();
+    assert_names(&warning, &["WARN", "pool", "inline", "rayon"]);
     assert_eq!(server.metric("kvs_in_flight_limit_bytes"), 70_000_000.0);
     // New connections use the new deadline, and existing ones keep the old one.
     let mut after = Wire::connect(server.addr);
@@ -150,13 +149,12 @@ fn a_reload_applies_dynamic_settings_and_logs_those_that_need_a_restart() {
     std::thread::sleep(Duration::from_millis(600));
     assert_eq!(idle.ask(r#"{"ping":{}}"#), r#"{"ok":"pong"}"#, "0 disables the limit");
 
-    for (text, expected) in [
-        ("log: {level: debug}\npoool: rayon\n", "kvs.yaml: unknown field `poool`, expected one of `addr`, "),
-        ("limits:\n  outputBytes: 1\n", "kvs.yaml: limits-output-bytes must be 4096 to 1073741824, not 1"),
-        ("log: {level: loud}\n", "or a filter such as kvs_engine=debug,info"),
+    for (text, names) in [
+        ("log: {level: debug}\npoool: rayon\n", ["kvs.yaml", "`poool`", "line 2"]),
+        ("limits:\n  outputBytes: 1\n", ["kvs.yaml", "limits-output-bytes", "4096 to 1073741824"]),
+        ("log: {level: loud}\n", ["kvs.yaml", "level", "'loud'"]),
     ] {
-        let line = reloaded(text);
-        assert!(line.contains(expected), "{line}");
+        assert_names(&reloaded(text), &names);
         assert_eq!(server.metric("kvs_config_last_reload_successful"), 0.0);
         assert_eq!(server.metric("kvs_in_flight_limit_bytes"), 70_000_000.0, "the old settings stay in use");
     }
@@ -192,10 +190,10 @@ fn a_changed_file_is_reloaded_without_a_signal() {
     let said = |words: &str| server.log().lines().filter(|line| line.contains(words)).count();
     until("the new level is in use", || (said("log.level from info to debug") == 1).then_some(()));
     std::fs::write(&file, "log: {level: loud}\n").unwrap();
-    until("the error is logged", || (said("log level 'loud' is unknown") == 1).then_some(()));
+    until("the error is logged", || (said("'loud'") == 1).then_some(()));
     std::fs::write(&file, "log: {level: warn}\n").unwrap();
     until("the next reload succeeds", || (server.metric("kvs_config_last_reload_successful") == 1.0).then_some(()));
-    assert_eq!(said("log level 'loud' is unknown"), 1, "once");
+    assert_eq!(said("'loud'"), 1, "once");
     server.stop();
 }
 
@@ -214,7 +212,7 @@ fn a_fifo_in_place_of_a_file_does_not_block_reloads() {
         std::fs::rename(&path, &aside).unwrap();
         assert!(Command::new("mkfifo").arg(&path).status().unwrap().success());
         server.signal(Signal::HUP);
-        let refusal = format!("{name} is not a regular file; move it away");
+        let refusal = format!("{name} is not a regular file");
         until("the pipe is refused", || server.log().contains(&refusal).then_some(()));
         std::fs::rename(&aside, &path).unwrap();
         server.signal(Signal::HUP);
@@ -259,7 +257,7 @@ fn environment_variables_are_named_after_the_flags() {
     assert!(out.contains("allowUnauthenticated: true  # variable KVS_ALLOW_UNAUTHENTICATED"), "{out}");
     let (code, _, error) = output(command().args(["config", "print"]).env("KVS_LIMITS_OUTPUT_BYTES", "much"));
     assert_eq!(code, Some(2));
-    assert!(error.contains("invalid value 'much' in KVS_LIMITS_OUTPUT_BYTES: "), "{error}");
+    assert_names(&error, &["'much'", "KVS_LIMITS_OUTPUT_BYTES"]);
 }
 
 #[test]

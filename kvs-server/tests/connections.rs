@@ -8,7 +8,7 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::thread;
 use std::time::Duration;
 
-use kvs_server::limits::KEEPALIVE_IDLE;
+use kvs_server::limits::{KEEPALIVE_IDLE, UNTAKEN_DEADLINE};
 use support::resp::command as command_of;
 use support::{PATIENCE, Process, Wire};
 use tempfile::tempdir;
@@ -66,7 +66,7 @@ const JSON: Dialect = Dialect {
 impl Dialect {
     /// Writes pairs of SET and GET, waits, and then reads until the server closes the connection. Returns the number of
     /// values and the text after the last of them.
-    fn write_all_then_read(&self, server: &Process, pairs: usize, value: &str, wait: Duration) -> (usize, String) {
+    fn write_all_then_read(&self, server: &Process, pairs: usize, value: &str, wait: impl FnOnce()) -> (usize, String) {
         let mut stream = TcpStream::connect(server.addr).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
         stream.set_write_timeout(Some(PATIENCE)).unwrap();
@@ -74,7 +74,7 @@ impl Dialect {
             stream.write_all(&(self.pair)(key, value)).unwrap();
         }
         stream.shutdown(Shutdown::Write).unwrap();
-        thread::sleep(wait);
+        wait();
         let mut responses = String::new();
         stream.read_to_string(&mut responses).unwrap();
         let end = format!("{value}{}", self.value_end);
@@ -92,24 +92,26 @@ impl Dialect {
 fn a_client_may_write_8000_pairs_before_it_reads() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
-    let value = "x".repeat(1_000);
-    thread::scope(|scope| {
-        // The third client begins to read after 30 s.
-        for (dialect, wait) in [(&RESP, 0), (&JSON, 0), (&RESP, 30)] {
-            let (server, value) = (&server, &value);
-            scope.spawn(move || {
-                let read = dialect.write_all_then_read(server, 8_000, value, Duration::from_secs(wait));
-                assert_eq!(read, (8_000, String::new()));
-            });
-        }
-    });
+    for dialect in [RESP, JSON] {
+        let read = dialect.write_all_then_read(&server, 8_000, &"x".repeat(1_000), || server.wait_until_input_pauses());
+        assert_eq!(read, (8_000, String::new()));
+    }
+}
+
+#[test]
+#[ignore = "slow; make test-long runs it"]
+fn a_client_may_pause_before_it_reads_8000_pairs() {
+    let here = tempdir().unwrap();
+    let server = Process::start(here.path(), &[]);
+    let read = RESP.write_all_then_read(&server, 8_000, &"x".repeat(1_000), || thread::sleep(3 * UNTAKEN_DEADLINE));
+    assert_eq!(read, (8_000, String::new()));
 }
 
 #[test]
 fn a_client_may_pipeline_a_few_large_values_before_it_reads() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
-    let read = RESP.write_all_then_read(&server, 14, &"x".repeat(1_000_000), Duration::from_secs(1));
+    let read = RESP.write_all_then_read(&server, 14, &"x".repeat(1_000_000), || server.wait_until_input_pauses());
     assert_eq!(read, (14, String::new()));
 }
 
@@ -131,7 +133,7 @@ fn a_client_that_writes_faster_than_it_reads_gets_all_responses() {
             writing.shutdown(Shutdown::Write).unwrap();
         }
     });
-    thread::sleep(Duration::from_secs(5));
+    server.wait_until_input_pauses();
     assert!(!writer.is_finished(), "the server has read more than one connection may use");
     let (mut responses, mut piece) = (Vec::new(), vec![0; 64 * 1024]);
     while let count @ 1.. = reading.read(&mut piece).unwrap() {
@@ -146,17 +148,23 @@ fn a_client_that_writes_faster_than_it_reads_gets_all_responses() {
 #[test]
 fn an_oversized_pipeline_fails_with_an_error_that_names_the_setting() {
     const LIMIT_BYTES: usize = 16 * 1024 * 1024;
-    let here = tempdir().unwrap();
-    let server = Process::start(here.path(), &[]);
-    for (dialect, pairs, value_bytes) in [(&RESP, 40_000, 1_000), (&JSON, 40_000, 1_000), (&RESP, 40, 1_000_000)] {
-        let (values, last) = dialect.write_all_then_read(&server, pairs, &"x".repeat(value_bytes), Duration::ZERO);
+    let overflow = |dialect: &Dialect, pairs: usize, value_bytes: usize| {
+        let here = tempdir().unwrap();
+        let server = Process::start(here.path(), &[]);
+        let (values, last) = dialect.write_all_then_read(&server, pairs, &"x".repeat(value_bytes), || ());
         assert!((LIMIT_BYTES / value_bytes - 1..pairs).contains(&values), "{values} values were read");
         let error = last.strip_prefix(dialect.ok).unwrap_or(&last);
         assert!(error.starts_with(dialect.error) && error.contains("limits.inFlightBytes"), "{last:?}");
         assert_eq!(error.lines().count(), 1, "{last:?}");
-    }
-    let log = server.stop();
-    let lines: Vec<&str> = log.lines().filter(|line| line.contains("limits.inFlightBytes")).collect();
-    assert_eq!(lines.len(), 3, "expected one log line per connection: {log}");
-    assert!(lines.iter().all(|line| line.contains("\"client\":\"127.0.0.1:")), "{lines:?}");
+        let log = server.stop();
+        let lines: Vec<&str> = log.lines().filter(|line| line.contains("limits.inFlightBytes")).collect();
+        assert_eq!(lines.len(), 1, "expected one log line for the connection: {log}");
+        assert!(lines[0].contains("\"client\":\"127.0.0.1:"), "{lines:?}");
+    };
+    // The cases run at the same time, because each one waits for `UNTAKEN_DEADLINE`, which is not a setting.
+    thread::scope(|scope| {
+        scope.spawn(|| overflow(&RESP, 40_000, 1_000));
+        scope.spawn(|| overflow(&JSON, 40_000, 1_000));
+        scope.spawn(|| overflow(&RESP, 40, 1_000_000));
+    });
 }

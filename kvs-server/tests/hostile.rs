@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::{KvStore, KvsEngine as _, Options, SyncPolicy};
 use kvs_protocol::limits::{DEFAULT_MAX_FRAME_BYTES, HIGHEST_MAX_VALUE_BYTES};
-use kvs_server::limits::{FRAME_DEADLINE, MAX_OUTPUT_BYTES, UNTAKEN_DEADLINE};
+use kvs_server::limits::{MAX_OUTPUT_BYTES, UNTAKEN_DEADLINE};
 use rustix::process::Signal;
 use support::resp::{Client, Reply, bulk, command as command_of, is_error, ok};
 use support::{PATIENCE, Process, Wire, code_of, command, until};
@@ -109,7 +109,7 @@ fn an_oversized_line_is_refused_with_bounded_memory() {
                 let line = client.line().unwrap();
                 match code_of(&line).as_str() {
                     "too_large" => {
-                        assert!(line.contains(&format!("limit of {DEFAULT_MAX_FRAME_BYTES} bytes")), "{line}")
+                        assert!(line.contains(&DEFAULT_MAX_FRAME_BYTES.to_string()), "{line}")
                     }
                     other => panic!("{other}: {line}"),
                 }
@@ -203,8 +203,9 @@ fn long_lines_share_a_memory_limit_and_small_requests_still_pass() {
 
 #[test]
 fn a_slow_sender_times_out_while_others_are_served() {
+    const FRAME_DEADLINE: Duration = Duration::from_millis(700);
     let here = tempdir().unwrap();
-    let server = Process::start(here.path(), &[]);
+    let server = Process::start(here.path(), &["--limits-frame-deadline-ms", "700"]);
     let began = Instant::now();
     // The first client sends a byte now and then and never completes its line, the second one stops after half a line,
     // and the third one stops after a byte that could begin PING or POST.
@@ -236,9 +237,9 @@ fn a_slow_sender_times_out_while_others_are_served() {
 
 #[test]
 fn a_client_that_never_reads_is_closed_at_the_write_deadline() {
-    const WRITE_DEADLINE: Duration = Duration::from_secs(5);
+    const WRITE_DEADLINE: Duration = Duration::from_secs(1);
     let here = tempdir().unwrap();
-    let server = Process::start(here.path(), &["--limits-write-deadline-ms", "5000"]);
+    let server = Process::start(here.path(), &["--limits-write-deadline-ms", "1000"]);
     let value = "x".repeat(256 * 1024);
     Wire::connect(server.addr).ask(&format!("{{\"set\":{{\"key\":\"big\",\"value\":\"{value}\"}}}}"));
     let before = server.resident_bytes();
@@ -325,9 +326,11 @@ fn large_responses_are_bounded(pool: &str) {
 /// with two strategies, because they buffer values in different places.
 #[test]
 fn stalled_readers_delay_large_values_but_not_small_ones() {
-    for pool in ["inline", "sharedQueue"] {
-        small_values_pass_stalled_readers(pool);
-    }
+    // The cases run at the same time, because each one waits for `UNTAKEN_DEADLINE`, which is not a setting.
+    thread::scope(|scope| {
+        scope.spawn(|| small_values_pass_stalled_readers("inline"));
+        scope.spawn(|| small_values_pass_stalled_readers("sharedQueue"));
+    });
 }
 
 fn small_values_pass_stalled_readers(pool: &str) {

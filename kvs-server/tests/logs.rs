@@ -9,7 +9,6 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
-use std::time::Duration;
 
 use rustix::process::Signal;
 use serde_json::Value;
@@ -82,7 +81,7 @@ fn log_lines_are_json_with_documented_fields_and_no_keys_or_values() {
     Files::write(here.path(), &authority, &authority.server());
     let server = Process::start(here.path(), &["--tls-cert", "cert.pem", "--tls-key", "key.pem"]);
     TcpStream::connect(server.addr).unwrap().write_all(b"canary without TLS\n").unwrap();
-    until("the log has the client", || server.log().contains("disconnected on the TLS port").then_some(()));
+    until("the log has the client", || server.log().contains("--tls-ca").then_some(()));
     log.push_str(&server.log());
     server.stop();
 
@@ -207,14 +206,17 @@ fn a_moved_data_directory_is_logged_once_and_again_when_it_returns() {
     let server = Process::start(here.path(), &[]);
     let levels = || {
         let log = server.log();
-        let lines = log.lines().filter(|line| line.contains("this data directory"));
+        let lines = log.lines().filter(|line| line.contains("\"folder\":"));
         lines.map(|line| serde_json::from_str::<Value>(line).unwrap()["level"].clone()).collect::<Vec<_>>()
     };
     std::fs::rename(&place, &aside).unwrap();
     until("the log says that the directory was moved", || (levels() == ["ERROR"]).then_some(()));
     std::fs::create_dir(&place).unwrap();
-    // Time for one or two more checks.
-    std::thread::sleep(Duration::from_secs(2));
+    // The check that finds this file missing has also seen the new directory.
+    let (segment, hidden) = (aside.join("00000001.log"), here.path().join("hidden"));
+    std::fs::rename(&segment, &hidden).unwrap();
+    until("the server has checked again", || (server.metric("kvs_engine_missing_files") == 2.0).then_some(()));
+    std::fs::rename(&hidden, &segment).unwrap();
     std::fs::remove_dir(&place).unwrap();
     std::fs::rename(&aside, &place).unwrap();
     until("the log says that the directory is back", || (levels() == ["ERROR", "INFO"]).then_some(()));

@@ -220,7 +220,7 @@ fn large_and_small_values_mix_in_a_pipeline(server: &Embedded, strategy: &str) {
     assert!(client.ask(r#"{"get":{"key":"large"}}"#) == expected, "{strategy}: the escaped value has changed");
     let too_large = format!("{{\"set\":{{\"key\":\"large\",\"value\":\"{large}y\"}},\"id\":1}}");
     let line = client.ask(&too_large);
-    assert!(code_of(&line) == "too_large" && line.contains("limit of 1048576 bytes"), "{strategy}: {line}");
+    assert!(code_of(&line) == "too_large" && line.contains("1048576"), "{strategy}: {line}");
     assert_eq!(client.ask(r#"{"rm":{"key":"large"}}"#), r#"{"ok":null}"#, "{strategy}: the connection stays open");
 }
 

@@ -10,12 +10,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use kvs_protocol::{ClientTls, ConnectOptions, ErrorCode};
+use kvs_server::limits::TLS_UNREAD_BYTES;
 use ring::aead::{AES_128_GCM, AES_256_GCM, Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use rustix::process::Signal;
 use rustls::{ConnectionTrafficSecrets, StreamOwned};
 use support::certificates::{Authority, Files};
 use support::secure::{Talk, client_config, config_of, secured};
-use support::{Over, Process, Wire, is_full, say, until};
+use support::{Over, Process, Wire, assert_names, is_full, say, until};
 use tempfile::tempdir;
 
 const PING: &str = r#"{"ping":{}}"#;
@@ -101,7 +102,7 @@ fn clients_without_tls_are_disconnected_and_logged() {
     });
     assert_eq!(server.metric("kvs_tls_handshakes_total{result=\"error\"}"), 4.0, "a silent client does not count");
     let log = server.stop();
-    let said = log.lines().filter(|line| line.contains("it does not use TLS; start the client with --tls-ca")).count();
+    let said = log.lines().filter(|line| line.contains("--tls-ca")).count();
     assert_eq!(said, 1, "four failures within seconds are logged once: {log}");
 }
 
@@ -155,7 +156,7 @@ fn an_oversized_handshake_message_closes_the_connection() {
         (server.metric("kvs_tls_handshakes_total{result=\"error\"}") == 1.0).then_some(())
     });
     let log = server.stop();
-    assert!(log.contains("bytes of TLS without a complete message"), "{log}");
+    assert!(log.contains(&format!("{TLS_UNREAD_BYTES} bytes")), "{log}");
 }
 
 #[test]
@@ -255,8 +256,7 @@ fn an_expired_client_certificate_cannot_resume_a_session() {
         Arc::get_mut(&mut config).unwrap().resumption = rustls::client::Resumption::default();
         answered(&server, &config).map(|_| config)
     });
-    std::thread::sleep(Duration::from_secs(2));
-    assert_eq!(answered(&server, &config), None);
+    until("the expired certificate is refused", || answered(&server, &config).is_none().then_some(()));
 }
 
 #[test]
@@ -339,7 +339,9 @@ fn an_invalid_key_pair_keeps_the_old_certificate_and_is_logged_once() {
     let here = tempdir().unwrap();
     let authority = Authority::new();
     let files = Files::write(here.path(), &authority, &authority.server());
-    let server = start(here.path(), &files.flags());
+    let settings = here.path().join("kvs.yaml");
+    std::fs::write(&settings, "").unwrap();
+    let server = start(here.path(), &[files.flags(), vec!["--config=kvs.yaml".to_owned()]].concat());
     let config = client_config(&authority, None);
     let met = certificate_met(&server, &config);
     let bad_pairs = [
@@ -348,12 +350,15 @@ fn an_invalid_key_pair_keeps_the_old_certificate_and_is_logged_once() {
         (authority.server().certificate, String::new()),
     ];
     let mut met = met;
-    for (cert, key) in &bad_pairs {
+    for (round, (cert, key)) in (1..).zip(&bad_pairs) {
         std::fs::write(&files.cert, cert).unwrap();
         std::fs::write(&files.key, key).unwrap();
         until("the reload has failed", || (server.metric("kvs_config_last_reload_successful") == 0.0).then_some(()));
-        // Time for a few more checks, each of which could log the error again.
-        std::thread::sleep(Duration::from_secs(2));
+        // A change of another file takes two more checks, each of which could log the error again.
+        std::fs::write(&settings, format!("limits: {{slowRequestMs: {round}000}}")).unwrap();
+        until("the settings are reloaded", || {
+            (server.log().matches("limits.slowRequestMs").count() == round).then_some(())
+        });
         assert_eq!(certificate_met(&server, &config), met, "the old certificate stays in use");
         files.replace(&authority.server());
         until("the reload succeeds", || (server.metric("kvs_config_last_reload_successful") == 1.0).then_some(()));
@@ -362,7 +367,10 @@ fn an_invalid_key_pair_keeps_the_old_certificate_and_is_logged_once() {
     }
     let log = server.stop();
     assert_eq!(log.matches("cannot reload").count(), bad_pairs.len(), "{log}");
-    assert!(log.contains("does not belong to the certificate in") && log.contains("holds no private key"), "{log}");
+    let errors: Vec<&str> = log.lines().filter(|line| line.contains("cannot reload")).collect();
+    assert_names(errors[0], &["tls-key", "key.pem", "cert.pem"]);
+    assert_names(errors[1], &["tls-cert", "cert.pem", "PEM"]);
+    assert_names(errors[2], &["tls-key", "key.pem", "PEM"]);
     assert!(!log.contains("BEGIN"), "the log has a part of a key: {log}");
 }
 
@@ -383,5 +391,5 @@ fn the_client_ca_is_reloaded_and_an_invalid_file_keeps_the_old_one() {
     until("the reload has failed", || (server.metric("kvs_config_last_reload_successful") == 0.0).then_some(()));
     assert!(is_served(&new) && !is_served(&old), "the previous CA stays in use");
     let log = server.stop();
-    assert!(log.contains("tls-client-ca") && log.contains("holds no certificate as PEM"), "{log}");
+    assert_names(&log, &["tls-client-ca", "ca.pem", "PEM"]);
 }

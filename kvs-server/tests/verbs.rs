@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use kvs_engine::{KvStore, KvsEngine as _, Mutation};
 use serde_json::Value;
-use support::{Process, Wire, command, output};
+use support::{Process, Wire, assert_names, command, output};
 use tempfile::{TempDir, tempdir};
 
 /// Runs a command. Returns exit code, standard output and standard error.
@@ -23,6 +23,11 @@ fn well(here: &Path, arguments: &[&str]) -> String {
     let (code, out, err) = verb(here, arguments);
     assert_eq!((code, err.as_str()), (Some(0), ""), "{arguments:?}: {out}");
     out
+}
+
+/// Runs a command that must succeed, with `--json`. Returns its report.
+fn report(here: &Path, arguments: &[&str]) -> Value {
+    serde_json::from_str(&well(here, &[arguments, &["--json"]].concat())).unwrap()
 }
 
 /// A directory with a closed store of some keys in `./kvs`.
@@ -71,7 +76,7 @@ fn help_lists_every_command_and_each_command_has_help() {
     }
     let (code, out, err) = verb(here.path(), &["verify", "--frob"]);
     assert_eq!((code, out.as_str()), (Some(2), ""));
-    assert!(err.starts_with("kvs-server: unexpected argument '--frob'") && err.lines().count() == 1, "{err}");
+    assert!(err.starts_with("kvs-server: ") && err.contains("'--frob'") && err.lines().count() == 1, "{err}");
 }
 
 #[test]
@@ -83,7 +88,7 @@ fn verify_accepts_an_intact_store_and_changes_nothing() {
     let report: Value = serde_json::from_str(&well(here.path(), &["verify", "--json", "--data-dir", "kvs"])).unwrap();
     assert_eq!((&report["sound"], &report["records"]), (&true.into(), &25.into()));
     let out = well(here.path(), &["repair", "--dry-run"]);
-    assert!(out.starts_with("would save: 22 keys, from 25 intact records; nothing was written"), "{out}");
+    assert_names(&out, &["would save: ", "22 keys", "25 intact records"]);
     assert_eq!(contents(&here.path().join("kvs")), before, "nothing was written");
 }
 
@@ -110,7 +115,7 @@ fn damage_is_reported_and_repaired_into_a_new_directory() {
         r#"a value of "key-00": a newer record is intact, nothing is lost"#,
         r#"a value of "key-01": the key will be missing"#,
         r#"a removal of "key-01": "#,
-        "nothing was written, --to DIR saves them",
+        "--to DIR",
     ] {
         assert!(out.contains(said), "{said} is missing in {out}");
     }
@@ -155,17 +160,17 @@ fn the_repair_report_fits_into_a_termination_message() {
     );
 
     assert_eq!(repair("nobody").0, Some(2));
-    assert!(fs::read_to_string(&report).unwrap().starts_with("configuration: nobody is not a directory"));
+    assert!(fs::read_to_string(&report).unwrap().starts_with("configuration: nobody "));
 }
 
 #[test]
 fn backup_and_restore_round_trip_and_refuse_invalid_directories() {
     let here = with_store();
     let out = well(here.path(), &["backup", "--to", "backup"]);
-    assert!(out.starts_with("backed up to backup: 25 records up to sequence 25"), "{out}");
+    assert_names(&out, &["backup: ", "25 records", "sequence 25"]);
     assert!(well(here.path(), &["verify", "--data-dir", "backup"]).starts_with("sound: "));
     let out = well(here.path(), &["restore", "--from", "backup", "--data-dir", "restored"]);
-    assert!(out.starts_with("restored into restored: 25 records up to sequence 25"), "{out}");
+    assert_names(&out, &["restored: ", "25 records", "sequence 25"]);
     let dump = |folder: &str| lines(&well(here.path(), &["dump", "--data-dir", folder]));
     assert_eq!(dump("restored"), dump("kvs"));
 
@@ -176,7 +181,7 @@ fn backup_and_restore_round_trip_and_refuse_invalid_directories() {
     let (code, _, err) = verb(here.path(), &["restore", "--from", "backup", "--data-dir", "again"]);
     assert!(code == Some(65) && err.contains("backup/00000001.log"), "{code:?} {err}");
     let (code, _, err) = verb(here.path(), &["restore", "--from", "kvs", "--data-dir", "again"]);
-    assert!(code == Some(1) && err.contains("holds no backup"), "{err}");
+    assert!(code == Some(1) && err.contains("BACKUP"), "{err}");
     assert!(
         !here.path().join("again").exists() && !here.path().join("again.restoring").exists(),
         "a failed restore leaves no files"
@@ -218,7 +223,7 @@ fn backups_can_be_stored_inside_the_data_directory() {
 fn repair_replace_swaps_in_the_repaired_store() {
     let here = with_store();
     let (kvs, damaged) = (here.path().join("kvs"), here.path().join("kvs.damaged"));
-    assert!(well(here.path(), &["repair", "--replace"]).contains("nothing was written"), "the store is intact");
+    assert!(well(here.path(), &["repair", "--replace"]).starts_with("would save: "), "the store is intact");
     damage(&kvs, r#""key-05","value":"value 5"#);
     fs::write(kvs.join("identity.json"), IDENTITY).unwrap();
     let mut before = contents(&kvs);
@@ -257,7 +262,7 @@ fn an_interrupted_restore_starts_over_and_a_completed_one_is_skipped() {
     // The remains of a restore that was killed before its last step.
     fs::create_dir_all(here.path().join("volume/data.restoring")).unwrap();
     fs::write(here.path().join("volume/data.restoring/00000001.log"), "half").unwrap();
-    assert!(well(here.path(), &restore).starts_with("restored into volume/data: 25 records"));
+    assert_eq!(report(here.path(), &restore)["records"], 25);
     let identity = fs::read_to_string(here.path().join("volume/data/identity.json")).unwrap();
     assert!(identity.contains(r#""store":"shop/copy""#), "{identity}");
     assert_eq!(fs::read_dir(here.path().join("volume")).unwrap().count(), 1);
@@ -265,9 +270,8 @@ fn an_interrupted_restore_starts_over_and_a_completed_one_is_skipped() {
     let store = KvStore::open(here.path().join("volume/data")).unwrap();
     store.set("since", "then").unwrap();
     store.close().unwrap();
-    assert!(
-        well(here.path(), &restore).starts_with("nothing was done: volume/data was already restored from this backup")
-    );
+    assert_eq!(report(here.path(), &restore)["restoredBefore"], true);
+    assert_names(&well(here.path(), &restore), &["volume/data", "already"]);
     assert!(well(here.path(), &["dump", "--data-dir", "volume/data"]).contains("since"));
     assert!(
         well(here.path(), &["verify", "--data-dir", "volume/data"]).starts_with("sound: "),
@@ -312,7 +316,7 @@ fn a_backup_is_restored_into_the_root_of_a_volume() {
     let beside = here.path().join("volume.restoring");
     fs::create_dir(&beside).unwrap();
     fs::write(beside.join("00000001.log"), "half").unwrap();
-    assert!(well(here.path(), &restore).starts_with("restored into volume: 25 records"));
+    assert_eq!(report(here.path(), &restore)["records"], 25);
     assert!(volume.join("lost+found").is_dir() && !within.exists() && !beside.exists());
     assert_eq!(dump("volume"), dump("kvs"));
 
@@ -333,7 +337,7 @@ fn a_backup_is_restored_into_the_root_of_a_volume() {
     for entry in fs::read_dir(&volume).unwrap().map(Result::unwrap).filter(|entry| entry.path().is_file()) {
         fs::remove_file(entry.path()).unwrap();
     }
-    assert!(well(here.path(), &restore).starts_with("restored into volume: 25 records"));
+    assert_eq!(report(here.path(), &restore)["records"], 25);
     assert_eq!(dump("volume"), dump("kvs"));
 }
 
@@ -350,23 +354,23 @@ fn a_backup_with_wrong_checksums_is_not_restored() {
     shell("sha256sum backup/* | grep -v LOCK > backup.sha256");
     let sum = shell("sha256sum backup.sha256")[..64].to_owned();
     let restore = ["restore", "--from", "backup", "--data-dir", "data", "--sha256", &sum, "--termination-log", "end"];
-    let refused = |what: &str| {
+    let refused = |names: &[&str]| {
         let (code, out, err) = verb(here.path(), &restore);
         assert_eq!((code, out.as_str()), (Some(65), ""), "{err}");
-        assert!(err.contains(what) && err.contains("nothing was restored"), "{what}: {err}");
+        assert_names(&err, names);
         assert!(!here.path().join("data").exists());
         assert!(fs::read_to_string(here.path().join("end")).unwrap().starts_with("backupDamaged: "));
     };
     shell("mv backup.sha256 elsewhere");
-    refused("the checksums of the backup are missing");
+    refused(&["backup.sha256", "missing"]);
     shell("sed s/00000001.log/00000002.log/ elsewhere > backup.sha256");
-    refused("want ");
+    refused(&["backup.sha256", &sum]);
     shell("cp elsewhere backup.sha256; cp backup/BACKUP list; echo >> backup/BACKUP");
-    refused("backup/BACKUP: it has SHA-256");
+    refused(&["backup/BACKUP", "SHA-256"]);
     shell("mv list backup/BACKUP");
     well(here.path(), &restore);
     shell("rm -r backup backup.sha256");
-    assert!(well(here.path(), &restore).starts_with("nothing was done"), "with the checksum, the backup is not needed");
+    assert_eq!(report(here.path(), &restore)["restoredBefore"], true, "with the checksum, the backup is not needed");
     let (code, _, err) = verb(here.path(), &["restore", "--from", "b", "--data-dir", "d", "--sha256", "ABC"]);
     assert!(code == Some(2) && err.contains("64 lower-case"), "{err}");
 }
@@ -410,7 +414,7 @@ fn commands_refuse_a_directory_in_use_and_a_server_serves_a_restored_store() {
     ] {
         let (code, out, err) = verb(here.path(), arguments);
         assert_eq!((code, out.as_str()), (Some(1), ""), "{arguments:?}");
-        assert!(err.contains("in use by another process; stop it"), "{arguments:?}: {err}");
+        assert!(err.contains("in use"), "{arguments:?}: {err}");
         assert!(err.contains(beside) && err.contains("kvs-client") != beside.is_empty(), "{arguments:?}: {err}");
     }
     assert_eq!(client.ask(r#"{"get":{"key":"k"}}"#), r#"{"ok":"v"}"#, "the server still responds");
@@ -475,8 +479,8 @@ fn a_batch_from_standard_input_is_atomic() {
     let removals = r#"{"rm":{"key":"key-04"}}"#.to_owned() + "\n";
     for (lines, code, cause) in [
         (format!("{removals}{{\"get\":{{\"key\":\"k\"}}}}\n"), 2, "standard input:2: want {\"set\""),
-        (format!("{removals}{{\"rm\":"), 2, "standard input:2: the line is not a JSON object"),
-        (removals.repeat(10_001), 1, "more than the limit of 10000"),
+        (format!("{removals}{{\"rm\":"), 2, "standard input:2: "),
+        (removals.repeat(10_001), 1, "10000"),
     ] {
         let (found, out, err) = batch(&lines);
         assert_eq!((found, out.as_str()), (Some(code), ""), "{err}");

@@ -65,6 +65,14 @@ pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     }
 }
 
+/// Checks that a message contains each of these names, such as a setting, a path or a number.
+#[track_caller]
+pub fn assert_names(message: &str, names: &[&str]) {
+    for name in names {
+        assert!(message.contains(name), "`{name}` is missing in: {message}");
+    }
+}
+
 /// A command without the `KVS_*` variables of the environment in which the tests run.
 pub fn command() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kvs-server"));
@@ -151,6 +159,17 @@ impl Process {
 
     pub fn log(&self) -> String {
         self.log.lock().unwrap().clone()
+    }
+
+    /// Waits until the server has received nothing for a moment, because its clients have sent everything or because
+    /// it has stopped reading.
+    pub fn wait_until_input_pauses(&self) {
+        let mut before = 0.0;
+        until("the server receives nothing more", || {
+            std::thread::sleep(Duration::from_millis(200));
+            let now = self.metric("kvs_network_received_bytes_total{listener=\"client\"}");
+            (std::mem::replace(&mut before, now) == now && now > 0.0).then_some(())
+        });
     }
 
     /// Pauses or resumes reading the log. A line that was begun is still read. [`wait`](Self::wait) returns the rest.
