@@ -80,13 +80,6 @@ impl PoolOptions {
     pub fn new(threads: u32) -> Self {
         Self { threads, queue_jobs: DEFAULT_QUEUE_JOBS, observer: Arc::new(NoObserver) }
     }
-
-    fn check(&self) -> Result<(), PoolError> {
-        if (1..=MAX_THREADS).contains(&self.threads) {
-            return Ok(());
-        }
-        Err(PoolError::Threads { threads: self.threads })
-    }
 }
 
 /// The current state of a pool.

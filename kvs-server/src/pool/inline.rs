@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::running::{Limits, Running};
+use super::running::Running;
 use super::{Busy, Pool, PoolError, PoolFigures, PoolOptions};
 
 /// Runs each job on the calling thread, before [`Pool::spawn`] returns. The pool returns [`Busy`] only after it is shut
@@ -22,9 +22,7 @@ impl InlinePool {
 
 impl Pool for InlinePool {
     fn with_options(options: PoolOptions) -> Result<Self, PoolError> {
-        options.check()?;
-        let limits = Limits { queued: usize::MAX, accepted: usize::MAX };
-        Ok(Self { running: Running::new(limits, options.observer) })
+        Ok(Self { running: Running::new(PoolOptions { queue_jobs: usize::MAX, ..options }, usize::MAX)? })
     }
 
     fn spawn<F: FnOnce() + Send + 'static>(&self, job: F) -> Result<(), Busy> {

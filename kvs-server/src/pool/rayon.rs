@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use super::running::{Limits, Running};
+use rayon::ThreadBuilder;
+
+use super::running::Running;
 use super::{Busy, Pool, PoolError, PoolFigures, PoolOptions};
 
 /// A separate rayon pool, not the global one.
@@ -13,13 +15,11 @@ pub struct RayonPool {
 
 impl Pool for RayonPool {
     fn with_options(options: PoolOptions) -> Result<Self, PoolError> {
-        options.check()?;
-        let pool = rayon::ThreadPoolBuilder::new()
-            .num_threads(options.threads as usize)
-            .thread_name(|number| format!("kvs-rayon-{number}"))
-            .build()?;
-        let limits = Limits { queued: options.queue_jobs, accepted: usize::MAX };
-        Ok(Self { pool, running: Running::new(limits, options.observer) })
+        let builder = rayon::ThreadPoolBuilder::new().num_threads(options.threads as usize);
+        let running = Running::new(options, usize::MAX)?;
+        let start =
+            |worker: ThreadBuilder| running.start_thread(format!("kvs-rayon-{}", worker.index()), |_| worker.run());
+        Ok(Self { pool: builder.spawn_handler(start).build()?, running })
     }
 
     fn spawn<F: FnOnce() + Send + 'static>(&self, job: F) -> Result<(), Busy> {
@@ -34,11 +34,7 @@ impl Pool for RayonPool {
     }
 
     fn shutdown(&self) {
-        self.running.close();
-        let is_called_by_job = self.pool.current_thread_index().is_some();
-        if !is_called_by_job {
-            self.running.wait();
-        }
+        self.running.shutdown();
     }
 }
 

@@ -1,15 +1,18 @@
-//! Counts the jobs of a pool, catches their panics, and lets a shutdown wait until all jobs have ended.
+//! Counts the jobs of a pool, catches their panics, starts its threads, and lets a shutdown wait for all jobs.
 //!
 //! Invariants: an admitted job counts as accepted until it has ended or was revoked; after the pool is closed, the end
 //! of the last job wakes the threads that wait for it. Counting takes no lock, because the pool `inline` counts every
 //! request.
 
+use std::collections::HashSet;
+use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, ThreadId};
 use std::time::Instant;
 
-use super::{Busy, PoolFigures, PoolObserver};
+use super::{Busy, MAX_THREADS, PoolError, PoolFigures, PoolOptions};
 
 /// The jobs of one pool.
 pub(super) struct Running {
@@ -18,35 +21,45 @@ pub(super) struct Running {
     /// Jobs that wait.
     queued: AtomicUsize,
     closed: AtomicBool,
-    /// This mutex guards no data. It is held between the check of `accepted` and the wait on `idle`, so that no
+    /// The pool's own threads. The lock is also held between the check of `accepted` and the wait on `idle`, so that no
     /// notification is missed.
-    waiting: Mutex<()>,
+    threads: Mutex<HashSet<ThreadId>>,
     /// Notified when the last job of a closed pool has ended.
     idle: Condvar,
-    limits: Limits,
-    observer: Arc<dyn PoolObserver>,
-}
-
-/// The limits on a pool's jobs.
-#[derive(Clone, Copy)]
-pub(super) struct Limits {
-    /// Maximum number of waiting jobs.
-    pub(super) queued: usize,
     /// Maximum number of jobs that wait or run.
-    pub(super) accepted: usize,
+    max_accepted: usize,
+    options: PoolOptions,
 }
 
 impl Running {
-    pub(super) fn new(limits: Limits, observer: Arc<dyn PoolObserver>) -> Arc<Self> {
-        Arc::new(Self {
+    pub(super) fn new(options: PoolOptions, max_accepted: usize) -> Result<Arc<Self>, PoolError> {
+        if !(1..=MAX_THREADS).contains(&options.threads) {
+            return Err(PoolError::Threads { threads: options.threads });
+        }
+        Ok(Arc::new(Self {
             accepted: AtomicUsize::new(0),
             queued: AtomicUsize::new(0),
             closed: AtomicBool::new(false),
-            waiting: Mutex::new(()),
+            threads: Mutex::default(),
             idle: Condvar::new(),
-            limits,
-            observer,
-        })
+            max_accepted,
+            options,
+        }))
+    }
+
+    /// Starts a thread that belongs to the pool.
+    pub(super) fn start_thread(
+        self: &Arc<Self>,
+        name: String,
+        work: impl FnOnce(&Self) + Send + 'static,
+    ) -> io::Result<()> {
+        let running = Arc::clone(self);
+        let run = move || {
+            running.threads().insert(thread::current().id());
+            work(&running);
+            running.threads().remove(&thread::current().id());
+        };
+        thread::Builder::new().name(name).spawn(run).map(drop)
     }
 
     /// Reserves room for one job. The caller must then call either [`run`](Self::run) or [`revoke`](Self::revoke).
@@ -55,7 +68,7 @@ impl Running {
         // the pool is closed.
         let accepted = self.accepted.fetch_add(1, Ordering::SeqCst);
         let queued = self.queued.fetch_add(1, Ordering::SeqCst);
-        if accepted >= self.limits.accepted || queued >= self.limits.queued || self.closed.load(Ordering::SeqCst) {
+        if accepted >= self.max_accepted || queued >= self.options.queue_jobs || self.closed.load(Ordering::SeqCst) {
             return Err(self.revoke());
         }
         Ok(Instant::now())
@@ -65,7 +78,7 @@ impl Running {
     pub(super) fn revoke(&self) -> Busy {
         self.queued.fetch_sub(1, Ordering::SeqCst);
         self.release();
-        self.observer.rejected();
+        self.options.observer.rejected();
         Busy
     }
 
@@ -77,11 +90,11 @@ impl Running {
     /// Like [`run`](Self::run), with a start time that the caller already has.
     pub(super) fn run_since(&self, admitted: Instant, began: Instant, job: impl FnOnce()) {
         self.queued.fetch_sub(1, Ordering::SeqCst);
-        self.observer.began(began.duration_since(admitted));
+        self.options.observer.began(began.duration_since(admitted));
         // Catching the panic is safe. A job either owns its data, or borrows data that is consistent after each reply.
         // Shared data is behind locks that stay usable after a panic.
         let outcome = catch_unwind(AssertUnwindSafe(job));
-        self.observer.ended(began.elapsed(), outcome.is_err());
+        self.options.observer.ended(began.elapsed(), outcome.is_err());
         self.release();
     }
 
@@ -90,11 +103,13 @@ impl Running {
         self.closed.store(true, Ordering::SeqCst);
     }
 
-    /// Waits until the jobs of a closed pool have ended. No job of the pool may call this.
-    pub(super) fn wait(&self) {
-        let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
-        while self.accepted.load(Ordering::SeqCst) > 0 {
-            waiting = self.idle.wait(waiting).unwrap_or_else(PoisonError::into_inner);
+    /// Refuses further jobs, and waits until the accepted ones have ended. A thread of the pool does not wait, because
+    /// it would wait for its own job.
+    pub(super) fn shutdown(&self) {
+        self.close();
+        let threads = self.threads();
+        if !threads.contains(&thread::current().id()) {
+            drop(self.idle.wait_while(threads, |_| self.accepted.load(Ordering::SeqCst) > 0));
         }
     }
 
@@ -104,7 +119,7 @@ impl Running {
         let busy = self.accepted.load(Ordering::SeqCst).saturating_sub(queued);
         PoolFigures {
             queued_jobs: queued,
-            queue_capacity_jobs: self.limits.queued,
+            queue_capacity_jobs: self.options.queue_jobs,
             busy_workers: busy,
             workers: workers.unwrap_or(busy),
         }
@@ -114,8 +129,12 @@ impl Running {
         let last = self.accepted.fetch_sub(1, Ordering::SeqCst) == 1;
         if last && self.closed.load(Ordering::SeqCst) {
             // Locks the mutex first, so that the notification can't come between a waiter's check and its wait.
-            drop(self.waiting.lock().unwrap_or_else(PoisonError::into_inner));
+            drop(self.threads());
             self.idle.notify_all();
         }
+    }
+
+    fn threads(&self) -> MutexGuard<'_, HashSet<ThreadId>> {
+        self.threads.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

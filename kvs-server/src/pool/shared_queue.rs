@@ -2,10 +2,9 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::thread::{self, JoinHandle};
 use std::time::Instant;
 
-use super::running::{Limits, Running};
+use super::running::Running;
 use super::{Busy, Pool, PoolError, PoolFigures, PoolOptions};
 
 type Job = Box<dyn FnOnce() + Send>;
@@ -14,8 +13,6 @@ type Job = Box<dyn FnOnce() + Send>;
 pub struct SharedQueuePool {
     queue: Arc<Queue>,
     running: Arc<Running>,
-    /// The worker threads. The first shutdown empties this list.
-    workers: Mutex<Vec<JoinHandle<()>>>,
     threads: usize,
 }
 
@@ -43,32 +40,19 @@ impl Queue {
         let jobs = self.arrived.wait_while(self.lock(), |jobs| jobs.waiting.is_empty() && !jobs.closed);
         jobs.unwrap_or_else(PoisonError::into_inner).waiting.pop_front()
     }
-
-    fn close(&self) {
-        self.lock().closed = true;
-        self.arrived.notify_all();
-    }
 }
 
 impl Pool for SharedQueuePool {
     fn with_options(options: PoolOptions) -> Result<Self, PoolError> {
-        options.check()?;
-        let limits = Limits { queued: options.queue_jobs, accepted: usize::MAX };
         let threads = options.threads as usize;
-        let pool = Self {
-            queue: Arc::default(),
-            running: Running::new(limits, options.observer),
-            workers: Mutex::default(),
-            threads,
-        };
+        let pool = Self { queue: Arc::default(), running: Running::new(options, usize::MAX)?, threads };
         for number in 0..threads {
-            let (queue, running) = (Arc::clone(&pool.queue), Arc::clone(&pool.running));
-            let worker = thread::Builder::new().name(format!("kvs-worker-{number}")).spawn(move || {
+            let queue = Arc::clone(&pool.queue);
+            pool.running.start_thread(format!("kvs-worker-{number}"), move |running| {
                 while let Some((admitted, job)) = queue.next() {
                     running.run(admitted, job);
                 }
             })?;
-            pool.workers.lock().unwrap_or_else(PoisonError::into_inner).push(worker);
         }
         Ok(pool)
     }
@@ -85,26 +69,15 @@ impl Pool for SharedQueuePool {
     }
 
     fn shutdown(&self) {
-        self.running.close();
-        let lock = || self.workers.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_called_by_job = lock().iter().any(|worker| worker.thread().id() == thread::current().id());
-        if is_called_by_job {
-            // The workers exit by themselves when the queue is empty. A job that shuts the pool down must not wait for
-            // the workers, because another job may be waiting for that job.
-            return self.queue.close();
-        }
-        self.running.wait();
-        self.queue.close();
-        let workers = std::mem::take(&mut *lock());
-        for worker in workers {
-            // Panics of jobs are caught, so `join` has no error to report.
-            let _ = worker.join();
-        }
+        self.running.shutdown();
     }
 }
 
 impl Drop for SharedQueuePool {
+    /// Waits for the jobs. The workers exit when the queue is closed and empty.
     fn drop(&mut self) {
         self.shutdown();
+        self.queue.lock().closed = true;
+        self.queue.arrived.notify_all();
     }
 }
