@@ -2,14 +2,15 @@
 
 mod backlog;
 
-use std::io::{self, IsTerminal as _, Write};
+use std::io::{self, IsTerminal as _};
 use std::sync::OnceLock;
 
 use kvs_engine::Repeated;
 use kvs_protocol::config::LogConfig;
 use kvs_protocol::names::LogFormat;
-use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::prelude::*;
+use tracing_subscriber::{EnvFilter, Registry, reload};
 
 use crate::error::ServerError;
 
@@ -19,11 +20,8 @@ pub use backlog::{WrittenLog, last_word};
 /// The default log level.
 pub(crate) const DEFAULT_LOG_LEVEL: &str = "info";
 
-/// Changes the filter of the running log.
-type SetFilter = Box<dyn Fn(EnvFilter) + Send + Sync>;
-
-/// The function that changes the filter. It is set when logging starts, and is global because a process has one log.
-static SET_FILTER: OnceLock<SetFilter> = OnceLock::new();
+/// Changes the filter of the running log. It is global because a process has one log.
+static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
 
 /// Checks the configured log level.
 ///
@@ -35,8 +33,9 @@ pub(crate) fn check(config: &LogConfig) -> Result<(), ServerError> {
 
 /// Applies the log level of a configuration that was [checked](check).
 pub(crate) fn set_level(config: &LogConfig) {
-    if let (Some(set), Ok(filter)) = (SET_FILTER.get(), filter(config)) {
-        set(filter);
+    if let (Some(handle), Ok(filter)) = (FILTER.get(), filter(config)) {
+        // The call fails only if another log was started first.
+        let _ = handle.reload(filter);
     }
 }
 
@@ -68,7 +67,7 @@ fn filter(config: &LogConfig) -> Result<EnvFilter, ServerError> {
 /// # Errors
 /// [`ServerError::Configuration`] if the level is invalid.
 pub fn start(config: &LogConfig) -> Result<(), ServerError> {
-    let filter = filter(config)?;
+    let (filter, handle) = reload::Layer::new(filter(config)?);
     let terminal = io::stderr().is_terminal();
     let json = match config.format.unwrap_or_default() {
         LogFormat::Auto => !terminal,
@@ -77,16 +76,11 @@ pub fn start(config: &LogConfig) -> Result<(), ServerError> {
     };
     // By the convention of no-color.org, any text in the variable disables colours.
     let colours = terminal && std::env::var_os("NO_COLOR").is_none_or(|text| text.is_empty());
-    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| Line).with_ansi(colours);
-    if json {
-        let builder = builder.json().flatten_event(true).with_filter_reloading();
-        let handle = builder.reload_handle();
-        begin(builder.try_init(), Box::new(move |filter| drop(handle.reload(filter))));
-    } else {
-        let builder = builder.with_filter_reloading();
-        let handle = builder.reload_handle();
-        begin(builder.try_init(), Box::new(move |filter| drop(handle.reload(filter))));
-    }
+    let lines = tracing_subscriber::fmt::layer().with_writer(|| backlog::Writer).with_ansi(colours);
+    let lines = if json { lines.json().flatten_event(true).boxed() } else { lines.boxed() };
+    // Both calls fail only if logging was already started, as in tests.
+    let _ = FILTER.set(handle);
+    let _ = Registry::default().with(filter).with(lines).try_init();
     // Limits the log lines about panics, because a panic that every request triggers must not fill the disk.
     let faults = Repeated::default();
     std::panic::set_hook(Box::new(move |panic| {
@@ -97,31 +91,10 @@ pub fn start(config: &LogConfig) -> Result<(), ServerError> {
     Ok(())
 }
 
-/// Stores the function that changes the filter. Does nothing if logging was already started, as in tests.
-fn begin<E>(begun: Result<(), E>, set_filter: SetFilter) {
-    if begun.is_ok() {
-        let _ = SET_FILTER.set(set_filter);
-    }
-}
-
 /// The log configuration of commands: text, and only warnings and errors.
 #[must_use]
 pub fn for_commands() -> LogConfig {
     LogConfig { level: Some("warn".into()), format: Some(LogFormat::Text) }
-}
-
-/// Passes log lines to the backlog. Each call of `write` is one complete line.
-struct Line;
-
-impl Write for Line {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        backlog::add(bytes);
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
 }
 
 #[cfg(test)]
@@ -142,7 +115,7 @@ mod tests {
         let spaced = ["info debug", "info kvs_engine=debug", "kvs_engine =debug,info"];
         for wrong in ["", ",", "warning", "warning,kvs_engine=debug"].into_iter().chain(spaced) {
             let cause = of(wrong).unwrap_err();
-            assert!(cause.contains("is unknown; use one of: error, warn"), "{wrong:?}: {cause}");
+            assert!(cause.contains(&format!("'{wrong}'")) && cause.contains("error, warn"), "{wrong:?}: {cause}");
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Queues the lines of the server's log until a separate thread writes them to standard error.
 //!
-//! tracing-appender does the same, but limits the number of lines instead of bytes, and does not mark missing lines in
-//! the log.
+//! The writer of tracing-appender is not used, because it limits lines instead of bytes, does not mark the gap in the
+//! log, and may drop the last line, which names the cause of an exit.
 //!
 //! Invariants: a thread that logs never waits for the reader of the log, and the exit of the program waits only
 //! briefly; lines are complete and in order; memory is limited; dropped lines are counted, and the log shows where they
 //! are missing.
 
-use std::io::{self, Write as _};
+use std::io::{self, Write};
 use std::mem;
 use std::sync::{Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -89,9 +89,22 @@ impl Backlog {
     }
 }
 
-/// Logs one complete line.
-pub(super) fn add(line: &[u8]) {
-    if *HAS_WRITER { BACKLOG.add(line) } else { write(line) }
+/// Passes log lines to the backlog. Each call of `write` is one complete line.
+pub(super) struct Writer;
+
+impl Write for Writer {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        if *HAS_WRITER {
+            BACKLOG.add(line)
+        } else {
+            write(line)
+        }
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// Prints the last message of the program as a line of text.
