@@ -24,8 +24,6 @@ mod data_dir;
 mod diagnostics;
 mod digest;
 mod error;
-#[cfg(fuzzing)]
-pub mod fuzzing;
 mod handler;
 mod labels;
 pub mod limits;
@@ -40,6 +38,10 @@ mod server;
 mod settings;
 mod socket;
 mod store;
+#[cfg(fuzzing)]
+mod testing {
+    pub mod fuzzing;
+}
 mod tls;
 
 pub use command_line::{CommandLine, one_line};
@@ -57,3 +59,5 @@ pub use settings::arguments::Arguments;
 pub use settings::fields::{FIELDS, Field};
 pub use settings::reload::Source;
 pub use settings::{ReplicationSettings, Settings, TlsSettings};
+#[cfg(fuzzing)]
+pub use testing::fuzzing;
