@@ -12,7 +12,7 @@
 mod credentials;
 
 use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
 use kvs_protocol::names::Role;
 use kvs_protocol::{ErrorCode, Token, Verb, VerbName, WireError};
@@ -47,8 +47,8 @@ pub(crate) struct Access {
     /// Whether clients must authenticate at all. Never changes while the server runs.
     is_required: bool,
     /// The accepted tokens and certificates, which are replaced as a whole when the token file changes. The lock is
-    /// held only to clone or swap the `Arc`.
-    credentials: RwLock<Arc<Credentials>>,
+    /// held only for one lookup.
+    credentials: RwLock<Credentials>,
     /// Counts how often the credentials were replaced. A session recomputes its role only when this number has changed.
     generation: AtomicU64,
     metrics: Arc<Metrics>,
@@ -61,7 +61,7 @@ impl Access {
     pub(crate) fn new(credentials: Option<Credentials>, metrics: Arc<Metrics>, runtime: Handle) -> Arc<Self> {
         Arc::new(Self {
             is_required: credentials.is_some(),
-            credentials: RwLock::new(Arc::new(credentials.unwrap_or_default())),
+            credentials: RwLock::new(credentials.unwrap_or_default()),
             generation: AtomicU64::new(1),
             metrics,
             runtime,
@@ -70,12 +70,12 @@ impl Access {
 
     /// Replaces the credentials. The new credentials also apply to sessions that are already open.
     pub(crate) fn replace(&self, credentials: Credentials) {
-        *self.credentials.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(credentials);
+        *self.credentials.write().unwrap_or_else(PoisonError::into_inner) = credentials;
         self.generation.fetch_add(1, Ordering::SeqCst);
     }
 
-    fn credentials(&self) -> Arc<Credentials> {
-        Arc::clone(&self.credentials.read().unwrap_or_else(PoisonError::into_inner))
+    fn credentials(&self) -> RwLockReadGuard<'_, Credentials> {
+        self.credentials.read().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

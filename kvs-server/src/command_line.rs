@@ -4,7 +4,7 @@
 
 use std::ffi::OsString;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::error::{ContextKind, ContextValue};
 use clap::{ArgMatches, Command, CommandFactory as _, FromArgMatches as _, Parser};
 
 use kvs_protocol::version::long_version;
@@ -64,14 +64,6 @@ fn without_empty_variables(command: Command) -> Command {
 /// from an environment variable, the line names the variable instead of the flag.
 #[must_use]
 pub fn one_line(error: &clap::Error, arguments: impl IntoIterator<Item = OsString>) -> String {
-    // If the subcommand of `config` is missing, clap's message is the whole help text, so a short message replaces it.
-    // No other command has subcommands.
-    if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
-        let command = CommandLine::command();
-        let below = command.find_subcommand("config").into_iter().flat_map(|config| config.get_subcommands());
-        let names = below.map(Command::get_name).collect::<Vec<_>>().join(", ");
-        return format!("name a command: {names}; see kvs-server config --help");
-    }
     let text = error.to_string();
     let paragraphs = text.split("\n\n").map(|paragraph| paragraph.split_whitespace().collect::<Vec<_>>().join(" "));
     let message = paragraphs.enumerate().filter(|(place, paragraph)| *place == 0 || paragraph.starts_with("tip:"));

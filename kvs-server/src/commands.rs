@@ -104,7 +104,12 @@ impl Verb {
     /// # Errors
     /// Every [`ServerError`] except [`ServerError::Listen`].
     pub fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        match self {
+        let termination_log = match &self {
+            Self::Repair(command) => command.termination_log.clone(),
+            Self::Restore(command) => command.termination_log.clone(),
+            _ => None,
+        };
+        let result = match self {
             Self::Verify(command) => command.run(out),
             Self::Repair(command) => command.run(out),
             Self::Backup(command) => command.run(out),
@@ -112,11 +117,16 @@ impl Verb {
             #[cfg(feature = "replication")]
             Self::Recover(command) => command.run(out),
             Self::Dump(command) => command.run(out),
-            Self::Scan(command) => command.data_dir.clone().open(command, out),
+            Self::Scan(command) => command.run(out),
             Self::Batch(command) => command.run(out),
-            Self::Stats(command) => command.data_dir.clone().open(command, out),
+            Self::Stats(command) => command.run(out),
             Self::Config(command) => command.run(out),
-            Self::Flush(command) => command.data_dir.clone().open(command, out),
+            Self::Flush(command) => command.run(out),
+        };
+        if let (Err(error), Some(path)) = (&result, termination_log) {
+            error.write_termination_log(&path);
         }
+        let flushed = out.flush().map_err(result::print_error);
+        result.and_then(|verdict| flushed.map(|()| verdict))
     }
 }

@@ -22,7 +22,7 @@ use crate::server::descriptors::connections_allowed;
 use crate::server::shared::Shared;
 use crate::server::stop::{Stop, Urgency};
 use crate::socket::accept;
-use crate::tls::{Secured, Tls};
+use crate::tls::Tls;
 
 pub(crate) use connections::Connections;
 
@@ -34,18 +34,12 @@ pub(crate) struct ClientChecks {
 }
 
 /// Accepts clients until the server shuts down.
-pub(crate) async fn accept_clients(
-    listener: TcpListener,
-    checks: ClientChecks,
-    shared: Arc<Shared>,
-    connections: Arc<Connections>,
-    stop: Stop,
-) {
+pub(crate) async fn accept_clients(listener: TcpListener, checks: ClientChecks, shared: Arc<Shared>, stop: Stop) {
     let slots = Arc::new(Semaphore::new(connections_allowed(shared.limits().connections)));
     loop {
         let next = async {
             let stream = accept(&listener, &shared.metrics.clients).await;
-            (stream, acquire_slot(&slots, &connections).await)
+            (stream, acquire_slot(&slots, &shared.connections).await)
         };
         let (stream, slot) = tokio::select! {
             next = next => next,
@@ -56,16 +50,10 @@ pub(crate) async fn accept_clients(
         // socket is about to fail anyway.
         let _ = stream.set_nodelay(true);
         let responses = shared.new_responses();
-        let number = connections.add(&responses);
-        let client = Accepted {
-            number,
-            connections: Arc::clone(&connections),
-            shared: Arc::clone(&shared),
-            close_reason: CloseReason::Error,
-            _slot: slot,
-        };
+        let number = shared.connections.add(&responses);
+        let client = Accepted { number, shared: Arc::clone(&shared), close_reason: CloseReason::Error, _slot: slot };
         let task = tokio::spawn(client.serve(stream, responses, checks.clone(), stop.clone()));
-        connections.set_task(number, task.abort_handle());
+        shared.connections.set_task(number, task.abort_handle());
     }
 }
 
@@ -84,7 +72,6 @@ async fn acquire_slot(slots: &Arc<Semaphore>, connections: &Connections) -> Owne
 /// An accepted client. Dropping it records the close reason and releases the slot, also after a panic.
 struct Accepted {
     number: u64,
-    connections: Arc<Connections>,
     shared: Arc<Shared>,
     close_reason: CloseReason,
     /// The client's connection slot. The field is declared last, so that it is released after the other fields.
@@ -125,15 +112,16 @@ impl Accepted {
             secured = handshake => secured,
             () = stop.requested(Urgency::Drain) => None,
         };
-        let Some(Secured { stream, certificate_names }) = secured else { return CloseReason::Tls };
-        let client = Client::new(self.number, Arc::clone(&self.shared), Session::new(access, certificate_names));
+        let Some(stream) = secured else { return CloseReason::Tls };
+        let client =
+            Client::new(self.number, Arc::clone(&self.shared), Session::new(access, stream.certificate_names()));
         Connection::new(Transport::new(stream, |stream| Some(stream.socket())), client, responses).serve().await
     }
 }
 
 impl Drop for Accepted {
     fn drop(&mut self) {
-        let is_evicted = self.connections.remove(self.number);
+        let is_evicted = self.shared.connections.remove(self.number);
         let reason = if is_evicted { CloseReason::Timeout } else { self.close_reason };
         self.shared.metrics.clients.closed(reason);
     }

@@ -1,7 +1,7 @@
 //! Starts the program `kvs-server`: parses the arguments, starts the log, runs the server or a command, and sets the
 //! exit code.
 
-use std::io::{self, Write as _};
+use std::io;
 use std::process::ExitCode;
 
 use kvs_protocol::version::set_commit;
@@ -46,20 +46,13 @@ fn serve(arguments: Arguments) -> ExitCode {
 fn run_command(verb: Verb) -> ExitCode {
     raise_limit();
     let mut out = io::BufWriter::new(io::stdout().lock());
-    let result = start_logging(&verb_logging()).and_then(|()| verb.run(&mut out));
-    let printed = out.flush();
-    match (result, printed) {
-        (Ok(Verdict::Sound), Ok(())) => ExitCode::SUCCESS,
-        (Ok(Verdict::Damaged), Ok(())) => ExitCode::from(EXIT_DAMAGED),
-        (Err(error), _) if error.is_broken_pipe() => ExitCode::SUCCESS,
-        (Err(error), _) => {
+    match start_logging(&verb_logging()).and_then(|()| verb.run(&mut out)) {
+        Ok(Verdict::Sound) => ExitCode::SUCCESS,
+        Ok(Verdict::Damaged) => ExitCode::from(EXIT_DAMAGED),
+        Err(error) if error.is_broken_pipe() => ExitCode::SUCCESS,
+        Err(error) => {
             print_error(&error.to_string());
             ExitCode::from(error.exit_code())
-        }
-        (Ok(_), Err(error)) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
-        (Ok(_), Err(error)) => {
-            print_error(&format!("cannot print the result: {error}"));
-            ExitCode::FAILURE
         }
     }
 }

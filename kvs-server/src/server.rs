@@ -10,7 +10,7 @@
 pub(crate) mod core_dumps;
 pub(crate) mod descriptors;
 pub(crate) mod health;
-mod opening;
+pub(crate) mod opening;
 mod serving;
 pub(crate) mod shared;
 pub(crate) mod stop;
@@ -20,31 +20,24 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use kvs_engine::{KvStore, KvsEngine, Observer};
+use kvs_engine::{KvsEngine, Observer};
 use kvs_protocol::names::EngineName;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::access::{Access, Credentials};
-#[cfg(feature = "replication")]
-use crate::admin::Replication;
 use crate::admin::{Admin, AdminState};
 use crate::data_dir::DataFolder;
-use crate::data_dir::identity::Identity;
-use crate::data_dir::last_failure::LastFailure;
 use crate::error::ServerError;
 use crate::handler::write_coalescer::WriteCoalescer;
 use crate::metrics::{Labels, Metrics};
 use crate::responses::commit_groups::EngineObserver;
 use crate::settings::Settings;
-use crate::settings::files::WatchedFiles;
-use crate::settings::reload::Source;
+use crate::settings::reload::{Reloader, Source};
 use crate::socket::listen;
-use crate::tls::Tls;
 
 use descriptors::connections_allowed;
 use health::Health;
-use opening::open_unless_stopped;
-use serving::{Bound, Serving};
+use opening::Opened;
+use serving::Bound;
 use stop::Stop;
 
 /// A server that listens but does not serve yet.
@@ -58,54 +51,16 @@ pub struct Server(Bound);
 /// Every [`ServerError`].
 pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), ServerError> {
     let data_dir = DataFolder::choose(&settings)?;
-    let mut server = Server::bind(settings, data_dir.engine, &data_dir.path)?;
-    server.listen_to_signals(source, stop)?;
-    let options = server.0.settings.engine_options(server.observer());
-    let began = Instant::now();
-    let path = data_dir.path.clone();
-    match data_dir.engine {
-        #[cfg(feature = "replication")]
-        EngineName::Kvs if let Some(settings) = server.0.settings.replication.clone() => {
-            let secrets = settings.secrets()?;
-            let group = kvs_raft::Group {
-                members: settings.members,
-                own: settings.own,
-                secrets,
-                is_founded: settings.is_founded,
-            };
-            let open = move || kvs_raft::ReplicatedStore::open(&path, options, group);
-            let Some(engine) = open_unless_stopped(&server.0.runtime, stop, open)? else { return Ok(()) };
-            let member = engine.clone();
-            let source = move || {
-                let status = serde_json::to_value(member.status()).expect("texts and numbers have a JSON form");
-                Replication { status, is_ready: member.is_ready() }
-            };
-            // The call can't fail, because no other code sets this cell.
-            let _ = server.0.state.replication.set(Box::new(source));
-            server.open(engine, began, &data_dir, stop)
-        }
-        #[cfg(not(feature = "replication"))]
-        EngineName::Kvs if server.0.settings.replication.is_some() => {
-            Err(ServerError::Configuration("this server was built without replication; leave out its settings".into()))
-        }
-        EngineName::Kvs => {
-            let opened = open_unless_stopped(&server.0.runtime, stop, move || KvStore::open_with(path, options))?;
-            let Some(engine) = opened else { return Ok(()) };
-            engine.leave_group()?;
-            server.open(engine, began, &data_dir, stop)
-        }
-        #[cfg(feature = "sled")]
-        EngineName::Sled => {
-            let open = move || kvs_engine::SledEngine::open_with(path, options);
-            let opened = open_unless_stopped(&server.0.runtime, stop, open)?;
-            opened.map_or(Ok(()), |engine| server.open(engine, began, &data_dir, stop))
-        }
-        #[cfg(not(feature = "sled"))]
-        EngineName::Sled => {
-            drop((options, began, path));
-            Err(ServerError::Configuration("this server was built without the sled engine; use --engine kvs".into()))
-        }
-    }
+    let mut server = Server::bind(settings.clone(), data_dir.engine, &data_dir.path)?;
+    server.listen_to_signals(stop).map_err(|source| ServerError::io("cannot listen to signals", source))?;
+    server.0.reloader.watch_settings(source, settings.clone());
+    let options = settings.engine_options(server.observer());
+    let open = move || opening::open(&data_dir, &settings, options);
+    let Some((store, opened)) = opening::unless_stopped(&server.0.runtime, stop, open)? else {
+        tracing::info!("stopped before the store was open");
+        return Ok(());
+    };
+    server.0.serve(store, opened, stop)
 }
 
 impl Server {
@@ -125,39 +80,20 @@ impl Server {
         let (listener, addr) = listen(&runtime, settings.addr, "--addr")?;
         let labels = Labels { engine, pool: settings.pool, sync: settings.sync };
         let metrics = Arc::new(Metrics::new(labels, connections_allowed(settings.limits.connections)));
-        // The files are watched before they are read, so that no change in between is missed.
-        let tokens = settings.auth_tokens.clone().map(|path| (path.clone(), WatchedFiles::new(vec![path])));
-        let tls_files = settings.tls.as_ref().map(|tls| WatchedFiles::new(tls.paths()));
-        let access = Access::new(read_credentials(&settings)?, Arc::clone(&metrics), runtime.handle().clone());
-        let tls = settings.tls.clone().map(|tls| Tls::load(tls, metrics.tls.clone())).transpose()?.zip(tls_files);
+        let mut reloader = Reloader::default();
+        let checks = reloader.load_client_checks(&settings, &metrics, runtime.handle())?;
         let state = Arc::new(AdminState {
             metrics,
             health: Health::default(),
-            labels,
             addr,
             threads: settings.threads,
-            data_dir: data_dir.to_owned(),
+            data_dir: DataFolder { path: data_dir.to_owned(), engine },
             started: Instant::now(),
-            identity: OnceLock::new(),
-            volume: OnceLock::new(),
-            source: OnceLock::new(),
-            replication: OnceLock::new(),
+            open: OnceLock::new(),
         });
         let admin = settings.admin_addr.map(|addr| Admin::start(addr, Arc::clone(&state))).transpose()?;
-        Ok(Self(Bound {
-            settings,
-            runtime,
-            write_coalescer,
-            commit_groups: Arc::default(),
-            listener,
-            state,
-            access,
-            tls,
-            tokens,
-            source: None,
-            hangup: None,
-            admin,
-        }))
+        let commit_groups = Arc::default();
+        Ok(Self(Bound { settings, write_coalescer, commit_groups, runtime, listener, state, checks, reloader, admin }))
     }
 
     /// The address for clients.
@@ -180,22 +116,22 @@ impl Server {
     }
 
     /// Shuts the server down on SIGTERM and SIGINT; a second signal skips the wait for pending requests. SIGHUP reloads
-    /// the settings.
-    fn listen_to_signals(&mut self, source: Source, stop: &Stop) -> Result<(), ServerError> {
-        let failed = |source| ServerError::io("cannot listen to signals", source);
+    /// the settings. Call this before the store is opened, so that a signal during that time does not kill the process.
+    fn listen_to_signals(&self, stop: &Stop) -> std::io::Result<()> {
         let _inside = self.0.runtime.enter();
-        let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
-        let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
-        // The signal handlers are registered before the store is opened, so that a signal during that time does not
-        // kill the process.
-        self.0.hangup = Some(signal(SignalKind::hangup()).map_err(failed)?);
-        self.0.source = Some(source);
-        let stop = stop.clone();
+        let mut terminate = signal(SignalKind::terminate())?;
+        let mut interrupt = signal(SignalKind::interrupt())?;
+        let mut hangup = signal(SignalKind::hangup())?;
+        let (stop, reload) = (stop.clone(), Arc::clone(&self.0.reloader.requested));
         self.0.runtime.spawn(async move {
             loop {
                 tokio::select! {
                     _ = terminate.recv() => {}
                     _ = interrupt.recv() => {}
+                    _ = hangup.recv() => {
+                        reload.notify_one();
+                        continue;
+                    }
                 }
                 tracing::info!("shutting down");
                 stop.request();
@@ -204,44 +140,11 @@ impl Server {
         Ok(())
     }
 
-    /// Writes the identity of the store and serves. The open engine holds the lock on the directory.
-    fn open<E: KvsEngine>(
-        self,
-        engine: E,
-        began: Instant,
-        data_dir: &DataFolder,
-        stop: &Stop,
-    ) -> Result<(), ServerError> {
-        self.0.state.metrics.engine.opened(began.elapsed());
-        if let Some(failure) = LastFailure::read(&data_dir.path) {
-            tracing::warn!(at_s = failure.at_s, error = failure.cause, "the engine of an earlier server failed");
-            self.0.state.metrics.set_last_failure(failure.at_s);
-        }
-        let identity = Identity::establish(&data_dir.path, data_dir.engine, self.0.settings.store.as_deref())?;
-        // The call can't fail, because no other code sets this cell.
-        let _ = self.0.state.identity.set(identity);
-        self.serve(engine, stop)
-    }
-
     /// Serves requests with an open engine until `stop` is requested; then closes the engine.
     ///
     /// # Errors
     /// [`ServerError::Pool`], and [`ServerError::Engine`] if the engine failed or could not close.
     pub fn serve<E: KvsEngine>(self, engine: E, stop: &Stop) -> Result<(), ServerError> {
-        let serving = Serving::start(self.0, Arc::new(engine), stop)?;
-        let failure = serving.wait_for_end(stop);
-        serving.close(failure, stop)
+        self.0.serve(Arc::new(engine), Opened::default(), stop)
     }
-}
-
-/// The accepted tokens and certificates; `None` if clients need no authentication.
-fn read_credentials(settings: &Settings) -> Result<Option<Credentials>, ServerError> {
-    let Some(path) = &settings.auth_tokens else {
-        return Ok(settings.needs_authentication().then(Credentials::of_any_certificate));
-    };
-    let credentials = Credentials::read(path)?;
-    if let short @ 1.. = credentials.short_tokens {
-        tracing::warn!(short, "some tokens are short enough to be guessed; generate tokens with openssl rand -hex 32");
-    }
-    Ok(Some(credentials))
 }

@@ -1,7 +1,7 @@
 //! Builds and checks the server's `Settings` from the flags, the environment variables and the configuration file.
 
 pub(crate) mod arguments;
-pub(crate) mod config;
+mod config;
 pub(crate) mod fields;
 pub(crate) mod files;
 mod limits;
@@ -88,10 +88,10 @@ impl Settings {
     /// # Errors
     /// [`ServerError::Configuration`] names the field, its bounds and what was given.
     pub fn from_config(config: ServerConfig) -> Result<Self, ServerError> {
-        fields::check_bounds(&config)?;
         let cores = std::thread::available_parallelism().map_or(1, |cores| u32::try_from(cores.get()).unwrap_or(1));
         let max_value_bytes =
             config.max_value_bytes.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(DEFAULT_MAX_VALUE_BYTES);
+        fields::check_bounds(&config, max_value_bytes)?;
         let settings = Self {
             addr: config.addr.unwrap_or_else(|| (Ipv4Addr::LOCALHOST, CLIENT_PORT).into()),
             admin_addr: config.admin_addr,
@@ -117,28 +117,40 @@ impl Settings {
             auth_tokens: config.auth_tokens,
             tls: tls_settings(config.tls.unwrap_or_default())?,
             replication: replication::group(config.replication.unwrap_or_default())?,
-            limits: limit_settings(&config.limits.unwrap_or_default(), max_value_bytes)?,
+            limits: limit_settings(&config.limits.unwrap_or_default(), max_value_bytes),
             log: config.log.unwrap_or_default(),
         };
-        if let Some(store) = &settings.store
-            && !is_store_name(store)
-        {
-            return Err(ServerError::Configuration(format!("store '{store}' is not of the form NAMESPACE/NAME")));
-        }
-        if settings.data_dir.as_ref().is_some_and(|directory| directory.as_os_str().is_empty()) {
-            return Err(ServerError::Configuration("data-dir is empty; set it to a directory".to_owned()));
-        }
-        // Port 0 selects a different port at each start.
-        if settings.admin_addr == Some(settings.addr) && settings.addr.port() != 0 {
-            let cause = format!("admin-addr must differ from addr, and both are {}", settings.addr);
-            return Err(ServerError::Configuration(cause));
-        }
-        settings.check_exposure()?;
-        if settings.replication.is_some() {
-            replication::check(settings.engine, settings.sync)?;
+        if let Some(mistake) = settings.mistake() {
+            return Err(ServerError::Configuration(mistake));
         }
         logging::check(&settings.log)?;
         Ok(settings)
+    }
+
+    /// Describes the first setting that is invalid, or that conflicts with another one.
+    fn mistake(&self) -> Option<String> {
+        let Self { addr, sync, .. } = self;
+        let is_protected = addr.ip().is_loopback() || self.needs_authentication();
+        if let Some(store) = self.store.as_ref().filter(|store| !is_store_name(store)) {
+            Some(format!("store '{store}' is not of the form NAMESPACE/NAME"))
+        } else if self.data_dir.as_ref().is_some_and(|directory| directory.as_os_str().is_empty()) {
+            Some("data-dir is empty; set it to a directory".to_owned())
+        } else if self.admin_addr == Some(*addr) && addr.port() != 0 {
+            // Port 0 is allowed twice, because it selects two different ports.
+            Some(format!("admin-addr must differ from addr, and both are {addr}"))
+        } else if !is_protected && !self.allow_unauthenticated {
+            Some(format!(
+                "addr {addr} can be reached from other machines, and clients need not authenticate; set --auth-tokens FILE, \
+                 listen on 127.0.0.1, or set --allow-unauthenticated to let every client read and write"
+            ))
+        } else if self.replication.is_some() && self.engine == Some(EngineName::Sled) {
+            Some("replication-members needs the engine kvs, not sled".to_owned())
+        } else if self.replication.is_some() && *sync != SyncMode::Always {
+            // The member could lose acknowledged votes or log entries in a crash.
+            Some(format!("replication-members needs sync always, not {sync}"))
+        } else {
+            None
+        }
     }
 
     /// Whether clients must authenticate.
@@ -147,18 +159,6 @@ impl Settings {
         let by_certificate =
             matches!(&self.tls, Some(TlsSettings { clients: Some((_, ClientCertificates::Required)), .. }));
         self.auth_tokens.is_some() || by_certificate
-    }
-
-    /// Refuses addresses other than loopback without authentication, unless the settings allow them.
-    fn check_exposure(&self) -> Result<(), ServerError> {
-        if self.addr.ip().is_loopback() || self.needs_authentication() || self.allow_unauthenticated {
-            return Ok(());
-        }
-        Err(ServerError::Configuration(format!(
-            "addr {} can be reached from other machines, and clients need not authenticate; set --auth-tokens FILE, \
-             listen on 127.0.0.1, or set --allow-unauthenticated to let every client read and write",
-            self.addr
-        )))
     }
 
     /// The complete configuration, including defaults. Paths that are not valid UTF-8 are converted with replacement
@@ -290,49 +290,25 @@ mod tests {
 
     #[test]
     fn errors_name_the_invalid_setting_and_its_bounds() {
-        for (config, expected) in [
-            (ServerConfig { threads: Some(0), ..Default::default() }, "threads must be 1 to 1024, not 0"),
-            (ServerConfig { threads: Some(2000), ..Default::default() }, "threads must be 1 to 1024, not 2000"),
-            (
-                ServerConfig { sync_interval_ms: Some(0), ..Default::default() },
-                "sync-interval-ms must be 1 to 60000, not 0",
-            ),
-            (
-                ServerConfig { sled_cache_bytes: Some(1), ..Default::default() },
-                "sled-cache-bytes must be 1048576 to 1099511627776, not 1",
-            ),
-            (
-                ServerConfig { max_value_bytes: Some(1 << 40), ..Default::default() },
-                "max-value-bytes must be 1 to 67108864, not 1099511627776",
-            ),
-            (
-                ServerConfig { store: Some("quickstart".into()), ..Default::default() },
-                "store 'quickstart' is not of the form NAMESPACE/NAME",
-            ),
-            (
-                ServerConfig { data_dir: Some(PathBuf::new()), ..Default::default() },
-                "data-dir is empty; set it to a directory",
-            ),
-            (
-                ServerConfig { admin_addr: Some((Ipv4Addr::LOCALHOST, CLIENT_PORT).into()), ..Default::default() },
-                "admin-addr must differ from addr, and both are 127.0.0.1:4000",
-            ),
-            (
-                ServerConfig {
-                    limits: Some(LimitsConfig { connections: Some(0), ..Default::default() }),
-                    ..Default::default()
-                },
-                "limits-connections must be 1 to 1048576, not 0",
-            ),
-            (
-                ServerConfig {
-                    tls: Some(TlsConfig { cert: Some("a".into()), ..Default::default() }),
-                    ..Default::default()
-                },
-                "tls-cert and tls-key belong together: give both or neither",
-            ),
+        for (text, names) in [
+            ("threads: 0", &["threads", "1 to 1024"][..]),
+            ("threads: 2000", &["threads", "1 to 1024", "2000"]),
+            ("syncIntervalMs: 0", &["sync-interval-ms", "1 to 60000"]),
+            ("sledCacheBytes: 1", &["sled-cache-bytes", "1048576 to 1099511627776"]),
+            ("maxValueBytes: 1099511627776", &["max-value-bytes", "1 to 67108864", "1099511627776"]),
+            ("{maxValueBytes: 18446744073709551615, limits: {inFlightBytes: 1}}", &["max-value-bytes"]),
+            ("limits: {inFlightBytes: 1048576}", &["limits-in-flight-bytes", "1048576"]),
+            ("limits: {connections: 0}", &["limits-connections", "1 to 1048576"]),
+            ("store: quickstart", &["store", "quickstart", "NAMESPACE/NAME"]),
+            ("dataDir: ''", &["data-dir"]),
+            ("adminAddr: 127.0.0.1:4000", &["admin-addr", "127.0.0.1:4000"]),
+            ("tls: {cert: a}", &["tls-cert", "tls-key"]),
+            ("{engine: sled, replication: {members: '[::1]:1', self: '[::1]:1'}}", &["replication-members", "sled"]),
+            ("{sync: os, replication: {members: '[::1]:1', self: '[::1]:1'}}", &["replication-members", "sync"]),
         ] {
-            assert_eq!(Settings::from_config(config).unwrap_err().to_string(), expected);
+            let error = Settings::from_config(ServerConfig::from_yaml(text).unwrap()).unwrap_err();
+            let ServerError::Configuration(cause) = error else { panic!("{text}: {error}") };
+            assert!(names.iter().all(|name| cause.contains(name)), "{text}: {cause}");
         }
     }
 

@@ -1,11 +1,16 @@
 //! Exposes the methods of [`KvsEngine`] that the server needs as the trait object `Store`, so that the engine can be
 //! selected at run time.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use kvs_engine::backup::Backup;
 use kvs_engine::storage::Storage;
-use kvs_engine::{Completion, Error, KvsEngine, Mutation, Operation, Page, Result, Scan, Stats};
+use kvs_engine::{
+    Completion, Entries, Entry, Error, KvsEngine, Mutation, Operation, Options, Outcome, Page, Result, Scan, Stats,
+};
+
+use crate::error::ServerError;
 
 /// Declares the trait, and implements each method by a call of the engine's method.
 macro_rules! store {
@@ -13,12 +18,19 @@ macro_rules! store {
         /// An engine. Each method works as in [`KvsEngine`].
         pub(crate) trait Store: Send + Sync + 'static {
             $(fn $method(&self $(, $argument: $type)*) $(-> $result)?;)+
+
+            /// The entries of all pages of a scan.
+            fn all_entries(&self, scan: Scan) -> Box<dyn Iterator<Item = Result<Entry>>>;
         }
 
         impl<E: KvsEngine> Store for E {
             $(fn $method(&self $(, $argument: $type)*) $(-> $result)? {
                 KvsEngine::$method(self $(, $argument)*)
             })+
+
+            fn all_entries(&self, scan: Scan) -> Box<dyn Iterator<Item = Result<Entry>>> {
+                Box::new(Entries::new(self.clone(), scan))
+            }
         }
     };
 }
@@ -26,6 +38,7 @@ macro_rules! store {
 store! {
     fn submit(&self, operation: Operation, completion: Completion);
     fn enqueue(&self, operation: Operation, completion: Completion);
+    fn execute(&self, operation: Operation) -> Result<Outcome>;
     fn kick(&self);
     fn prefetch(&self, keys: &[&[u8]]);
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool);
@@ -41,4 +54,15 @@ store! {
     fn flush(&self) -> Result<()>;
     fn fatal(&self) -> Option<Error>;
     fn close(&self) -> Result<()>;
+}
+
+/// Opens a store of the engine sled.
+#[cfg(feature = "sled")]
+pub(crate) fn open_sled(path: &Path, options: Options) -> std::result::Result<Arc<dyn Store>, ServerError> {
+    Ok(Arc::new(kvs_engine::SledEngine::open_with(path, options)?))
+}
+
+#[cfg(not(feature = "sled"))]
+pub(crate) fn open_sled(_path: &Path, _options: Options) -> std::result::Result<Arc<dyn Store>, ServerError> {
+    Err(ServerError::Configuration("this server was built without the sled engine; use --engine kvs".into()))
 }

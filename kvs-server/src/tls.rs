@@ -14,15 +14,13 @@ use std::time::Duration;
 use kvs_engine::Repeated;
 use rustls::ServerConfig;
 use tokio::net::TcpStream;
-use tokio_rustls::TlsAcceptor;
 
 use crate::connection::protocol::TLS_HANDSHAKE;
 use crate::error::ServerError;
-use crate::limits::TLS_BUFFER_BYTES;
 use crate::metrics::TlsMetrics;
 use crate::settings::TlsSettings;
 
-use bounded::{Bounded, SecureStream};
+use bounded::SecureStream;
 
 pub(crate) use files::load_files;
 
@@ -37,22 +35,15 @@ pub(crate) struct Tls {
     failed: Repeated,
 }
 
-/// A client after its TLS handshake.
-pub(crate) struct Secured {
-    pub(crate) stream: SecureStream,
-    /// The names in the client's certificate, if it sent one.
-    pub(crate) certificate_names: Option<Vec<String>>,
-}
-
 impl Tls {
     /// Loads the certificate, the key and the CA certificates.
     ///
     /// # Errors
     /// [`ServerError::Configuration`] names the file and what is wrong with it.
     pub(crate) fn load(settings: TlsSettings, metrics: TlsMetrics) -> Result<Arc<Self>, ServerError> {
-        let loaded = load_files(&settings)?;
-        metrics.serves(loaded.validity);
-        Ok(Arc::new(Self { settings, config: RwLock::new(loaded.config), metrics, failed: Repeated::default() }))
+        let (config, validity) = load_files(&settings)?;
+        metrics.serves(validity);
+        Ok(Arc::new(Self { settings, config: RwLock::new(config), metrics, failed: Repeated::default() }))
     }
 
     /// Reads the files again. New connections use the new files; open connections continue.
@@ -60,15 +51,15 @@ impl Tls {
     /// # Errors
     /// The same errors as [`load`](Self::load). After an error, the previous certificate and key stay in use.
     pub(crate) fn reload(&self) -> Result<(), ServerError> {
-        let loaded = load_files(&self.settings)?;
-        self.metrics.serves(loaded.validity);
-        *self.config.write().unwrap_or_else(PoisonError::into_inner) = loaded.config;
+        let (config, validity) = load_files(&self.settings)?;
+        self.metrics.serves(validity);
+        *self.config.write().unwrap_or_else(PoisonError::into_inner) = config;
         Ok(())
     }
 
     /// Performs the handshake with a client. Returns `None` if it fails or takes too long, which is counted and logged
     /// here. A client that disconnects without sending anything is not counted: load balancers check the port this way.
-    pub(crate) async fn handshake(&self, stream: TcpStream, deadline: Duration) -> Option<Secured> {
+    pub(crate) async fn handshake(&self, stream: TcpStream, deadline: Duration) -> Option<SecureStream> {
         let result = tokio::time::timeout(deadline, self.try_handshake(stream)).await;
         let error = match result.unwrap_or_else(|_| Err(io::Error::other("the handshake timed out"))) {
             Ok(secured) => return secured.inspect(|_| self.metrics.succeeded.inc()),
@@ -81,7 +72,7 @@ impl Tls {
         None
     }
 
-    async fn try_handshake(&self, stream: TcpStream) -> io::Result<Option<Secured>> {
+    async fn try_handshake(&self, stream: TcpStream) -> io::Result<Option<SecureStream>> {
         let mut first = [0];
         let count = match stream.peek(&mut first).await {
             Err(error) if error.kind() == io::ErrorKind::ConnectionReset => 0,
@@ -94,15 +85,6 @@ impl Tls {
             return Err(io::Error::other("it does not use TLS; start the client with --tls-ca"));
         }
         let config = Arc::clone(&self.config.read().unwrap_or_else(PoisonError::into_inner));
-        let limited = |session: &mut rustls::ServerConnection| session.set_buffer_limit(Some(TLS_BUFFER_BYTES));
-        let stream = TlsAcceptor::from(config).accept_with(Bounded::new(stream), limited).await?;
-        let certificate_names = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).map(names_of);
-        Ok(Some(Secured { stream: SecureStream::new(stream), certificate_names }))
+        SecureStream::accept(stream, config).await.map(Some)
     }
-}
-
-/// The DNS names and URIs of a certificate. Excludes its common name, which CAs do not verify.
-fn names_of(certificate: &rustls::pki_types::CertificateDer<'_>) -> Vec<String> {
-    let Ok(certificate) = webpki::EndEntityCert::try_from(certificate) else { return Vec::new() };
-    certificate.valid_dns_names().chain(certificate.valid_uri_names()).map(str::to_owned).collect()
 }

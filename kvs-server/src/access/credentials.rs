@@ -3,9 +3,10 @@
 //! Invariants: errors never quote the file, because any text in it may be a secret; only the SHA-256 of a token is
 //! kept; a lookup takes the same time for every token, valid or not.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::path::Path;
 
+use kvs_protocol::backup_record::is_sha256;
 use kvs_protocol::names::Role;
 use serde::{Deserialize, Deserializer};
 use subtle::{ConditionallySelectable as _, ConstantTimeEq as _};
@@ -13,6 +14,7 @@ use zeroize::Zeroizing;
 
 use crate::digest::{Digest, digest};
 use crate::error::ServerError;
+use crate::settings::Settings;
 use crate::settings::files::{read_bounded, text_of};
 
 /// Maximum number of entries in a file, because each authentication attempt compares all of them.
@@ -28,23 +30,14 @@ const FORM: &str = "an entry of `tokens` has `name`, `role` (read or write) and 
 /// The tokens and certificates that the server accepts, each with its role.
 #[derive(Default)]
 pub(crate) struct Credentials {
-    tokens: Vec<TokenGrant>,
-    certificates: Vec<CertificateGrant>,
+    /// The digests of the tokens, in the order of the file.
+    tokens: Vec<(Digest, Role)>,
+    /// DNS names and URIs of certificates.
+    certificates: Vec<(String, Role)>,
     /// The role of every client certificate that the CA has signed. It is set only if no token file is configured.
     any_certificate: Option<Role>,
     /// The number of tokens that are short enough to be guessed.
-    pub(crate) short_tokens: usize,
-}
-
-struct TokenGrant {
-    digest: Digest,
-    role: Role,
-}
-
-struct CertificateGrant {
-    /// A DNS name or URI of the certificate, in lower case.
-    name: String,
-    role: Role,
+    short_tokens: usize,
 }
 
 /// The structure of the token file, as serde parses it.
@@ -82,9 +75,23 @@ struct CertificateEntry {
 }
 
 impl Credentials {
-    /// Grants write access to every client certificate that the CA has signed. The server uses these credentials if no
-    /// token file is configured.
-    pub(crate) fn of_any_certificate() -> Self {
+    /// The credentials with which a server starts; `None` if clients need no authentication. Without a token file,
+    /// every client certificate that the CA has signed has write access.
+    pub(crate) fn at_start(settings: &Settings) -> Result<Option<Self>, ServerError> {
+        let Some(path) = &settings.auth_tokens else {
+            return Ok(settings.needs_authentication().then(Self::of_any_certificate));
+        };
+        let credentials = Self::read(path)?;
+        if let short @ 1.. = credentials.short_tokens {
+            tracing::warn!(
+                short,
+                "some tokens are short enough to be guessed; generate tokens with openssl rand -hex 32"
+            );
+        }
+        Ok(Some(credentials))
+    }
+
+    fn of_any_certificate() -> Self {
         Self { any_certificate: Some(Role::Write), ..Self::default() }
     }
 
@@ -108,12 +115,12 @@ impl Credentials {
         if word.is_empty() {
             return Err(format!("the file is empty; {FORM}"));
         }
+        let mut credentials = Self::default();
         if !word.contains(|character: char| character.is_whitespace() || character == ':') {
             if is_empty_document(word) {
                 return Err(format!("the file has no entries; {FORM}"));
             }
-            let mut credentials = Self::default();
-            credentials.add_token(word, Role::Write)?;
+            credentials.add_token(Some(word), None, Role::Write)?;
             return Ok(credentials);
         }
         let file: File = serde_yaml::from_str(text).map_err(|error| match error.location() {
@@ -123,75 +130,56 @@ impl Credentials {
         if file.tokens.len() + file.certificates.len() > MAX_ENTRIES {
             return Err(format!("the file has more than the limit of {MAX_ENTRIES} entries; remove some"));
         }
-        let mut credentials = Self::default();
         let mut names = HashSet::new();
-        // Maps each token to the number and role of the first entry that has it.
-        let mut holders = HashMap::new();
-        for (number, entry) in (1..).zip(file.tokens) {
-            let TokenEntry { name, role, token, sha256 } = entry;
-            let wrong = |cause: &str| format!("entry {number} of `tokens`: {cause}");
-            if name.is_empty() || !names.insert(name) {
-                return Err(wrong("its `name` is empty or belongs to another token; use a different name for each"));
-            }
-            match (token, sha256) {
-                (Some(token), None) => credentials.add_token(&token, role).map_err(|cause| wrong(&cause))?,
-                (None, Some(hex)) => {
-                    let digest = from_hex(&hex).ok_or_else(|| {
-                        wrong("`sha256` is not 64 hexadecimal digits; compute it with printf %s TOKEN | sha256sum")
-                    })?;
-                    credentials.tokens.push(TokenGrant { digest, role });
-                }
-                _ => return Err(wrong("it needs one of `token` and `sha256`")),
-            }
-            let digest = credentials.tokens.last().expect("the token was added above").digest;
-            let (first, granted) = *holders.entry(digest).or_insert((number, role));
-            if granted != role {
-                return Err(wrong(&format!(
-                    "it has the token of entry {first}, but another role; use different tokens"
-                )));
-            }
+        for (number, TokenEntry { name, role, token, sha256 }) in (1..).zip(file.tokens) {
+            check_name(name, &mut names)
+                .and_then(|()| credentials.add_token(token.as_ref().map(|token| token.as_str()), sha256, role))
+                .map_err(|cause| format!("entry {number} of `tokens`: {cause}"))?;
         }
         names.clear();
-        for (number, entry) in (1..).zip(file.certificates) {
-            let CertificateEntry { name, role, dns, uri } = entry;
+        for (number, CertificateEntry { name, role, dns, uri }) in (1..).zip(file.certificates) {
             let wrong = |cause: &str| format!("entry {number} of `certificates`: {cause}");
-            if name.is_empty() || !names.insert(name) {
-                return Err(wrong(
-                    "its `name` is empty or belongs to another certificate; use a different name for each",
-                ));
-            }
-            match (dns, uri) {
-                (Some(name), None) | (None, Some(name)) if !name.is_empty() => {
-                    credentials.certificates.push(CertificateGrant { name: name.to_ascii_lowercase(), role });
-                }
-                _ => return Err(wrong("it needs one of `dns` and `uri`")),
-            }
+            check_name(name, &mut names).map_err(|cause| wrong(&cause))?;
+            let name = dns.xor(uri).filter(|name| !name.is_empty());
+            credentials.certificates.push((name.ok_or_else(|| wrong("it needs one of `dns` and `uri`"))?, role));
         }
         Ok(credentials)
     }
 
-    fn add_token(&mut self, token: &str, role: Role) -> Result<(), String> {
-        if token.is_empty() || token.len() > MAX_TOKEN_BYTES {
-            return Err(format!("a token has 1 to {MAX_TOKEN_BYTES} bytes; generate one with openssl rand -hex 32"));
+    /// Adds a token that is given either as its text or as its SHA-256.
+    fn add_token(&mut self, token: Option<&str>, sha256: Option<String>, role: Role) -> Result<(), String> {
+        let digest = match (token, sha256) {
+            (Some(token), None) if token.is_empty() || token.len() > MAX_TOKEN_BYTES => {
+                return Err(format!(
+                    "a token has 1 to {MAX_TOKEN_BYTES} bytes; generate one with openssl rand -hex 32"
+                ));
+            }
+            (Some(token), None) => digest(token.as_bytes()),
+            (None, Some(hex)) => from_hex(&hex)
+                .ok_or("`sha256` is not 64 hexadecimal digits; compute it with printf %s TOKEN | sha256sum")?,
+            _ => return Err("it needs one of `token` and `sha256`".to_owned()),
+        };
+        if let Some(index) = self.tokens.iter().position(|other| other.0 == digest && other.1 != role) {
+            return Err(format!("it has the token of entry {}, but another role; use different tokens", index + 1));
         }
-        self.short_tokens += usize::from(token.len() < GOOD_TOKEN_BYTES);
-        self.tokens.push(TokenGrant { digest: digest(token.as_bytes()), role });
+        self.short_tokens += usize::from(token.is_some_and(|token| token.len() < GOOD_TOKEN_BYTES));
+        self.tokens.push((digest, role));
         Ok(())
     }
 
     /// The role of the token with this digest. Compares all tokens, so that the time does not depend on the match.
     pub(crate) fn of_token(&self, digest: &Digest) -> Option<Role> {
         let mut found = 0_u8;
-        for grant in &self.tokens {
-            found.conditional_assign(&rank(Some(grant.role)), grant.digest.ct_eq(digest));
+        for (known, role) in &self.tokens {
+            found.conditional_assign(&rank(Some(*role)), known.ct_eq(digest));
         }
         role_of_rank(found)
     }
 
     /// Returns the highest role that is granted to any of the names in a verified certificate.
     pub(crate) fn of_certificate(&self, names: &[String]) -> Option<Role> {
-        let matches = |grant: &&CertificateGrant| names.iter().any(|name| name.eq_ignore_ascii_case(&grant.name));
-        let roles = self.certificates.iter().filter(matches).map(|grant| grant.role);
+        let matches = |known: &str| names.iter().any(|name| name.eq_ignore_ascii_case(known));
+        let roles = self.certificates.iter().filter(|(known, _)| matches(known)).map(|(_, role)| *role);
         self.any_certificate.or_else(|| roles.max_by_key(|role| rank(Some(*role))))
     }
 
@@ -226,17 +214,18 @@ fn is_empty_document(word: &str) -> bool {
     }
 }
 
+/// Checks that the name of an entry is unique, and adds it to the `names` of the earlier entries.
+fn check_name(name: String, names: &mut HashSet<String>) -> Result<(), String> {
+    if name.is_empty() || !names.insert(name) {
+        return Err("its `name` is empty or belongs to another entry; use a different name for each".to_owned());
+    }
+    Ok(())
+}
+
 fn from_hex(text: &str) -> Option<Digest> {
-    let bytes = text.trim().as_bytes();
-    if bytes.len() != 64 {
-        return None;
-    }
-    let mut digest = [0; 32];
-    for (place, pair) in digest.iter_mut().zip(bytes.chunks_exact(2)) {
-        let value = |digit: u8| char::from(digit).to_digit(16);
-        *place = u8::try_from(value(pair[0])? * 16 + value(pair[1])?).expect("two hexadecimal digits fit into a byte");
-    }
-    Some(digest)
+    let text = text.trim().to_ascii_lowercase();
+    let byte = |index: usize| u8::from_str_radix(&text[2 * index..][..2], 16).expect("the digits were checked");
+    is_sha256(&text).then(|| std::array::from_fn(byte))
 }
 
 #[cfg(test)]
@@ -265,7 +254,7 @@ mod tests {
         for proof in [token, sha256] {
             let first = format!("tokens:\n{}", entry("shop", "read", token));
             let cause = Credentials::parse(&(first.clone() + &entry("old", "write", proof))).err().unwrap();
-            assert!(cause.starts_with("entry 2 of `tokens`: it has the token of entry 1"), "{cause}");
+            assert!(cause.starts_with("entry 2 of `tokens`") && cause.contains("entry 1"), "{cause}");
             assert!(!cause.contains("one-of-some-length") && !cause.contains("137357"), "{cause}");
             let credentials = Credentials::parse(&(first + &entry("old", "read", proof))).unwrap();
             assert_eq!(

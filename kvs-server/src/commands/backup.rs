@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use clap::Args;
 use kvs_engine::{KvStore, KvsEngine as _, Options};
 
-use super::data_dir::{DataDirArguments, open_error, require_kvs};
-use super::result::{Verdict, print_error, print_json};
+use super::data_dir::{DataDirArguments, require_kvs, suggest_client};
+use super::result::{Verdict, succeed, to_json};
 use crate::data_dir::identity::IDENTITY_NAME;
 use crate::error::ServerError;
 
@@ -37,21 +37,15 @@ impl Backup {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let data_dir = require_kvs(self.data_dir.choose_store()?, "backup")?;
         let opened = KvStore::open_to_read(&data_dir, Options::default());
-        let store = opened.map_err(|error| open_error(error, Some("backup")))?;
+        let store = opened.map_err(|error| suggest_client(error.into(), Some("backup")))?;
         let make = if self.link { KvStore::backup_linked } else { KvStore::backup };
         let backup = make(&store, &self.to, &[IDENTITY_NAME])?;
         store.close()?;
-        if self.json {
-            print_json(out, &backup)?;
-        } else {
-            let kvs_engine::backup::Backup { last_sequence, files, bytes, linked_files, records } = backup;
-            writeln!(
-                out,
-                "backed up to {}: {records} records up to sequence {last_sequence}, {files} files of {bytes} bytes, {linked_files} of them linked",
-                self.to.display()
-            )
-            .map_err(print_error)?;
-        }
-        Ok(Verdict::Sound)
+        let kvs_engine::backup::Backup { last_sequence, files, bytes, linked_files, records } = backup;
+        let text = format!(
+            "backed up to {}: {records} records up to sequence {last_sequence}, {files} files of {bytes} bytes, {linked_files} of them linked",
+            self.to.display()
+        );
+        succeed(out, &if self.json { to_json(&backup) } else { text })
     }
 }

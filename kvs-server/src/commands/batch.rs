@@ -4,11 +4,11 @@
 use std::io::{self, BufRead, Write};
 
 use clap::Args;
-use kvs_engine::{KvsEngine, Outcome};
+use kvs_engine::Outcome;
 use kvs_protocol::BatchInput;
 
-use super::data_dir::{DataDirArguments, StoreCommand};
-use super::result::{Verdict, print_error};
+use super::data_dir::{DataDirArguments, Mode};
+use super::result::{Verdict, succeed};
 use crate::error::ServerError;
 use crate::handler::operations::batch;
 
@@ -22,8 +22,14 @@ pub struct Batch {
 impl Batch {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         // All input is read before the store is opened, so that an invalid line changes nothing.
-        let input = read(io::stdin().lock())?;
-        self.data_dir.open(Apply(input), out)
+        let changes = read(io::stdin().lock())?.into_changes();
+        let line = format!("durable: {} changes", changes.len());
+        let store = self.data_dir.open(Mode::Write, Some("batch"))?;
+        if store.execute(batch(changes))? == Outcome::Stored(false) {
+            return Err(ServerError::Configuration("a condition does not hold; nothing was changed".to_owned()));
+        }
+        store.close()?;
+        succeed(out, &line)
     }
 }
 
@@ -39,21 +45,4 @@ fn read(input: impl BufRead) -> Result<BatchInput, ServerError> {
         return Err(ServerError::Configuration(BatchInput::too_long()));
     }
     Ok(batch)
-}
-
-struct Apply(BatchInput);
-
-impl StoreCommand for Apply {
-    const CLIENT_COMMAND: Option<&'static str> = Some("batch");
-    const WRITES: bool = true;
-
-    fn run_on(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        let changes = self.0.changes().len();
-        if engine.execute(batch(self.0.into_changes()))? == Outcome::Stored(false) {
-            let message = "a condition does not hold; nothing was changed";
-            return Err(ServerError::Configuration(message.to_owned()));
-        }
-        writeln!(out, "durable: {changes} changes").map_err(print_error)?;
-        Ok(Verdict::Sound)
-    }
 }

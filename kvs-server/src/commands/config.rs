@@ -7,18 +7,17 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 
-use super::result::{Verdict, print_error};
+use super::result::{Verdict, succeed};
 use crate::access::Credentials;
 use crate::error::ServerError;
-use crate::settings::Settings;
 use crate::settings::arguments::Arguments;
-use crate::settings::config::ConfigFile;
 use crate::settings::fields::{FIELDS, flat};
-use crate::settings::files::PipeCache;
 use crate::tls;
 
 /// The arguments of `kvs-server config`.
 #[derive(Debug, Args)]
+// Without a subcommand, clap must return a short error instead of the whole help.
+#[command(arg_required_else_help = false)]
 pub struct Config {
     #[command(subcommand)]
     what: What,
@@ -51,48 +50,38 @@ impl Config {
     /// Runs the command and writes the result to `out`.
     pub(super) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         match self.what {
-            What::Check { file } => {
-                check(&file)?;
-                writeln!(out, "{}: the configuration is valid", file.display()).map_err(print_error)?;
-            }
-            What::Print { arguments } => print(&arguments, out)?,
+            What::Check { file } => check(&file, out),
+            What::Print { arguments } => print(&arguments, out),
         }
-        Ok(Verdict::Sound)
     }
 }
 
 /// Checks a configuration file and the files that it names, as the server does at its start.
-fn check(path: &Path) -> Result<(), ServerError> {
-    let file = ConfigFile::read(path, &PipeCache::default())?;
-    let settings = Settings::from_config(file.config.clone()).map_err(|error| file.with_file_name(error))?;
-    if let Some(files) = &settings.tls {
-        tls::load_files(files)?;
-    }
-    if let Some(tokens) = &settings.auth_tokens {
-        Credentials::read(tokens)?;
-    }
-    Ok(())
+fn check(file: &Path, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+    let settings = Arguments::of_file(file.to_owned()).settings()?;
+    settings.tls.as_ref().map(tls::load_files).transpose()?;
+    settings.auth_tokens.as_deref().map(Credentials::read).transpose()?;
+    succeed(out, &format!("{}: the configuration is valid", file.display()))
 }
 
 /// Prints the settings as a valid configuration file, with the source of each value in a comment.
-fn print(arguments: &Arguments, out: &mut dyn Write) -> Result<(), ServerError> {
+fn print(arguments: &Arguments, out: &mut dyn Write) -> Result<Verdict, ServerError> {
     let settings = flat(&arguments.settings()?.to_config());
-    let in_file = flat(&arguments.read_file()?.config);
-    let mut group = "";
+    let in_file = flat(&arguments.read_file()?);
+    let (mut lines, mut last_group) = (Vec::new(), "");
     for field in FIELDS {
-        let (its_group, name) = field.path.split_once('.').unwrap_or(("", field.path));
-        let indent = if its_group.is_empty() { "" } else { "  " };
-        let is_new_group = std::mem::replace(&mut group, its_group) != its_group && !its_group.is_empty();
-        if is_new_group {
-            writeln!(out, "{its_group}:").map_err(print_error)?;
+        let (group, name) = field.path.split_once('.').unwrap_or(("", field.path));
+        let indent = if group.is_empty() { "" } else { "  " };
+        if group != last_group {
+            lines.push(format!("{group}:"));
+            last_group = group;
         }
         let file = arguments.file().filter(|_| in_file.contains_key(field.path));
         let source = arguments.source(field).or_else(|| file.map(|path| format!("file {}", path.display())));
-        let line = match settings.get(field.path) {
+        lines.push(match settings.get(field.path) {
             Some(value) => format!("{indent}{name}: {value}  # {}", source.as_deref().unwrap_or("default")),
             None => format!("{indent}# {name}: {}", field.usual),
-        };
-        writeln!(out, "{line}").map_err(print_error)?;
+        });
     }
-    Ok(())
+    succeed(out, &lines.join("\n"))
 }

@@ -2,19 +2,20 @@
 //!
 //! Invariant: a command that writes never opens a backup.
 
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clap::Args;
 use kvs_engine::limits::HIGHEST_MAX_VALUE_BYTES;
-use kvs_engine::{KvStore, KvsEngine, Limits, Options};
+use kvs_engine::{Error, KvStore, Limits, Options};
 use kvs_protocol::config::ServerConfig;
 use kvs_protocol::names::EngineName;
 
-use super::result::Verdict;
 use crate::data_dir::DataFolder;
 use crate::error::ServerError;
 use crate::settings::Settings;
+use crate::store::{Store, open_sled};
 
 /// The flags that select the data directory of a command.
 #[derive(Debug, Clone, Args)]
@@ -66,10 +67,11 @@ impl DataDirArguments {
         DataFolder::choose(&Settings::from_config(config)?)
     }
 
-    /// Opens the store for a command.
-    pub(crate) fn open<S: StoreCommand>(self, command: S, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+    /// Opens the store. A store of the engine `kvs` that is opened to read has no file created, changed or removed.
+    /// `client_command` is the equivalent command of `kvs-client`, for a store that a server has open.
+    pub(super) fn open(self, mode: Mode, client_command: Option<&'static str>) -> Result<Arc<dyn Store>, ServerError> {
         let data_dir = self.choose_store()?;
-        if S::WRITES && data_dir.is_backup() {
+        if mode == Mode::Write && data_dir.is_backup() {
             let cause = format!(
                 "{} is a backup, which must not be changed; `restore` it into another directory first",
                 data_dir.path.display()
@@ -79,66 +81,42 @@ impl DataDirArguments {
         // The server's settings are unknown here, so commands allow the largest values and never compact.
         let limits = Limits { value_bytes: HIGHEST_MAX_VALUE_BYTES, ..Limits::default() };
         let options = Options { limits, compaction_threshold_bytes: u64::MAX, ..Options::default() };
-        match data_dir.engine {
-            EngineName::Kvs => {
-                let open = if S::WRITES { KvStore::open_with } else { KvStore::open_to_read };
-                let failed = if S::WRITES { open_to_write_error } else { open_error };
-                run_and_close(
-                    command,
-                    out,
-                    open(&data_dir.path, options).map_err(|error| failed(error, S::CLIENT_COMMAND))?,
-                )
+        let shared = |store: KvStore| -> Arc<dyn Store> { Arc::new(store) };
+        let opened = match (data_dir.engine, mode) {
+            (EngineName::Kvs, Mode::Read) => {
+                KvStore::open_to_read(&data_dir.path, options).map(shared).map_err(Into::into)
             }
-            #[cfg(feature = "sled")]
-            EngineName::Sled => {
-                let opened = kvs_engine::SledEngine::open_with(&data_dir.path, options);
-                run_and_close(command, out, opened.map_err(|error| open_error(error, S::CLIENT_COMMAND))?)
+            (EngineName::Kvs, Mode::Write) => {
+                KvStore::open_with(&data_dir.path, options).map(shared).map_err(write_error)
             }
-            #[cfg(not(feature = "sled"))]
-            EngineName::Sled => {
-                drop(options);
-                Err(ServerError::Configuration("this server was built without the sled engine".into()))
-            }
-        }
+            (EngineName::Sled, _) => open_sled(&data_dir.path, options),
+        };
+        opened.map_err(|error| suggest_client(error, client_command))
     }
 }
 
-/// Like [`open_error`], for a command that writes to a store of the engine `kvs`.
-fn open_to_write_error(error: kvs_engine::Error, command: Option<&'static str>) -> ServerError {
-    let is_denied = matches!(&error, kvs_engine::Error::Io { source, .. }
+/// Whether a command changes the store.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mode {
+    Read,
+    Write,
+}
+
+/// Converts the engine's error when a command can't open a store to write.
+fn write_error(error: Error) -> ServerError {
+    let is_denied = matches!(&error, Error::Io { source, .. }
         if matches!(source.kind(), ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem));
-    if is_denied { ServerError::NotWritable(error) } else { open_error(error, command) }
+    if is_denied { ServerError::NotWritable(error) } else { error.into() }
 }
 
-/// Converts the engine's error when a command can't open a store. If a server has the store open, the error suggests
-/// the equivalent command of `kvs-client`.
-pub(super) fn open_error(error: kvs_engine::Error, command: Option<&'static str>) -> ServerError {
+/// Adds the equivalent command of `kvs-client` to an error, if a server has the store open.
+pub(super) fn suggest_client(error: ServerError, command: Option<&'static str>) -> ServerError {
     match (error, command) {
-        (source @ kvs_engine::Error::Locked { .. }, Some(command)) => ServerError::BesideServer { source, command },
-        (error, _) => error.into(),
+        (ServerError::Engine(source @ Error::Locked { .. }), Some(command)) => {
+            ServerError::BesideServer { source, command }
+        }
+        (error, _) => error,
     }
-}
-
-/// The part of a command that works on an open store of any engine.
-pub(crate) trait StoreCommand {
-    /// The equivalent command of `kvs-client` for a store that a server has open, if one exists.
-    const CLIENT_COMMAND: Option<&'static str> = None;
-
-    /// Whether the command writes. Commands that only read never create, change or remove a file of the engine `kvs`.
-    const WRITES: bool = false;
-
-    /// Runs the command.
-    fn run_on(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError>;
-}
-
-fn run_and_close(
-    command: impl StoreCommand,
-    out: &mut dyn Write,
-    engine: impl KvsEngine,
-) -> Result<Verdict, ServerError> {
-    let verdict = command.run_on(&engine, out)?;
-    engine.close()?;
-    Ok(verdict)
 }
 
 #[cfg(test)]
@@ -147,9 +125,7 @@ mod tests {
 
     #[test]
     fn permission_error_suggests_read_only_commands() {
-        let error = |kind: ErrorKind| {
-            open_to_write_error(kvs_engine::Error::io("opening data/00000001.log", kind.into()), None)
-        };
+        let error = |kind: ErrorKind| write_error(Error::io("opening data/00000001.log", kind.into()));
         for kind in [ErrorKind::PermissionDenied, ErrorKind::ReadOnlyFilesystem] {
             let refused = error(kind);
             let text = refused.to_string();

@@ -3,10 +3,10 @@
 use std::io::Write;
 
 use clap::Args;
-use kvs_engine::{KvsEngine, dump};
+use kvs_engine::dump;
 
-use super::data_dir::{DataDirArguments, StoreCommand, require_kvs};
-use super::result::{Verdict, print_error, print_json};
+use super::data_dir::{DataDirArguments, Mode, require_kvs};
+use super::result::{Verdict, print_error, succeed, to_json};
 use crate::error::ServerError;
 
 /// See [`Verb::Dump`](super::Verb::Dump).
@@ -33,16 +33,7 @@ impl Dump {
             })?;
             return Ok(if plan.is_sound() { Verdict::Sound } else { Verdict::Damaged });
         }
-        self.data_dir.clone().open(self, out)
-    }
-}
-
-impl StoreCommand for Dump {
-    const CLIENT_COMMAND: Option<&'static str> = Some("export");
-
-    fn run_on(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        dump::write_lines(engine, self.prefix.as_bytes(), out)?;
-        Ok(Verdict::Sound)
+        Scan { data_dir: self.data_dir, prefix: self.prefix, limit: None, values: true }.print("export", out)
     }
 }
 
@@ -50,7 +41,7 @@ impl StoreCommand for Dump {
 #[derive(Debug, Args)]
 pub struct Scan {
     #[command(flatten)]
-    pub(super) data_dir: DataDirArguments,
+    data_dir: DataDirArguments,
 
     /// Print only the keys that begin with this prefix
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
@@ -65,15 +56,18 @@ pub struct Scan {
     values: bool,
 }
 
-impl StoreCommand for Scan {
-    const CLIENT_COMMAND: Option<&'static str> = Some("scan");
+impl Scan {
+    pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+        self.print("scan", out)
+    }
 
-    fn run_on(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        let (values, prefix) = (self.values, self.prefix.into_bytes());
-        let scan = kvs_engine::Scan { prefix, values, ..kvs_engine::Scan::default() };
-        for entry in kvs_engine::Entries::new(engine.clone(), scan).take(self.limit.unwrap_or(usize::MAX)) {
+    fn print(self, client_command: &'static str, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+        let store = self.data_dir.open(Mode::Read, Some(client_command))?;
+        let scan = kvs_engine::Scan { prefix: self.prefix.into_bytes(), values: self.values, ..Default::default() };
+        for entry in store.all_entries(scan).take(self.limit.unwrap_or(usize::MAX)) {
             out.write_all(&dump::line_of(&entry?)).map_err(print_error)?;
         }
+        store.close()?;
         Ok(Verdict::Sound)
     }
 }
@@ -82,26 +76,20 @@ impl StoreCommand for Scan {
 #[derive(Debug, Args)]
 pub struct Stats {
     #[command(flatten)]
-    pub(super) data_dir: DataDirArguments,
+    data_dir: DataDirArguments,
 
     /// Print the statistics as one JSON object
     #[arg(long)]
     json: bool,
 }
 
-impl StoreCommand for Stats {
-    const CLIENT_COMMAND: Option<&'static str> = Some("status");
-
-    fn run_on(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        let figures = engine.stats().figures();
-        if self.json {
-            print_json(out, &figures)?;
-            return Ok(Verdict::Sound);
-        }
-        for (name, figure) in &figures {
-            writeln!(out, "{name}: {figure}").map_err(print_error)?;
-        }
-        Ok(Verdict::Sound)
+impl Stats {
+    pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+        let store = self.data_dir.open(Mode::Read, Some("status"))?;
+        let figures = store.stats().figures();
+        store.close()?;
+        let lines: Vec<String> = figures.iter().map(|(name, figure)| format!("{name}: {figure}")).collect();
+        succeed(out, &if self.json { to_json(&figures) } else { lines.join("\n") })
     }
 }
 
@@ -109,16 +97,15 @@ impl StoreCommand for Stats {
 #[derive(Debug, Args)]
 pub struct Flush {
     #[command(flatten)]
-    pub(super) data_dir: DataDirArguments,
+    data_dir: DataDirArguments,
 }
 
-impl StoreCommand for Flush {
-    const WRITES: bool = true;
-
-    fn run_on(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        engine.flush()?;
-        let torn_bytes = engine.stats().torn_bytes;
-        writeln!(out, "durable; {torn_bytes} bytes of an incomplete write were discarded").map_err(print_error)?;
-        Ok(Verdict::Sound)
+impl Flush {
+    pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+        let store = self.data_dir.open(Mode::Write, None)?;
+        store.flush()?;
+        let torn_bytes = store.stats().torn_bytes;
+        store.close()?;
+        succeed(out, &format!("durable; {torn_bytes} bytes of an incomplete write were discarded"))
     }
 }

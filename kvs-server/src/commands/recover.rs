@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::result::{Verdict, print_error};
+use super::result::{Verdict, succeed};
 use crate::error::ServerError;
 
 /// See [`Verb::Recover`](super::Verb::Recover).
@@ -26,8 +26,8 @@ impl Recover {
             }
             _ => ServerError::io(format!("cannot write into {place}"), error),
         })?;
-        writeln!(out, "restart the server of {place}: it will leave its group and start a new group with its own data")
-            .map_err(print_error)?;
-        Ok(Verdict::Sound)
+        let line =
+            format!("restart the server of {place}: it will leave its group and start a new group with its own data");
+        succeed(out, &line)
     }
 }

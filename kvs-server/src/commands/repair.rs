@@ -1,15 +1,15 @@
 //! Implements `kvs-server repair`, which reports the losses in a damaged store and saves the intact data into a new
 //! directory. The damaged data is never changed.
 
-use std::io::Write;
-use std::path::PathBuf;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use kvs_engine::repair::{Loss, Plan, Repaired, Then};
 use kvs_protocol::termination::TERMINATION_MESSAGE_LIMIT_BYTES;
 
 use super::data_dir::{DataDirArguments, require_kvs};
-use super::result::{Verdict, print_error, print_json};
+use super::result::{Verdict, print_error, to_json};
 use crate::data_dir::replaced::replace;
 use crate::error::ServerError;
 
@@ -34,7 +34,7 @@ pub struct Repair {
     /// Write the report as one JSON object of at most 4,096 bytes into this file, with as many losses as fit; if the
     /// repair fails, write one line with the cause instead
     #[arg(long, value_name = "FILE")]
-    termination_log: Option<PathBuf>,
+    pub(super) termination_log: Option<PathBuf>,
 
     /// Print the report as one JSON object
     #[arg(long)]
@@ -43,7 +43,7 @@ pub struct Repair {
 
 #[derive(serde::Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Answer<'a> {
+struct Report<'a> {
     saved_keys: u64,
     records: u64,
     without_manifest: bool,
@@ -55,16 +55,15 @@ struct Answer<'a> {
     losses_left_out: u64,
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde's signature")]
 fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-impl Answer<'_> {
+impl Report<'_> {
     /// The report as JSON. Drops losses from the end of the list until the text fits into `limit_bytes`.
     fn within(mut self, limit_bytes: usize) -> String {
         loop {
-            let text = serde_json::to_string(&self).expect("numbers and text always have a JSON form");
+            let text = to_json(&self);
             let [kept @ .., _] = self.losses else { return text };
             if text.len() <= limit_bytes {
                 return text;
@@ -76,15 +75,6 @@ impl Answer<'_> {
 
 impl Repair {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        let termination_log = self.termination_log.clone();
-        self.repair(out).inspect_err(|error| {
-            if let Some(path) = termination_log {
-                error.write_termination_log(&path);
-            }
-        })
-    }
-
-    fn repair(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let data_dir = require_kvs(self.data_dir.choose()?, "repair")?;
         let plan = kvs_engine::repair::plan(&data_dir)?;
         let repaired = match &self.to {
@@ -95,14 +85,14 @@ impl Repair {
         let to = self.to.as_deref().or_else(|| self.replace.then_some(data_dir.as_path()));
         let Plan { saved_keys, records, without_manifest, ref losses, further_damage: losses_left_out, .. } = plan;
         let repaired = repaired.as_ref();
-        let answer = Answer { saved_keys, records, without_manifest, losses, repaired, losses_left_out };
+        let report = Report { saved_keys, records, without_manifest, losses, repaired, losses_left_out };
         if self.json {
-            print_json(out, &answer)?;
+            writeln!(out, "{}", to_json(&report)).map_err(print_error)?;
         } else {
             print(out, &plan, to, repaired).map_err(print_error)?;
         }
         if let Some(path) = &self.termination_log
-            && let Err(error) = std::fs::write(path, answer.within(TERMINATION_MESSAGE_LIMIT_BYTES))
+            && let Err(error) = std::fs::write(path, report.within(TERMINATION_MESSAGE_LIMIT_BYTES))
         {
             // A warning is enough, because the report is also printed to standard output.
             tracing::warn!(%error, path = %path.display(), "cannot write the termination log");
@@ -111,12 +101,7 @@ impl Repair {
     }
 }
 
-fn print(
-    out: &mut dyn Write,
-    plan: &Plan,
-    to: Option<&std::path::Path>,
-    repaired: Option<&Repaired>,
-) -> std::io::Result<()> {
+fn print(out: &mut dyn Write, plan: &Plan, to: Option<&Path>, repaired: Option<&Repaired>) -> io::Result<()> {
     for loss in &plan.losses {
         let finding = &loss.finding;
         write!(out, "lost: {} at byte {}, {} bytes", finding.file.display(), finding.offset, finding.bytes)?;
@@ -177,7 +162,7 @@ mod tests {
         };
         let loss = Loss { finding, first_sequence: 3, last_sequence: 3, keys: Vec::new(), others: false };
         let losses = vec![loss; 100];
-        let answer = |losses| Answer {
+        let answer = |losses| Report {
             saved_keys: 5,
             records: 9,
             without_manifest: false,

@@ -5,12 +5,13 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use clap::Args;
+use kvs_engine::backup::Restored;
 use kvs_protocol::backup_record::is_sha256;
 use serde_json::json;
 
 use super::data_dir::{DataDirArguments, require_kvs};
-use super::result::{Verdict, print_error, print_json};
-use crate::data_dir::restored::{RestoreRequest, Restored};
+use super::result::{Verdict, succeed, to_json};
+use crate::data_dir::restored::RestoreRequest;
 use crate::error::ServerError;
 
 /// See [`Verb::Restore`](super::Verb::Restore).
@@ -34,7 +35,7 @@ pub struct Restore {
 
     /// Write one line with the cause into this file if the restore fails
     #[arg(long, value_name = "FILE")]
-    termination_log: Option<PathBuf>,
+    pub(super) termination_log: Option<PathBuf>,
 
     /// Print the result as one JSON object
     #[arg(long)]
@@ -43,39 +44,20 @@ pub struct Restore {
 
 impl Restore {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        let termination_log = self.termination_log.clone();
-        self.restore(out).inspect_err(|error| {
-            if let Some(path) = termination_log {
-                error.write_termination_log(&path);
-            }
-        })
-    }
-
-    fn restore(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        let Self { data_dir, from, sha256, store, termination_log: _, json } = self;
-        let data_dir = require_kvs(data_dir.choose_or_new()?, "restore")?;
-        let request = RestoreRequest { from: &from, to: &data_dir, sha256: sha256.as_deref(), store: store.as_deref() };
-        let name = data_dir.display();
-        match request.run()? {
-            Restored::Now(restored) if json => print_json(out, &restored)?,
-            Restored::Before if json => print_json(out, &json!({"restoredBefore": true}))?,
-            Restored::Now(restored) => {
-                let kvs_engine::backup::Restored { last_sequence, files, bytes, records } = restored;
-                writeln!(
-                    out,
-                    "restored into {name}: {records} records up to sequence {last_sequence}, {files} files of {bytes} bytes, all verified"
-                )
-                .map_err(print_error)?;
-            }
-            Restored::Before => {
-                writeln!(
-                    out,
-                    "nothing was done: {name} was already restored from this backup, and keeps all later writes; to get the data of the backup, restore it into another directory"
-                )
-                .map_err(print_error)?;
-            }
-        }
-        Ok(Verdict::Sound)
+        let data_dir = require_kvs(self.data_dir.choose_or_new()?, "restore")?;
+        let (sha256, store, name) = (self.sha256.as_deref(), self.store.as_deref(), data_dir.display());
+        let restored = RestoreRequest { from: &self.from, to: &data_dir, sha256, store }.run()?;
+        let line = match restored {
+            Some(restored) if self.json => to_json(&restored),
+            None if self.json => json!({"restoredBefore": true}).to_string(),
+            Some(Restored { last_sequence, files, bytes, records }) => format!(
+                "restored into {name}: {records} records up to sequence {last_sequence}, {files} files of {bytes} bytes, all verified"
+            ),
+            None => format!(
+                "nothing was done: {name} was already restored from this backup, and keeps all later writes; to get the data of the backup, restore it into another directory"
+            ),
+        };
+        succeed(out, &line)
     }
 }
 

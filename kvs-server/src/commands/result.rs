@@ -14,12 +14,17 @@ pub enum Verdict {
 }
 
 /// The error if standard output can't be written.
-pub(crate) fn print_error(source: std::io::Error) -> ServerError {
+pub(super) fn print_error(source: std::io::Error) -> ServerError {
     ServerError::io("cannot print the result", source)
 }
 
-/// Prints a value as one line of JSON.
-pub(crate) fn print_json(out: &mut dyn Write, value: &impl serde::Serialize) -> Result<(), ServerError> {
-    let line = serde_json::to_string(value).expect("numbers and text always have a JSON form");
-    writeln!(out, "{line}").map_err(print_error)
+/// Prints the last line of a command that found no problem.
+pub(super) fn succeed(out: &mut dyn Write, line: &str) -> Result<Verdict, ServerError> {
+    writeln!(out, "{line}").map_err(print_error)?;
+    Ok(Verdict::Sound)
+}
+
+/// A value as one line of JSON.
+pub(super) fn to_json(value: &impl serde::Serialize) -> String {
+    serde_json::to_string(value).expect("numbers and text always have a JSON form")
 }

@@ -4,13 +4,14 @@
 use std::io::Write;
 
 use clap::Args;
-use kvs_engine::KvsEngine;
+use kvs_engine::Scan;
 use kvs_engine::verify::Report;
 use kvs_protocol::names::EngineName;
 
-use super::data_dir::{DataDirArguments, StoreCommand};
-use super::result::{Verdict, print_error, print_json};
+use super::data_dir::{DataDirArguments, Mode};
+use super::result::{Verdict, print_error, succeed, to_json};
 use crate::error::ServerError;
+use crate::store::Store;
 
 /// See [`Verb::Verify`](super::Verb::Verify).
 #[derive(Debug, Args)]
@@ -27,7 +28,7 @@ impl Verify {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let data_dir = self.data_dir.clone().choose()?;
         if data_dir.engine == EngineName::Sled {
-            return self.data_dir.open(ReadAll, out);
+            return read_all(&*self.data_dir.open(Mode::Read, None)?, out);
         }
         let report = kvs_engine::verify::verify(&data_dir.path)?;
         if self.json {
@@ -37,7 +38,8 @@ impl Verify {
                 #[serde(flatten)]
                 report: &'a Report,
             }
-            print_json(out, &Verified { sound: report.is_sound(), report: &report })?;
+            writeln!(out, "{}", to_json(&Verified { sound: report.is_sound(), report: &report }))
+                .map_err(print_error)?;
         } else {
             print_report(out, &report).map_err(print_error)?;
         }
@@ -61,17 +63,9 @@ fn print_report(out: &mut dyn Write, report: &Report) -> std::io::Result<()> {
 }
 
 /// Checks a sled store by reading all its entries, because sled has no verification of its own.
-struct ReadAll;
-
-impl StoreCommand for ReadAll {
-    fn run_on(self, engine: &impl KvsEngine, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        let mut entries = 0_u64;
-        for entry in engine.entries("") {
-            entry?;
-            entries += 1;
-        }
-        let caution = "sled can't tell an incomplete last write from earlier damage, so entries may be missing";
-        writeln!(out, "readable: {entries} entries; {caution}").map_err(print_error)?;
-        Ok(Verdict::Sound)
-    }
+fn read_all(store: &dyn Store, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+    let entries = store.all_entries(Scan::default()).try_fold(0_u64, |count, entry| entry.map(|_| count + 1))?;
+    store.close()?;
+    let caution = "sled can't tell an incomplete last write from earlier damage, so entries may be missing";
+    succeed(out, &format!("readable: {entries} entries; {caution}"))
 }

@@ -8,11 +8,10 @@
 //! Invariants: the ids are random and never change, so that a volume is recognized in any pod; the file is replaced
 //! atomically (write, fsync, rename, fsync of the directory), and only while this process has the engine's lock.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
 
-use kvs_engine::storage::write_file;
 use kvs_protocol::backup_record::to_hex;
 use kvs_protocol::names::EngineName;
 use serde::{Deserialize, Serialize};
@@ -22,7 +21,6 @@ use crate::error::ServerError;
 
 /// The file's name in the data directory.
 pub const IDENTITY_NAME: &str = "identity.json";
-const NEW_IDENTITY_NAME: &str = "identity.json.new";
 /// The version of the format that this program writes, and the only one that it reads.
 const VERSION: u32 = 1;
 /// Maximum size of the file, in bytes. A longer file is treated as damaged.
@@ -101,26 +99,19 @@ impl Identity {
     /// # Errors
     /// [`ServerError::Io`] and [`ServerError::ForeignVolume`].
     pub fn establish(directory: &Path, engine: EngineName, store: Option<&str>) -> Result<Self, ServerError> {
-        let found = Self::read(directory)?;
-        if let Some(identity) = &found {
-            identity.check_store(directory, store)?;
-            if identity.store.is_some() || store.is_none() {
-                return Ok(identity.clone());
-            }
-        }
         let failed = failed("cannot write", &directory.join(IDENTITY_NAME));
-        let identity = match found {
-            Some(identity) => Self { store: store.map(str::to_owned), ..identity },
-            None => Self {
-                version: VERSION,
-                engine,
-                store: store.map(str::to_owned),
-                store_id: random_id().map_err(&failed)?,
-                node_id: random_id().map_err(&failed)?,
-            },
-        };
-        identity.write(directory).map_err(failed)?;
+        let found = Self::read(directory)?;
+        let mut identity = found.clone().map_or_else(|| Self::random(engine), Ok).map_err(&failed)?;
+        identity.check_store(directory, store)?;
+        identity.store = identity.store.or(store.map(str::to_owned));
+        if found.as_ref() != Some(&identity) {
+            identity.write(directory).map_err(failed)?;
+        }
         Ok(identity)
+    }
+
+    fn random(engine: EngineName) -> io::Result<Self> {
+        Ok(Self { version: VERSION, engine, store: None, store_id: random_id()?, node_id: random_id()? })
     }
 
     /// Writes the file, and replaces an older one.
@@ -128,10 +119,7 @@ impl Identity {
     /// # Errors
     /// Every error of the file system.
     pub(super) fn write(&self, directory: &Path) -> io::Result<()> {
-        let new = directory.join(NEW_IDENTITY_NAME);
-        write_file(&new, format!("{}\n", serde_json::to_string(self)?).as_bytes())?.sync_all()?;
-        fs::rename(&new, directory.join(IDENTITY_NAME))?;
-        File::open(directory)?.sync_all()
+        small_file::write_json(directory, IDENTITY_NAME, self)
     }
 }
 
@@ -144,6 +132,8 @@ fn random_id() -> io::Result<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
     use crate::error::EXIT_DAMAGED;
 
@@ -161,7 +151,8 @@ mod tests {
         assert_eq!(Identity::read(directory.path()).unwrap(), Some(named));
 
         let error = Identity::establish(directory.path(), EngineName::Kvs, Some("default/b")).unwrap_err();
-        assert!(error.to_string().contains("belongs to the store default/a, not to default/b"), "{error}");
+        let ServerError::ForeignVolume { found, wanted, .. } = error else { panic!("{error}") };
+        assert_eq!((found.as_str(), wanted.as_str()), ("default/a", "default/b"));
     }
 
     #[test]
@@ -180,8 +171,7 @@ mod tests {
         for fields in [r#""members":[]"#, r#""engine":"kvs","storeId":"a","nodeId":"b""#] {
             fs::write(directory.path().join(IDENTITY_NAME), format!("{{\"version\":2,{fields}}}")).unwrap();
             let error = Identity::read(directory.path()).unwrap_err();
-            let says_what_to_do = error.to_string().ends_with("use the program that wrote it");
-            assert!(error.exit_code() != EXIT_DAMAGED && says_what_to_do, "{fields}: {error}");
+            assert!(matches!(error, ServerError::Engine(kvs_engine::Error::WrongFolder { .. })), "{fields}: {error}");
         }
     }
 }

@@ -9,7 +9,7 @@
 //! Invariant: the file is only informational. Writing it may fail, and a file that can't be read counts as missing.
 
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use kvs_engine::storage::write_file;
 use serde::{Deserialize, Serialize};
@@ -42,7 +42,7 @@ impl LastFailure {
     /// Records a failure at the current time. Skips the fsync, because the cause of the failure is often the disk, and
     /// the next process can read the file from the page cache.
     pub(crate) fn write(directory: &Path, cause: &str) {
-        let at_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let at_s = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
         let failure = Self { at_s, cause: cause[..cause.floor_char_boundary(MAX_CAUSE_BYTES)].to_owned() };
         let text = serde_json::to_vec(&failure).expect("numbers and text always have a JSON form");
         if let Err(error) = write_file(&directory.join(NAME), &text) {

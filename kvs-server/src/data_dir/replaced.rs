@@ -9,8 +9,7 @@
 //! | the intact data is partly written      | the damaged  | incomplete; the next run creates it again          |
 //! | the two directories are swapped        | the repaired | the damaged; the next run renames it DATA.damaged  |
 
-use std::fs::{self, File};
-use std::io;
+use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
@@ -19,8 +18,8 @@ use kvs_engine::storage::{create_directory, write_file};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use super::identity::IDENTITY_NAME;
-use super::restored::{NOTE_NAME, sync_parent, with_suffix};
-use super::small_file::{self, if_exists};
+use super::restored::NOTE_NAME;
+use super::small_file::{self, failed, if_exists, sync_directory, sync_parent, with_suffix};
 use crate::error::ServerError;
 
 /// Replaces a damaged directory by a new one with the intact data that `plan` has found. Returns `None` if nothing is
@@ -31,7 +30,7 @@ use crate::error::ServerError;
 /// replaced; and the errors of [`Plan::save_into`].
 pub(crate) fn replace(directory: &Path, plan: &Plan) -> Result<Option<Repaired>, ServerError> {
     let (scratch, damaged) = (with_suffix(directory, ".repairing"), with_suffix(directory, ".damaged"));
-    let failed = |error: io::Error| ServerError::io(format!("cannot repair {}", directory.display()), error);
+    let failed = &failed("cannot repair", directory);
     if damaged.exists() && (!plan.is_sound() || scratch.exists()) {
         let cause = format!("{} holds the damaged data of an earlier repair; move it away first", damaged.display());
         return Err(ServerError::Configuration(cause));
@@ -62,7 +61,7 @@ pub(crate) fn replace(directory: &Path, plan: &Plan) -> Result<Option<Repaired>,
             write_file(&scratch.join(note), &bytes).and_then(|file| file.sync_all()).map_err(failed)?;
         }
     }
-    File::open(&scratch).and_then(|directory| directory.sync_all()).map_err(failed)?;
+    sync_directory(&scratch).map_err(failed)?;
     renameat_with(CWD, &scratch, CWD, directory, RenameFlags::EXCHANGE).map_err(|error| failed(error.into()))?;
     sync_parent(directory).map_err(failed)?;
     fs::rename(&scratch, &damaged).and_then(|()| sync_parent(directory)).map_err(failed)?;

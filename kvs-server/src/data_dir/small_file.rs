@@ -1,10 +1,11 @@
-//! Reads small files in the data directory, and treats a missing file as a normal result.
+//! Reads and writes small files in the data directory. A missing file is a normal result.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use kvs_engine::storage::check_file;
+use kvs_engine::storage::{check_file, write_file};
+use serde::Serialize;
 
 use crate::error::ServerError;
 
@@ -20,6 +21,32 @@ pub(super) fn read(path: &Path, max_bytes: u64) -> io::Result<Option<Vec<u8>>> {
     let mut bytes = Vec::new();
     file.take(max_bytes).read_to_end(&mut bytes)?;
     Ok(Some(bytes))
+}
+
+/// Replaces a file atomically and durably by one line of JSON.
+pub(super) fn write_json(directory: &Path, name: &str, value: &impl Serialize) -> io::Result<()> {
+    let new = directory.join(format!("{name}.new"));
+    write_file(&new, format!("{}\n", serde_json::to_string(value)?).as_bytes())?.sync_all()?;
+    fs::rename(&new, directory.join(name))?;
+    sync_directory(directory)
+}
+
+/// Makes the names in a directory durable.
+pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
+    File::open(directory)?.sync_all()
+}
+
+/// Makes the name of a directory durable.
+pub(super) fn sync_parent(directory: &Path) -> io::Result<()> {
+    sync_directory(directory.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new(".")))
+}
+
+/// The path of a directory with a suffix added to its name.
+pub(super) fn with_suffix(directory: &Path, suffix: &str) -> PathBuf {
+    // Rebuilding the path from its components removes a trailing slash.
+    let mut name = directory.components().as_path().as_os_str().to_owned();
+    name.push(suffix);
+    PathBuf::from(name)
 }
 
 /// Returns `None` instead of the error for a missing file.

@@ -4,7 +4,7 @@
 //! for as long as a network file system is unreachable, and Kubernetes would restart a server whose probes block.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
@@ -15,17 +15,13 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) const MISSING: &str =
     "another program moved, removed, replaced or truncated it while the server ran, and the next start needs it";
 
-/// Size and free space of a file system, in bytes; zero if unknown.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct DiskSpace {
-    pub(crate) capacity_bytes: u64,
-    pub(crate) available_bytes: u64,
-}
-
 /// The result of one query.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct VolumeState {
-    pub(crate) space: DiskSpace,
+    /// Size of the file system, in bytes; zero if unknown.
+    pub(crate) capacity_bytes: u64,
+    /// Free space of the file system, in bytes; zero if unknown.
+    pub(crate) available_bytes: u64,
     /// Files that the next start needs and that another program removed, replaced or truncated. This can also be the
     /// data directory itself.
     pub(crate) missing: Vec<PathBuf>,
@@ -65,21 +61,12 @@ impl Volume {
     pub(crate) fn refresh(&self) {
         let mut query = self.query.lock().unwrap_or_else(PoisonError::into_inner);
         let state = query();
-        *self.lock() = state;
+        *self.state.lock().unwrap_or_else(PoisonError::into_inner) = state;
     }
 
-    /// The free space according to the last query.
-    pub(crate) fn space(&self) -> DiskSpace {
-        self.lock().space
-    }
-
-    /// The files that were missing at the last query.
-    pub(crate) fn missing(&self) -> Vec<PathBuf> {
-        self.lock().missing.clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, VolumeState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    /// The result of the last query.
+    pub(crate) fn state(&self) -> VolumeState {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
@@ -93,8 +80,7 @@ mod tests {
     fn hanging_file_system_does_not_block_readers() {
         let (answer, answers) = channel();
         let (asked, questions) = channel();
-        let space = |available_bytes| DiskSpace { capacity_bytes: 9, available_bytes };
-        let state = |available_bytes| VolumeState { space: space(available_bytes), missing: Vec::new() };
+        let state = |available_bytes| VolumeState { available_bytes, ..VolumeState::default() };
         answer.send(state(5)).unwrap();
         let volume = Volume::watch(move || {
             // The receiver may have been dropped.
@@ -103,9 +89,9 @@ mod tests {
         });
         questions.recv().unwrap();
         questions.recv().unwrap();
-        assert_eq!(volume.space(), space(5), "the second query has no result yet");
+        assert_eq!(volume.state(), state(5), "the second query has no result yet");
         answer.send(state(3)).unwrap();
         questions.recv().unwrap();
-        assert_eq!(volume.space(), space(3), "the third query begins after the second result is stored");
+        assert_eq!(volume.state(), state(3), "the third query begins after the second result is stored");
     }
 }

@@ -13,8 +13,9 @@ use std::sync::Weak;
 use kvs_protocol::names::EngineName;
 use rustix::fs::fstatvfs;
 
+use super::DataFolder;
 use super::identity::{IDENTITY_NAME, Identity};
-use super::volume::{DiskSpace, MISSING, VolumeState};
+use super::volume::{MISSING, VolumeState};
 use crate::error::EXIT_DAMAGED;
 use crate::store::Store;
 
@@ -38,16 +39,13 @@ pub(crate) struct WatchedDataDir {
 impl WatchedDataDir {
     /// Creates the watcher for the data directory of a server that listens on `addr`.
     pub(crate) fn new(
-        path: PathBuf,
+        data_dir: DataFolder,
         identity: Option<Identity>,
         store: Weak<dyn Store>,
-        engine: EngineName,
         addr: SocketAddr,
     ) -> Self {
-        let verb = match engine {
-            EngineName::Kvs => "backup DIR",
-            EngineName::Sled => "export FILE",
-        };
+        let DataFolder { path, engine } = data_dir;
+        let verb = if engine == EngineName::Kvs { "backup DIR" } else { "export FILE" };
         let opened = File::open(&path).ok();
         let command = format!("kvs-client {verb} --addr {addr}");
         Self { path, opened, identity, store, command, was_moved: false, missing: Vec::new() }
@@ -56,10 +54,6 @@ impl WatchedDataDir {
     /// Checks the directory once, and logs changes.
     pub(crate) fn query(&mut self) -> VolumeState {
         let Some(opened) = &self.opened else { return VolumeState::default() };
-        let space = fstatvfs(opened).map_or(DiskSpace::default(), |disk| DiskSpace {
-            capacity_bytes: disk.f_blocks * disk.f_frsize,
-            available_bytes: disk.f_bavail * disk.f_frsize,
-        });
         self.was_moved = is_moved(&self.path, opened, self.was_moved);
         // A store that is closed or has failed reports nothing, so the previous list is kept.
         if let Some(Ok(mut missing)) = self.store.upgrade().map(|store| store.missing_files()) {
@@ -72,7 +66,10 @@ impl WatchedDataDir {
             self.missing = missing;
         }
         let away = self.was_moved.then(|| self.path.clone());
-        VolumeState { space, missing: away.into_iter().chain(self.missing.iter().cloned()).collect() }
+        let missing = away.into_iter().chain(self.missing.iter().cloned()).collect();
+        let (capacity_bytes, available_bytes) =
+            fstatvfs(opened).map_or((0, 0), |disk| (disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize));
+        VolumeState { capacity_bytes, available_bytes, missing }
     }
 
     fn log_change(&self, missing: &[PathBuf]) {
@@ -94,13 +91,10 @@ impl WatchedDataDir {
 /// it, because otherwise the next start would give the existing data a new identity.
 fn is_in_place(identity: &Identity, directory: &Path, has_all_data: bool) -> bool {
     match Identity::read(directory) {
-        Ok(None) if has_all_data => {
-            let written = identity.write(directory);
-            if written.is_ok() {
-                let file = directory.join(IDENTITY_NAME);
-                tracing::warn!(file = %file.display(), "another program removed {}; the server has recreated it", file.display());
-            }
-            written.is_ok()
+        Ok(None) if has_all_data && identity.write(directory).is_ok() => {
+            let file = directory.join(IDENTITY_NAME);
+            tracing::warn!(file = %file.display(), "another program removed {}; the server has recreated it", file.display());
+            true
         }
         Ok(found) => found.as_ref() == Some(identity),
         // Any other error may be temporary.

@@ -1,39 +1,31 @@
 //! Logs the first use of each unsupported Redis command or script, so that an administrator can plan a migration.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use kvs_protocol::resp::Missing;
 
 /// Maximum number of different scripts that are logged. The limit is needed because some programs generate scripts.
 const MAX_SCRIPTS: usize = 100;
 
+/// The commands and scripts that are already logged. The number of commands is bounded, because their names come from
+/// a fixed list of the protocol.
 #[derive(Debug, Default)]
-pub(crate) struct UnsupportedCommands(Mutex<Logged>);
-
-/// The commands and scripts that are already logged.
-#[derive(Debug, Default)]
-struct Logged {
-    /// The logged commands. The set is bounded, because the names come from the protocol's fixed list of unsupported
-    /// commands.
-    commands: BTreeSet<&'static str>,
-    scripts: BTreeSet<String>,
-}
-
-impl Logged {
-    /// Records a command or script. Returns `true` if it must be logged.
-    fn is_new(&mut self, Missing { command, script }: &Missing) -> bool {
-        match script {
-            None => self.commands.insert(*command),
-            Some(script) => self.scripts.len() < MAX_SCRIPTS && self.scripts.insert(script.clone()),
-        }
-    }
+pub(crate) struct UnsupportedCommands {
+    commands: Mutex<BTreeSet<&'static str>>,
+    scripts: Mutex<BTreeSet<String>>,
 }
 
 impl UnsupportedCommands {
+    /// Records a command or script. Returns `true` if it must be logged.
+    fn is_new(&self, Missing { command, script }: &Missing) -> bool {
+        let Some(script) = script else { return self.commands.lock().is_ok_and(|mut logged| logged.insert(command)) };
+        self.scripts.lock().is_ok_and(|mut logged| logged.len() < MAX_SCRIPTS && logged.insert(script.clone()))
+    }
+
     /// Logs a refused command or script with the client's library, if the client has sent its name.
     pub(crate) fn note(&self, missing: Missing, library: &[u8], connection: u64) {
-        if self.0.lock().unwrap_or_else(PoisonError::into_inner).is_new(&missing) {
+        if self.is_new(&missing) {
             let Missing { command, script } = missing;
             let library = (!library.is_empty()).then(|| library.escape_ascii().to_string());
             tracing::warn!(

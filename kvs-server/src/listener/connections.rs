@@ -1,7 +1,6 @@
 //! Keeps the list of open connections, so that the server can evict idle ones and notify all of them of a shutdown.
 //!
-//! Invariants: a client is evicted only after a minimum idle time; a shutdown reaches every connection, including one
-//! that was just accepted.
+//! Invariant: a client is evicted only after a minimum idle time.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -30,7 +29,6 @@ struct Open {
     next: u64,
     /// The connections by number, which is the order in which they were accepted.
     clients: BTreeMap<u64, Entry>,
-    draining: bool,
 }
 
 /// An open connection.
@@ -44,9 +42,6 @@ struct Entry {
 impl Connections {
     pub(super) fn add(&self, responses: &Arc<ResponseQueue>) -> u64 {
         let mut open = self.lock();
-        if open.draining {
-            responses.drain_connection();
-        }
         let number = open.next;
         open.next += 1;
         let entry = Entry { responses: Arc::clone(responses), task: None, is_evicted: false };
@@ -99,11 +94,9 @@ impl Connections {
         removed.is_some_and(|entry| entry.is_evicted)
     }
 
-    /// Notifies all connections of the shutdown.
+    /// Notifies all connections of the shutdown. Call this after the listener has stopped.
     pub(crate) fn drain(&self) {
-        let mut open = self.lock();
-        open.draining = true;
-        for Entry { responses, .. } in open.clients.values() {
+        for Entry { responses, .. } in self.lock().clients.values() {
             responses.drain_connection();
         }
     }
@@ -116,12 +109,11 @@ impl Connections {
         }
     }
 
-    /// Aborts the connections that are still open. Call this before the engine is closed: afterwards, clients would get
-    /// an error saying that a pending request was not done, although its outcome is unknown.
-    pub(crate) fn abort_all(&self) {
-        for task in self.lock().clients.values().filter_map(|entry| entry.task.as_ref()) {
-            task.abort();
-        }
+    /// Aborts the connections that are still open, and returns their number.
+    pub(crate) fn abort_all(&self) -> usize {
+        let open = self.lock();
+        open.clients.values().filter_map(|entry| entry.task.as_ref()).for_each(AbortHandle::abort);
+        open.clients.len()
     }
 
     /// Waits until no connection is open.
@@ -140,11 +132,6 @@ impl Connections {
         let now = Instant::now();
         let open = self.lock();
         open.clients.values().map(|entry| entry.responses.activity.waiting_time(now)).max().unwrap_or_default()
-    }
-
-    /// The number of open connections.
-    pub(crate) fn count(&self) -> usize {
-        self.lock().clients.len()
     }
 
     fn lock(&self) -> MutexGuard<'_, Open> {

@@ -12,16 +12,15 @@ use super::Metrics;
 /// The fields of the section.
 pub(crate) fn load_section(metrics: &Metrics, threads: u32) -> Value {
     let [done, refused, failed] = metrics.requests.totals();
-    let (busy_seconds, jobs, waits) = metrics.pool.totals();
     json!({
         "done": done,
         "refused": refused,
         "failed": failed,
         "secondsBuckets": sum_buckets(metrics.requests.durations()),
-        "poolBusySeconds": busy_seconds,
-        "poolJobs": jobs,
-        "poolWaitSecondsBuckets": sum_buckets([waits]),
-        "syncSecondsBuckets": sum_buckets([metrics.engine.syncs()]),
+        "poolBusySeconds": metrics.pool.busy_seconds.get(),
+        "poolJobs": metrics.pool.done.get() + metrics.pool.panicked.get(),
+        "poolWaitSecondsBuckets": sum_buckets([&metrics.pool.waited]),
+        "syncSecondsBuckets": sum_buckets([&metrics.engine.sync_duration]),
         "receivedBytes": metrics.received_bytes.get(),
         "sentBytes": metrics.sent_bytes.get(),
         "threads": threads,

@@ -1,27 +1,22 @@
-//! Exports the metrics of the thread pool. Some are updated when the pool reports an event, and the others are copied
-//! at each scrape.
+//! Records the events that the thread pool reports for its jobs.
 
 use std::time::Duration;
 
 use kvs_protocol::names::PoolStrategy;
-use prometheus::{Counter, Histogram, IntCounter, IntGauge};
+use prometheus::{Counter, Histogram, IntCounter};
 
+use super::catalogue;
 use super::registry::Builder;
-use super::{catalogue, int};
-use crate::pool::{PoolFigures, PoolObserver};
+use crate::pool::PoolObserver;
 
 /// The metrics of the pool.
 #[derive(Clone)]
 pub(crate) struct PoolMetrics {
-    workers: IntGauge,
-    busy_workers: IntGauge,
-    busy_seconds: Counter,
-    queued: IntGauge,
-    capacity: IntGauge,
-    done: IntCounter,
-    panicked: IntCounter,
+    pub(super) busy_seconds: Counter,
+    pub(super) done: IntCounter,
+    pub(super) panicked: IntCounter,
     rejected: IntCounter,
-    waited: Histogram,
+    pub(super) waited: Histogram,
     ran: Histogram,
 }
 
@@ -30,11 +25,7 @@ impl PoolMetrics {
         let pool = strategy.as_str();
         let jobs = builder.counters(&catalogue::POOL_JOBS);
         Self {
-            workers: builder.gauges(&catalogue::POOL_WORKERS).with_label_values(&[pool]),
-            busy_workers: builder.gauges(&catalogue::POOL_BUSY_WORKERS).with_label_values(&[pool]),
             busy_seconds: builder.float_counters(&catalogue::POOL_BUSY_SECONDS).with_label_values(&[pool]),
-            queued: builder.gauges(&catalogue::POOL_QUEUED_JOBS).with_label_values(&[pool]),
-            capacity: builder.gauges(&catalogue::POOL_QUEUE_CAPACITY).with_label_values(&[pool]),
             done: jobs.with_label_values(&[pool, "ok"]),
             panicked: jobs.with_label_values(&[pool, "panicked"]),
             rejected: builder.counters(&catalogue::POOL_REJECTED_JOBS).with_label_values(&[pool]),
@@ -43,21 +34,9 @@ impl PoolMetrics {
         }
     }
 
-    /// Total running time of jobs in seconds, number of finished jobs, and the histogram of their waiting times.
-    pub(super) fn totals(&self) -> (f64, u64, &Histogram) {
-        (self.busy_seconds.get(), self.done.get() + self.panicked.get(), &self.waited)
-    }
-
     /// Counts a job whose requests fail with the error `busy`. A single failed attempt to queue a job does not count.
     pub(crate) fn refused(&self) {
         self.rejected.inc();
-    }
-
-    pub(super) fn copy(&self, figures: &PoolFigures) {
-        self.workers.set(int(figures.workers));
-        self.busy_workers.set(int(figures.busy_workers));
-        self.queued.set(int(figures.queued_jobs));
-        self.capacity.set(int(figures.queue_capacity_jobs));
     }
 }
 

@@ -1,12 +1,12 @@
 //! Creates the metrics of the catalogue and registers them in a Prometheus registry.
 
-use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::time::Duration;
 
 use prometheus::core::Collector;
+use prometheus::process_collector::ProcessCollector;
 use prometheus::{
-    Counter, CounterVec, Gauge, GaugeVec, Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge,
-    IntGaugeVec, Opts, Registry, exponential_buckets,
+    CounterVec, GaugeVec, Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec,
+    Opts, Registry, exponential_buckets,
 };
 
 use super::catalogue::{Kind, Metric};
@@ -15,49 +15,31 @@ use super::catalogue::{Kind, Metric};
 /// exports all of it.
 const CATALOGUE_IS_VALID: &str = "the catalogue's names are valid, and each is registered once";
 
-/// Fills a registry with metrics. Only one thread uses it.
+/// Fills a registry with metrics. A method with a plural name returns a family, from which labels select one series.
 #[derive(Default)]
 pub(super) struct Builder {
-    registry: Registry,
-    /// The names of the metrics that are registered so far.
-    names: RefCell<BTreeSet<&'static str>>,
+    pub(super) registry: Registry,
 }
 
 impl Builder {
     pub(super) fn counters(&self, metric: &Metric) -> IntCounterVec {
-        assert!(metric.kind == Kind::Counter, "{} is not a counter", metric.name);
-        self.register(metric, IntCounterVec::new(options(metric), metric.labels).expect(CATALOGUE_IS_VALID))
+        self.register(IntCounterVec::new(options(metric), metric.labels))
     }
 
     pub(super) fn counter(&self, metric: &Metric) -> IntCounter {
-        self.counters(metric).with_label_values::<&str>(&[])
+        self.register(IntCounter::with_opts(options(metric)))
     }
 
-    /// Registers a floating-point counter with labels, for values in seconds.
     pub(super) fn float_counters(&self, metric: &Metric) -> CounterVec {
-        assert!(metric.kind == Kind::Counter, "{} is not a counter", metric.name);
-        self.register(metric, CounterVec::new(options(metric), metric.labels).expect(CATALOGUE_IS_VALID))
-    }
-
-    /// Registers a floating-point counter without labels, for values in seconds.
-    pub(super) fn float_counter(&self, metric: &Metric) -> Counter {
-        self.float_counters(metric).with_label_values::<&str>(&[])
-    }
-
-    /// Registers a floating-point gauge, for values in seconds.
-    pub(super) fn float_gauge(&self, metric: &Metric) -> Gauge {
-        assert!(metric.kind == Kind::Gauge, "{} is not a gauge", metric.name);
-        let gauges = self.register(metric, GaugeVec::new(options(metric), metric.labels).expect(CATALOGUE_IS_VALID));
-        gauges.with_label_values::<&str>(&[])
+        self.register(CounterVec::new(options(metric), metric.labels))
     }
 
     pub(super) fn gauges(&self, metric: &Metric) -> IntGaugeVec {
-        assert!(metric.kind == Kind::Gauge, "{} is not a gauge", metric.name);
-        self.register(metric, IntGaugeVec::new(options(metric), metric.labels).expect(CATALOGUE_IS_VALID))
+        self.register(IntGaugeVec::new(options(metric), metric.labels))
     }
 
     pub(super) fn gauge(&self, metric: &Metric) -> IntGauge {
-        self.gauges(metric).with_label_values::<&str>(&[])
+        self.register(IntGauge::with_opts(options(metric)))
     }
 
     pub(super) fn histograms(&self, metric: &Metric) -> HistogramVec {
@@ -65,28 +47,45 @@ impl Builder {
             panic!("{} is not a histogram", metric.name)
         };
         let buckets = exponential_buckets(first, factor, count).expect(CATALOGUE_IS_VALID);
-        let options = HistogramOpts::from(options(metric)).buckets(buckets);
-        self.register(metric, HistogramVec::new(options, metric.labels).expect(CATALOGUE_IS_VALID))
+        self.register(HistogramVec::new(HistogramOpts::from(options(metric)).buckets(buckets), metric.labels))
     }
 
     pub(super) fn histogram(&self, metric: &Metric) -> Histogram {
         self.histograms(metric).with_label_values::<&str>(&[])
     }
 
-    /// Adds the process metrics that the operating system provides, and returns the registry.
-    pub(super) fn finish(self) -> Registry {
-        let process = prometheus::process_collector::ProcessCollector::for_self();
-        self.registry.register(Box::new(process)).expect(CATALOGUE_IS_VALID);
-        self.registry
+    /// Registers a counter or a gauge without labels, with a constant value.
+    pub(super) fn value(&self, metric: &Metric, value: u64) {
+        self.series(metric, [(&[][..], value as f64)]);
     }
 
-    /// The names of the metrics that are registered so far.
-    pub(super) fn names(&self) -> BTreeSet<&'static str> {
-        self.names.borrow().clone()
+    /// Like [`value`](Self::value), for a metric in seconds.
+    pub(super) fn seconds(&self, metric: &Metric, time: Duration) {
+        self.series(metric, [(&[][..], time.as_secs_f64())]);
     }
 
-    fn register<C: Collector + Clone + 'static>(&self, metric: &Metric, collector: C) -> C {
-        self.names.borrow_mut().insert(metric.name);
+    /// Like [`value`](Self::value), with one series for each value of the metric's only label.
+    pub(super) fn values(&self, metric: &Metric, values: &[(&str, u64)]) {
+        self.series(metric, values.iter().map(|(label, value)| (std::slice::from_ref(label), *value as f64)));
+    }
+
+    fn series<'a>(&self, metric: &Metric, series: impl IntoIterator<Item = (&'a [&'a str], f64)>) {
+        if metric.kind == Kind::Counter {
+            let counters = self.float_counters(metric);
+            series.into_iter().for_each(|(labels, value)| counters.with_label_values(labels).inc_by(value));
+        } else {
+            let gauges = self.register(GaugeVec::new(options(metric), metric.labels));
+            series.into_iter().for_each(|(labels, value)| gauges.with_label_values(labels).set(value));
+        }
+    }
+
+    /// Adds the metrics of the process, which the operating system provides.
+    pub(super) fn process(&self) {
+        self.registry.register(Box::new(ProcessCollector::for_self())).expect(CATALOGUE_IS_VALID);
+    }
+
+    fn register<C: Collector + Clone + 'static>(&self, collector: prometheus::Result<C>) -> C {
+        let collector = collector.expect(CATALOGUE_IS_VALID);
         self.registry.register(Box::new(collector.clone())).expect(CATALOGUE_IS_VALID);
         collector
     }

@@ -5,50 +5,24 @@
 
 use std::collections::BTreeSet;
 
-use prometheus::IntGaugeVec;
 use serde_json::Value;
 
+use super::catalogue;
 use super::registry::Builder;
-use super::{catalogue, int};
 
-/// The metrics of the replication.
-pub(crate) struct ReplicationMetrics {
-    members: IntGaugeVec,
-    leader: IntGaugeVec,
-    spare_members: IntGaugeVec,
-    missing_entries: IntGaugeVec,
-}
-
-impl ReplicationMetrics {
-    pub(super) fn new(builder: &Builder) -> Self {
-        Self {
-            members: builder.gauges(&catalogue::REPLICATION_MEMBERS),
-            leader: builder.gauges(&catalogue::REPLICATION_LEADER),
-            spare_members: builder.gauges(&catalogue::REPLICATION_SPARE_MEMBERS),
-            missing_entries: builder.gauges(&catalogue::REPLICATION_MISSING_ENTRIES),
-        }
+/// Registers the values of one scrape.
+pub(super) fn export(to: &Builder, status: &Value) {
+    let members = status["members"].as_array().map_or(&[][..], Vec::as_slice);
+    to.value(&catalogue::REPLICATION_MEMBERS, members.iter().filter(|member| member["votes"] == true).count() as u64);
+    to.value(&catalogue::REPLICATION_LEADER, (status["role"] == "leader").into());
+    if let Some(spare) = status["spareMembers"].as_u64() {
+        to.value(&catalogue::REPLICATION_SPARE_MEMBERS, spare);
     }
-
-    pub(super) fn copy(&self, status: &Value) {
-        let members = status["members"].as_array().map_or(&[][..], Vec::as_slice);
-        let voters = members.iter().filter(|member| member["votes"] == true).count();
-        let set = |gauge: &IntGaugeVec, value| gauge.with_label_values::<&str>(&[]).set(value);
-        set(&self.members, int(voters));
-        set(&self.leader, (status["role"] == "leader").into());
-        self.spare_members.reset();
-        if let Some(spare) = status["spareMembers"].as_u64() {
-            set(&self.spare_members, int(spare));
-        }
-        self.missing_entries.reset();
-        let addresses: Vec<&str> = members.iter().filter_map(|member| member["address"].as_str()).collect();
-        for (member, name) in members.iter().zip(names(&addresses)) {
-            if let Some(missing) = member["missingEntries"].as_u64()
-                && member["address"] != status["leader"]
-            {
-                self.missing_entries.with_label_values(&[name]).set(int(missing));
-            }
-        }
-    }
+    let addresses: Vec<&str> = members.iter().filter_map(|member| member["address"].as_str()).collect();
+    let others = members.iter().zip(names(&addresses)).filter(|(member, _)| member["address"] != status["leader"]);
+    let missing: Vec<_> =
+        others.filter_map(|(member, name)| Some((name, member["missingEntries"].as_u64()?))).collect();
+    to.values(&catalogue::REPLICATION_MISSING_ENTRIES, &missing);
 }
 
 /// The label of each member: the first part of its host name, which is the name of its pod. If these parts are not
@@ -62,7 +36,33 @@ fn names<'a>(addresses: &[&'a str]) -> Vec<&'a str> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+
+    #[test]
+    fn only_the_leader_exports_spare_members_and_missing_entries() {
+        let text = |status: Value| {
+            let scrape = Builder::default();
+            export(&scrape, &status);
+            let text = prometheus::TextEncoder::new().encode_to_string(&scrape.registry.gather()).unwrap();
+            text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect::<Vec<_>>()
+        };
+        let members = |missing: Option<u64>| {
+            ["a:1", "b:1"].map(|address| json!({"address": address, "votes": true, "missingEntries": missing}))
+        };
+        assert_eq!(
+            text(json!({"role": "leader", "leader": "a:1", "spareMembers": 0, "members": members(Some(7))})),
+            [
+                "kvs_replication_leader 1",
+                "kvs_replication_members 2",
+                "kvs_replication_missing_entries{member=\"b\"} 7",
+                "kvs_replication_spare_members 0"
+            ]
+        );
+        let follower = text(json!({"role": "follower", "leader": "b:1", "members": members(None)}));
+        assert_eq!(follower, ["kvs_replication_leader 0", "kvs_replication_members 2"]);
+    }
 
     #[test]
     fn member_label_is_the_pod_name_or_else_the_address() {

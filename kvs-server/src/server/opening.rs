@@ -3,44 +3,110 @@
 //! Invariant: a server that is asked to stop before its store is open stops at once. This is safe, because the server
 //! has acknowledged no write, and the next start recovers from an interrupted open.
 
+use std::path::Path;
+use std::sync::Arc;
 use std::thread;
+use std::time::{Duration, Instant};
 
-use kvs_engine::KvsEngine;
+use kvs_engine::{KvStore, Options};
+use kvs_protocol::names::EngineName;
+use serde_json::Value;
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
 use super::stop::{Stop, Urgency};
+use crate::data_dir::DataFolder;
+use crate::data_dir::identity::Identity;
+use crate::data_dir::last_failure::LastFailure;
 use crate::error::ServerError;
+use crate::settings::{ReplicationSettings, Settings};
+use crate::store::{Store, open_sled};
 
-/// Opens an engine on a separate thread. Returns `None` if the server is asked to stop first: that thread continues,
-/// and the caller must end the process without waiting for it.
-///
-/// # Errors
-/// [`ServerError::Engine`] if the engine can't open, and [`ServerError::Io`] if the thread can't be started.
-pub(crate) fn open_unless_stopped<E: KvsEngine>(
+/// Information about an open store. The values are empty if the caller of `Server::serve` has opened the engine.
+#[derive(Default)]
+pub(crate) struct Opened {
+    pub(crate) identity: Option<Identity>,
+    /// The time that it took to open the store.
+    pub(crate) took: Duration,
+    /// When an earlier server exited because of a storage failure, in seconds since 1970; otherwise 0.
+    pub(crate) last_failure_s: u64,
+    pub(crate) replication: Option<ReplicationSource>,
+}
+
+/// Returns the current state of a member of a replicated store.
+type ReplicationSource = Box<dyn Fn() -> Replication + Send + Sync>;
+
+/// The replication state, as this member reports it.
+pub(crate) struct Replication {
+    pub(crate) status: Value,
+    /// Whether clients should use the member.
+    pub(crate) is_ready: bool,
+}
+
+/// Opens the store of a server, and writes its identity.
+pub(super) fn open(
+    data_dir: &DataFolder,
+    settings: &Settings,
+    options: Options,
+) -> Result<(Arc<dyn Store>, Opened), ServerError> {
+    let (path, began) = (&data_dir.path, Instant::now());
+    let (store, replication): (Arc<dyn Store>, _) = match (data_dir.engine, &settings.replication) {
+        (EngineName::Sled, _) => (open_sled(path, options)?, None),
+        (EngineName::Kvs, Some(group)) => {
+            open_member(path, options, group).map(|(store, source)| (store, Some(source)))?
+        }
+        (EngineName::Kvs, None) => {
+            let store = KvStore::open_with(path, options)?;
+            store.leave_group()?;
+            (Arc::new(store), None)
+        }
+    };
+    let took = began.elapsed();
+    let last_failure_s = LastFailure::read(path).map_or(0, |failure| {
+        tracing::warn!(at_s = failure.at_s, error = failure.cause, "the engine of an earlier server failed");
+        failure.at_s
+    });
+    // The open engine holds the lock on the directory.
+    let identity = Some(Identity::establish(path, data_dir.engine, settings.store.as_deref())?);
+    Ok((store, Opened { identity, took, last_failure_s, replication }))
+}
+
+/// An open member of a replicated store.
+type Member = (Arc<dyn Store>, ReplicationSource);
+
+#[cfg(feature = "replication")]
+fn open_member(path: &Path, options: Options, settings: &ReplicationSettings) -> Result<Member, ServerError> {
+    let ReplicationSettings { members, own, is_founded, .. } = settings.clone();
+    let group = kvs_raft::Group { members, own, secrets: settings.secrets()?, is_founded };
+    let member = kvs_raft::ReplicatedStore::open(path, options, group)?;
+    let store = Arc::new(member.clone());
+    let source = move || Replication { status: serde_json::json!(member.status()), is_ready: member.is_ready() };
+    Ok((store, Box::new(source)))
+}
+
+#[cfg(not(feature = "replication"))]
+fn open_member(_path: &Path, _options: Options, _settings: &ReplicationSettings) -> Result<Member, ServerError> {
+    Err(ServerError::Configuration("this server was built without replication; leave out its settings".into()))
+}
+
+/// Runs `open` on a separate thread. Returns `None` if the server is asked to stop first: that thread continues, and
+/// the caller must end the process without waiting for it.
+pub(super) fn unless_stopped<T: Send + 'static>(
     runtime: &Runtime,
     stop: &Stop,
-    open: impl FnOnce() -> kvs_engine::Result<E> + Send + 'static,
-) -> Result<Option<E>, ServerError> {
+    open: impl FnOnce() -> Result<T, ServerError> + Send + 'static,
+) -> Result<Option<T>, ServerError> {
     let (sender, opened) = oneshot::channel();
-    let opening = thread::Builder::new()
+    thread::Builder::new()
         .name("kvs-open".to_owned())
         // The receiver is dropped if the server was asked to stop.
         .spawn(move || drop(sender.send(open())))
         .map_err(|source| ServerError::io("cannot start the thread that opens the store", source))?;
-    let opened = runtime.block_on(async {
+    runtime.block_on(async {
         tokio::select! {
             biased;
-            opened = opened => Some(opened),
-            () = stop.requested(Urgency::Drain) => None,
+            opened = opened => opened.expect("the thread that opens the store does not panic").map(Some),
+            () = stop.requested(Urgency::Drain) => Ok(None),
         }
-    });
-    match opened {
-        Some(Ok(engine)) => Ok(Some(engine?)),
-        Some(Err(_)) => std::panic::resume_unwind(opening.join().expect_err("it sends a result, or it panics")),
-        None => {
-            tracing::info!("stopped before the store was open");
-            Ok(None)
-        }
-    }
+    })
 }

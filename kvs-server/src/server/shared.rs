@@ -10,6 +10,7 @@ use crate::diagnostics::failed_requests::FailedRequests;
 use crate::diagnostics::unsupported::UnsupportedCommands;
 use crate::handler::Handler;
 use crate::limits::Limits;
+use crate::listener::Connections;
 use crate::memory::MemoryPool;
 use crate::metrics::Metrics;
 use crate::pool::ChosenPool;
@@ -20,6 +21,7 @@ use crate::responses::commit_groups::CommitGroups;
 pub(crate) struct Shared {
     pub(crate) handler: Arc<Handler>,
     pub(crate) pool: ChosenPool,
+    pub(crate) connections: Connections,
     /// The limits for new connections. A reload replaces them as a whole, and an open connection keeps the limits with
     /// which it started. The lock is held only to clone or swap the `Arc`.
     limits: RwLock<Arc<Limits>>,
@@ -47,6 +49,7 @@ impl Shared {
         Arc::new(Self {
             handler: Arc::new(handler),
             pool,
+            connections: Connections::default(),
             memory: MemoryPool::new(limits.in_flight_bytes),
             commit_groups,
             limits: RwLock::new(Arc::new(limits)),

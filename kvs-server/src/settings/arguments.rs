@@ -14,7 +14,6 @@ use serde_yaml::{Mapping, Value};
 use super::Settings;
 use super::config::ConfigFile;
 use super::fields::{FIELDS, Field};
-use super::files::PipeCache;
 use crate::error::ServerError;
 
 /// The clap argument id, the flag and the environment variable of each setting. They are static, because clap keeps
@@ -26,9 +25,7 @@ static NAMES: LazyLock<Vec<[String; 3]>> =
 #[derive(Debug, Clone)]
 pub struct Arguments {
     given: Vec<Given>,
-    config: Option<PathBuf>,
-    /// The content of the configuration file, if that file is a pipe.
-    cache: PipeCache,
+    config: Option<ConfigFile>,
 }
 
 /// A setting from a flag or an environment variable.
@@ -47,16 +44,12 @@ impl Args for Arguments {
                 .long(flag.trim_start_matches('-'))
                 .env(variable.as_str())
                 .hide_env_values(true)
-                .value_name(value_name(field.path))
+                .value_name(field.value_name)
+                .help_heading(field.path.starts_with("limits.").then_some("Limits"))
                 .help(format!("{}{default}", field.meaning))
                 .value_parser(StringValueParser::new().try_map(|text| value_of(field, &text)));
-            match field.path {
-                "allowUnauthenticated" | "replication.founded" => {
-                    argument.num_args(0..=1).default_missing_value("true")
-                }
-                path if path.starts_with("limits.") => argument.help_heading("Limits"),
-                _ => argument,
-            }
+            // A flag for a boolean needs no value.
+            if field.value_name == "BOOL" { argument.num_args(0..=1).default_missing_value("true") } else { argument }
         });
         let config = Arg::new("config")
             .long("config")
@@ -79,8 +72,8 @@ impl FromArgMatches for Arguments {
             let value = matches.get_one::<Value>(name)?.clone();
             Some(Given { field, value, is_flag: matches.value_source(name) == Some(ValueSource::CommandLine) })
         });
-        let config = matches.get_one::<PathBuf>("config").cloned();
-        Ok(Self { given: given.collect(), config, cache: PipeCache::default() })
+        let config = matches.get_one::<PathBuf>("config").cloned().map(ConfigFile::new);
+        Ok(Self { given: given.collect(), config })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -90,25 +83,27 @@ impl FromArgMatches for Arguments {
 }
 
 impl Arguments {
+    /// Arguments that consist of a configuration file alone.
+    pub(crate) fn of_file(path: PathBuf) -> Self {
+        Self { given: Vec::new(), config: Some(ConfigFile::new(path)) }
+    }
+
     /// The path of the termination log. The path is available even if the rest of the configuration is invalid.
     #[must_use]
     pub fn termination_log(&self) -> Option<PathBuf> {
         let given = self.given("terminationLog").and_then(|given| given.value.as_str()).map(PathBuf::from);
-        given.or_else(|| ConfigFile::termination_log(self.config.as_deref()?, &self.cache))
+        given.or_else(|| self.config.as_ref()?.termination_log())
     }
 
     /// The configuration file, if one is set.
     #[must_use]
     pub fn file(&self) -> Option<&Path> {
-        self.config.as_deref()
+        self.config.as_ref().map(|file| file.path.as_path())
     }
 
     /// The content of the configuration file, or the defaults if no file is set.
-    ///
-    /// # Errors
-    /// [`ServerError::Configuration`] if the file can't be read or is invalid.
-    pub(crate) fn read_file(&self) -> Result<ConfigFile, ServerError> {
-        self.file().map_or_else(|| Ok(ConfigFile::default()), |path| ConfigFile::read(path, &self.cache))
+    pub(crate) fn read_file(&self) -> Result<ServerConfig, ServerError> {
+        self.config.as_ref().map_or_else(|| Ok(ServerConfig::default()), ConfigFile::read)
     }
 
     /// The settings of the server. Reads the file each time.
@@ -116,8 +111,14 @@ impl Arguments {
     /// # Errors
     /// [`ServerError::Configuration`] if the file can't be read, or if the file or a value is invalid.
     pub fn settings(&self) -> Result<Settings, ServerError> {
-        let file = self.read_file()?;
-        Settings::from_config(self.apply_to(&file.config)).map_err(|error| file.with_file_name(error))
+        let in_file = self.read_file()?;
+        // The error names the file if the file alone causes the same error.
+        Settings::from_config(self.apply_to(&in_file)).map_err(|error| {
+            match (&self.config, Settings::from_config(in_file)) {
+                (Some(file), Err(alone)) if alone.to_string() == error.to_string() => file.error(error),
+                _ => error,
+            }
+        })
     }
 
     /// The flag or environment variable that this setting comes from.
@@ -143,26 +144,6 @@ impl Arguments {
             config.allow_unauthenticated.get_or_insert(false);
         }
         config
-    }
-}
-
-/// The placeholder for the value of a setting in `--help`.
-fn value_name(path: &str) -> &'static str {
-    match path {
-        "addr" | "adminAddr" => "IP:PORT",
-        "engine" | "pool" => "NAME",
-        "sync" | "tls.clientCertificates" => "MODE",
-        "dataDir" => "DIR",
-        "store" => "NAMESPACE/NAME",
-        "terminationLog" | "replication.secretFile" | "authTokens" | "tls.cert" | "tls.key" | "tls.clientCa" => "FILE",
-        "replication.members" => "IP:PORT,...",
-        "replication.self" => "IP:PORT",
-        "allowUnauthenticated" | "replication.founded" => "BOOL",
-        "log.level" => "FILTER",
-        "log.format" => "FORMAT",
-        _ if path.ends_with("Ms") => "MS",
-        _ if path.ends_with("Bytes") => "BYTES",
-        _ => "N",
     }
 }
 

@@ -2,56 +2,48 @@
 //!
 //! Invariant: an error names the file, and the line and column if the YAML parser reports them.
 
-use std::path::{Path, PathBuf};
+use std::fmt::Display;
+use std::path::PathBuf;
 
 use kvs_protocol::config::ServerConfig;
 
-use super::Settings;
 use super::files::{PipeCache, text_of};
 use crate::error::ServerError;
 
-/// A parsed configuration file.
-#[derive(Debug, Default)]
-pub(crate) struct ConfigFile {
-    path: PathBuf,
-    pub(crate) config: ServerConfig,
+/// A configuration file.
+#[derive(Debug, Clone)]
+pub(super) struct ConfigFile {
+    pub(super) path: PathBuf,
+    cache: PipeCache,
 }
 
 impl ConfigFile {
-    /// Reads a file. `cache` keeps the content if the file can be read only once.
-    ///
-    /// # Errors
-    /// [`ServerError::Configuration`] names the file, what is wrong and where.
-    pub(crate) fn read(path: &Path, cache: &PipeCache) -> Result<Self, ServerError> {
-        let wrong = |cause: &str| ServerError::Configuration(format!("{}: {cause}", path.display()));
-        let bytes = cache.read(path).map_err(|error| wrong(&error.to_string()))?;
-        let text = text_of(&bytes).ok_or_else(|| wrong("is not UTF-8; save it as UTF-8 text"))?;
-        let config = ServerConfig::from_yaml(text).map_err(|error| {
+    pub(super) fn new(path: PathBuf) -> Self {
+        Self { path, cache: PipeCache::default() }
+    }
+
+    /// Reads and parses the file.
+    pub(super) fn read(&self) -> Result<ServerConfig, ServerError> {
+        let bytes = self.cache.read(&self.path).map_err(|error| self.error(error))?;
+        let text = text_of(&bytes).ok_or_else(|| self.error("is not UTF-8; save it as UTF-8 text"))?;
+        ServerConfig::from_yaml(text).map_err(|error| {
             let cause = error.to_string().replace('\n', " ");
             // The parser omits the position if it is the beginning of the file.
-            match error.location().filter(|_| !cause.contains(" at line ")) {
-                Some(place) => wrong(&format!("{cause} at line {} column {}", place.line(), place.column())),
-                None => wrong(&cause),
-            }
-        })?;
-        Ok(Self { path: path.to_owned(), config })
+            let is_at_start = error.location().is_some_and(|place| (place.line(), place.column()) == (1, 1));
+            self.error(if is_at_start { cause + " at line 1 column 1" } else { cause })
+        })
     }
 
     /// Finds the setting `terminationLog` without parsing the whole file, so that even a syntax error can be written to
     /// that log. Recognizes only the form that the operator writes.
-    pub(crate) fn termination_log(path: &Path, cache: &PipeCache) -> Option<PathBuf> {
-        let bytes = cache.read(path).ok()?;
+    pub(super) fn termination_log(&self) -> Option<PathBuf> {
+        let bytes = self.cache.read(&self.path).ok()?;
         let value = text_of(&bytes)?.lines().find_map(|line| line.strip_prefix("terminationLog:"))?;
         serde_yaml::from_str::<String>(value).ok().filter(|value| !value.is_empty()).map(PathBuf::from)
     }
 
-    /// Adds the file name to an error, if the mistake is in the file.
-    pub(crate) fn with_file_name(&self, error: ServerError) -> ServerError {
-        let cause = error.to_string();
-        let is_in_file = Settings::from_config(self.config.clone()).is_err_and(|found| found.to_string() == cause);
-        if !is_in_file || self.path.as_os_str().is_empty() {
-            return error;
-        }
+    /// The error for a mistake in this file.
+    pub(super) fn error(&self, cause: impl Display) -> ServerError {
         ServerError::Configuration(format!("{}: {cause}", self.path.display()))
     }
 }

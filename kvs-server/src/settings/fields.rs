@@ -11,6 +11,7 @@ use kvs_protocol::limits::HIGHEST_MAX_VALUE_BYTES;
 use serde_yaml::Value;
 
 use crate::error::ServerError;
+use crate::limits::Limits;
 use crate::pool::MAX_THREADS;
 
 /// The upper bound of most deadlines. The lower bound is 100 ms, because shorter deadlines disconnect normal clients of
@@ -22,6 +23,8 @@ const HOUR_MS: u64 = 3_600_000;
 pub struct Field {
     /// The path of the setting in the configuration file, such as `limits.queueJobs`.
     pub path: &'static str,
+    /// The placeholder for the value in `--help`, such as `FILE`.
+    pub value_name: &'static str,
     /// The default value, as `--help` and the documentation show it.
     pub usual: &'static str,
     /// The description of the setting, with its unit and bounds.
@@ -32,136 +35,156 @@ pub struct Field {
     pub bounds: Option<(u64, u64)>,
 }
 
-const fn fixed(path: &'static str, usual: &'static str, meaning: &'static str) -> Field {
-    Field { path, usual, meaning, reloads: false, bounds: None }
+const fn fixed(path: &'static str, value_name: &'static str, usual: &'static str, meaning: &'static str) -> Field {
+    Field { path, value_name, usual, meaning, reloads: false, bounds: None }
 }
 
-const fn reloads(path: &'static str, usual: &'static str, meaning: &'static str) -> Field {
-    Field { path, usual, meaning, reloads: true, bounds: None }
+const fn reloads(path: &'static str, value_name: &'static str, usual: &'static str, meaning: &'static str) -> Field {
+    Field { path, value_name, usual, meaning, reloads: true, bounds: None }
 }
 
-/// Every setting, in the order of the file.
+/// Every setting, in the order of the file. Settings without a group come first.
 pub const FIELDS: &[Field] = &[
-    fixed("addr", "127.0.0.1:4000", "address for client connections; port 0 selects a free port"),
-    fixed("adminAddr", "none", "address for health checks (/livez, /readyz, /status) and /metrics"),
-    fixed("engine", "the engine of the data in dataDir, else kvs", "storage engine: kvs or sled"),
-    fixed("dataDir", "./kvs or ./sled, depending on the engine", "data directory"),
-    fixed("pool", "inline", "thread pool for requests: naive, sharedQueue, rayon or inline"),
-    fixed("threads", "one per core", "worker threads of the pool, 1 to 1024").within(1, MAX_THREADS as u64),
-    fixed("sync", "always", "when the log is fsynced: always (before a write is acknowledged), interval (see syncIntervalMs) or os (by the operating system)"),
+    fixed("addr", "IP:PORT", "127.0.0.1:4000", "address for client connections; port 0 selects a free port"),
+    fixed("adminAddr", "IP:PORT", "none", "address for health checks (/livez, /readyz, /status) and /metrics"),
+    fixed("engine", "NAME", "the engine of the data in dataDir, else kvs", "storage engine: kvs or sled"),
+    fixed("dataDir", "DIR", "./kvs or ./sled, depending on the engine", "data directory"),
+    fixed("pool", "NAME", "inline", "thread pool for requests: naive, sharedQueue, rayon or inline"),
+    fixed("threads", "N", "one per core", "worker threads of the pool, 1 to 1024").within(1, MAX_THREADS as u64),
+    fixed("sync", "MODE", "always", "when the log is fsynced: always (before a write is acknowledged), interval (see syncIntervalMs) or os (by the operating system)"),
     fixed(
         "syncIntervalMs",
+        "MS",
         "1000",
         "with sync: interval, the maximum time between a write and its fsync in milliseconds, 1 to 60000",
     ).within(1, 60_000),
-    fixed("compactionThresholdBytes", "1048576", "minimum reclaimable space in the log that starts a compaction, in bytes"),
+    fixed("compactionThresholdBytes", "BYTES", "1048576", "minimum reclaimable space in the log that starts a compaction, in bytes"),
     fixed(
         "compactionDeadPercent",
+        "N",
         "50",
         "minimum reclaimable share of the log that a compaction needs as well, in percent, 1 to 60. A lower value saves disk space but causes more writes",
     ).within(1, 60),
     fixed(
         "sledCacheBytes",
+        "BYTES",
         "67108864",
         "page cache of the engine sled, 1048576 to 1099511627776 bytes",
     ).within(1 << 20, 1 << 40),
-    fixed("maxValueBytes", "1048576", "maximum size of a value in bytes, up to 67108864").within(1, HIGHEST_MAX_VALUE_BYTES as u64),
+    fixed("maxValueBytes", "BYTES", "1048576", "maximum size of a value in bytes, up to 67108864").within(1, HIGHEST_MAX_VALUE_BYTES as u64),
     fixed(
         "store",
+        "NAMESPACE/NAME",
         "none",
         "NAMESPACE/NAME of the KvsStore that this server belongs to; it is saved in the data directory",
     ),
-    fixed("terminationLog", "none", "file to which the server writes one line with the cause before it exits with an error"),
+    fixed("terminationLog", "FILE", "none", "file to which the server writes one line with the cause before it exits with an error"),
     fixed(
         "allowUnauthenticated",
+        "BOOL",
         "false, or true if `store` is set",
         "allow clients without authentication on addresses other than loopback",
     ),
     fixed(
         "authTokens",
+        "FILE",
         "none",
         "file of tokens and their roles; if it is set, clients must authenticate. It is reloaded when it changes",
     ),
-    fixed("tls.cert", "none", "PEM file with the server's certificate chain; reloaded when it changes"),
+    fixed("tls.cert", "FILE", "none", "PEM file with the server's certificate chain; reloaded when it changes"),
     fixed(
         "tls.key",
+        "FILE",
         "none",
         "PEM file with the private key of the certificate; reloaded when it changes",
     ),
     fixed(
         "tls.clientCa",
+        "FILE",
         "none",
         "PEM file with the CA certificates for client certificates; reloaded when it changes",
     ),
-    fixed("tls.clientCertificates", "required", "whether clients need a certificate if tls.clientCa is set: optional or required"),
+    fixed("tls.clientCertificates", "MODE", "required", "whether clients need a certificate if tls.clientCa is set: optional or required"),
     fixed(
         "replication.members",
+        "IP:PORT,...",
         "none",
         "comma-separated peer addresses of the three or five members of a replicated store",
     ),
     fixed(
         "replication.self",
+        "IP:PORT",
         "the member with this machine's host name",
         "the address of this server in replication.members",
     ),
     fixed(
         "replication.secretFile",
+        "FILE",
         "none",
         "file with the members' shared secret of at least 32 characters; required unless all members use loopback addresses. Secrets on further lines are also accepted",
     ),
     fixed(
         "replication.founded",
+        "BOOL",
         "false",
         "declares that the store already exists, so that members refuse to create an empty store if all their data directories are empty",
     ),
-    fixed("limits.connections", "10000", "maximum number of client connections; further clients wait in the listen backlog").within(1, 1 << 20),
-    reloads("limits.pipelineRequests", "1024", "maximum number of pending requests per connection").within(1, 1 << 20),
+    fixed("limits.connections", "N", "10000", "maximum number of client connections; further clients wait in the listen backlog").within(1, 1 << 20),
+    reloads("limits.pipelineRequests", "N", "1024", "maximum number of pending requests per connection").within(1, 1 << 20),
     reloads(
         "limits.pipelineBytes",
+        "BYTES",
         "1048576",
         "maximum size of the keys and values in a connection's pending requests, in bytes",
     ).within(4096, 1 << 30),
     reloads(
         "limits.outputBytes",
+        "BYTES",
         "1048576",
         "size of a connection's unread responses, in bytes, above which its further requests wait",
     ).within(4096, 1 << 30),
     reloads(
         "limits.inFlightBytes",
+        "BYTES",
         "67108864, or more if two of the largest frames need it",
         "memory for large requests and responses of all connections, in bytes; beyond it, requests fail with the error busy. One \
          connection can hold a quarter of it in unread responses",
     ).within(1, 1 << 40),
-    fixed("limits.queueJobs", "4096", "maximum number of jobs that wait for a worker of the pool; beyond it, requests fail with the error busy").within(1, 1 << 20),
+    fixed("limits.queueJobs", "N", "4096", "maximum number of jobs that wait for a worker of the pool; beyond it, requests fail with the error busy").within(1, 1 << 20),
     reloads(
         "limits.frameDeadlineMs",
+        "MS",
         "10000",
         "maximum time between the first and the last byte of a request, in milliseconds",
     ).within(100, HOUR_MS),
     reloads(
         "limits.writeDeadlineMs",
+        "MS",
         "300000",
         "maximum time for a client to read its responses, in milliseconds; at most 10000 while memory is short",
     ).within(100, HOUR_MS),
-    reloads("limits.idleDeadlineMs", "0", "time after which an idle client is disconnected, in milliseconds; 0 disables the limit").within(100, 7 * 24 * HOUR_MS),
-    reloads("limits.authDeadlineMs", "10000", "maximum time for a client to authenticate, in milliseconds").within(100, HOUR_MS),
-    reloads("limits.handshakeDeadlineMs", "10000", "maximum time for a TLS handshake, in milliseconds").within(100, HOUR_MS),
+    reloads("limits.idleDeadlineMs", "MS", "0", "time after which an idle client is disconnected, in milliseconds; 0 disables the limit").within(100, 7 * 24 * HOUR_MS),
+    reloads("limits.authDeadlineMs", "MS", "10000", "maximum time for a client to authenticate, in milliseconds").within(100, HOUR_MS),
+    reloads("limits.handshakeDeadlineMs", "MS", "10000", "maximum time for a TLS handshake, in milliseconds").within(100, HOUR_MS),
     reloads(
         "limits.drainDeadlineMs",
+        "MS",
         "15000",
         "maximum time that the server waits for pending requests at shutdown, in milliseconds",
     ).within(100, HOUR_MS),
     reloads(
         "limits.slowRequestMs",
+        "MS",
         "50",
         "duration above which a request is listed in the slow log (info slowlog), in milliseconds, 1 to 3600000",
     ).within(1, HOUR_MS),
     reloads(
         "log.level",
+        "FILTER",
         "info",
         "log level (error, warn, info, debug or trace), or a filter such as kvs_engine=debug,info",
     ),
-    fixed("log.format", "auto", "log format: text, json, or auto (text on a terminal, else JSON)"),
+    fixed("log.format", "FORMAT", "auto", "log format: text, json, or auto (text on a terminal, else JSON)"),
 ];
 
 impl Field {
@@ -200,7 +223,7 @@ impl Field {
 ///
 /// # Errors
 /// [`ServerError::Configuration`] names the flag of the setting and its bounds.
-pub(super) fn check_bounds(config: &ServerConfig) -> Result<(), ServerError> {
+pub(super) fn check_bounds(config: &ServerConfig, max_value_bytes: usize) -> Result<(), ServerError> {
     // Paths are left out, because `flat` fails on a path that is not UTF-8.
     let given = flat(&ServerConfig {
         data_dir: None,
@@ -213,53 +236,32 @@ pub(super) fn check_bounds(config: &ServerConfig) -> Result<(), ServerError> {
     });
     for field in FIELDS {
         let number = given.get(field.path).filter(|text| *text != field.usual).and_then(|text| text.parse().ok());
-        if let (Some(number), Some(bounds)) = (number, field.bounds) {
-            check_number(field, number, bounds)?;
+        let (Some(number), Some((mut min, max))) = (number, field.bounds) else { continue };
+        if field.path == "limits.inFlightBytes" {
+            // The largest request must fit. `maxValueBytes` comes earlier in the list, so it was already checked.
+            min = Limits::for_values(max_value_bytes).frame_bytes as u64;
+        }
+        if !(min..=max).contains(&number) {
+            let name = field.argument().replace('_', "-");
+            return Err(ServerError::Configuration(format!("{name} must be {min} to {max}, not {number}")));
         }
     }
     Ok(())
 }
 
-/// Checks that the value of one setting is within its bounds.
-pub(super) fn check_number(field: &Field, number: u64, (min, max): (u64, u64)) -> Result<(), ServerError> {
-    if (min..=max).contains(&number) {
-        return Ok(());
-    }
-    let name = field.flag().trim_start_matches('-').to_owned();
-    Err(ServerError::Configuration(format!("{name} must be {min} to {max}, not {number}")))
-}
-
 /// The values of a configuration as text, by path such as `limits.queueJobs`.
-pub(crate) fn flat(config: &ServerConfig) -> BTreeMap<String, String> {
-    fn walk(prefix: &str, value: Value, found: &mut BTreeMap<String, String>) {
-        match value {
-            Value::Mapping(entries) => {
-                for (name, value) in entries {
-                    let name = name.as_str().expect("the names of a struct are text");
-                    let path = if prefix.is_empty() { name.to_owned() } else { format!("{prefix}.{name}") };
-                    walk(&path, value, found);
-                }
-            }
-            // YAML would print this text on several lines. A JSON string needs one line, and is also valid YAML.
-            Value::String(text) if text.contains('\n') => {
-                found.insert(prefix.to_owned(), serde_json::Value::String(text).to_string());
-            }
-            scalar => {
-                let text = serde_yaml::to_string(&scalar).expect("a scalar always has a YAML form");
-                found.insert(prefix.to_owned(), text.trim_end().to_owned());
-            }
-        }
-    }
-    let mut found = BTreeMap::new();
-    let value = serde_yaml::to_value(config).expect("a struct of strings and numbers always has a YAML form");
-    walk("", value, &mut found);
-    found
+pub(crate) fn flat(config: &ServerConfig) -> BTreeMap<&'static str, String> {
+    let config = serde_yaml::to_value(config).expect("a struct of strings and numbers always has a YAML form");
+    let text_at = |path: &str| match path.split('.').try_fold(&config, Value::get)? {
+        // YAML would print this text on several lines. A JSON string needs one line, and is also valid YAML.
+        Value::String(text) if text.contains('\n') => serde_json::to_string(text).ok(),
+        scalar => serde_yaml::to_string(scalar).ok().map(|text| text.trim_end().to_owned()),
+    };
+    FIELDS.iter().filter_map(|field| Some((field.path, text_at(field.path)?))).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use clap::CommandFactory as _;
     use kvs_protocol::config::{LimitsConfig, MemberList, ReplicationConfig, TlsConfig};
 
@@ -291,9 +293,9 @@ mod tests {
             limits: Some(LimitsConfig::default()),
             ..ServerConfig::default()
         };
-        let of_file: BTreeSet<String> = flat(&Settings::from_config(full).unwrap().to_config()).into_keys().collect();
-        let listed: BTreeSet<String> = FIELDS.iter().map(|field| field.path.to_owned()).collect();
-        assert_eq!(of_file, listed);
+        let full = Settings::from_config(full).unwrap().to_config();
+        let settings_in_file = full.to_yaml().lines().filter(|line| line.contains(": ")).count();
+        assert_eq!((flat(&full).len(), settings_in_file), (FIELDS.len(), FIELDS.len()), "{}", full.to_yaml());
 
         let command = CommandLine::command();
         for field in FIELDS {

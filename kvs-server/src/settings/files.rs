@@ -83,8 +83,9 @@ type Fingerprint = Vec<Result<Digest, io::ErrorKind>>;
 /// Files that are polled for changes.
 #[derive(Debug)]
 pub(crate) struct WatchedFiles {
-    /// The paths to poll. The list is empty if one of the files can be read only once.
     paths: Vec<PathBuf>,
+    /// Whether one of the files can be read only once.
+    has_pipe: bool,
     /// The state that was last applied or refused.
     handled: Fingerprint,
     /// The state at the last poll.
@@ -94,18 +95,19 @@ pub(crate) struct WatchedFiles {
 impl WatchedFiles {
     /// Watches files whose current content the caller has read or will read next. If one of them is a pipe, no change
     /// is reported, because the files can't be read again together.
-    pub(crate) fn new(mut paths: Vec<PathBuf>) -> Self {
-        if paths.iter().any(|path| is_pipe(path)) {
-            paths.clear();
-        }
-        let handled = Self::fingerprint(&paths);
-        Self { paths, handled, seen: None }
+    pub(crate) fn new(paths: impl IntoIterator<Item = PathBuf>) -> Self {
+        let paths: Vec<PathBuf> = paths.into_iter().collect();
+        Self { has_pipe: paths.iter().any(|path| is_pipe(path)), handled: Self::fingerprint(&paths), paths, seen: None }
     }
 
-    /// Whether the files have changed and should be reloaded. If `is_forced` is set, as after SIGHUP, a change is
-    /// reported at the first poll that sees it.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.paths.is_empty()
+    }
+
+    /// Whether the files have changed and should be reloaded. If `is_forced` is set, as after SIGHUP, the files are
+    /// reloaded even without a change.
     pub(crate) fn have_changed(&mut self, is_forced: bool) -> bool {
-        if self.paths.is_empty() {
+        if self.has_pipe {
             return false;
         }
         let now = Self::fingerprint(&self.paths);
@@ -117,7 +119,7 @@ impl WatchedFiles {
         is_due
     }
 
-    /// Refuses a reload if one of the paths is no longer a regular file, because reading a pipe would block.
+    /// Refuses a reload if one of the paths is not a regular file, because reading a pipe would block.
     ///
     /// # Errors
     /// [`ServerError::Configuration`] names the path.
@@ -202,7 +204,7 @@ mod tests {
         let (_open, path) = pipe(vec![b'#'; usize::try_from(MAX_FILE_BYTES).unwrap() + 100]);
         let cache = PipeCache::default();
         for _ in 0..2 {
-            assert!(cache.read(&path).unwrap_err().to_string().contains("limit of 1048576 bytes"));
+            assert!(cache.read(&path).unwrap_err().to_string().contains(&MAX_FILE_BYTES.to_string()));
         }
     }
 
@@ -211,6 +213,6 @@ mod tests {
         let here = tempfile::tempdir().unwrap();
         let path = here.path().join("long");
         std::fs::write(&path, vec![b'x'; usize::try_from(MAX_FILE_BYTES).unwrap() + 1]).unwrap();
-        assert!(read_bounded(&path).unwrap_err().to_string().contains("limit of 1048576 bytes"));
+        assert!(read_bounded(&path).unwrap_err().to_string().contains(&MAX_FILE_BYTES.to_string()));
     }
 }

@@ -5,22 +5,14 @@ use std::time::Duration;
 
 use kvs_protocol::config::LimitsConfig;
 
-use super::fields::{FIELDS, check_number};
-use crate::error::ServerError;
 use crate::limits::Limits;
 
 /// Converts the configured limits, whose bounds have been checked.
-pub(super) fn limit_settings(config: &LimitsConfig, max_value_bytes: usize) -> Result<Limits, ServerError> {
+pub(super) fn limit_settings(config: &LimitsConfig, max_value_bytes: usize) -> Limits {
     let usual = Limits::for_values(max_value_bytes);
     let count = |given: Option<u64>, usual| given.map_or(usual, |given| usize::try_from(given).unwrap_or(usize::MAX));
     let time = |given: Option<u64>, usual| given.map_or(usual, Duration::from_millis);
-    let in_flight = FIELDS.iter().find(|field| field.path == "limits.inFlightBytes");
-    if let (Some(field), Some(given)) = (in_flight, config.in_flight_bytes) {
-        let max = field.bounds.map_or(u64::MAX, |(_, max)| max);
-        // The limit of bytes in flight must be at least as large as the largest request.
-        check_number(field, given, (usual.frame_bytes as u64, max))?;
-    }
-    Ok(Limits {
+    Limits {
         connections: count(config.connections, usual.connections),
         frame_bytes: usual.frame_bytes,
         pipeline_requests: count(config.pipeline_requests, usual.pipeline_requests),
@@ -35,5 +27,5 @@ pub(super) fn limit_settings(config: &LimitsConfig, max_value_bytes: usize) -> R
         handshake_deadline: time(config.handshake_deadline_ms, usual.handshake_deadline),
         drain_deadline: time(config.drain_deadline_ms, usual.drain_deadline),
         slow_request: time(config.slow_request_ms, usual.slow_request),
-    })
+    }
 }

@@ -4,11 +4,11 @@
 //! successfully; a changed setting that needs a restart is logged and not applied; open connections continue, unless
 //! their token was revoked.
 
-use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use tokio::signal::unix::Signal;
+use tokio::runtime::Handle;
+use tokio::sync::Notify;
 
 use super::Settings;
 use super::arguments::Arguments;
@@ -17,8 +17,9 @@ use super::files::WatchedFiles;
 use crate::access::{Access, Credentials};
 use crate::error::ServerError;
 use crate::limits::{FILE_CHECK, Limits};
-use crate::listener::Connections;
+use crate::listener::ClientChecks;
 use crate::logging;
+use crate::metrics::Metrics;
 use crate::server::shared::Shared;
 use crate::tls::Tls;
 
@@ -27,15 +28,15 @@ pub struct Source {
     arguments: Arguments,
     /// The configuration file, if it can be read more than once. Watching begins before the first read, so that no
     /// change is missed.
-    file: Option<WatchedFiles>,
+    file: WatchedFiles,
 }
 
 impl Source {
     /// The settings from the arguments, environment variables and the file.
     #[must_use]
     pub fn of(arguments: Arguments) -> Self {
-        let file = arguments.file().filter(|file| file.is_file()).map(|file| WatchedFiles::new(vec![file.to_owned()]));
-        Self { arguments, file }
+        let file = arguments.file().filter(|file| file.is_file()).map(PathBuf::from);
+        Self { arguments, file: WatchedFiles::new(file) }
     }
 
     /// Reads the current settings.
@@ -45,47 +46,71 @@ impl Source {
     pub fn settings(&self) -> Result<Settings, ServerError> {
         self.arguments.settings()
     }
-
-    /// Like [`WatchedFiles::have_changed`].
-    fn has_changed(&mut self, is_forced: bool) -> bool {
-        self.file.as_mut().is_some_and(|file| file.have_changed(is_forced))
-    }
 }
 
-/// A part of the configuration. Each part is reloaded separately, so one part can fail while the others succeed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Part {
-    Settings,
-    Certificates,
-    Tokens,
+/// Reads a part again and applies it. Returns a description of the result for the log.
+type Reload = Box<dyn FnMut(&Shared) -> Result<String, ServerError> + Send>;
+
+/// A part of the configuration: the settings, the certificates or the tokens. One part can fail to reload while the
+/// others succeed.
+struct Part {
+    files: WatchedFiles,
+    reload: Reload,
+    has_failed: bool,
 }
 
-/// The parts that a running server can reload, and their sources.
+/// Reloads the parts of a running server.
+#[derive(Default)]
 pub(crate) struct Reloader {
-    pub(crate) source: Option<Source>,
-    /// The current settings of the server.
-    pub(crate) settings: Settings,
-    pub(crate) shared: Arc<Shared>,
-    /// The parts whose last reload failed. The set is empty at the start, because a server with an invalid
-    /// configuration does not start.
-    pub(crate) failed: BTreeSet<Part>,
-    pub(crate) tls: Option<(Arc<Tls>, WatchedFiles)>,
-    pub(crate) tokens: Option<(PathBuf, WatchedFiles)>,
-    pub(crate) access: Arc<Access>,
-    pub(crate) connections: Arc<Connections>,
+    parts: Vec<Part>,
+    /// Notified on SIGHUP.
+    pub(crate) requested: Arc<Notify>,
 }
 
 impl Reloader {
-    /// Polls for changes until the server shuts down.
-    pub(crate) async fn run(mut self, mut hangup: Option<Signal>) {
+    /// Watches the source of the `current` settings.
+    pub(crate) fn watch_settings(&mut self, Source { arguments, file }: Source, mut current: Settings) {
+        self.watch(file, Box::new(move |shared| Ok(apply(arguments.settings()?, &mut current, shared))));
+    }
+
+    /// Reads the tokens and the certificates, and watches their files. Watching begins before the first read, so that
+    /// no change is missed.
+    pub(crate) fn load_client_checks(
+        &mut self,
+        settings: &Settings,
+        metrics: &Arc<Metrics>,
+        runtime: &Handle,
+    ) -> Result<ClientChecks, ServerError> {
+        let token_file = WatchedFiles::new(settings.auth_tokens.clone());
+        let access = Access::new(Credentials::at_start(settings)?, Arc::clone(metrics), runtime.clone());
+        if let Some(path) = settings.auth_tokens.clone() {
+            let access = Arc::clone(&access);
+            self.watch(token_file, Box::new(move |shared| reload_tokens(&path, &access, shared)));
+        }
+        let Some(settings) = &settings.tls else { return Ok(ClientChecks { tls: None, access }) };
+        let files = WatchedFiles::new(settings.paths());
+        let tls = Tls::load(settings.clone(), metrics.tls.clone())?;
+        let reloaded = Arc::clone(&tls);
+        self.watch(files, Box::new(move |_| reloaded.reload().map(|()| "certificates".to_owned())));
+        Ok(ClientChecks { tls: Some(tls), access })
+    }
+
+    fn watch(&mut self, files: WatchedFiles, reload: Reload) {
+        self.parts.push(Part { files, reload, has_failed: false });
+    }
+
+    /// Polls for changes until the task is aborted.
+    pub(crate) async fn run(mut self, shared: Arc<Shared>) {
+        let has_files = self.parts.iter().any(|part| !part.files.is_empty());
         loop {
             let is_forced = tokio::select! {
-                () = received(&mut hangup) => true,
-                () = tokio::time::sleep(FILE_CHECK), if self.watches_files() => false,
+                () = self.requested.notified() => true,
+                () = tokio::time::sleep(FILE_CHECK), if has_files => false,
             };
             // The poll runs on a blocking thread, because reading a file can block on a slow disk.
+            let shared = Arc::clone(&shared);
             let polled = tokio::task::spawn_blocking(move || {
-                self.poll(is_forced);
+                self.poll(is_forced, &shared);
                 self
             });
             match polled.await {
@@ -95,91 +120,59 @@ impl Reloader {
         }
     }
 
-    fn watches_files(&self) -> bool {
-        let watches_settings = self.source.as_ref().is_some_and(|source| source.file.is_some());
-        watches_settings || self.tls.is_some() || self.tokens.is_some()
-    }
-
     /// Applies changes. `is_forced` is set after SIGHUP.
-    fn poll(&mut self, is_forced: bool) {
+    fn poll(&mut self, is_forced: bool, shared: &Shared) {
         let mut outcomes = Vec::new();
-        let has_changed = self.source.as_mut().is_some_and(|source| source.has_changed(is_forced));
-        if is_forced || has_changed {
-            outcomes.extend(self.reload_settings().map(|outcome| (Part::Settings, outcome)));
-        }
-        if let Some((tls, files)) = &mut self.tls
-            && files.have_changed(is_forced)
-        {
-            let outcome = files.check().and_then(|()| tls.reload());
-            outcomes.push((Part::Certificates, outcome.map(|()| "certificates".to_owned())));
-        }
-        if let Some((path, files)) = &mut self.tokens
-            && files.have_changed(is_forced)
-        {
-            let outcome = files.check().and_then(|()| Credentials::read(path)).map(|credentials| {
-                let (tokens, certificates) = credentials.counts();
-                self.access.replace(credentials);
-                self.connections.wake_all();
-                format!("{tokens} tokens and {certificates} certificate names")
-            });
-            outcomes.push((Part::Tokens, outcome));
-        }
-        if outcomes.is_empty() {
-            return;
-        }
-        for (part, outcome) in &outcomes {
-            if outcome.is_ok() {
-                self.failed.remove(part);
-            } else {
-                self.failed.insert(*part);
+        for part in &mut self.parts {
+            if part.files.have_changed(is_forced) {
+                let outcome = part.files.check().and_then(|()| (part.reload)(shared));
+                part.has_failed = outcome.is_err();
+                outcomes.push(outcome);
             }
         }
-        self.shared.metrics.reload.ended(self.failed.is_empty());
-        for (_, outcome) in outcomes {
+        if !outcomes.is_empty() {
+            shared.metrics.reloaded(self.parts.iter().all(|part| !part.has_failed));
+        }
+        for outcome in outcomes {
             match outcome {
                 Ok(what) => tracing::info!("reloaded: {what}"),
                 Err(error) => tracing::error!("cannot reload, the previous version stays in use: {error}"),
             }
         }
     }
-
-    /// Reads the settings again, if they have a source, and applies those that need no restart.
-    fn reload_settings(&mut self) -> Option<Result<String, ServerError>> {
-        let mut new = match self.source.as_ref()?.settings() {
-            Ok(new) => new,
-            Err(error) => return Some(Err(error)),
-        };
-        logging::set_level(&new.log);
-        // The default of this limit depends on the maximum value size, which needs a restart.
-        if new.limits.in_flight_bytes == Limits::for_values(new.max_value_bytes).in_flight_bytes {
-            new.limits.in_flight_bytes = Limits::for_values(self.settings.max_value_bytes).in_flight_bytes;
-        }
-        let (current, wanted) = (flat(&self.settings.to_config()), flat(&new.to_config()));
-        let mut applied = Vec::new();
-        for field in FIELDS.iter().filter(|field| current.get(field.path) != wanted.get(field.path)) {
-            let text = |value: Option<&String>| value.map_or_else(|| "nothing".to_owned(), Clone::clone);
-            let (from, to) = (text(current.get(field.path)), text(wanted.get(field.path)));
-            if field.reloads {
-                applied.push(format!("{} from {from} to {to}", field.path));
-            } else {
-                tracing::warn!("{} changed from {from} to {to}; restart the server to apply it", field.path);
-            }
-        }
-        // These limits need a restart. A unit test compares the list with `FIELDS`.
-        let Limits { connections, frame_bytes, queue_jobs, .. } = self.settings.limits;
-        let limits = Limits { connections, frame_bytes, queue_jobs, ..new.limits };
-        self.shared.set_limits(limits.clone());
-        self.settings.limits = limits;
-        self.settings.log.level = new.log.level;
-        Some(Ok(if applied.is_empty() { "settings, with no change".to_owned() } else { applied.join(", ") }))
-    }
 }
 
-async fn received(hangup: &mut Option<Signal>) {
-    match hangup {
-        Some(hangup) => drop(hangup.recv().await),
-        None => std::future::pending().await,
+fn reload_tokens(path: &Path, access: &Access, shared: &Shared) -> Result<String, ServerError> {
+    let credentials = Credentials::read(path)?;
+    let (tokens, certificates) = credentials.counts();
+    access.replace(credentials);
+    shared.connections.wake_all();
+    Ok(format!("{tokens} tokens and {certificates} certificate names"))
+}
+
+/// Applies the new settings that need no restart, and logs the others. Returns a description of the applied changes.
+fn apply(mut new: Settings, current: &mut Settings, shared: &Shared) -> String {
+    logging::set_level(&new.log);
+    // The default of this limit depends on the maximum value size, which needs a restart.
+    if new.limits.in_flight_bytes == Limits::for_values(new.max_value_bytes).in_flight_bytes {
+        new.limits.in_flight_bytes = Limits::for_values(current.max_value_bytes).in_flight_bytes;
     }
+    let (before, after) = (flat(&current.to_config()), flat(&new.to_config()));
+    let mut applied = Vec::new();
+    for field in FIELDS.iter().filter(|field| before.get(field.path) != after.get(field.path)) {
+        let [from, to] = [&before, &after].map(|values| values.get(field.path).map_or("nothing", String::as_str));
+        if field.reloads {
+            applied.push(format!("{} from {from} to {to}", field.path));
+        } else {
+            tracing::warn!("{} changed from {from} to {to}; restart the server to apply it", field.path);
+        }
+    }
+    // These limits need a restart. A unit test compares the list with `FIELDS`.
+    let Limits { connections, frame_bytes, queue_jobs, .. } = current.limits;
+    current.limits = Limits { connections, frame_bytes, queue_jobs, ..new.limits };
+    current.log.level = new.log.level;
+    shared.set_limits(current.limits.clone());
+    if applied.is_empty() { "settings, with no change".to_owned() } else { applied.join(", ") }
 }
 
 #[cfg(test)]
@@ -199,8 +192,8 @@ mod tests {
         let mut source = Source::of(CommandLine::try_parse_from(arguments).unwrap().arguments);
         assert_eq!(source.settings().unwrap().threads, 2);
         std::fs::write(&file, "threads: 3\n").unwrap();
-        assert!(!source.has_changed(false), "the write may be incomplete");
-        assert!(source.has_changed(false) && !source.has_changed(false));
+        assert!(!source.file.have_changed(false), "the write may be incomplete");
+        assert!(source.file.have_changed(false) && !source.file.have_changed(false));
     }
 
     #[tokio::test]
@@ -212,28 +205,18 @@ mod tests {
         std::fs::write(&file, SHORT).unwrap();
         let arguments = ["kvs-server", "--config", file.to_str().unwrap()];
         let source = Source::of(CommandLine::try_parse_from(arguments).unwrap().arguments);
-        let settings = source.settings().unwrap();
+        let mut settings = source.settings().unwrap();
         let before = flat(&settings.to_config());
-        let (shared, access) = server_with(settings.limits.clone(), None);
-        let mut reloader = Reloader {
-            source: Some(source),
-            settings,
-            shared,
-            failed: BTreeSet::new(),
-            tls: None,
-            tokens: None,
-            access,
-            connections: Arc::default(),
-        };
+        let (shared, _) = server_with(settings.limits.clone(), None);
         let limits = || FIELDS.iter().filter(|field| field.path.starts_with("limits.")).zip(500_000_u32..);
         let lines = limits().map(|(field, number)| format!("  {}: {number}\n", &field.path["limits.".len()..]));
         std::fs::write(&file, format!("{SHORT}limits:\n{}", lines.collect::<String>())).unwrap();
-        reloader.poll(true);
-        let current = flat(&reloader.settings.to_config());
+        apply(source.settings().unwrap(), &mut settings, &shared);
+        let current = flat(&settings.to_config());
         for (field, number) in limits() {
             let expected = if field.reloads { number.to_string() } else { before[field.path].clone() };
             assert_eq!(current[field.path], expected, "{}", field.path);
         }
-        assert_eq!(*reloader.shared.limits(), reloader.settings.limits);
+        assert_eq!(*shared.limits(), settings.limits);
     }
 }

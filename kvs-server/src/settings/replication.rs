@@ -4,7 +4,6 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use kvs_protocol::config::{MemberList, ReplicationConfig};
-use kvs_protocol::names::{EngineName, SyncMode};
 
 use crate::error::ServerError;
 
@@ -101,17 +100,6 @@ fn member_with_host_name(members: &[String], machine: &str) -> Result<String, Se
         );
         wrong(cause)
     })
-}
-
-/// Refuses settings with which a member could lose acknowledged votes or log entries in a crash.
-pub(super) fn check(engine: Option<EngineName>, sync: SyncMode) -> Result<(), ServerError> {
-    if engine == Some(EngineName::Sled) {
-        return Err(wrong("replication-members needs the engine kvs, not sled".into()));
-    }
-    if sync != SyncMode::Always {
-        return Err(wrong(format!("replication-members needs sync always, not {sync}")));
-    }
-    Ok(())
 }
 
 #[cfg(test)]

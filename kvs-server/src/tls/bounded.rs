@@ -1,90 +1,60 @@
-//! Limits how many bytes TLS may read from a socket without producing data. `Bounded` is the socket with this limit,
-//! and `SecureStream` is the TLS stream over that socket. The limit is needed because TLS keeps an incomplete message
-//! in memory, even after the handshake, and a client may never complete it.
+//! Limits how many bytes TLS may read from a socket without producing data. TLS keeps an incomplete message in memory,
+//! and a client may never complete it. A semaphore for handshakes would not replace this limit, because a client can
+//! send such a message after its handshake.
 //!
 //! Invariant: the memory that a client can make TLS use is bounded. Clients that follow the protocol never reach the
 //! limit.
 
 use std::io;
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::sync::Arc;
+use std::task::{Context, Poll};
 
-use tokio::io::{AsyncBufRead as _, AsyncRead, AsyncWrite, ReadBuf};
+use rustls::{ServerConfig, ServerConnection};
+use tokio::io::{AsyncBufRead as _, AsyncRead, AsyncReadExt as _, AsyncWrite, Join, ReadBuf, Take};
 use tokio::net::TcpStream;
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use crate::limits::TLS_UNREAD_BYTES;
+use crate::limits::{TLS_BUFFER_BYTES, TLS_UNREAD_BYTES};
 
-/// A socket with a read limit.
-#[derive(Debug)]
-pub(crate) struct Bounded<S> {
-    stream: S,
-    /// Bytes that may still be read. The read that exceeds the limit is still accepted: TLS reads 4 KiB at a time.
-    left: usize,
-}
-
-impl<S> Bounded<S> {
-    pub(super) fn new(stream: S) -> Self {
-        Self { stream, left: TLS_UNREAD_BYTES }
-    }
-
-    /// Resets the limit, because TLS has produced data.
-    fn reset_limit(&mut self) {
-        self.left = TLS_UNREAD_BYTES;
-    }
-}
-
-impl<S: AsyncRead + Unpin> AsyncRead for Bounded<S> {
-    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, space: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        if self.left == 0 {
-            let message = format!("it sent {TLS_UNREAD_BYTES} bytes of TLS without a complete message");
-            return Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, message)));
-        }
-        let filled = space.filled().len();
-        ready!(Pin::new(&mut self.stream).poll_read(context, space))?;
-        self.left = self.left.saturating_sub(space.filled().len() - filled);
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl<S: AsyncWrite + Unpin> AsyncWrite for Bounded<S> {
-    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(context, bytes)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        pieces: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(context, pieces)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-}
-
-/// A TLS connection after its handshake.
-pub(crate) struct SecureStream(TlsStream<Bounded<TcpStream>>);
+/// A TLS connection after its handshake. If the read limit is reached, TLS sees the end of the input and fails.
+pub(crate) struct SecureStream(TlsStream<Join<Take<OwnedReadHalf>, OwnedWriteHalf>>);
 
 impl SecureStream {
-    pub(super) fn new(mut stream: TlsStream<Bounded<TcpStream>>) -> Self {
-        stream.get_mut().0.reset_limit();
-        Self(stream)
+    /// Performs the handshake with a client.
+    pub(super) async fn accept(socket: TcpStream, config: Arc<ServerConfig>) -> io::Result<Self> {
+        let (reader, writer) = socket.into_split();
+        let socket = tokio::io::join(reader.take(TLS_UNREAD_BYTES as u64), writer);
+        let limit_output = |session: &mut ServerConnection| session.set_buffer_limit(Some(TLS_BUFFER_BYTES));
+        let mut stream = match TlsAcceptor::from(config).accept_with(socket, limit_output).into_fallible().await {
+            Ok(stream) => Self(stream),
+            Err((_, socket)) if socket.reader().limit() == 0 => {
+                let message = format!("it sent {TLS_UNREAD_BYTES} bytes of TLS without a complete message");
+                return Err(io::Error::other(message));
+            }
+            Err((error, _)) => return Err(error),
+        };
+        stream.reset_limit();
+        Ok(stream)
     }
 
     /// The socket below TLS.
     pub(crate) fn socket(&self) -> &TcpStream {
-        &self.0.get_ref().0.stream
+        self.0.get_ref().0.writer().as_ref()
+    }
+
+    /// The DNS names and URIs of the client's certificate, if it sent one. Excludes the common name, which CAs do not
+    /// verify.
+    pub(crate) fn certificate_names(&self) -> Option<Vec<String>> {
+        let certificate = self.0.get_ref().1.peer_certificates()?.first()?;
+        let Ok(certificate) = webpki::EndEntityCert::try_from(certificate) else { return Some(Vec::new()) };
+        Some(certificate.valid_dns_names().chain(certificate.valid_uri_names()).map(str::to_owned).collect())
+    }
+
+    fn reset_limit(&mut self) {
+        self.0.get_mut().0.reader_mut().set_limit(TLS_UNREAD_BYTES as u64);
     }
 }
 
@@ -103,7 +73,7 @@ impl AsyncRead for SecureStream {
             let count = data.len().min(space.remaining());
             space.put_slice(&data[..count]);
             Pin::new(&mut self.0).consume(count);
-            self.0.get_mut().0.reset_limit();
+            self.reset_limit();
         }
         Poll::Ready(Ok(()))
     }

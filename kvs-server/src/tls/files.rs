@@ -17,19 +17,12 @@ use crate::error::ServerError;
 use crate::settings::TlsSettings;
 use crate::settings::files::read_bounded;
 
-/// The content of the files.
-pub(crate) struct Loaded {
-    pub(crate) config: Arc<ServerConfig>,
-    /// The validity of the certificate in the chain that expires first, if it can be read. The whole chain is invalid
-    /// after that certificate expires.
-    pub(crate) validity: Option<Validity>,
-}
-
-/// Reads the files and checks that they match.
+/// Reads the files and checks that they match. Also returns the validity of the certificate in the chain that expires
+/// first, because the whole chain is invalid after that.
 ///
 /// # Errors
 /// [`ServerError::Configuration`].
-pub(crate) fn load_files(settings: &TlsSettings) -> Result<Loaded, ServerError> {
+pub(crate) fn load_files(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, Option<Validity>), ServerError> {
     let TlsSettings { cert, key, clients } = settings;
     let chain = certificates("tls-cert", cert)?;
     let private = PrivateKeyDer::from_pem_slice(&read("tls-key", key)?)
@@ -67,7 +60,7 @@ pub(crate) fn load_files(settings: &TlsSettings) -> Result<Loaded, ServerError> 
         // would not be checked again.
         config.session_storage = Arc::new(NoServerSessionStorage {});
     }
-    Ok(Loaded { config: Arc::new(config), validity })
+    Ok((Arc::new(config), validity))
 }
 
 fn certificates(flag: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, ServerError> {

@@ -1,0 +1,110 @@
+//! Collects the data that the admin port reports: readiness, the status, and the figures for the metrics.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Instant;
+
+use kvs_protocol::version::commit;
+use serde_json::{Value, json};
+
+use crate::data_dir::DataFolder;
+use crate::data_dir::volume::{MISSING, Volume};
+use crate::metrics::{Figures, Metrics};
+use crate::server::health::{Health, State};
+use crate::server::opening::Opened;
+use crate::server::shared::Shared;
+use crate::store::Store;
+
+/// The data that the admin port serves.
+pub(crate) struct AdminState {
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) health: Health,
+    pub(crate) addr: SocketAddr,
+    pub(crate) threads: u32,
+    pub(crate) data_dir: DataFolder,
+    pub(crate) started: Instant,
+    pub(crate) open: OnceLock<OpenState>,
+}
+
+/// The part of the data that exists only after the store was opened.
+pub(crate) struct OpenState {
+    pub(crate) opened: Opened,
+    pub(crate) volume: Arc<Volume>,
+    pub(crate) store: Weak<dyn Store>,
+    pub(crate) shared: Weak<Shared>,
+}
+
+impl AdminState {
+    /// The current figures; zeros while no store is open.
+    pub(super) fn figures(&self) -> Figures {
+        self.open.get().and_then(OpenState::figures).unwrap_or_default()
+    }
+
+    /// A missing file that the next start needs. The file is reported only while the server is in the state `Ready`.
+    fn missing_file(&self) -> Option<PathBuf> {
+        let open = self.open.get().filter(|_| self.health.state() == State::Ready)?;
+        open.volume.state().missing.into_iter().next()
+    }
+
+    /// Why the server is not ready; `None` if it is ready.
+    pub(super) fn not_ready_reason(&self) -> Option<String> {
+        let state = self.health.state();
+        if let Some(file) = self.missing_file() {
+            return Some(format!("missing_files: {}: {MISSING}", file.display()));
+        }
+        if state != State::Ready {
+            return Some(state.as_str().to_owned());
+        }
+        // A member is not ready while it is catching up or leaving its group.
+        let replication = self.open.get()?.opened.replication.as_ref()?;
+        (!replication().is_ready).then(|| "not in the group".to_owned())
+    }
+
+    /// The response to `/status`. The store's name and ids are null until the store is open.
+    pub(super) fn status(&self) -> Value {
+        let mut figures = self.figures();
+        // Before the store is open, the number of keys is unknown. A zero would look as if all data were lost.
+        figures.engine.is_partial |= self.open.get().is_none();
+        let identity = self.open.get().and_then(|open| open.opened.identity.as_ref());
+        let mut status = json!({
+            "version": env!("CARGO_PKG_VERSION"),
+            "state": if self.missing_file().is_none() { self.health.state().as_str() } else { "missing_files" },
+            "addr": self.addr,
+            "engine": self.metrics.labels.engine,
+            "pool": self.metrics.labels.pool,
+            "threads": self.threads,
+            "sync": self.metrics.labels.sync,
+            "dataDir": self.data_dir.path.to_string_lossy(),
+            "store": identity.map(|identity| &identity.store),
+            "storeId": identity.map(|identity| &identity.store_id),
+            "nodeId": identity.map(|identity| &identity.node_id),
+            "uptimeSeconds": self.started.elapsed().as_secs(),
+            "connections": self.metrics.clients.open.get(),
+        });
+        let fields = status.as_object_mut().expect("the status is an object");
+        fields.extend(commit().map(|commit| ("commit".to_owned(), commit.into())));
+        fields.extend(figures.replication.map(|replication| ("replication".to_owned(), replication)));
+        fields.extend(figures.engine.figures());
+        status
+    }
+}
+
+impl OpenState {
+    /// The current figures; `None` after the server has dropped the store.
+    fn figures(&self) -> Option<Figures> {
+        let (shared, store) = (self.shared.upgrade()?, self.store.upgrade()?);
+        Some(Figures {
+            engine: store.stats(),
+            pool: shared.pool.figures(),
+            in_flight_bytes: shared.memory.used_bytes(),
+            in_flight_limit_bytes: shared.memory.limit_bytes(),
+            volume: self.volume.state(),
+            longest_wait: shared.connections.longest_wait(),
+            open_time: self.opened.took,
+            last_failure_s: self.opened.last_failure_s,
+            is_poisoned: store.fatal().is_some(),
+            replication: self.opened.replication.as_ref().map(|replication| replication().status),
+        })
+    }
+}
