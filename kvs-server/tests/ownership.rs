@@ -173,12 +173,17 @@ fn files_that_root_writes_belong_to_the_owner_of_the_data_directory() {
         let server = Process::start(&data, &["--engine", engine]);
         let value = "x".repeat(100_000);
         let mut client = Wire::connect(server.addr);
+        let mut set = |number| client.ask(&format!(r#"{{"set":{{"key":"large-{number}","value":"{value}"}}}}"#));
         for number in 0..100 {
-            client.ask(&format!(r#"{{"set":{{"key":"large-{number}","value":"{value}"}}}}"#));
+            set(number);
         }
-        drop(client);
+        // sled creates files in the background, and they change their owner at the next commit.
+        let created = all_in(&data);
+        set(100);
         server.kill();
-        assert_service_owns(&data, &format!("{engine} server"));
+        for (path, found) in created.iter().filter_map(|path| Some((path, path.symlink_metadata().ok()?))) {
+            assert_eq!((found.uid(), found.gid()), SERVICE, "{engine} server: {}", path.display());
+        }
     }
 }
 
