@@ -182,8 +182,12 @@ impl Cluster {
                 Err(state) => state,
             };
             retry.announce(&state);
-            if !retry.pause().await {
+            if retry.left().is_zero() {
                 return Err(ClusterError::NotYet { awaited: awaited.into(), state, limit, next: next.into() }.into());
+            }
+            if !retry.pause().await {
+                // Poll once more at the time limit.
+                tokio::time::sleep(retry.left()).await;
             }
         }
     }

@@ -131,6 +131,11 @@ impl Import {
 
     /// Adds the line or the key of an entry to its refusal.
     fn about_entry(&self, error: Error, request: &Request, origin: Origin) -> Error {
+        let error = match error {
+            // An import may store an entry twice, so an earlier attempt does not matter.
+            Error::AfterSending(refusal) if matches!(*refusal, Error::Refused { .. }) => *refusal,
+            error => error,
+        };
         let entry = match (&self.name, &request.verb) {
             (None, Verb::Update(update)) => format!("key '{}'", escape::bytes(&update.key)),
             (name, _) => format!("{}:{}", name.as_deref().unwrap_or_default(), origin.line),

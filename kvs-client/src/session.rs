@@ -176,7 +176,7 @@ impl Session {
         let should_retry = match error {
             Error::Refused { error, .. } => match error.code {
                 ErrorCode::Busy | ErrorCode::NoLeader => true,
-                ErrorCode::OutcomeUnknown => is_repeatable,
+                ErrorCode::OutcomeUnknown | ErrorCode::Timeout => is_repeatable,
                 // Kubernetes replaces the pod of a store, but a server at a plain address may never come back.
                 ErrorCode::ShuttingDown => self.is_store(),
                 _ => false,

@@ -258,6 +258,32 @@ fn after_a_temporary_refusal_the_rest_is_sent_again_in_order() {
     }
 }
 
+/// Imports one entry into a server that gives these responses to the first attempts, and then stores the entry.
+fn import_with_refusals(codes: &'static [&str]) -> (Option<i32>, String) {
+    let refusal = |code| &*format!(r#"{{"error":{{"code":"{code}","message":"words"}}}}"#).leak();
+    let mut refusals = codes.iter().map(refusal);
+    let (addr, _lines) = fake::answer_lines(move |line| {
+        Some(if line.contains("ping") { None } else { refusals.next() }.unwrap_or(r#"{"ok":null}"#))
+    });
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("keys.jsonl");
+    fs::write(&file, "{\"key\":\"k\",\"value\":\"v\"}\n").unwrap();
+    let outcome = run(client(["import".as_ref(), file.as_os_str()]).args(["--addr", &addr.to_string()]));
+    (outcome.code, outcome.errors)
+}
+
+#[test]
+fn an_import_continues_after_the_server_timed_out_inside_a_line() {
+    let (code, errors) = import_with_refusals(&["timeout"]);
+    assert_eq!(code, Some(0), "{errors}");
+}
+
+#[test]
+fn an_entry_that_is_refused_after_a_retry_is_named_with_its_line() {
+    let (code, errors) = import_with_refusals(&["outcome_unknown", "too_large"]);
+    assert!(code == Some(7) && errors.contains("keys.jsonl:1:"), "{code:?}: {errors}");
+}
+
 #[test]
 fn a_server_crash_is_reported_and_a_second_import_completes() {
     const KEYS: usize = 10_000;

@@ -180,13 +180,20 @@ async fn run_job(cluster: &Cluster, id: &StoreName, job: Value, limit: Duration)
     })
 }
 
-/// The phase of a Job's pod, with the message that Kubernetes gives for it.
+/// The reason why the container of a Job's pod is still running or waiting, as Kubernetes reports it.
 fn progress(pod: &Value) -> String {
-    match (pod["status"]["phase"].as_str(), pod["status"]["message"].as_str()) {
-        (None, _) => "it has no pod".to_owned(),
-        (Some(phase), None) => format!("its pod is {phase}"),
-        (Some(phase), Some(message)) => format!("its pod is {phase}: {message}"),
+    if pod.is_null() {
+        return "it has no pod".to_owned();
     }
+    let status = &pod["status"];
+    let mut conditions = status["conditions"].as_array().into_iter().flatten();
+    let unscheduled =
+        conditions.find(|condition| condition["type"] == "PodScheduled" && condition["status"] == "False");
+    let waiting = &status["containerStatuses"][0]["state"]["waiting"];
+    let words = [Some(status), Some(waiting), unscheduled].into_iter().flatten().find_map(|object| {
+        Some(format!("{} {}", object["reason"].as_str()?, object["message"].as_str().unwrap_or_default()))
+    });
+    words.map_or_else(|| "its pod is reading the volume".to_owned(), |words| words.trim_end().to_owned())
 }
 
 fn is_sound(plan: &Value) -> bool {
@@ -302,9 +309,15 @@ mod tests {
     }
 
     #[test]
-    fn progress_has_the_phase_and_the_message_of_the_pod() {
-        assert!(progress(&json!({"status": {"phase": "Pending"}})).contains("Pending"));
-        let evicted = progress(&json!({"status": {"phase": "Failed", "message": "a cause"}}));
-        assert!(evicted.contains("Failed") && evicted.contains("a cause"), "{evicted}");
+    fn progress_reports_why_a_pod_has_not_finished() {
+        assert!(progress(&Value::Null).contains("no pod"));
+        let pod = |status: Value| json!({"metadata": {"name": "p"}, "status": status});
+        let waiting = pod(json!({"containerStatuses": [{"state": {"waiting": {"reason": "ErrImagePull"}}}]}));
+        assert_eq!(progress(&waiting), "ErrImagePull");
+        let evicted = pod(json!({"phase": "Failed", "reason": "Evicted", "message": "the node has no memory"}));
+        assert_eq!(progress(&evicted), "Evicted the node has no memory");
+        assert!(
+            progress(&pod(json!({"containerStatuses": [{"state": {"running": {}}}]}))).contains("reading the volume")
+        );
     }
 }
