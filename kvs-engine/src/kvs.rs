@@ -1,13 +1,20 @@
 //! Implements the `kvs` engine. It stores JSON records in a log on disk, and keeps the position of each key's record in
 //! an index in memory.
 //!
-//! A `set` goes through [`mutate`]: it locks the key's shard in [`index`], appends the [`record`] to the
-//! [log](crate::log) and points the index at it. The response waits in the log until the record is durable. A `get`
-//! finds the position in the index, reads the line and verifies its checksum; if the record is not durable yet, the
-//! response waits too. Operations that depend on the current value go through [`update`]. Meanwhile, [`compaction`]
-//! rewrites the segments with the most reclaimable space, and [`expiry`] removes expired keys.
+//! [`store`] is the public handle, and [`core`] passes each operation to a component:
+//!
+//! | component | work |
+//! |---|---|
+//! | [`read`] | finds a key in the [`index`], reads its [`record`] from the [log](crate::log) and verifies it |
+//! | [`mutate`] | locks the key's shard, appends a record and points the index at it |
+//! | [`update`] | applies operations that depend on the current values |
+//! | [`expiry`] | removes expired keys |
+//! | [`compaction`] | rewrites the segments with the most reclaimable space |
+//! | [`checkpoint`] | writes the index to disk, so that [`open`] reads only the end of the log |
+//!
+//! A [`response`] waits in the log until the records that it depends on are durable.
 
-mod backup;
+mod background;
 mod batch;
 pub(crate) mod checkpoint;
 mod compaction;
@@ -16,14 +23,16 @@ mod expiry;
 pub(crate) mod index;
 mod location;
 mod mutate;
+mod open;
 mod prefetch;
 mod read;
 pub(crate) mod record;
 mod replay;
+mod response;
 mod scan;
 mod show;
 mod store;
 mod update;
-mod verify;
+mod usage;
 
 pub use store::KvStore;

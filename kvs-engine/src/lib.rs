@@ -26,25 +26,23 @@
 //! | repair a damaged directory | [`repair::plan`] |
 //! | export it as lines of JSON | [`dump::write_lines`] |
 
-pub mod backup;
 mod clock;
 mod completion;
 mod decide;
 mod decimal;
 mod directory;
-pub mod dump;
 mod engine;
 mod error;
 mod kvs;
 pub mod limits;
 pub mod log;
+mod log_throttle;
+mod maintenance;
 mod memory;
 mod operation;
 mod options;
 mod parallel;
 mod prefetch;
-pub mod repair;
-mod repeated;
 mod scan;
 #[cfg(feature = "sled")]
 mod sled;
@@ -57,7 +55,6 @@ mod testing {
     pub mod fuzzing;
 }
 mod threads;
-pub mod verify;
 
 pub use clock::Clock;
 pub use completion::{Complete, Completion};
@@ -65,10 +62,11 @@ pub use engine::{Entries, KvsEngine};
 pub use error::{Error, Result};
 pub use kvs::KvStore;
 pub use limits::Limits;
+pub use log_throttle::{LogThrottle, LogThrottle as Repeated};
+pub use maintenance::{backup, dump, repair, verify};
 pub use memory::MemoryEngine;
 pub use operation::{Action, Condition, Expected, Expiry, ExpiryCondition, Mutation, Operation, Outcome};
 pub use options::{Options, RemoveExpired, SyncPolicy};
-pub use repeated::Repeated;
 pub use scan::{Cursor, Entry, Page, Scan};
 #[cfg(feature = "sled")]
 pub use sled::SledEngine;

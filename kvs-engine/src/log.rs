@@ -9,10 +9,10 @@
 //! Lock order: `maintenance`, space reservation, manifest, write buffer, segment supply, segment table, space state.
 //! Only the first three locks are held across I/O.
 
-pub(crate) mod ballast;
 pub(crate) mod commit;
 pub(crate) mod format;
 mod framed;
+pub(crate) mod lines;
 pub(crate) mod recovery;
 pub(crate) mod segments;
 pub(crate) mod space;
@@ -21,7 +21,8 @@ pub use framed::options::{LogOptions, LogStats, ReadLimits};
 pub use framed::{Entry, FramedLog};
 
 use crate::error::{Error, Result};
-use crate::repeated::Repeated;
+use crate::log_throttle::LogThrottle;
+use crate::storage::Storage;
 use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use commit::{GroupCommit, Waiter};
 use format::header::MAX_HEADER_BYTES;
@@ -34,6 +35,7 @@ use space::{SpaceManager, SpaceState};
 
 /// An open log, shared by its threads. To shut it down, call [`Log::close`], then [`Log::seal_all`].
 pub(crate) struct Log<W> {
+    pub(crate) storage: Arc<dyn Storage>,
     pub(crate) commit: GroupCommit<W>,
     pub(crate) segments: SegmentManager,
     pub(crate) space: Arc<SpaceManager>,
@@ -71,7 +73,7 @@ impl<W: Waiter> Log<W> {
     /// This thread never takes a lock of the index: an append may hold its key's lock while it waits for a segment from
     /// this thread.
     pub(crate) fn run_segments(&self) {
-        let seal_failures = Repeated::default();
+        let seal_failures = LogThrottle::default();
         while let Some(task) = self.supply.next_task() {
             let _maintenance = self.maintain();
             match task {
@@ -169,6 +171,21 @@ impl<W: Waiter> Log<W> {
     /// old or the new manifest is on disk.
     pub(crate) fn replace(&self, inputs: &[Arc<Segment>], output: Option<(&Segment, Sealed)>) -> Result<()> {
         self.checked(self.segments.replace(inputs, output))
+    }
+
+    /// Runs `attempt`. If there is no space for it, releases the ballast and runs it once more. The argument of
+    /// `attempt` is `true` for the second run.
+    pub(crate) fn with_ballast<T>(&self, attempt: impl Fn(bool) -> Result<T>) -> Result<T> {
+        match attempt(false) {
+            Err(Error::NoSpace) => {
+                self.space.lend_ballast();
+                let result = attempt(true);
+                self.space.end_loan();
+                self.retry_after_freeing_space();
+                result
+            }
+            result => result,
+        }
     }
 
     /// Immediately retries the steps that failed on a full disk. Call it when space may have been freed.

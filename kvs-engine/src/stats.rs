@@ -102,6 +102,11 @@ pub(crate) fn observe(observer: &dyn Observer, event: impl FnOnce(&dyn Observer)
     }
 }
 
+/// A duration in the unit of [`Stats`].
+pub(crate) fn microseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
+}
+
 /// Ignores all events.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NoObserver;

@@ -28,3 +28,28 @@ pub(crate) use shuttle::{
     sync::{Arc, PoisonError, atomic},
     thread,
 };
+
+/// Locks a mutex even if a thread panicked while holding it. The engine handles panics by poisoning its log instead.
+pub(crate) trait Lock<'a> {
+    type Guard;
+
+    fn locked(&'a self) -> Self::Guard;
+}
+
+/// The simulated storage uses the standard mutex in the concurrency model tests too.
+#[cfg(shuttle)]
+impl<'a, T: 'a> Lock<'a> for std::sync::Mutex<T> {
+    type Guard = std::sync::MutexGuard<'a, T>;
+
+    fn locked(&'a self) -> Self::Guard {
+        self.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<'a, T: 'a> Lock<'a> for Mutex<T> {
+    type Guard = MutexGuard<'a, T>;
+
+    fn locked(&'a self) -> Self::Guard {
+        self.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,4 +1,4 @@
-//! Writes a batch as a group of short lines, which the log commits atomically.
+//! Prepares a batch: locks its keys, and encodes it as a group of short lines, which the log commits atomically.
 //!
 //! If a batch changes a key several times, only the last mutation is written, because no reader could see the others.
 //! [`LINE_BYTES`] limits the size of a line. Each extra line costs 41 bytes on disk, but long lines make reads slow,
@@ -11,19 +11,13 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-use super::core::{Core, PendingResponse};
 use super::index::{KeyHash, Shard};
-use super::location::Location;
-use super::mutate::{APPEND_AND_INDEX, PENDING};
-use super::read::Found;
+use super::read::{Found, Reader};
 use super::record::{self, Write};
-use crate::completion::Completion;
 use crate::error::Result;
-use crate::log::commit::Placed;
 use crate::log::space::Purpose;
-use crate::operation::{Mutation, Outcome};
+use crate::operation::Mutation;
 use crate::sync::MutexGuard;
-use crate::sync::atomic::Ordering;
 
 /// A line is full when its mutations have this many bytes.
 pub(super) const LINE_BYTES: usize = 640;
@@ -33,13 +27,13 @@ pub(super) type Shards<'a> = Vec<(usize, MutexGuard<'a, Shard>)>;
 
 /// The writes of a batch, at most one for each key, encoded as JSON and split into lines.
 pub(super) struct Lines<'a> {
-    writes: &'a [Write<'a>],
-    hashes: &'a [KeyHash],
+    pub(super) writes: &'a [Write<'a>],
+    pub(super) hashes: &'a [KeyHash],
     /// The JSON of each write.
-    elements: Vec<Vec<u8>>,
-    lines: Vec<Range<usize>>,
-    payloads: Vec<Vec<u8>>,
-    purpose: Purpose,
+    pub(super) elements: Vec<Vec<u8>>,
+    pub(super) lines: Vec<Range<usize>>,
+    pub(super) payloads: Vec<Vec<u8>>,
+    pub(super) purpose: Purpose,
 }
 
 impl<'a> Lines<'a> {
@@ -54,108 +48,41 @@ impl<'a> Lines<'a> {
     }
 }
 
-impl Core {
-    /// Applies mutations together under the locks of all their keys; the response waits until they are durable.
-    pub(super) fn batch(&self, mutations: &[Mutation], completion: &mut Option<Completion>) -> Result<()> {
-        if mutations.is_empty() {
-            completion.take().expect(PENDING).complete(Ok(Outcome::Done));
-            return Ok(());
-        }
-        let writes: Vec<Write<'_>> = last_of_each_key(mutations).into_iter().map(Write::from).collect();
-        let keys: Vec<&[u8]> = writes.iter().map(|write| write.key).collect();
-        let hashes: Vec<KeyHash> = keys.iter().map(|key| self.index.hash(key)).collect();
-        let lines = Lines::of(&writes, &hashes, false);
-        let (found, shards) = self.find_and_lock_all(&keys, &hashes, false)?;
-        let places = found.into_iter().map(|found| found.place);
-        self.write_all(&lines, places, shards, Ok(Outcome::Done), completion)
-    }
-
-    /// Appends the lines, and makes the index refer to them. `places` are the locations of the keys' old records.
-    pub(super) fn write_all(
-        &self,
-        lines: &Lines<'_>,
-        mut places: impl Iterator<Item = Option<Location>>,
-        mut shards: Shards<'_>,
-        result: Result<Outcome>,
-        completion: &mut Option<Completion>,
-    ) -> Result<()> {
-        let _poison_on_panic = self.log.commit.or_poison(APPEND_AND_INDEX);
-        let placed = self.append_lines(&lines.payloads, lines.purpose, result, completion)?;
-        for (line, placed) in lines.lines.iter().zip(&placed) {
-            let alone = line.len() == 1;
-            let sets = lines.writes[line.clone()].iter().filter(|write| write.value.is_some()).count();
-            for place in line.clone() {
-                let Write { value, expires_at, .. } = lines.writes[place];
-                let bytes = match alone {
-                    true => placed.bytes,
-                    false => record::counted_bytes(lines.elements[place].len(), Some(sets)),
-                };
-                let new = value.map(|_| Location::new(placed.segment.slot(), placed.offset, !alone, bytes));
-                if let Some(at) = expires_at {
-                    placed.segment.first_expiry.fetch_min(at, Ordering::Release);
-                }
-                let hash = lines.hashes[place];
-                let shard = shards.binary_search_by_key(&hash.shard, |(shard, _)| *shard).expect("it was locked");
-                self.update_index(&mut shards[shard].1, hash, places.next().flatten(), new, placed.sequence);
+/// Looks up the keys, which must be distinct, and locks their shards in ascending order. Also reads their values if
+/// `wants_values` is set. The lookups are valid while the locks are held.
+pub(super) fn find_and_lock_all<'a>(
+    reader: &'a Reader,
+    keys: &[&[u8]],
+    hashes: &[KeyHash],
+    wants_values: bool,
+) -> Result<(Vec<Found>, Shards<'a>)> {
+    let mut numbers: Vec<usize> = hashes.iter().map(|hash| hash.shard).collect();
+    numbers.sort_unstable();
+    numbers.dedup();
+    let mut found: Vec<Option<Found>> = hashes.iter().map(|_| None).collect();
+    loop {
+        for ((found, key), hash) in found.iter_mut().zip(keys).zip(hashes) {
+            if found.is_none() {
+                *found = Some(reader.find(*hash, key, wants_values)?);
             }
         }
-        drop(shards);
-        self.count_appended(placed.iter().map(|placed| placed.bytes).sum());
-        Ok(())
-    }
-
-    /// Appends the lines of a batch; a single line needs no group.
-    fn append_lines(
-        &self,
-        payloads: &[Vec<u8>],
-        purpose: Purpose,
-        result: Result<Outcome>,
-        completion: &mut Option<Completion>,
-    ) -> Result<Vec<Placed>> {
-        if let [payload] = payloads {
-            return self.append(payload, purpose, result, completion).map(|placed| vec![placed]);
+        let shards: Shards<'_> = numbers.iter().map(|number| (*number, reader.index.lock_shard(*number))).collect();
+        // Repeat the lookup only for keys that changed meanwhile, so that the loop ends even during a compaction.
+        for (slot, hash) in found.iter_mut().zip(hashes) {
+            let place = shards.binary_search_by_key(&hash.shard, |(shard, _)| *shard).expect("it was locked");
+            let shard = &shards[place].1;
+            if slot.as_ref().is_some_and(|found| !found.candidates.are_unchanged_in(shard, *hash)) {
+                *slot = None;
+            }
         }
-        self.check_open()?;
-        let response = || PendingResponse { completion: completion.take().expect(PENDING), result };
-        self.log.commit.append_group(payloads, purpose, response)
-    }
-
-    /// Looks up the keys, which must be distinct, and locks their shards in ascending order. Also reads their values if
-    /// `wants_values` is set. The lookups are valid while the locks are held.
-    pub(super) fn find_and_lock_all(
-        &self,
-        keys: &[&[u8]],
-        hashes: &[KeyHash],
-        wants_values: bool,
-    ) -> Result<(Vec<Found>, Shards<'_>)> {
-        let mut numbers: Vec<usize> = hashes.iter().map(|hash| hash.shard).collect();
-        numbers.sort_unstable();
-        numbers.dedup();
-        let mut found: Vec<Option<Found>> = hashes.iter().map(|_| None).collect();
-        loop {
-            for ((found, key), hash) in found.iter_mut().zip(keys).zip(hashes) {
-                if found.is_none() {
-                    *found = Some(self.find(*hash, key, wants_values)?);
-                }
-            }
-            let shards: Shards<'_> = numbers.iter().map(|number| (*number, self.index.lock_shard(*number))).collect();
-            // Repeat the lookup only for keys that changed meanwhile, so that the loop ends even during a compaction.
-            for (slot, hash) in found.iter_mut().zip(hashes) {
-                let place = shards.binary_search_by_key(&hash.shard, |(shard, _)| *shard).expect("it was locked");
-                let shard = &shards[place].1;
-                if slot.as_ref().is_some_and(|found| !found.candidates.are_unchanged_in(shard, *hash)) {
-                    *slot = None;
-                }
-            }
-            if found.iter().all(Option::is_some) {
-                return Ok((found.into_iter().flatten().collect(), shards));
-            }
+        if found.iter().all(Option::is_some) {
+            return Ok((found.into_iter().flatten().collect(), shards));
         }
     }
 }
 
 /// The last mutation of each key, in order.
-fn last_of_each_key(mutations: &[Mutation]) -> Vec<&Mutation> {
+pub(super) fn last_of_each_key(mutations: &[Mutation]) -> Vec<&Mutation> {
     let last: HashMap<&[u8], usize> =
         mutations.iter().enumerate().map(|(place, mutation)| (mutation.key(), place)).collect();
     let is_last = |(place, mutation): &(usize, &Mutation)| last[mutation.key()] == *place;

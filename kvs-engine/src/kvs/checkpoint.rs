@@ -35,12 +35,12 @@
 //! Version 3, which has no deltas, is also readable.
 
 mod block;
+pub(super) mod checkpointer;
 mod delta;
 mod last_checkpoint;
 mod lines;
 mod reader;
 pub(super) mod scheduler;
-mod write;
 mod writer;
 
 use std::collections::BTreeMap;
@@ -50,9 +50,10 @@ use super::index::{HashKey, Index, SHARDS, Shard};
 use super::location::MAX_SLOTS;
 use crate::log::recovery::StoredManifest;
 use crate::log::recovery::checkpoint_state::{CheckpointState, CoveredSegment};
+use crate::maintenance::verify::FindingKind;
 use crate::parallel;
 use crate::storage::Storage;
-use crate::verify::FindingKind;
+pub(super) use last_checkpoint::LastCheckpoint;
 pub(crate) use lines::Unusable;
 use lines::{Covered, INVALID_LINE, Payload};
 use reader::Reader;
@@ -73,10 +74,8 @@ pub(super) struct Start {
     pub(super) known: CheckpointState,
     /// For each segment number, the size in bytes of the removal records that a compaction could not drop.
     pub(super) kept_bytes: BTreeMap<u64, u64>,
-    /// The size in bytes of the checkpoint's first part, which has all entries; 0 without a checkpoint.
-    pub(super) full_bytes: u64,
-    /// The total size of the checkpoint's complete parts, in bytes.
-    pub(super) bytes: u64,
+    /// The sizes of the complete parts; zero without a checkpoint.
+    pub(super) last: LastCheckpoint,
     /// The size in bytes of an incomplete part at the end of the file.
     pub(super) torn_bytes: u64,
 }
@@ -88,8 +87,7 @@ impl Start {
             index: Index::new(HashKey::random()),
             known: CheckpointState::default(),
             kept_bytes: BTreeMap::new(),
-            full_bytes: 0,
-            bytes: 0,
+            last: LastCheckpoint::default(),
             torn_bytes: 0,
         }
     }
@@ -132,7 +130,8 @@ pub(super) fn read(storage: &dyn Storage, stored: &StoredManifest) -> Result<Sta
         bytes = reader.offset;
     }
     let index = Index::new(HashKey(hash_key.to_be_bytes()));
-    let mut start = Start { index, full_bytes, bytes, torn_bytes: file_bytes - bytes, ..Start::empty() };
+    let last = LastCheckpoint { full_bytes, bytes, ..LastCheckpoint::default() };
+    let mut start = Start { index, last, torn_bytes: file_bytes - bytes, ..Start::empty() };
     let newest = parts.last().expect("the first is there");
     start.known.sequence = newest.sequence;
     // Count the segments of older parts too. If a later crash damages the newest part, recovery uses an older part, so

@@ -1,26 +1,30 @@
-//! Runs compactions, which rewrite the segments that have a lot of reclaimable space while reads and writes continue.
+//! `Compactor` rewrites the segments that have a lot of reclaimable space, while reads and writes continue.
 //!
 //! Compactions start when enough space is reclaimable ([`trigger`]), and continue until another one would free too
-//! little. [`picker`] chooses the segments, [`step`] rewrites them, and [`state`] wakes the thread.
+//! little. [`picker`] chooses the segments, and [`step`] rewrites them. Checkpoints are written between steps.
 
 mod picker;
-pub(in crate::kvs) mod rate_limiter;
-pub(in crate::kvs) mod state;
+pub(super) mod rate_limiter;
 mod step;
-pub(in crate::kvs) mod trigger;
-pub(in crate::kvs) mod window;
+pub(super) mod trigger;
 
 use std::time::{Duration, Instant};
 
-use super::core::Core;
+use super::background::Background;
+use super::checkpoint::checkpointer::Checkpointer;
+use super::index::Index;
+use super::response::StoreLog;
+use super::usage::Usage;
 use crate::error::{Error, Result};
 use crate::log::segments::segment::Segment;
-use crate::repeated::Repeated;
-use crate::stats::observe;
+use crate::log_throttle::LogThrottle;
+use crate::options::Options;
+use crate::stats::{Stats, microseconds, observe};
 use crate::sync::atomic::Ordering;
-use crate::sync::{Arc, PoisonError};
+use crate::sync::{Arc, Lock as _, Mutex};
 use picker::{choose, damage_pins_removals, fitting, gain_bytes, is_recently_damaged, is_worth_compacting};
-use state::microseconds;
+use rate_limiter::RateLimiter;
+use step::Step;
 use trigger::{is_due, missing_bytes};
 
 /// How often the compaction thread checks for work even if it was not woken. A full disk may have space again, or a
@@ -41,18 +45,28 @@ const MIN_GAIN_PERCENT: u64 = 10;
 /// While the disk is full and writes are refused, a step must free only this percentage of what it reads.
 const MIN_GAIN_PERCENT_WHEN_FULL: u64 = 1;
 
-impl Core {
-    /// The loop of the compaction thread.
-    pub(super) fn run_compactions(&self) {
+pub(super) struct Compactor {
+    pub(super) index: Arc<Index>,
+    pub(super) log: Arc<StoreLog>,
+    pub(super) usage: Arc<Usage>,
+    pub(super) background: Arc<Background>,
+    pub(super) checkpointer: Checkpointer,
+    pub(super) options: Options,
+    /// The statistics about recovery and compactions. This lock is never held together with another lock or across I/O.
+    pub(super) counters: Mutex<Stats>,
+}
+
+impl Compactor {
+    /// The loop of the background thread. Calls `remove_expired` before each check for work.
+    pub(super) fn run(&self, mut remove_expired: impl FnMut()) {
         let mut retry = RETRY;
-        let failures = Repeated::default();
+        let failures = LogThrottle::default();
         let mut awaits_seal = false;
-        let mut next_expiry_search = Instant::now();
-        while !self.compaction.wait(POLL_INTERVAL) {
+        while self.background.wait(POLL_INTERVAL).is_ok() {
             if self.log.commit.poisoned().is_some() {
                 return;
             }
-            self.remove_expired(&mut next_expiry_search);
+            remove_expired();
             // Keep checking while a segment that is worth compacting is not sealed yet, and check once more after it
             // has been sealed.
             let awaited_seal = std::mem::replace(&mut awaits_seal, self.awaits_seal());
@@ -67,7 +81,7 @@ impl Core {
                 let retry_s = retry.as_secs();
                 tracing::warn!(%error, failed, retry_s, "a compaction failed and will be retried; no data was lost");
             }
-            if self.compaction.pause(retry) {
+            if self.background.pause(retry).is_err() {
                 return;
             }
             retry = if error.is_temporary() { RETRY } else { (retry * 2).min(MAX_RETRY) };
@@ -78,8 +92,8 @@ impl Core {
     /// segment must be reported again.
     fn may_have_work(&self) -> bool {
         let is_retry_due = |segment: &Arc<Segment>| segment.is_damaged() && !is_recently_damaged(segment);
-        self.compaction.is_over_wake_threshold(self.unused_bytes())
-            || self.checkpoints.is_due()
+        self.usage.is_over_wake_threshold()
+            || self.checkpointer.scheduler.is_due()
             || self.log.space.is_read_only()
             || self.log.segments.all().iter().any(is_retry_due)
     }
@@ -99,37 +113,37 @@ impl Core {
 
     /// Compacts until too little space is reclaimable, or until another compaction would free too little.
     fn compact_while_due(&self) -> Result<()> {
-        let _running = self.compaction.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let _running = self.background.begin_job();
         let done = self.compact_step_by_step();
-        self.checkpoint_when_due();
+        self.checkpointer.write_when_due();
         self.log.segments.delete_reusable();
         done
     }
 
     fn compact_step_by_step(&self) -> Result<()> {
         loop {
-            self.checkpoint_when_due();
+            self.checkpointer.write_when_due();
             let segments = self.log.segments.all();
             let sum = |bytes: fn(&Segment) -> u64| segments.iter().map(|segment| bytes(segment)).sum::<u64>();
             let (record_bytes, kept_bytes) = (sum(Segment::record_bytes), sum(Segment::kept_bytes));
             let dead_bytes = sum(|segment| if is_recently_damaged(segment) { 0 } else { segment.dead_bytes() });
-            self.record_bytes.store(record_bytes, Ordering::Relaxed);
-            self.compaction.kept_bytes.store(kept_bytes, Ordering::Relaxed);
+            self.usage.record_bytes.store(record_bytes, Ordering::Relaxed);
+            self.usage.kept_bytes.store(kept_bytes, Ordering::Relaxed);
             // Read this before compacting: space that becomes reclaimable during the compaction must count towards the
             // next wake-up.
-            let unused_bytes = self.unused_bytes();
+            let unused_bytes = self.usage.unused_bytes();
             let is_due = |bytes| is_due(bytes, record_bytes, &self.options);
             let is_wanted = is_due(dead_bytes) || self.can_relieve_full_disk(&segments);
             // Release the segments: their files are deleted only when nothing refers to them.
             drop(segments);
-            let has_gained = !self.compaction.is_stopping()
+            let has_gained = !self.background.is_closed()
                 && (is_wanted && self.compact_dead()? || is_due(kept_bytes) && self.drop_removals()?);
             if !has_gained {
                 let more_bytes = match is_due(dead_bytes) {
                     true => self.options.compaction_threshold_bytes,
                     false => missing_bytes(dead_bytes, record_bytes, &self.options).max(1),
                 };
-                self.compaction.set_wake_threshold(unused_bytes.saturating_add(more_bytes));
+                self.usage.wake_threshold_bytes.store(unused_bytes.saturating_add(more_bytes), Ordering::Relaxed);
                 return Ok(());
             }
         }
@@ -152,7 +166,7 @@ impl Core {
     fn compact_dead(&self) -> Result<bool> {
         let choose = || {
             // The output must fit into the free space or into the ballast.
-            let room_bytes = self.storage.free_bytes().max(self.options.segment_bytes);
+            let room_bytes = self.log.storage.free_bytes().max(self.options.segment_bytes);
             choose(self.log.segments.all(), self.min_gain_percent(), self.options.segment_bytes, room_bytes)
         };
         let mut inputs = choose();
@@ -191,8 +205,8 @@ impl Core {
 
     /// Rewrites all segments with reclaimable space or removals.
     pub(super) fn compact_all(&self) -> Result<()> {
-        let _running = self.compaction.running.lock().unwrap_or_else(PoisonError::into_inner);
-        self.check_open()?;
+        let _running = self.background.begin_job();
+        self.background.check_open()?;
         // A full compaction must include the newest records. So wait without a time limit until the active segment is
         // sealed.
         self.retire_active(Duration::MAX);
@@ -202,14 +216,14 @@ impl Core {
         // Damaged segments come last, so that the caller gets their error after all others are rewritten.
         let (damaged, sound) = left.into_iter().partition(|segment| segment.is_damaged());
         let done = self.rewrite(sound).and_then(|()| self.rewrite(damaged));
-        self.checkpoint_when_due();
+        self.checkpointer.write_when_due();
         self.log.segments.delete_reusable();
         // Wait until the files are deleted, so that the caller can use the freed space at once.
         self.log.await_space();
         // Writers did not wake the compaction thread during this compaction, and there may be no further write. So wake
         // the thread here.
-        self.compaction.set_wake_threshold(0);
-        self.compaction.wake();
+        self.usage.wake_threshold_bytes.store(0, Ordering::Relaxed);
+        self.background.wake();
         done
     }
 
@@ -218,7 +232,7 @@ impl Core {
     fn rewrite(&self, mut left: Vec<Arc<Segment>>) -> Result<()> {
         let mut without_space = Vec::new();
         while !left.is_empty() {
-            self.checkpoint_when_due();
+            self.checkpointer.write_when_due();
             let inputs: Vec<_> = left.drain(..fitting(&left, self.options.segment_bytes)).collect();
             match self.compact(&inputs) {
                 Err(Error::NoSpace) => without_space.extend(inputs),
@@ -234,11 +248,19 @@ impl Core {
         let asked = Instant::now();
         while segment.sealed.get().is_none() {
             let is_blocked = self.log.is_seal_deferred() || self.log.commit.poisoned().is_some();
-            if is_blocked || asked.elapsed() > longest || self.compaction.pause(SEAL_POLL) {
+            if is_blocked || asked.elapsed() > longest || self.background.pause(SEAL_POLL).is_err() {
                 return false;
             }
         }
         true
+    }
+
+    /// Applies the rate limit after `bytes` bytes of input.
+    fn throttle(&self, limiter: &mut RateLimiter, bytes: u64) -> Result<()> {
+        let bytes_per_second = self.usage.background_bytes_per_second(self.log.space.is_read_only(), &self.options);
+        let pause = limiter.count(bytes, bytes_per_second);
+        self.counters.locked().compaction_throttled_us += microseconds(pause);
+        self.background.pause(pause)
     }
 
     /// Replaces segments by a new one with their live records; returns whether the compaction freed at least the
@@ -246,24 +268,21 @@ impl Core {
     fn compact(&self, inputs: &[Arc<Segment>]) -> Result<bool> {
         let started = Instant::now();
         let min_percent = self.min_gain_percent();
-        self.compaction.compacting.store(true, Ordering::Relaxed);
-        let mut done = self.compact_once(inputs);
-        if matches!(done, Err(Error::NoSpace)) {
-            self.log.space.lend_ballast();
-            done = self.compact_once(inputs);
-            self.log.space.end_loan();
-        }
+        self.usage.is_compacting.store(true, Ordering::Relaxed);
+        let throttle = &|limiter: &mut _, bytes| self.throttle(limiter, bytes);
+        let step = Step { index: &self.index, log: &self.log, usage: &self.usage, throttle };
+        let done = self.log.with_ballast(|_| step.run(inputs));
         self.log.retry_after_freeing_space();
-        self.compaction.compacting.store(false, Ordering::Relaxed);
-        let (read_bytes, written_bytes) = done.inspect_err(|_| self.counters().compaction_failures += 1)?;
+        self.usage.is_compacting.store(false, Ordering::Relaxed);
+        let (read_bytes, written_bytes) = done.inspect_err(|_| self.counters.locked().compaction_failures += 1)?;
         let (took, reclaimed_bytes) = (started.elapsed(), read_bytes.saturating_sub(written_bytes));
-        let mut counters = self.counters();
+        let mut counters = self.counters.locked();
         counters.compactions += 1;
         counters.compaction_us += microseconds(took);
         counters.compaction_reclaimed_bytes += reclaimed_bytes;
         drop(counters);
         // Ignore the result: the compaction checks by itself whether a checkpoint is due.
-        self.checkpoints.count(written_bytes);
+        self.checkpointer.scheduler.count(written_bytes);
         observe(self.options.observer.as_ref(), |observer| observer.compacted(took, read_bytes, written_bytes));
         tracing::debug!(read_bytes, written_bytes, took_us = microseconds(took), "compacted");
         Ok(reclaimed_bytes * 100 >= read_bytes * min_percent)
@@ -274,4 +293,23 @@ impl Core {
 mod tests {
     mod damaged;
     mod readers;
+
+    use crate::storage::MemoryStorage;
+    use crate::sync::Arc;
+    use crate::{KvStore, KvsEngine as _, Options};
+
+    /// The lengths put line ends before, at and after the ends of the 256 KiB that a compaction reads at once.
+    #[test]
+    fn lines_of_any_length_are_copied_completely() {
+        const READ_BYTES: usize = 256 * 1024;
+        let lengths = [10, READ_BYTES - 200, 5, 3 * READ_BYTES, 0, 100_000, READ_BYTES, 7];
+        let store = KvStore::open_storage(Arc::new(MemoryStorage::new()), Options::default()).unwrap();
+        store.set("0", "overwritten").unwrap();
+        lengths.iter().for_each(|length| store.set(length.to_string(), vec![b'{'; *length]).unwrap());
+        store.compact().unwrap();
+        assert!(store.stats().compactions > 0);
+        for length in lengths {
+            assert!(store.get(length.to_string()).unwrap() == Some(vec![b'{'; length]), "{length} bytes");
+        }
+    }
 }

@@ -1,19 +1,29 @@
-//! Defines `Core`, the state that the handles and threads of a store share.
+//! `Core` connects the components of an open store. It checks each operation and passes it to the right component.
 
+use std::path::PathBuf;
+use std::time::Instant;
+
+use super::background::Background;
+use super::checkpoint::Start;
+use super::checkpoint::checkpointer::Checkpointer;
 use super::checkpoint::scheduler::CheckpointScheduler;
-use super::compaction::state::State;
-use super::compaction::trigger::bytes_per_second;
-use super::index::Index;
+use super::compaction::Compactor;
+use super::compaction::trigger::backlog_bytes;
+use super::expiry::ExpiryRemover;
+use super::mutate::{PENDING, Writer};
+use super::read::Reader;
+use super::response::{StoreLog, respond_when_visible, wait, wait_until_visible};
+use super::update::Updater;
+use super::usage::Usage;
 use crate::completion::Completion;
 use crate::error::{Error, Result};
-use crate::log::Log;
-use crate::log::commit::Waiter;
-use crate::operation::{Operation, Outcome};
+use crate::log::segments::missing::missing_files;
+use crate::log::segments::segment::Segment;
+use crate::operation::{Mutation, Operation, Outcome};
 use crate::options::Options;
 use crate::stats::Stats;
-use crate::storage::Storage;
-use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use crate::sync::{Arc, Mutex, MutexGuard, PoisonError, StdArc};
+use crate::sync::atomic::{AtomicU64, Ordering};
+use crate::sync::{Arc, Lock as _, Mutex, StdArc};
 
 /// Whether a store was opened read-only or for writing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,60 +32,76 @@ pub(super) enum Access {
     Write,
 }
 
-/// State shared by handles and threads.
-pub(super) struct Core {
-    pub(super) storage: Arc<dyn Storage>,
-    pub(super) options: Options,
-    pub(super) index: Index,
-    pub(super) log: Log<PendingResponse>,
-    /// The size in bytes of all records (`record_bytes`) and of the records that the index refers to (`live_bytes`).
-    /// These approximate totals only decide when to wake the compaction thread, which then sums the segments.
-    pub(super) record_bytes: AtomicU64,
-    pub(super) live_bytes: AtomicU64,
-    /// The number of index entries (`keys`) and the memory of the index's tables (`index_bytes`). These are atomics so
-    /// that statistics need no shard lock: an append holds that lock for as long as the disk hangs.
-    pub(super) keys: AtomicU64,
-    pub(super) index_bytes: AtomicU64,
-    pub(super) compaction: State,
-    pub(super) checkpoints: CheckpointScheduler,
-    /// Statistics about recovery, compactions and checkpoints. This lock is never held together with another lock or
-    /// across I/O.
-    pub(super) counters: Mutex<Stats>,
-    pub(super) access: Access,
-    pub(super) closed: AtomicBool,
-    /// Locks the directory against other processes until the store is closed and all copies of the lock are dropped.
-    pub(super) lock: Mutex<Option<DirectoryLock>>,
-    /// A test sets this flag to cause a panic after the next record is appended, before the index refers to it.
-    #[cfg(test)]
-    pub(super) fault: AtomicBool,
-}
-
 /// Locks the directory against other processes until the last copy is dropped.
 pub(super) type DirectoryLock = StdArc<dyn Send + Sync>;
 
-/// A response that waits until the data it depends on is durable.
-pub(super) struct PendingResponse {
-    pub(super) completion: Completion,
-    pub(super) result: Result<Outcome>,
-}
-
-impl Waiter for PendingResponse {
-    fn notify(self, committed: Result<()>) {
-        self.completion.complete(committed.and(self.result));
-    }
+/// The components of a store, shared by its handles and threads.
+pub(super) struct Core {
+    pub(super) reader: Reader,
+    pub(super) writer: Arc<Writer>,
+    pub(super) updater: Updater,
+    pub(super) remover: ExpiryRemover,
+    pub(super) compactor: Compactor,
+    pub(super) background: Arc<Background>,
+    /// Locks the directory against other processes until the store is closed and all copies of the lock are dropped.
+    lock: Mutex<Option<DirectoryLock>>,
 }
 
 impl Core {
-    /// Returns [`Error::Closed`] if the store is closing or closed.
-    pub(super) fn check_open(&self) -> Result<()> {
-        if self.closed.load(Ordering::Acquire) { Err(Error::Closed) } else { Ok(()) }
+    /// Builds the components from a recovered log and its index. `recovery` has the statistics of the recovery.
+    pub(super) fn new(
+        log: StoreLog,
+        start: Start,
+        recovery: Stats,
+        options: Options,
+        access: Access,
+        lock: DirectoryLock,
+    ) -> Self {
+        let (index, log, background) = (Arc::new(start.index), Arc::new(log), Arc::new(Background::default()));
+        let usage = Arc::new(Usage::of(&index, &log.segments.all()));
+        let scheduler = Arc::new(CheckpointScheduler::new(
+            options.checkpoint_bytes,
+            start.last.full_bytes,
+            recovery.replayed_bytes,
+        ));
+        let reader = Reader { index: Arc::clone(&index), log: Arc::clone(&log), clock: options.clock.clone() };
+        let writer = Arc::new(Writer {
+            reader: reader.clone(),
+            usage: Arc::clone(&usage),
+            checkpoints: Arc::clone(&scheduler),
+            background: Arc::clone(&background),
+            #[cfg(test)]
+            fault: false.into(),
+        });
+        let updater =
+            Updater { writer: Arc::clone(&writer), limits: options.limits, is_read_only: access == Access::Read };
+        let remover = ExpiryRemover {
+            reader: reader.clone(),
+            updater: updater.clone(),
+            background: Arc::clone(&background),
+            replicate: options.remove_expired.clone(),
+        };
+        let checkpointer = Checkpointer {
+            index: Arc::clone(&index),
+            log: Arc::clone(&log),
+            usage: Arc::clone(&usage),
+            background: Arc::clone(&background),
+            scheduler,
+            options: options.clone(),
+            last: Mutex::new(start.last),
+            parts: AtomicU64::new(0),
+        };
+        let counters = Mutex::new(recovery);
+        let compactor =
+            Compactor { index, log, usage, background: Arc::clone(&background), checkpointer, options, counters };
+        Self { reader, writer, updater, remover, compactor, background, lock: Mutex::new(Some(lock)) }
     }
 
-    /// Refuses every access to a closed store, and writes to a store that was opened for reading.
-    pub(super) fn check_access(&self, wanted: Access) -> Result<()> {
-        self.check_open()?;
-        if (self.access, wanted) == (Access::Read, Access::Write) {
-            let context = format!("{} was opened for reading", self.storage.path("").display());
+    /// Refuses writes to a store that is closed, or that was opened for reading.
+    pub(super) fn check_writable(&self) -> Result<()> {
+        self.background.check_open()?;
+        if self.updater.is_read_only {
+            let context = format!("{} was opened for reading", self.reader.log.storage.path("").display());
             return Err(Error::io(context, std::io::ErrorKind::ReadOnlyFilesystem.into()));
         }
         Ok(())
@@ -83,18 +109,83 @@ impl Core {
 
     /// Refuses an operation that is too large, or that the store does not allow at present.
     pub(super) fn check(&self, operation: &Operation) -> Result<()> {
-        self.options.limits.check_operation(operation)?;
-        self.check_access(if matches!(operation, Operation::Get { .. }) { Access::Read } else { Access::Write })
+        self.updater.limits.check_operation(operation)?;
+        if matches!(operation, Operation::Get { .. }) { self.background.check_open() } else { self.check_writable() }
     }
 
-    /// Starts an operation and blocks until its response arrives.
-    pub(super) fn wait(&self, begin: impl FnOnce(Completion)) -> Result<Outcome> {
-        let (completion, waiter) = Completion::awaited();
-        begin(completion);
-        if !waiter.has_result() {
-            self.log.commit.commit();
+    /// Starts an operation. Its response waits until the data is durable; the caller requests the commit of a write.
+    pub(super) fn begin(&self, operation: Operation, completion: Completion) {
+        let mut completion = Some(completion);
+        let written = match operation {
+            Operation::Get { key } => return self.get(key, completion.take().expect(PENDING)),
+            Operation::Set { key, value } => self.writer.set(&Mutation::Set { key, value }, &mut completion),
+            Operation::Remove { key } => self.writer.remove(key, &mut completion),
+            Operation::Batch(mutations) => self.writer.batch(&mutations, &mut completion),
+            operation => return self.updater.decide(operation, completion.take().expect(PENDING)),
+        };
+        self.writer.refuse(written, completion);
+    }
+
+    fn get(&self, key: Vec<u8>, completion: Completion) {
+        let log = &self.reader.log;
+        match self.reader.get(&key) {
+            Ok(Some((value, sequence))) => respond_when_visible(log, sequence, Ok(Outcome::Value(value)), completion),
+            Ok(None) => {
+                self.remover.read_expired(Operation::Get { key }, completion);
+                log.commit.request_commit();
+            }
+            Err(error) => completion.complete(Err(error)),
         }
-        waiter.wait()
+    }
+
+    /// Runs an operation and blocks until its data is durable. A get of a durable value needs no completion.
+    pub(super) fn execute(&self, operation: Operation) -> Result<Outcome> {
+        let log = &self.reader.log;
+        let Operation::Get { key } = &operation else {
+            return wait(log, |completion| self.begin(operation, completion));
+        };
+        match self.reader.get(key)? {
+            Some((value, sequence)) => wait_until_visible(log, sequence).map(|()| Outcome::Value(value)),
+            None => wait(log, |completion| self.remover.read_expired(operation, completion)),
+        }
+    }
+
+    /// The loop of the background thread.
+    pub(super) fn run_background(&self) {
+        let mut next_search = Instant::now();
+        // Earlier writes may have made enough space reclaimable, and no further write may come to wake this thread.
+        self.background.wake();
+        self.compactor.run(|| self.remover.remove_expired(&mut next_search));
+    }
+
+    pub(super) fn stats(&self) -> Stats {
+        let Compactor { log, usage, checkpointer, options, counters, .. } = &self.compactor;
+        // Read the counters first, so that the sizes include the effect of every counted compaction and checkpoint.
+        let (counters, checkpoints) = (*counters.locked(), checkpointer.parts.load(Ordering::Acquire));
+        let checkpoint_bytes = checkpointer.last.locked().bytes;
+        let segments = log.segments.all();
+        let (appended_bytes, syncs) = log.commit.counters();
+        let sum = |bytes: fn(&Segment) -> u64| segments.iter().map(|one| bytes(one)).sum::<u64>();
+        let live_bytes = sum(|segment| segment.live_bytes.load(Ordering::Relaxed));
+        let record_bytes = sum(Segment::record_bytes);
+        let dead_bytes = record_bytes.saturating_sub(live_bytes);
+        Stats {
+            keys: usage.keys.load(Ordering::Relaxed),
+            live_bytes: live_bytes.min(record_bytes),
+            dead_bytes,
+            compaction_backlog_bytes: backlog_bytes(dead_bytes, sum(Segment::kept_bytes), record_bytes, options),
+            disk_bytes: sum(Segment::disk_bytes) + log.space.ballast_bytes() + checkpoint_bytes,
+            segments: segments.len() as u64,
+            damaged_segments: segments.iter().filter(|segment| segment.is_damaged()).count() as u64,
+            index_bytes: usage.index_bytes.load(Ordering::Relaxed),
+            appended_bytes,
+            syncs,
+            compacting: usage.is_compacting.load(Ordering::Relaxed),
+            read_only: log.space.is_read_only(),
+            append_stall_us: log.commit.stall_us(),
+            checkpoints,
+            ..counters
+        }
     }
 
     /// Keeps the directory locked until the result is dropped, even if the store is closed meanwhile. Call this before
@@ -104,40 +195,27 @@ impl Core {
     /// # Errors
     /// [`Error::Closed`].
     pub(super) fn hold_directory_lock(&self) -> Result<DirectoryLock> {
-        let lock = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
-        lock.clone().filter(|_| !self.closed.load(Ordering::Acquire)).ok_or(Error::Closed)
-    }
-
-    pub(super) fn counters(&self) -> MutexGuard<'_, Stats> {
-        self.counters.lock().unwrap_or_else(PoisonError::into_inner)
+        self.lock.locked().clone().filter(|_| !self.background.is_closed()).ok_or(Error::Closed)
     }
 
     /// Refuses further operations and stops the store's threads, which the caller joins.
     pub(super) fn stop(&self) {
-        self.closed.store(true, Ordering::Release);
-        self.compaction.stop();
-        self.log.close();
+        self.background.close();
+        self.reader.log.close();
     }
 
-    /// The size in bytes of the records that the index does not refer to, which are obsolete values and removals.
-    pub(super) fn unused_bytes(&self) -> u64 {
-        self.record_bytes.load(Ordering::Relaxed).saturating_sub(self.live_bytes.load(Ordering::Relaxed))
-    }
-
-    /// Counts bytes of appended records, and wakes the compaction thread if a compaction or a checkpoint may be due.
-    pub(super) fn count_appended(&self, bytes: u64) {
-        self.record_bytes.fetch_add(bytes, Ordering::Relaxed);
-        self.compaction.maybe_wake(self.unused_bytes());
-        if self.checkpoints.count(bytes) {
-            self.compaction.wake();
-        }
-    }
-
-    /// The current rate limit of background work. Read it again at every step, because it increases if compactions are
-    /// behind.
-    pub(super) fn background_bytes_per_second(&self) -> u64 {
-        let dead_bytes = self.unused_bytes().saturating_sub(self.compaction.kept_bytes.load(Ordering::Relaxed));
-        let record_bytes = self.record_bytes.load(Ordering::Relaxed);
-        bytes_per_second(dead_bytes, record_bytes, self.log.space.is_read_only(), &self.options)
+    /// Seals the log, writes a checkpoint and unlocks the directory; returns the files that are missing. Call it after
+    /// the store's threads have ended.
+    pub(super) fn seal(&self) -> Result<Vec<PathBuf>> {
+        // Wait for a compaction that runs on a caller's thread: sealing must be the manifest's last change.
+        let (log, _running) = (&self.reader.log, self.background.begin_job());
+        let sealed = match self.updater.is_read_only {
+            true => Ok(()),
+            false => log.seal_all().inspect(|()| self.compactor.checkpointer.write_at_close()),
+        };
+        let missing = sealed.map(|()| missing_files(&log.segments, |_| false));
+        // From here on, only callers of `hold_directory_lock` access the directory.
+        drop(self.lock.locked().take());
+        missing
     }
 }

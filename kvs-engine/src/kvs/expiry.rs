@@ -1,4 +1,4 @@
-//! Removes expired keys in the background, to free their space. Readers do not depend on this removal: they treat an
+//! `ExpiryRemover` removes expired keys, to free their space. Readers do not depend on this removal: they treat an
 //! expired key as missing at once.
 //!
 //! No list of expiring keys is kept in memory. Instead, a segment is searched when its first key expires, and again
@@ -7,16 +7,19 @@
 
 use std::time::{Duration, Instant};
 
-use super::compaction::window::Window;
-use super::core::Core;
+use super::background::Background;
+use super::read::Reader;
+use super::record;
+use super::update::Updater;
 use crate::completion::Completion;
-use crate::error::{Error, Result};
-use crate::kvs::record;
-use crate::log::format::{frame, group};
+use crate::error::Result;
+use crate::log::format::group;
+use crate::log::lines::{Found, Lines};
 use crate::log::segments::segment::Segment;
 use crate::operation::Operation;
+use crate::options::RemoveExpired;
+use crate::sync::Arc;
 use crate::sync::atomic::Ordering;
-use crate::sync::{Arc, PoisonError};
 
 /// After each search, the thread pauses for this many times the duration of the search.
 const PAUSE_FACTOR: u32 = 20;
@@ -35,21 +38,29 @@ const KEYS_AT_ONCE: usize = 100;
 /// The time limit of one search. It is checked between segments.
 const MAX_SEARCH_TIME: Duration = Duration::from_millis(500);
 
-impl Core {
+pub(super) struct ExpiryRemover {
+    pub(super) reader: Reader,
+    pub(super) updater: Updater,
+    pub(super) background: Arc<Background>,
+    /// See [`Options::remove_expired`](crate::Options::remove_expired).
+    pub(super) replicate: Option<RemoveExpired>,
+}
+
+impl ExpiryRemover {
     /// Searches the segments that may have expired keys, and removes these keys. Does nothing before the time
     /// `next_search`, and sets that time for the next call.
     pub(super) fn remove_expired(&self, next_search: &mut Instant) {
-        if !self.log.segments.may_have_expiry() || Instant::now() < *next_search {
+        if !self.reader.log.segments.may_have_expiry() || Instant::now() < *next_search {
             return;
         }
         // Wait for a compaction on another thread: the index does not refer to its output yet, so a search would miss
         // the keys in that segment.
-        let _running = self.compaction.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let _running = self.background.begin_job();
         let began = Instant::now();
-        let now = self.options.clock.now();
+        let now = self.reader.clock.now();
         let mut factor = PAUSE_FACTOR;
         for segment in self.segments_to_search(now) {
-            if self.compaction.is_stopping() || began.elapsed() > MAX_SEARCH_TIME {
+            if self.background.is_closed() || began.elapsed() > MAX_SEARCH_TIME {
                 factor = PAUSE_FACTOR_BEHIND;
                 break;
             }
@@ -65,7 +76,7 @@ impl Core {
 
     /// The segments in which a key may have expired, beginning with the earliest expiry.
     fn segments_to_search(&self, now: u64) -> Vec<Arc<Segment>> {
-        let mut due = self.log.segments.all();
+        let mut due = self.reader.log.segments.all();
         due.retain(|segment| segment.first_expiry.load(Ordering::Relaxed) <= now);
         // Writers change the times meanwhile, so read each sort key only once.
         due.sort_by_cached_key(|segment| segment.first_expiry.load(Ordering::Relaxed));
@@ -79,22 +90,17 @@ impl Core {
         segment.first_expiry.swap(u64::MAX, Ordering::AcqRel);
         let appended = segment.appended.load(Ordering::Relaxed);
         let end = segment.written.load(Ordering::Acquire);
-        let mut window = Window::new(segment.file.as_ref(), end);
-        let mut offset = segment.header_bytes;
+        let mut lines = Lines::all(&self.reader.log, segment);
         let (mut expired, mut later) = (Vec::new(), Vec::new());
-        while offset < end && !self.closed.load(Ordering::Relaxed) {
-            let failed = |error| Error::io("searching for expired keys", error);
-            let line_offset = offset;
-            let corrupt = |reason: String| segment.corruption(self.storage.as_ref(), line_offset, 0, reason);
-            let line = frame::read_line(window.from(offset).map_err(failed)?);
-            let line = line.map_err(|defect| corrupt(defect.reason().to_owned()))?;
-            offset += line.bytes() as u64;
+        while lines.position().offset < end && !self.background.is_closed() {
+            let Found { offset, line, .. } = lines.next()?;
+            let corrupt = |reason| segment.corruption(self.reader.log.storage.as_ref(), offset, line.sequence, reason);
             if group::announced(line.payload).is_some() {
                 continue;
             }
             for part in record::parts(line.payload).map_err(|error| corrupt(error.to_string()))?.0 {
                 let Some(at) = part.element.expires_at else { continue };
-                if self.live_entry(segment, line_offset, &part.key).is_none() {
+                if self.reader.index.entry_at(segment.slot(), offset, &part.key).is_none() {
                     continue;
                 }
                 if at <= now {
@@ -108,7 +114,7 @@ impl Core {
             }
         }
         self.remove_if_expired(expired);
-        if end < appended || self.log.space.refuses_removals() {
+        if end < appended || self.reader.log.space.refuses_removals() {
             return Ok(now.saturating_add(RETRY_MS));
         }
         let place = later.len() / EXPIRED_SHARE;
@@ -121,15 +127,15 @@ impl Core {
         let mut keys = keys.into_iter();
         while keys.len() > 0 {
             self.read_expired(Operation::get_all(keys.by_ref().take(KEYS_AT_ONCE)), Completion::call(drop));
-            self.log.commit.request_commit();
+            self.reader.log.commit.request_commit();
         }
     }
 
     /// Runs a read that removes its expired keys. A replicated store sends the read through its Raft log.
     pub(super) fn read_expired(&self, operation: Operation, completion: Completion) {
-        match &self.options.remove_expired {
+        match &self.replicate {
             Some(remove) => remove(operation, completion),
-            None => self.decide(operation, completion),
+            None => self.updater.decide(operation, completion),
         }
     }
 }
@@ -155,7 +161,7 @@ mod tests {
     }
 
     fn search(store: &KvStore) {
-        store.core().remove_expired(&mut Instant::now());
+        store.core().remover.remove_expired(&mut Instant::now());
     }
 
     #[test]
@@ -191,8 +197,8 @@ mod tests {
         search(&store);
         // Of the 19 keys that are left, the first expires next.
         let least = KEYS / 2 + 1 + 19 / EXPIRED_SHARE as u64;
-        assert!(store.core().segments_to_search(least - 1).is_empty());
-        assert!(!store.core().segments_to_search(least).is_empty());
+        assert!(store.core().remover.segments_to_search(least - 1).is_empty());
+        assert!(!store.core().remover.segments_to_search(least).is_empty());
     }
 
     /// If the search did not wait, it would miss the keys in the compaction's output, to which the index does not refer
@@ -203,7 +209,7 @@ mod tests {
         let store = open(&MemoryStorage::new(), &now);
         store.set_until("key", "value", 1).unwrap();
         now.store(1, Ordering::SeqCst);
-        let compaction = store.core().compaction.running.lock().unwrap();
+        let compaction = store.core().background.begin_job();
         thread::scope(|scope| {
             let searching = scope.spawn(|| search(&store));
             thread::sleep(Duration::from_millis(50));

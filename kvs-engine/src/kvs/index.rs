@@ -12,6 +12,7 @@ use std::hash::{BuildHasher, RandomState};
 
 use siphasher::sip::SipHasher13;
 
+use super::location::Location;
 use crate::sync::{Mutex, MutexGuard, PoisonError};
 pub(crate) use shard::Shard;
 
@@ -91,6 +92,13 @@ impl Index {
     /// Locks a shard by its number. To lock several, use ascending order.
     pub(crate) fn lock_shard(&self, shard: usize) -> MutexGuard<'_, Shard> {
         self.shards[shard].lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The entry of a key, if it points at the line with this offset in the segment with this slot.
+    pub(crate) fn entry_at(&self, slot: u32, offset: u64, key: &[u8]) -> Option<(KeyHash, Location)> {
+        let hash = self.hash(key);
+        let place = self.lock(hash).candidates(hash).find(|place| place.slot() == slot && place.offset() == offset)?;
+        Some((hash, place))
     }
 
     /// Prefetches the slots that a search for this hash reads.

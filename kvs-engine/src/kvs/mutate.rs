@@ -1,26 +1,29 @@
-//! Applies a mutation: finds the key, locks its shard of the index, appends the record and points the index at it.
-//! `batch.rs` does this for several keys, and `update.rs` for operations that depend on the current values.
+//! `Writer` applies sets, removals and batches: it finds each key, locks its shard of the index, appends the record and
+//! points the index at it. The response waits until the record is durable; the caller requests the commit.
 //!
 //! Invariants: the append and the index update happen under the shard's lock, before another thread can see the key. A
 //! lookup is validated under that lock. So operations on one key take effect in the order of their sequences, a
 //! pipeline reads its own writes, and of two removals of one key only one succeeds.
 
-use super::core::{Core, PendingResponse};
+use super::background::Background;
+use super::batch::{Lines, Shards, find_and_lock_all, last_of_each_key};
+use super::checkpoint::scheduler::CheckpointScheduler;
 use super::index::{KeyHash, Shard};
 use super::location::Location;
-use super::read::Found;
-use super::record;
+use super::read::{Found, Reader};
+use super::record::{self, Write};
+use super::response::{PendingResponse, respond_when_visible};
+use super::usage::Usage;
 use crate::completion::Completion;
 use crate::error::{Error, Result};
-use crate::log::commit::Placed;
 use crate::log::space::Purpose;
-use crate::operation::{Mutation, Operation, Outcome};
-use crate::sync::MutexGuard;
+use crate::operation::{Mutation, Outcome};
 use crate::sync::atomic::Ordering;
+use crate::sync::{Arc, MutexGuard};
 
 /// The text of the error after a panic between the append and the index update. Such a panic poisons the log, because
 /// readers would not find the acknowledged record.
-pub(super) const APPEND_AND_INDEX: &str = "appending a record and updating the index";
+const APPEND_AND_INDEX: &str = "appending a record and updating the index";
 /// The panic message for a missing completion. A mutation hands over its completion only in its last step, so the
 /// completion is never missing.
 pub(super) const PENDING: &str = "the response is still pending";
@@ -28,46 +31,48 @@ pub(super) const PENDING: &str = "the response is still pending";
 /// A key's lookup and the lock of its shard, which keeps the lookup valid.
 type Locked<'a> = (Found, MutexGuard<'a, Shard>);
 
-impl Core {
-    /// Applies a mutation under its key's lock. The response waits until the record is durable, but this does not
-    /// request a commit.
-    pub(super) fn mutate(&self, operation: Operation, completion: Completion) {
-        let mut completion = Some(completion);
-        let done = match operation {
-            Operation::Get { key } => return self.get(key, completion.take().expect(PENDING)),
-            Operation::Set { key, value } => self.set(&Mutation::Set { key, value }, &mut completion),
-            Operation::Remove { key } => self.remove(key, &mut completion),
-            Operation::Batch(mutations) => self.batch(&mutations, &mut completion),
-            operation => return self.decide(operation, completion.take().expect(PENDING)),
-        };
-        if let (Err(error), Some(completion)) = (done, completion) {
-            self.refuse(error, completion);
-        }
-    }
+/// Write access to the keys of a store. Each method takes its `completion` only if it succeeds; after an error, the
+/// caller passes the completion to [`refuse`](Self::refuse).
+pub(super) struct Writer {
+    pub(super) reader: Reader,
+    pub(super) usage: Arc<Usage>,
+    pub(super) checkpoints: Arc<CheckpointScheduler>,
+    pub(super) background: Arc<Background>,
+    /// A test sets this flag to cause a panic after the next record is appended, before the index refers to it.
+    #[cfg(test)]
+    pub(super) fault: crate::sync::atomic::AtomicBool,
+}
 
-    /// Sends the error of a failed write.
-    pub(super) fn refuse(&self, error: Error, completion: Completion) {
-        if matches!(error, Error::NoSpace) && self.log.space.refuses_removals() {
-            // Usually, appending a record wakes the compaction thread. While even removals are refused, no record is
-            // appended, so wake the thread here.
-            self.compaction.wake();
+impl Writer {
+    /// Sends the error of a failed write. Does nothing after a success.
+    pub(super) fn refuse(&self, written: Result<()>, completion: Option<Completion>) {
+        let (Err(error), Some(completion)) = (written, completion) else { return };
+        if matches!(error, Error::NoSpace) && self.reader.log.space.refuses_removals() {
+            // Usually, appending a record wakes the compactor. While even removals are refused, no record is appended,
+            // so wake the compactor here.
+            self.background.wake();
         }
         completion.complete(Err(error));
     }
 
-    fn set(&self, mutation: &Mutation, completion: &mut Option<Completion>) -> Result<()> {
+    pub(super) fn set(&self, mutation: &Mutation, completion: &mut Option<Completion>) -> Result<()> {
         let payload = record::encode(mutation);
         self.write(self.find_and_lock(mutation.key())?, &payload, Purpose::Grow, Ok(Outcome::Done), completion)
     }
 
-    fn remove(&self, key: Vec<u8>, completion: &mut Option<Completion>) -> Result<()> {
+    pub(super) fn remove(&self, key: Vec<u8>, completion: &mut Option<Completion>) -> Result<()> {
         let (found, shard) = self.find_and_lock(&key)?;
         if found.place.is_none() {
             drop(shard);
-            self.respond_when_visible(found.sequence, Err(Error::KeyNotFound), completion.take().expect(PENDING));
+            respond_when_visible(
+                &self.reader.log,
+                found.sequence,
+                Err(Error::KeyNotFound),
+                completion.take().expect(PENDING),
+            );
             return Ok(());
         }
-        let result = if found.is_expired(&self.options.clock) { Err(Error::KeyNotFound) } else { Ok(Outcome::Done) };
+        let result = if found.is_expired(&self.reader.clock) { Err(Error::KeyNotFound) } else { Ok(Outcome::Done) };
         let payload = record::encode(&Mutation::Remove { key });
         self.write((found, shard), &payload, Purpose::Shrink, result, completion)
     }
@@ -83,8 +88,9 @@ impl Core {
         result: Result<Outcome>,
         completion: &mut Option<Completion>,
     ) -> Result<()> {
-        let _poison_on_panic = self.log.commit.or_poison(APPEND_AND_INDEX);
-        let placed = self.append(payload, purpose, result, completion)?;
+        let _poison_on_panic = self.reader.log.commit.or_poison(APPEND_AND_INDEX);
+        let response = |_: &_| PendingResponse { completion: completion.take().expect(PENDING), result };
+        let placed = self.reader.log.commit.append(payload, purpose, response)?;
         let is_set = matches!(purpose, Purpose::Grow);
         let new = is_set.then(|| Location::new(placed.segment.slot(), placed.offset, false, placed.bytes));
         self.update_index(&mut shard, found.hash, found.place, new, placed.sequence);
@@ -93,36 +99,79 @@ impl Core {
         Ok(())
     }
 
+    /// Applies mutations together under the locks of all their keys; the response waits until they are durable.
+    pub(super) fn batch(&self, mutations: &[Mutation], completion: &mut Option<Completion>) -> Result<()> {
+        if mutations.is_empty() {
+            completion.take().expect(PENDING).complete(Ok(Outcome::Done));
+            return Ok(());
+        }
+        let writes: Vec<Write<'_>> = last_of_each_key(mutations).into_iter().map(Write::from).collect();
+        let keys: Vec<&[u8]> = writes.iter().map(|write| write.key).collect();
+        let hashes: Vec<KeyHash> = keys.iter().map(|key| self.reader.index.hash(key)).collect();
+        let lines = Lines::of(&writes, &hashes, false);
+        let (found, shards) = find_and_lock_all(&self.reader, &keys, &hashes, false)?;
+        let places = found.into_iter().map(|found| found.place);
+        self.write_all(&lines, places, shards, Ok(Outcome::Done), completion)
+    }
+
+    /// Appends the lines, and makes the index refer to them. `places` are the locations of the keys' old records.
+    pub(super) fn write_all(
+        &self,
+        lines: &Lines<'_>,
+        mut places: impl Iterator<Item = Option<Location>>,
+        mut shards: Shards<'_>,
+        result: Result<Outcome>,
+        completion: &mut Option<Completion>,
+    ) -> Result<()> {
+        let _poison_on_panic = self.reader.log.commit.or_poison(APPEND_AND_INDEX);
+        let response = || PendingResponse { completion: completion.take().expect(PENDING), result };
+        let placed = self.reader.log.commit.append_group(&lines.payloads, lines.purpose, response)?;
+        for (line, placed) in lines.lines.iter().zip(&placed) {
+            let alone = line.len() == 1;
+            let sets = lines.writes[line.clone()].iter().filter(|write| write.value.is_some()).count();
+            for place in line.clone() {
+                let Write { value, expires_at, .. } = lines.writes[place];
+                let bytes = match alone {
+                    true => placed.bytes,
+                    false => record::counted_bytes(lines.elements[place].len(), Some(sets)),
+                };
+                let new = value.map(|_| Location::new(placed.segment.slot(), placed.offset, !alone, bytes));
+                if let Some(at) = expires_at {
+                    placed.segment.first_expiry.fetch_min(at, Ordering::Release);
+                }
+                let hash = lines.hashes[place];
+                let shard = shards.binary_search_by_key(&hash.shard, |(shard, _)| *shard).expect("it was locked");
+                self.update_index(&mut shards[shard].1, hash, places.next().flatten(), new, placed.sequence);
+            }
+        }
+        drop(shards);
+        self.count_appended(placed.iter().map(|placed| placed.bytes).sum());
+        Ok(())
+    }
+
+    /// Counts bytes of appended records, and wakes the background thread if a compaction or a checkpoint may be due.
+    fn count_appended(&self, bytes: u64) {
+        self.usage.record_bytes.fetch_add(bytes, Ordering::Relaxed);
+        if self.checkpoints.count(bytes) || self.usage.is_over_wake_threshold() {
+            self.background.wake();
+        }
+    }
+
     /// Looks up a key and locks its shard. Repeats this if the key was changed in between.
     fn find_and_lock(&self, key: &[u8]) -> Result<Locked<'_>> {
-        let hash = self.index.hash(key);
+        let hash = self.reader.index.hash(key);
         loop {
             // Do not hold the shard's lock during the lookup, because the lookup may read from the disk.
-            let found = self.find(hash, key, false)?;
-            let shard = self.index.lock(hash);
+            let found = self.reader.find(hash, key, false)?;
+            let shard = self.reader.index.lock(hash);
             if found.candidates.are_unchanged_in(&shard, hash) {
                 return Ok((found, shard));
             }
         }
     }
 
-    /// Appends a record. `result` is sent to `completion` once the record is durable. After an error, the caller still
-    /// has `completion`.
-    pub(super) fn append(
-        &self,
-        payload: &[u8],
-        purpose: Purpose,
-        result: Result<Outcome>,
-        completion: &mut Option<Completion>,
-    ) -> Result<Placed> {
-        self.check_open()?;
-        self.log
-            .commit
-            .append(payload, purpose, |_| PendingResponse { completion: completion.take().expect(PENDING), result })
-    }
-
     /// Replaces a key's old record by its new one in the index, and updates the totals.
-    pub(super) fn update_index(
+    fn update_index(
         &self,
         shard: &mut Shard,
         hash: KeyHash,
@@ -132,16 +181,14 @@ impl Core {
     ) {
         #[cfg(test)]
         assert!(!self.fault.swap(false, Ordering::Relaxed), "a panic injected by a test");
-        let view = self.log.segments.view();
+        let view = self.reader.log.segments.view();
         if let Some(old) = old {
             let segment = view.segment(old.slot());
             segment.live_bytes.fetch_sub(old.charge_bytes(), Ordering::Relaxed);
-            self.live_bytes.fetch_sub(old.charge_bytes(), Ordering::Relaxed);
+            self.usage.live_bytes.fetch_sub(old.charge_bytes(), Ordering::Relaxed);
         }
         if let Some(new) = new {
-            let segment = view.segment(new.slot());
-            segment.live_bytes.fetch_add(new.charge_bytes(), Ordering::Relaxed);
-            self.live_bytes.fetch_add(new.charge_bytes(), Ordering::Relaxed);
+            self.usage.add_live(view.segment(new.slot()), new);
         }
         match (old, new) {
             (Some(old), Some(new)) => {
@@ -151,18 +198,18 @@ impl Core {
             (None, Some(new)) => {
                 let before_bytes = shard.heap_bytes() as u64;
                 shard.insert(hash, new);
-                self.keys.fetch_add(1, Ordering::Relaxed);
+                self.usage.keys.fetch_add(1, Ordering::Relaxed);
                 let after_bytes = shard.heap_bytes() as u64;
                 if after_bytes != before_bytes {
                     // A rebuilt table may be smaller. In that case the difference wraps around, and adding it to the
                     // total still gives the correct result.
-                    self.index_bytes.fetch_add(after_bytes.wrapping_sub(before_bytes), Ordering::Relaxed);
+                    self.usage.index_bytes.fetch_add(after_bytes.wrapping_sub(before_bytes), Ordering::Relaxed);
                 }
             }
             (Some(old), None) => {
                 let removed = shard.remove(hash, old);
                 debug_assert!(removed, "the candidates were compared under this lock");
-                self.keys.fetch_sub(u64::from(removed), Ordering::Relaxed);
+                self.usage.keys.fetch_sub(u64::from(removed), Ordering::Relaxed);
             }
             (None, None) => {}
         }
@@ -179,7 +226,6 @@ mod tests {
     use super::*;
     use crate::log::segments::segment::Segment;
     use crate::storage::MemoryStorage;
-    use crate::sync::Arc;
     use crate::{KvStore, KvsEngine as _, Options};
 
     #[test]
@@ -188,7 +234,7 @@ mod tests {
             let disk = MemoryStorage::new();
             let store = KvStore::open_storage(Arc::new(disk.clone()), Options::default()).unwrap();
             store.set(b"k".to_vec(), b"v".to_vec()).unwrap();
-            store.core().fault.store(true, Ordering::Relaxed);
+            store.core().writer.fault.store(true, Ordering::Relaxed);
             let outcome = catch_unwind(AssertUnwindSafe(|| match change {
                 "set" => store.set(b"k".to_vec(), b"w".to_vec()),
                 "remove" => store.remove(b"k".to_vec()),
@@ -213,7 +259,7 @@ mod tests {
         store.write_batch((0..5_000).map(set).collect()).unwrap();
         store.write_batch((0..5_000).step_by(2).map(remove).collect()).unwrap();
         let stats = store.stats();
-        assert_eq!((stats.keys, stats.index_bytes), store.core().index.size());
+        assert_eq!((stats.keys, stats.index_bytes), store.core().reader.index.size());
     }
 
     /// Writers use this total to detect that a compaction is due. If the total never decreased, no compaction would
@@ -229,8 +275,8 @@ mod tests {
             store.remove("3").unwrap();
             store.compact().unwrap();
             let live_bytes = |segment: Arc<Segment>| segment.live_bytes.load(Ordering::Relaxed);
-            let of_segments: u64 = store.core().log.segments.all().into_iter().map(live_bytes).sum();
-            assert_eq!(store.core().live_bytes.load(Ordering::Relaxed), of_segments, "round {round}");
+            let of_segments: u64 = store.core().reader.log.segments.all().into_iter().map(live_bytes).sum();
+            assert_eq!(store.core().writer.usage.live_bytes.load(Ordering::Relaxed), of_segments, "round {round}");
         }
     }
 }

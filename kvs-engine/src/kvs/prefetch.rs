@@ -6,9 +6,8 @@
 //! slower.
 
 use super::batch;
-use super::core::Core;
-use super::index::KeyHash;
-use super::read::Lookup;
+use super::index::{Index, KeyHash};
+use super::read::{Lookup, Reader};
 use super::record::Elements;
 use crate::log::format::frame;
 use crate::prefetch::{self, LINE_BYTES};
@@ -21,61 +20,58 @@ const RECORD_BYTES: usize = 512;
 /// always covers the whole line, which a reader of any of its mutations must verify.
 const BATCH_BYTES: usize = batch::LINE_BYTES + 256;
 
-impl Core {
-    /// Prefetches everything that looking up these keys needs.
-    pub(super) fn prefetch(&self, keys: &[&[u8]]) {
-        for keys in keys.chunks(KEYS) {
-            for hash in &self.hash_and_prefetch(keys)[..keys.len()] {
-                self.look_up_and_prefetch(*hash);
-            }
+/// Prefetches everything that looking up these keys needs.
+pub(super) fn prefetch(reader: &Reader, keys: &[&[u8]]) {
+    for keys in keys.chunks(KEYS) {
+        for hash in &hash_and_prefetch(&reader.index, keys)[..keys.len()] {
+            look_up_and_prefetch(reader, *hash);
         }
     }
+}
 
-    /// Hashes at most [`KEYS`] keys and prefetches their index slots. A single key is not prefetched, because that
-    /// would save no time.
-    pub(super) fn hash_and_prefetch(&self, keys: &[&[u8]]) -> [KeyHash; KEYS] {
-        let mut hashes = [KeyHash::at(0, 0); KEYS];
-        for (hash, key) in hashes.iter_mut().zip(keys) {
-            *hash = self.index.hash(key);
-            if keys.len() > 1 {
-                self.index.prefetch(*hash);
-            }
+/// Hashes at most [`KEYS`] keys and prefetches their index slots. A single key is not prefetched, because that
+/// would save no time.
+pub(super) fn hash_and_prefetch(index: &Index, keys: &[&[u8]]) -> [KeyHash; KEYS] {
+    let mut hashes = [KeyHash::at(0, 0); KEYS];
+    for (hash, key) in hashes.iter_mut().zip(keys) {
+        *hash = index.hash(key);
+        if keys.len() > 1 {
+            index.prefetch(*hash);
         }
-        hashes
     }
+    hashes
+}
 
-    /// Searches the index for a hash, and prefetches the record of its first entry if the file is mapped.
-    pub(super) fn look_up_and_prefetch(&self, hash: KeyHash) -> Lookup {
-        let lookup = self.look_up(hash);
-        if let Some(place) = lookup.candidates.iter().next()
-            && let Some(file) = lookup.view.segment(place.slot()).mapped()
-        {
-            let offset = usize::try_from(place.offset()).expect("an offset into memory");
-            let length = place.line_bytes_at_most().map_or(BATCH_BYTES, |bytes| bytes.min(RECORD_BYTES));
-            // Align the start to a cache line. Otherwise, stepping by whole cache lines would often skip the record's
-            // last one.
-            prefetch::elements(file, offset - offset % LINE_BYTES..offset + length);
-        }
-        lookup
+/// Searches the index for a hash, and prefetches the record of its first entry if the file is mapped.
+pub(super) fn look_up_and_prefetch(reader: &Reader, hash: KeyHash) -> Lookup {
+    let lookup = reader.look_up(hash);
+    if let Some(place) = lookup.candidates.iter().next()
+        && let Some(file) = lookup.view.segment(place.slot()).mapped()
+    {
+        let offset = usize::try_from(place.offset()).expect("an offset into memory");
+        let length = place.line_bytes_at_most().map_or(BATCH_BYTES, |bytes| bytes.min(RECORD_BYTES));
+        // Align the start to a cache line. Otherwise, stepping by whole cache lines would often skip the record's
+        // last one.
+        prefetch::elements(file, offset - offset % LINE_BYTES..offset + length);
     }
+    lookup
+}
 
-    /// Prefetches the index slots for the first key of each of the next lines, and returns the size of these lines in
-    /// bytes. The lines are not verified here, but when they are read.
-    pub(super) fn prefetch_lines(&self, lines: &[u8]) -> u64 {
-        let mut rest = lines;
-        for _ in 0..KEYS {
-            let Some((line, behind)) = frame::announced_bytes(rest).and_then(|count| rest.split_at_checked(count))
-            else {
-                break;
-            };
-            let first = Elements::of(&line[frame::PREFIX_BYTES..line.len() - 1]).next();
-            if let Some(Ok(key)) = first.and_then(|first| Some(first.ok()?.key.to_bytes())) {
-                self.index.prefetch(self.index.hash(&key));
-            }
-            rest = behind;
+/// Prefetches the index slots for the first key of each of the next lines, and returns the size of these lines in
+/// bytes. The lines are not verified here, but when they are read.
+pub(super) fn prefetch_lines(index: &Index, lines: &[u8]) -> u64 {
+    let mut rest = lines;
+    for _ in 0..KEYS {
+        let Some((line, behind)) = frame::announced_bytes(rest).and_then(|count| rest.split_at_checked(count)) else {
+            break;
+        };
+        let first = Elements::of(&line[frame::PREFIX_BYTES..line.len() - 1]).next();
+        if let Some(Ok(key)) = first.and_then(|first| Some(first.ok()?.key.to_bytes())) {
+            index.prefetch(index.hash(&key));
         }
-        (lines.len() - rest.len()) as u64
+        rest = behind;
     }
+    (lines.len() - rest.len()) as u64
 }
 
 #[cfg(test)]

@@ -1,23 +1,22 @@
-//! Looks up keys and reads their records. A record is read from the write buffer while it is queued, and from its file
-//! afterwards. Its checksum is verified on every read.
+//! `Reader` looks up keys and reads their records. A record is read from the write buffer while it is queued, and from
+//! its file afterwards. Its checksum is verified on every read.
 //!
 //! Invariant: if the index points at the record of another key, the read fails. It never reports the key as missing.
 
 use std::borrow::Cow;
 use std::cell::Cell;
 
-use super::core::{Core, PendingResponse};
 use super::index::{Index, KeyHash, Shard};
 use super::location::Location;
 use super::record::{self, RecordError, Text};
+use super::response::StoreLog;
 use crate::clock::Clock;
-use crate::completion::Completion;
 use crate::decide::{Held, version_of};
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::log::format::frame::{self, Line};
 use crate::log::segments::table::View;
-use crate::operation::{Operation, Outcome};
 use crate::storage::{StorageFile, read_exact_at};
+use crate::sync::Arc;
 use crate::sync::atomic::Ordering;
 
 /// The size in bytes of the first read of a line that contains a batch. The index does not store the line's length.
@@ -87,7 +86,15 @@ impl Found {
     }
 }
 
-impl Core {
+/// Read access to the keys of a store. Clones read the same store.
+#[derive(Clone)]
+pub(super) struct Reader {
+    pub(super) index: Arc<Index>,
+    pub(super) log: Arc<StoreLog>,
+    pub(super) clock: Clock,
+}
+
+impl Reader {
     /// Searches the index for a hash. Reads no record.
     pub(super) fn look_up(&self, hash: KeyHash) -> Lookup {
         let shard = self.index.lock(hash);
@@ -110,7 +117,7 @@ impl Core {
     /// location with that result. `buffer` holds one record, and can be reused for several searches.
     ///
     /// # Errors
-    /// [`Error::Corruption`] if a candidate's record is damaged or replaced by another one, and I/O errors.
+    /// [`Error::Corruption`](crate::Error::Corruption) if a candidate's record is damaged or replaced by another one, and I/O errors.
     pub(super) fn search<T>(
         &self,
         key: &[u8],
@@ -152,57 +159,26 @@ impl Core {
         Ok(Found { hash, candidates, place, held, sequence })
     }
 
-    /// Sends the response to a get once the data that it depends on is durable.
-    pub(super) fn get(&self, key: Vec<u8>, completion: Completion) {
-        match self.look(&key) {
-            Ok(Some((value, sequence))) => self.respond_when_visible(sequence, Ok(Outcome::Value(value)), completion),
-            Ok(None) => {
-                self.read_expired(Operation::Get { key }, completion);
-                self.log.commit.request_commit();
-            }
-            Err(error) => completion.complete(Err(error)),
-        }
-    }
-
-    /// A get that blocks until the data in its response is durable. It rarely has to wait.
-    pub(super) fn get_and_wait(&self, key: Vec<u8>) -> Result<Outcome> {
-        let Some((value, sequence)) = self.look(&key)? else {
-            return self.wait(|completion| self.read_expired(Operation::Get { key }, completion));
-        };
-        let outcome = Outcome::Value(value);
-        if sequence <= self.log.commit.visible_sequence() {
-            return Ok(outcome);
-        }
-        self.wait(|completion| self.respond_when_visible(sequence, Ok(outcome), completion))
-    }
-
     /// The value of a key, and the sequence up to which everything must be durable before the value may be returned to
-    /// the client. `None` if the key has expired; the caller then removes it with [`read_expired`](Self::read_expired).
-    fn look(&self, key: &[u8]) -> Result<Option<(Option<Vec<u8>>, u64)>> {
+    /// the client. `None` if the key has expired; the caller must then remove the key.
+    pub(super) fn get(&self, key: &[u8]) -> Result<Option<(Option<Vec<u8>>, u64)>> {
         let found = self.find(self.index.hash(key), key, true)?;
-        let is_expired = found.is_expired(&self.options.clock);
+        let is_expired = found.is_expired(&self.clock);
         Ok((!is_expired).then_some((found.held.map(|held| held.value), found.sequence)))
     }
 
     /// See [`KvsEngine::version`](crate::KvsEngine::version).
     pub(super) fn version(&self, key: &[u8]) -> Result<u64> {
         let found = self.find(self.index.hash(key), key, true)?;
-        let is_expired = found.is_expired(&self.options.clock);
+        let is_expired = found.is_expired(&self.clock);
         Ok(version_of(found.held.as_ref().filter(|_| !is_expired)))
-    }
-
-    /// Sends a response once everything up to a sequence is visible.
-    pub(super) fn respond_when_visible(&self, sequence: u64, result: Result<Outcome>, completion: Completion) {
-        if let Some(visible) = self.log.commit.wait_for_sequence(sequence, PendingResponse { completion, result }) {
-            visible.completion.complete(visible.result);
-        }
     }
 
     /// Reads the line at a location, verifies it and passes it to `parse`. Uses `buffer` unless the line is still
     /// queued.
     ///
     /// # Errors
-    /// [`Error::Corruption`] if the line is damaged or `parse` fails, [`Error::Poisoned`] if the line was never written
+    /// [`Error::Corruption`](crate::Error::Corruption) if the line is damaged or `parse` fails, [`Error::Poisoned`](crate::Error::Poisoned) if the line was never written
     /// to the file, and I/O errors.
     pub(super) fn with_line<T>(
         &self,
@@ -212,7 +188,7 @@ impl Core {
         parse: impl FnOnce(Line<'_>) -> std::result::Result<T, RecordError>,
     ) -> Result<T> {
         let (segment, offset) = (view.segment(location.slot()), location.offset());
-        let corrupt = |sequence, reason: &str| segment.corruption(self.storage.as_ref(), offset, sequence, reason);
+        let corrupt = |sequence, reason: &str| segment.corruption(self.log.storage.as_ref(), offset, sequence, reason);
         let parsed = |bytes: &[u8]| {
             let line = frame::read_line(bytes).map_err(|defect| corrupt(0, defect.reason()))?;
             parse(line).map_err(|error| corrupt(line.sequence, &error.to_string()))
@@ -228,9 +204,8 @@ impl Core {
         }
         match segment.mapped() {
             Some(file) => copy_line(file, location, buffer),
-            None => read_line_at(segment.file.as_ref(), location, end, buffer).map_err(|error| {
-                Error::io(format!("reading {} at byte {offset}", segment.path(self.storage.as_ref()).display()), error)
-            })?,
+            None => read_line_at(segment.file.as_ref(), location, end, buffer)
+                .map_err(|error| segment.read_failed(self.log.storage.as_ref(), offset, error))?,
         }
         parsed(buffer)
     }

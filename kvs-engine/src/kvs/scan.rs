@@ -7,13 +7,14 @@
 
 use std::borrow::Cow;
 
-use super::core::Core;
-use super::index::{KeyHash, SHARDS};
+use super::expiry::ExpiryRemover;
+use super::index::{Index, KeyHash, SHARDS};
 use super::location::Location;
+use super::read::Reader;
 use super::record::{self, RecordError, Text};
+use super::response::wait_until_visible;
 use crate::error::{Error, Result};
 use crate::log::segments::table::View;
-use crate::operation::Outcome;
 use crate::scan::{Cursor, Entry, Page, PageBuilder, Scan};
 
 /// How many entries of a shard are copied at once under its lock, which takes some microseconds.
@@ -23,95 +24,78 @@ const SLICE_ENTRIES: usize = 256;
 /// long records.
 const COUNTED_BYTES: u64 = 1024;
 
-impl Core {
-    /// Reads one page.
-    pub(super) fn scan(&self, scan: &Scan) -> Result<Page> {
-        let (mut shard, mut bits) = self.begin_of(scan)?;
-        self.check_open()?;
-        let (mut page, mut buffer) = (PageBuilder::new(scan), Vec::new());
-        // The page may be returned once this sequence is durable. It is the highest sequence of its records and of the
-        // removals in its shards.
-        let mut sequence = 0;
-        let mut expired = Vec::new();
-        let next = 'page: loop {
-            if shard == SHARDS {
-                break None;
-            }
-            let locked = self.index.lock_shard(shard);
-            let (slice, next_bits) = locked.slice(bits, SLICE_ENTRIES);
-            // Get the view under the lock: a segment is removed only after the index no longer refers to its records.
-            let view = self.log.segments.view();
-            sequence = sequence.max(locked.removed_at);
-            drop(locked);
-            for group in slice.chunk_by(|(one, _), (next, _)| one == next) {
-                let hash = KeyHash::at(shard, group[0].0);
-                let mut entries = Vec::new();
-                for (_, place) in group {
-                    let read = self.read_entry(hash, *place, &view, scan, &mut buffer)?;
-                    let Some((written, entry)) = read else { continue };
-                    sequence = sequence.max(written);
-                    match entry.expires_at.is_some_and(|at| at <= self.options.clock.now()) {
-                        true => expired.push(entry.key),
-                        false => entries.push(entry),
-                    }
-                }
-                if !page.push_group(count_of(group), entries) {
-                    break 'page Some(hash);
-                }
-            }
-            (shard, bits) = next_bits.map_or((shard + 1, 0), |bits| (shard, bits));
-        };
-        if !expired.is_empty() {
-            self.remove_if_expired(expired);
-            sequence = self.log.commit.appended_sequence();
+/// Reads one page.
+pub(super) fn scan(reader: &Reader, remover: &ExpiryRemover, scan: &Scan) -> Result<Page> {
+    let (mut shard, mut bits) = begin_of(&reader.index, scan)?;
+    let (mut page, mut buffer) = (PageBuilder::new(scan), Vec::new());
+    // The page may be returned once this sequence is durable. It is the highest sequence of its records and of the
+    // removals in its shards.
+    let mut sequence = 0;
+    let mut expired = Vec::new();
+    let next = 'page: loop {
+        if shard == SHARDS {
+            break None;
         }
-        self.await_visible(sequence)?;
-        let next = next.map(|hash| (u16::try_from(hash.shard).expect("there are 256 shards"), hash.bits));
-        Ok(page.finish(next.map(|(shard, bits)| Cursor::at_hash(self.index.fingerprint(), shard, bits))))
-    }
-
-    /// The number of keys. Waits until all of them, and all earlier removals, are durable.
-    pub(super) fn count_keys(&self) -> Result<u64> {
-        self.check_open()?;
-        // Each key has exactly one entry.
-        let (keys, _) = self.index.size();
-        self.await_visible(self.log.commit.appended_sequence())?;
-        Ok(keys)
-    }
-
-    /// The shard and the hash at which a page begins.
-    fn begin_of(&self, scan: &Scan) -> Result<(usize, u32)> {
-        let Some(cursor) = scan.checked()? else { return Ok((0, 0)) };
-        let (shard, bits) = cursor.position_in(self.index.fingerprint())?;
-        if usize::from(shard) < SHARDS { Ok((shard.into(), bits)) } else { Err(Error::WrongCursor) }
-    }
-
-    /// Reads the record of an index entry. Returns its sequence and entry if the key has the scan's prefix. The keys of
-    /// a line have different hashes, so `hash` selects exactly one of them.
-    fn read_entry(
-        &self,
-        hash: KeyHash,
-        place: Location,
-        view: &View,
-        scan: &Scan,
-        buffer: &mut Vec<u8>,
-    ) -> Result<Option<(u64, Entry)>> {
-        self.with_line(view, place, buffer, |line| {
-            let part = record::parts(line.payload)?.0.into_iter().find(|part| self.index.hash(&part.key) == hash);
-            let part = part.ok_or(RecordError::Misplaced)?;
-            if !part.sets() || !part.key.starts_with(&scan.prefix) {
-                return Ok(None);
+        let locked = reader.index.lock_shard(shard);
+        let (slice, next_bits) = locked.slice(bits, SLICE_ENTRIES);
+        // Get the view under the lock: a segment is removed only after the index no longer refers to its records.
+        let view = reader.log.segments.view();
+        sequence = sequence.max(locked.removed_at);
+        drop(locked);
+        for group in slice.chunk_by(|(one, _), (next, _)| one == next) {
+            let hash = KeyHash::at(shard, group[0].0);
+            let mut entries = Vec::new();
+            for (_, place) in group {
+                let read = read_entry(reader, hash, *place, &view, scan, &mut buffer)?;
+                let Some((written, entry)) = read else { continue };
+                sequence = sequence.max(written);
+                match entry.expires_at.is_some_and(|at| at <= reader.clock.now()) {
+                    true => expired.push(entry.key),
+                    false => entries.push(entry),
+                }
             }
-            let value = part.element.value.filter(|_| scan.values).map(Text::to_bytes).transpose()?;
-            let (key, expires_at) = (part.key.into_owned(), part.element.expires_at);
-            Ok(Some((line.sequence, Entry { key, value: value.map(Cow::into_owned), expires_at })))
-        })
+            if !page.push_group(count_of(group), entries) {
+                break 'page Some(hash);
+            }
+        }
+        (shard, bits) = next_bits.map_or((shard + 1, 0), |bits| (shard, bits));
+    };
+    if !expired.is_empty() {
+        remover.remove_if_expired(expired);
+        sequence = reader.log.commit.appended_sequence();
     }
+    wait_until_visible(&reader.log, sequence)?;
+    let next = next.map(|hash| (u16::try_from(hash.shard).expect("there are 256 shards"), hash.bits));
+    Ok(page.finish(next.map(|(shard, bits)| Cursor::at_hash(reader.index.fingerprint(), shard, bits))))
+}
 
-    /// Blocks until everything up to a sequence is visible.
-    fn await_visible(&self, sequence: u64) -> Result<()> {
-        self.wait(|completion| self.respond_when_visible(sequence, Ok(Outcome::Done), completion)).map(drop)
-    }
+/// The shard and the hash at which a page begins.
+fn begin_of(index: &Index, scan: &Scan) -> Result<(usize, u32)> {
+    let Some(cursor) = scan.checked()? else { return Ok((0, 0)) };
+    let (shard, bits) = cursor.position_in(index.fingerprint())?;
+    if usize::from(shard) < SHARDS { Ok((shard.into(), bits)) } else { Err(Error::WrongCursor) }
+}
+
+/// Reads the record of an index entry. Returns its sequence and entry if the key has the scan's prefix. The keys of
+/// a line have different hashes, so `hash` selects exactly one of them.
+fn read_entry(
+    reader: &Reader,
+    hash: KeyHash,
+    place: Location,
+    view: &View,
+    scan: &Scan,
+    buffer: &mut Vec<u8>,
+) -> Result<Option<(u64, Entry)>> {
+    reader.with_line(view, place, buffer, |line| {
+        let part = record::parts(line.payload)?.0.into_iter().find(|part| reader.index.hash(&part.key) == hash);
+        let part = part.ok_or(RecordError::Misplaced)?;
+        if !part.sets() || !part.key.starts_with(&scan.prefix) {
+            return Ok(None);
+        }
+        let value = part.element.value.filter(|_| scan.values).map(Text::to_bytes).transpose()?;
+        let (key, expires_at) = (part.key.into_owned(), part.element.expires_at);
+        Ok(Some((line.sequence, Entry { key, value: value.map(Cow::into_owned), expires_at })))
+    })
 }
 
 /// Returns how much the records with one hash count towards a page's record limit. A short record counts as one, and a
@@ -134,7 +118,7 @@ mod tests {
     #[test]
     fn a_scan_resumes_across_page_and_slice_boundaries() {
         let store = KvStore::open_storage(Arc::new(MemoryStorage::new()), Options::default()).unwrap();
-        let is_last = |key: &String| store.core().index.hash(key.as_bytes()).shard == SHARDS - 1;
+        let is_last = |key: &String| store.core().reader.index.hash(key.as_bytes()).shard == SHARDS - 1;
         let names = (0..).map(|number| format!("wanted-{number}")).filter(is_last);
         let mut wanted: Vec<String> = names.take(2 * SLICE_ENTRIES + 1).collect();
         let others = (0..MAX_PAGE_RECORDS + 1_000).map(|number| format!("other-{number}"));

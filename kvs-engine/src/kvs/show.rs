@@ -5,58 +5,55 @@
 //! Invariants: only durable values are passed to the caller. The index lookups run ahead of the record reads, but in
 //! the order of the keys, so a later key never sees an older state of the store than an earlier key.
 
-use super::core::Core;
-use super::prefetch::KEYS;
-use super::read::Lookup;
+use super::prefetch::{KEYS, hash_and_prefetch, look_up_and_prefetch};
+use super::read::{Lookup, Reader};
 use super::record::{self, Text};
 
 /// How many records are prefetched ahead of the record that is being read. The number is small, so that the records are
 /// still in the cache when they are read.
 const AHEAD: usize = 4;
 
-impl Core {
-    /// As [`KvsEngine::show_values`](crate::KvsEngine::show_values), for keys within the limits.
-    pub(super) fn show(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
-        let mut buffer = Vec::new();
-        for keys in keys.chunks(KEYS) {
-            let hashes = self.hash_and_prefetch(keys);
-            let mut ahead: [Option<Lookup>; AHEAD] = Default::default();
-            for place in 0..keys.len() + AHEAD {
-                let slot = &mut ahead[place % AHEAD];
-                if let Some(lookup) = slot.take()
-                    && !self.show_one(keys[place - AHEAD], &lookup, &mut buffer, show)
-                {
-                    return;
-                }
-                if place < keys.len() {
-                    *slot = Some(self.look_up_and_prefetch(hashes[place]));
-                }
+/// As [`KvsEngine::show_values`](crate::KvsEngine::show_values), for keys within the limits.
+pub(super) fn show(reader: &Reader, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
+    let mut buffer = Vec::new();
+    for keys in keys.chunks(KEYS) {
+        let hashes = hash_and_prefetch(&reader.index, keys);
+        let mut ahead: [Option<Lookup>; AHEAD] = Default::default();
+        for place in 0..keys.len() + AHEAD {
+            let slot = &mut ahead[place % AHEAD];
+            if let Some(lookup) = slot.take()
+                && !show_one(reader, keys[place - AHEAD], &lookup, &mut buffer, show)
+            {
+                return;
+            }
+            if place < keys.len() {
+                *slot = Some(look_up_and_prefetch(reader, hashes[place]));
             }
         }
     }
+}
 
-    /// Passes the value of a key to `show`; returns whether to continue with the next one.
-    fn show_one(
-        &self,
-        key: &[u8],
-        lookup: &Lookup,
-        buffer: &mut Vec<u8>,
-        show: &mut dyn FnMut(Option<&[u8]>) -> bool,
-    ) -> bool {
-        let Lookup { candidates, removed_at, view } = lookup;
-        let visible_sequence = self.log.commit.visible_sequence();
-        let shown = self.search(key, candidates, view, buffer, |line| {
-            let Some(element) = record::last_element(line.payload, key)? else { return Ok(None) };
-            let value = element.value.map(Text::to_bytes).transpose()?;
-            let is_expired = element.expires_at.is_some_and(|at| at <= self.options.clock.now());
-            let may_show = line.sequence <= visible_sequence && !is_expired;
-            Ok(Some(may_show && show(value.as_deref())))
-        });
-        match shown {
-            Ok(Some((_, goes_on))) => goes_on,
-            Ok(None) => *removed_at <= visible_sequence && show(None),
-            // The caller falls back to a `get`, which reports the error.
-            Err(_) => false,
-        }
+/// Passes the value of a key to `show`; returns whether to continue with the next one.
+fn show_one(
+    reader: &Reader,
+    key: &[u8],
+    lookup: &Lookup,
+    buffer: &mut Vec<u8>,
+    show: &mut dyn FnMut(Option<&[u8]>) -> bool,
+) -> bool {
+    let Lookup { candidates, removed_at, view } = lookup;
+    let visible_sequence = reader.log.commit.visible_sequence();
+    let shown = reader.search(key, candidates, view, buffer, |line| {
+        let Some(element) = record::last_element(line.payload, key)? else { return Ok(None) };
+        let value = element.value.map(Text::to_bytes).transpose()?;
+        let is_expired = element.expires_at.is_some_and(|at| at <= reader.clock.now());
+        let may_show = line.sequence <= visible_sequence && !is_expired;
+        Ok(Some(may_show && show(value.as_deref())))
+    });
+    match shown {
+        Ok(Some((_, goes_on))) => goes_on,
+        Ok(None) => *removed_at <= visible_sequence && show(None),
+        // The caller falls back to a `get`, which reports the error.
+        Err(_) => false,
     }
 }

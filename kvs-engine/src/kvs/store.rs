@@ -1,30 +1,31 @@
-//! Defines `KvStore`, the public handle of a store, with its operations, statistics and shutdown. The code that opens a
-//! store is in `store/open.rs`.
+//! Defines `KvStore`, the public handle of a store. It starts and stops the threads, and passes each call on.
 //!
 //! Invariant: when a store is closed, or its last handle is dropped, its threads are stopped first and the log is
 //! sealed last.
 
-mod open;
+use std::path::{Path, PathBuf};
 
-use std::path::PathBuf;
-
-use super::compaction::trigger::backlog_bytes;
+use super::checkpoint::{CHECKPOINT_NAME, NEW_CHECKPOINT_NAME};
 use super::core::{Access, Core};
-use crate::backup::Backup;
+use super::response::wait_until_visible;
+use super::{open, prefetch, scan, show};
 use crate::completion::Completion;
+use crate::directory::{UNFINISHED_NAME, check_finished, check_holds_store, existing, existing_or_new};
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::limits::Limits;
+use crate::log::format::id_of;
+use crate::log::format::manifest::{MANIFEST_NAME, needs_manifest};
 use crate::log::segments::missing::missing_files;
-use crate::log::segments::segment::Segment;
+use crate::maintenance::backup::{Backup, GROUP_KEYS, create};
+use crate::maintenance::verify::{Report, online};
 use crate::operation::{Operation, Outcome};
+use crate::options::Options;
 use crate::scan::{Page, Scan};
 use crate::stats::Stats;
-use crate::storage::Storage;
-use crate::sync::atomic::Ordering;
-use crate::sync::thread::JoinHandle;
-use crate::sync::{Arc, Mutex, OnceLock, PoisonError};
-use crate::threads;
+use crate::storage::{Overlay, Storage};
+use crate::sync::Arc;
+use crate::threads::{Job, Threads};
 
 /// A persistent key-value store: a handle that is cheap to clone. Dropping the last handle closes the store.
 ///
@@ -53,15 +54,132 @@ impl std::fmt::Debug for KvStore {
 /// Owns the store's threads.
 struct Handle {
     core: Arc<Core>,
-    /// Locked during `close`, so that a concurrent `close` waits.
-    threads: Mutex<Vec<JoinHandle<()>>>,
-    /// The result of closing the store, with the files that were missing at that time. Later calls return this result,
-    /// because other processes may change the directory after the close.
-    closed: OnceLock<Result<Vec<PathBuf>>>,
+    /// Keeps the files that were missing when the store was closed, because other processes may change the directory
+    /// afterwards.
+    threads: Threads<Vec<PathBuf>>,
 }
 
 impl KvStore {
-    /// State shared by handles and threads.
+    /// Whether a directory has a store, or segments of a store whose manifest is missing.
+    #[must_use]
+    pub fn is_in(dir: &Path) -> bool {
+        let is_part = |name: &str| name == MANIFEST_NAME || id_of(name).is_some();
+        std::fs::read_dir(dir)
+            .is_ok_and(|files| files.flatten().any(|file| file.file_name().to_str().is_some_and(is_part)))
+    }
+
+    /// Removes the files of a closed store. Other files in the directory stay.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn remove_from(dir: &Path) -> Result<()> {
+        let storage = existing(dir)?;
+        let is_part = |name: &String| {
+            needs_manifest(name) || [MANIFEST_NAME, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME].contains(&name.as_str())
+        };
+        let failed = |error| Error::io(format!("removing the store in {}", dir.display()), error);
+        let names = storage.list().map_err(failed)?;
+        names.into_iter().filter(is_part).try_for_each(|name| storage.remove(&name).map_err(failed))
+    }
+
+    /// Opens the store in a directory, which is created if it is missing.
+    ///
+    /// # Errors
+    /// As [`open_with`](Self::open_with).
+    pub fn open(dir: impl AsRef<Path>) -> Result<Self> {
+        Self::open_with(dir, Options::default())
+    }
+
+    /// Opens the store in a directory, which is created if it is missing.
+    ///
+    /// # Errors
+    /// [`Error::Locked`] if another process has opened it, [`Error::Corruption`] if acknowledged data is damaged,
+    /// [`Error::WrongFolder`] if the directory belongs to another engine or version, and I/O errors.
+    pub fn open_with(dir: impl AsRef<Path>, options: Options) -> Result<Self> {
+        Self::open_storage(Arc::new(existing_or_new(dir.as_ref())?), options)
+    }
+
+    /// Opens the store in a [`Storage`], for example one that injects faults.
+    ///
+    /// # Errors
+    /// As [`open_with`](Self::open_with).
+    pub fn open_storage(storage: Arc<dyn Storage>, options: Options) -> Result<Self> {
+        Self::open_if(storage, options, Access::Write, |storage| {
+            let names = storage.list().map_err(|error| Error::io("listing the directory", error))?;
+            check_finished(storage, &names)
+        })
+    }
+
+    /// Opens the store in a directory for reading. This creates, changes and deletes no files, so read permission is
+    /// enough. After a crash, the log is recovered in memory. All writes are refused.
+    ///
+    /// ```
+    /// use kvs_engine::{KvStore, KvsEngine, Options};
+    ///
+    /// let dir = tempfile::tempdir()?;
+    /// KvStore::open(dir.path())?.set("key", "value")?;
+    ///
+    /// let store = KvStore::open_to_read(dir.path(), Options::default())?;
+    /// assert_eq!(store.get("key")?, Some(b"value".to_vec()));
+    /// assert!(store.set("key", "other").is_err());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As [`open_with`](Self::open_with); [`Error::WrongFolder`] also if there is no store.
+    pub fn open_to_read(dir: impl AsRef<Path>, options: Options) -> Result<Self> {
+        Self::open_storage_to_read(Arc::new(existing(dir.as_ref())?), options)
+    }
+
+    /// As [`open_to_read`](Self::open_to_read), for any [`Storage`].
+    ///
+    /// # Errors
+    /// As [`open_to_read`](Self::open_to_read).
+    pub fn open_storage_to_read(storage: Arc<dyn Storage>, options: Options) -> Result<Self> {
+        Self::open_if(Arc::new(Overlay::new(storage)), options, Access::Read, check_holds_store)
+    }
+
+    /// Creates a store and fills it. It can be opened only after `fill` has succeeded.
+    ///
+    /// # Errors
+    /// As [`open_with`](Self::open_with), and errors of `fill`.
+    pub(crate) fn build<T>(
+        storage: &Arc<dyn Storage>,
+        options: Options,
+        fill: impl FnOnce(&Self) -> Result<T>,
+    ) -> Result<T> {
+        let failed = |error| Error::io("marking the directory as unfinished", error);
+        storage.create(UNFINISHED_NAME).and_then(|file| file.sync_data()).map_err(failed)?;
+        storage.sync_folder().map_err(failed)?;
+        let store = Self::open_if(Arc::clone(storage), options, Access::Write, |_| Ok(()))?;
+        let filled = fill(&store)?;
+        store.close()?;
+        storage.remove(UNFINISHED_NAME).and_then(|()| storage.sync_folder()).map_err(failed)?;
+        Ok(filled)
+    }
+
+    /// Locks the directory, and opens its store if `check` succeeds.
+    fn open_if(
+        storage: Arc<dyn Storage>,
+        options: Options,
+        access: Access,
+        check: fn(&dyn Storage) -> Result<()>,
+    ) -> Result<Self> {
+        let core = Arc::new(open::recover(storage, options, access, check)?);
+        let jobs: &[Job<Core>] = match access {
+            Access::Read => &[],
+            Access::Write => &[
+                ("kvs-commit", |core| core.reader.log.commit.run()),
+                ("kvs-segments", |core| core.reader.log.run_segments()),
+                ("kvs-compact", Core::run_background),
+            ],
+        };
+        let panicked = |core: &Core, name: &str| drop(core.reader.log.commit.poison_by_panic(name));
+        let threads = Threads::start(&core, jobs, panicked).inspect_err(|_| core.stop())?;
+        Ok(Self { handle: Arc::new(Handle { core, threads }) })
+    }
+
+    /// The components of the store.
     pub(super) fn core(&self) -> &Core {
         &self.handle.core
     }
@@ -89,14 +207,14 @@ impl KvStore {
     /// # Errors
     /// As [`set`](KvsEngine::set): none of the operations took effect.
     pub fn apply(&self, operations: Vec<Operation>, now: u64, limits: Limits) -> Result<Vec<Result<Outcome>>> {
-        self.core().check_access(Access::Write)?;
-        self.core().apply(operations, now, limits)
+        self.core().check_writable()?;
+        self.core().updater.apply(operations, now, limits)
     }
 
     /// Whether the store refuses writes that add data, because the disk is full.
     #[must_use]
     pub fn is_read_only(&self) -> bool {
-        self.core().log.space.is_read_only()
+        self.core().reader.log.space.is_read_only()
     }
 
     /// Rewrites every segment with reclaimable space, and returns when that is done. Reads and writes continue
@@ -106,8 +224,66 @@ impl KvStore {
     /// [`Error::NoSpace`], [`Error::Poisoned`], [`Error::Closed`], [`Error::Corruption`] and I/O errors. The data
     /// is unchanged in all cases.
     pub fn compact(&self) -> Result<()> {
-        self.core().check_access(Access::Write)?;
-        self.core().compact_all()
+        self.core().check_writable()?;
+        self.core().compactor.compact_all()
+    }
+
+    /// Reads and checks every durable byte of this store, while it serves requests. For a closed directory, use
+    /// [`crate::verify::verify`], which also checks the zeros after the end of the log and finds orphaned files.
+    ///
+    /// # Errors
+    /// [`Error::Closed`] and I/O errors. Damage is not an error, but part of the report.
+    pub fn verify(&self) -> Result<Report> {
+        let _lock = self.core().hold_directory_lock()?;
+        online::verify(&self.core().reader.log)
+    }
+
+    /// Makes a backup of this store in a directory, which must be empty or missing, while the store serves requests.
+    /// The backup is an independent copy; see [`crate::backup`] for its contents.
+    ///
+    /// `also` lists additional files in the data directory that the backup must include, such as files of the server.
+    /// Missing ones are skipped.
+    ///
+    /// # Errors
+    /// [`Error::WrongFolder`] if the directory is not empty, [`Error::Corruption`] if this store is damaged,
+    /// [`Error::Poisoned`], [`Error::Closed`], and I/O errors. After an error, the incomplete backup can't be opened.
+    pub fn backup(&self, dir: impl AsRef<Path>, also: &[&str]) -> Result<Backup> {
+        self.backup_storage(&existing_or_new(dir.as_ref())?, also)
+    }
+
+    /// As [`backup`](Self::backup), but uses hard links to the store's files where the file system allows it. Such a
+    /// backup takes little time and space. But if a linked file is damaged, or its owner or mode changes, both the
+    /// store and the backup are affected.
+    ///
+    /// # Errors
+    /// As [`backup`](Self::backup).
+    pub fn backup_linked(&self, dir: impl AsRef<Path>, also: &[&str]) -> Result<Backup> {
+        self.back_up(&existing_or_new(dir.as_ref())?, also, true)
+    }
+
+    /// As [`backup`](Self::backup), into any [`Storage`].
+    ///
+    /// # Errors
+    /// As [`backup`](Self::backup).
+    pub fn backup_storage(&self, target: &dyn Storage, also: &[&str]) -> Result<Backup> {
+        self.back_up(target, also, false)
+    }
+
+    /// Removes the [`GROUP_KEYS`]. Call this after restoring the backup of a replicated store: the restored store is
+    /// not a member of the Raft group.
+    ///
+    /// # Errors
+    /// As [`KvsEngine::remove`].
+    pub fn leave_group(&self) -> Result<()> {
+        GROUP_KEYS.into_iter().try_for_each(|key| match self.remove(key) {
+            Err(Error::KeyNotFound) => Ok(()),
+            removed => removed,
+        })
+    }
+
+    fn back_up(&self, target: &dyn Storage, also: &[&str], links: bool) -> Result<Backup> {
+        let _lock = self.core().hold_directory_lock()?;
+        create::back_up(&self.core().reader.log, target, also, links)
     }
 }
 
@@ -124,52 +300,55 @@ impl KvsEngine for KvStore {
 
     fn enqueue(&self, operation: Operation, completion: Completion) {
         match self.core().check(&operation) {
-            Ok(()) => self.core().mutate(operation, completion),
+            Ok(()) => self.core().begin(operation, completion),
             Err(error) => completion.complete(Err(error)),
         }
     }
 
     fn kick(&self) {
-        self.core().log.commit.request_commit();
+        self.core().reader.log.commit.request_commit();
     }
 
     fn prefetch(&self, keys: &[&[u8]]) {
-        self.core().prefetch(keys);
+        prefetch::prefetch(&self.core().reader, keys);
     }
 
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
         let core = self.core();
-        if core.check_open().is_ok() {
-            core.show(core.options.limits.keys_within(keys), show);
+        if core.background.check_open().is_ok() {
+            show::show(&core.reader, core.updater.limits.keys_within(keys), show);
         }
     }
 
     fn version(&self, key: &[u8]) -> Result<u64> {
         let core = self.core();
-        core.check_access(Access::Read)?;
-        core.options.limits.check_key(key)?;
-        core.version(key)
+        core.background.check_open()?;
+        core.updater.limits.check_key(key)?;
+        core.reader.version(key)
     }
 
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {
-        self.core().value_bytes_at_most(key)
+        self.core().reader.value_bytes_at_most(key)
     }
 
     fn execute(&self, operation: Operation) -> Result<Outcome> {
         let core = self.core();
         core.check(&operation)?;
-        match operation {
-            Operation::Get { key } => core.get_and_wait(key),
-            operation => core.wait(|completion| core.mutate(operation, completion)),
-        }
+        core.execute(operation)
     }
 
     fn scan(&self, scan: &Scan) -> Result<Page> {
-        self.core().scan(scan)
+        let core = self.core();
+        core.background.check_open()?;
+        scan::scan(&core.reader, &core.remover, scan)
     }
 
     fn count(&self) -> Result<u64> {
-        self.core().count_keys()
+        let Core { reader, background, .. } = self.core();
+        background.check_open()?;
+        // Each key has exactly one entry.
+        let (keys, _) = reader.index.size();
+        wait_until_visible(&reader.log, reader.log.commit.appended_sequence()).map(|()| keys)
     }
 
     fn backup_into(&self, target: &dyn Storage, also: &[&str]) -> Result<Backup> {
@@ -177,49 +356,24 @@ impl KvsEngine for KvStore {
     }
 
     fn stats(&self) -> Stats {
-        let core = self.core();
-        // Read the counters first, so that the sizes include the effect of every counted compaction and checkpoint.
-        let counters = *core.counters();
-        let segments = core.log.segments.all();
-        let (appended_bytes, syncs) = core.log.commit.counters();
-        let sum = |bytes: fn(&Segment) -> u64| segments.iter().map(|one| bytes(one)).sum::<u64>();
-        let live_bytes = sum(|segment| segment.live_bytes.load(Ordering::Relaxed));
-        let record_bytes = sum(Segment::record_bytes);
-        let dead_bytes = record_bytes.saturating_sub(live_bytes);
-        let kept_bytes = sum(Segment::kept_bytes);
-        Stats {
-            keys: core.keys.load(Ordering::Relaxed),
-            live_bytes: live_bytes.min(record_bytes),
-            dead_bytes,
-            compaction_backlog_bytes: backlog_bytes(dead_bytes, kept_bytes, record_bytes, &core.options),
-            disk_bytes: sum(Segment::disk_bytes) + core.log.space.ballast_bytes() + core.checkpoints.file_bytes(),
-            segments: segments.len() as u64,
-            damaged_segments: segments.iter().filter(|segment| segment.is_damaged()).count() as u64,
-            index_bytes: core.index_bytes.load(Ordering::Relaxed),
-            appended_bytes,
-            syncs,
-            compacting: core.compaction.compacting.load(Ordering::Relaxed),
-            read_only: core.log.space.is_read_only(),
-            append_stall_us: core.log.commit.stall_us(),
-            ..counters
-        }
+        self.core().stats()
     }
 
     fn missing_files(&self) -> Result<Vec<PathBuf>> {
         let core = self.core();
-        if let Some(closed) = self.handle.closed.get() {
+        if let Some(closed) = self.handle.threads.closed() {
             return closed.clone();
         }
         let _lock = core.hold_directory_lock()?;
-        let missing = missing_files(&core.log.segments, |segment| core.log.commit.is_active(segment));
+        let missing = missing_files(&core.reader.log.segments, |segment| core.reader.log.commit.is_active(segment));
         // A concurrent close changes files, which then appear to be missing.
-        core.check_open()?;
+        core.background.check_open()?;
         // After a fatal error, the list is unreliable, because either the old or the new manifest may be on disk.
-        core.log.commit.poisoned().map_or(Ok(missing), Err)
+        core.reader.log.commit.poisoned().map_or(Ok(missing), Err)
     }
 
     fn flush(&self) -> Result<()> {
-        self.core().log.commit.flush()
+        self.core().reader.log.commit.flush()
     }
 
     fn close(&self) -> Result<()> {
@@ -227,28 +381,13 @@ impl KvsEngine for KvStore {
     }
 
     fn fatal(&self) -> Option<Error> {
-        self.core().log.commit.poisoned()
+        self.core().reader.log.commit.poisoned()
     }
 }
 
 impl Handle {
     fn close(&self) -> Result<()> {
-        let mut threads = self.threads.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(closed) = self.closed.get() {
-            return closed.clone().map(drop);
-        }
-        self.core.stop();
-        threads::join(&mut threads);
-        // Wait for a compaction that runs on a caller's thread: sealing must be the manifest's last change.
-        let _running = self.core.compaction.running.lock().unwrap_or_else(PoisonError::into_inner);
-        let sealed = match self.core.access {
-            Access::Read => Ok(()),
-            Access::Write => self.core.log.seal_all().inspect(|()| self.core.checkpoint_at_close()),
-        };
-        let closed = sealed.map(|()| missing_files(&self.core.log.segments, |_| false));
-        // From here on, only callers of `hold_directory_lock` access the directory.
-        drop(self.core.lock.lock().unwrap_or_else(PoisonError::into_inner).take());
-        self.closed.get_or_init(|| closed).clone().map(drop)
+        self.threads.close(|| self.core.stop(), || self.core.seal()).map(drop)
     }
 }
 

@@ -1,33 +1,40 @@
-//! Applies operations that depend on the current values of their keys: conditional sets, takes, updates and
+//! `Updater` applies operations that depend on the current values of their keys: conditional sets, takes, updates and
 //! transactions.
 //!
 //! Invariant: a response that a key has expired waits until the key's removal is durable. Otherwise, the key could
 //! reappear after a crash, if the system clock went backwards.
 
-use super::batch::Lines;
-use super::core::{Access, Core};
+use super::batch::{Lines, find_and_lock_all};
 use super::index::KeyHash;
-use super::mutate::PENDING;
+use super::mutate::{PENDING, Writer};
 use super::read::Found;
 use super::record::Write;
+use super::response::respond_when_visible;
 use crate::completion::Completion;
 use crate::decide::{Change, Draft};
 use crate::error::{Error, Result};
 use crate::limits::Limits;
 use crate::operation::{Operation, Outcome};
+use crate::sync::Arc;
 
-impl Core {
+#[derive(Clone)]
+pub(super) struct Updater {
+    pub(super) writer: Arc<Writer>,
+    pub(super) limits: Limits,
+    /// Whether the store was opened for reading. Its expired keys then count as missing, but are not removed.
+    pub(super) is_read_only: bool,
+}
+
+impl Updater {
     /// Locks all keys of an operation, computes the operation's result, and writes its changes atomically.
     pub(super) fn decide(&self, operation: Operation, completion: Completion) {
         let mut completion = Some(completion);
-        let draft = Draft::new(self.options.limits, self.options.clock.now());
+        let draft = Draft::new(self.limits, self.writer.reader.clock.now());
         let wants_values = !needs_no_value(&operation);
         let keys = operation.keys().into_iter().map(<[u8]>::to_vec).collect();
         let act = |draft: &mut Draft| draft.apply(operation);
         let decided = self.decide_locked(keys, wants_values, draft, act, false, &mut completion);
-        if let (Err(error), Some(completion)) = (decided, completion) {
-            self.refuse(error, completion);
-        }
+        self.writer.refuse(decided, completion);
     }
 
     /// See [`KvStore::apply`](crate::KvStore::apply).
@@ -55,11 +62,12 @@ impl Core {
         uses_reserve: bool,
         completion: &mut Option<Completion>,
     ) -> Result<()> {
+        let reader = &self.writer.reader;
         keys.sort_unstable();
         keys.dedup();
         let keys: Vec<&[u8]> = keys.iter().map(|key| &key[..]).collect();
-        let hashes: Vec<KeyHash> = keys.iter().map(|key| self.index.hash(key)).collect();
-        let (mut found, shards) = self.find_and_lock_all(&keys, &hashes, wants_values)?;
+        let hashes: Vec<KeyHash> = keys.iter().map(|key| reader.index.hash(key)).collect();
+        let (mut found, shards) = find_and_lock_all(reader, &keys, &hashes, wants_values)?;
 
         let is_expired = |found: &Found| found.held.as_ref().is_some_and(|held| held.is_expired(draft.now()));
         let expired: Vec<bool> = found.iter().map(is_expired).collect();
@@ -82,17 +90,17 @@ impl Core {
             written_hashes.push(hashes[number]);
             places.push(found[number].place);
         }
-        if writes.is_empty() || self.access == Access::Read {
+        if writes.is_empty() || self.is_read_only {
             drop(shards);
             let sequence = found.iter().map(|found| found.sequence).max().unwrap_or(0);
-            self.respond_when_visible(sequence, result, completion.take().expect(PENDING));
+            respond_when_visible(&reader.log, sequence, result, completion.take().expect(PENDING));
             return Ok(());
         }
         if writes.iter().any(|write| write.expires_at.is_some()) {
-            self.log.allow_expiry()?;
+            reader.log.allow_expiry()?;
         }
         let lines = Lines::of(&writes, &written_hashes, uses_reserve);
-        match self.write_all(&lines, places.into_iter(), shards, result.clone(), completion) {
+        match self.writer.write_all(&lines, places.into_iter(), shards, result.clone(), completion) {
             // The only writes were removals of expired keys, and the log has no room for them. The operation still
             // succeeds, and treats these keys as missing.
             Err(Error::NoSpace | Error::TooManyFiles) if !is_changed => {

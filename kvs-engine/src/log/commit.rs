@@ -23,13 +23,14 @@ mod writer;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
+use crate::completion::Slot;
 use crate::error::{Error, Result};
 use crate::log::format::{frame, group};
 use crate::log::segments::segment::{Segment, Unsealed};
 use crate::log::segments::supply::{SegmentSupply, Wanted};
 use crate::log::space::{Purpose, SpaceManager};
 use crate::options::{Options, SyncPolicy};
-use crate::stats::observe;
+use crate::stats::{microseconds, observe};
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicU64, Ordering};
 use crate::sync::{Arc, thread};
@@ -106,6 +107,10 @@ impl<W: Waiter> GroupCommit<W> {
         purpose: Purpose,
         waiter: impl FnOnce() -> W,
     ) -> Result<Vec<Placed>> {
+        if let [payload] = payloads {
+            // A single line is atomic without an announcement.
+            return self.append(payload, purpose, |_| waiter()).map(|placed| vec![placed]);
+        }
         let announcement = group::announcement(payloads.len());
         let bytes = payloads.iter().chain([&announcement]).map(|payload| frame::line_bytes(payload)).sum();
         let push = |buffer: &mut WriteBuffer<W>| {
@@ -178,8 +183,7 @@ impl<W: Waiter> GroupCommit<W> {
 
     /// Adds the time since `began` to the stall time.
     fn count_stall(&self, began: Instant) {
-        let took_us = u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
-        self.stall_us.fetch_add(took_us, Ordering::Relaxed);
+        self.stall_us.fetch_add(microseconds(began.elapsed()), Ordering::Relaxed);
     }
 
     /// Schedules the active segment for sealing, so that a compaction can rewrite it. Returns that segment, or `None`
@@ -241,6 +245,14 @@ impl<W: Waiter> GroupCommit<W> {
         } else if !buffer.is_empty() && buffer.poisoned().is_none() {
             self.commit_group(buffer, false);
         }
+    }
+
+    /// Blocks until a waiter has filled the slot. Commits on this thread first, unless the result is there already.
+    pub(crate) fn wait_for_result<T>(&self, slot: &Slot<T>) -> Result<T> {
+        if !slot.has_result() {
+            self.commit();
+        }
+        slot.wait()
     }
 
     /// Commits the queued lines as one group and notifies its waiters. Releases the buffer's lock before the I/O.

@@ -24,6 +24,8 @@ pub(crate) const OLDEST_VERSION: u32 = 1;
 pub(crate) const MAX_NUMBER: u64 = 1 << 62;
 /// The longest segment file, in bytes: an index entry stores the offset of a record in 30 bits.
 pub(crate) const MAX_FILE_BYTES: u64 = 1 << 30;
+/// The file that marks a directory as a backup, and lists its files.
+pub(crate) const BACKUP_NAME: &str = "BACKUP";
 /// The suffix of segment files.
 const NAME_SUFFIX: &str = ".log";
 

@@ -4,7 +4,6 @@
 //! reported as durable only after its fsync; truncated and purged entries never reappear.
 
 mod core;
-mod lines;
 pub(super) mod options;
 mod sparse_index;
 mod truncate;
@@ -17,9 +16,8 @@ use crate::completion::Slot;
 use crate::directory::existing_or_new;
 use crate::error::{Error, Result};
 use crate::storage::Storage;
-use crate::sync::thread::JoinHandle;
-use crate::sync::{Arc, Mutex, OnceLock, PoisonError};
-use crate::threads;
+use crate::sync::Arc;
+use crate::threads::Threads;
 pub use options::Entry;
 use options::{LogOptions, LogStats, ReadLimits};
 use waiters::Listener;
@@ -67,10 +65,7 @@ impl std::fmt::Debug for FramedLog {
 /// Owns the log's threads.
 struct Handle {
     core: Arc<Core>,
-    /// Locked during `close`, so that a concurrent `close` waits.
-    threads: Mutex<Vec<JoinHandle<()>>>,
-    /// The result of the first `close`. Later calls of `close` return the same result.
-    closed: OnceLock<Result<()>>,
+    threads: Threads<()>,
 }
 
 impl FramedLog {
@@ -90,7 +85,7 @@ impl FramedLog {
     pub fn open_storage(storage: Arc<dyn Storage>, options: LogOptions) -> Result<Self> {
         let core = Arc::new(Core::open(storage, &options)?);
         let threads = core.start()?;
-        Ok(Self { handle: Arc::new(Handle { core, threads: Mutex::new(threads), closed: OnceLock::new() }) })
+        Ok(Self { handle: Arc::new(Handle { core, threads }) })
     }
 
     /// Appends an entry and returns its sequence once it is durable. Concurrent calls share one fsync.
@@ -102,7 +97,7 @@ impl FramedLog {
     pub fn append(&self, payload: &[u8]) -> Result<u64> {
         let slot = Slot::new();
         self.handle.core.append(payload, Listener::Thread(Arc::clone(&slot)))?;
-        self.handle.core.wait(&slot)
+        self.handle.core.log.commit.wait_for_result(&slot)
     }
 
     /// Appends an entry and returns its sequence immediately. The log later calls `durable` once: with the sequence
@@ -152,7 +147,7 @@ impl FramedLog {
     pub fn wait_durable(&self, sequence: u64) -> Result<()> {
         let slot = Slot::new();
         self.handle.core.watch(sequence, Listener::Thread(Arc::clone(&slot)))?;
-        self.handle.core.wait(&slot).map(drop)
+        self.handle.core.log.commit.wait_for_result(&slot).map(drop)
     }
 
     /// Makes every entry that was appended before this call durable, regardless of the sync policy.
@@ -277,16 +272,13 @@ impl FramedLog {
 
 impl Handle {
     fn close(&self) -> Result<()> {
-        let mut threads = self.threads.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(closed) = self.closed.get() {
-            return closed.clone();
-        }
-        self.core.stop();
-        threads::join(&mut threads);
         // Seal the log after its threads have stopped, because sealing must be the last change of the manifest.
-        let sealed = self.core.log.seal_all();
-        self.core.waiters.end(&sealed.clone().err().unwrap_or(Error::Closed));
-        self.closed.get_or_init(|| sealed).clone()
+        let seal = || {
+            let sealed = self.core.log.seal_all();
+            self.core.waiters.end(&sealed.clone().err().unwrap_or(Error::Closed));
+            sealed
+        };
+        self.threads.close(|| self.core.stop(), seal)
     }
 }
 

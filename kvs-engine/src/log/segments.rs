@@ -15,6 +15,7 @@
 //!
 //! After a method returns [`Error::Poisoned`], the state on disk is unknown: the caller must poison the log.
 
+pub(crate) mod ballast;
 pub(crate) mod missing;
 pub(crate) mod preallocation;
 mod reuse;
@@ -30,7 +31,6 @@ use arc_swap::ArcSwap;
 use rustix::fs::fstat;
 
 use crate::error::{Error, Result};
-use crate::log::format::header::header_bytes_of;
 use crate::log::format::manifest::{Manifest, Sealed, SegmentEntry};
 use crate::log::format::{EXPIRY_VERSION, name_of};
 use crate::storage::Storage;
@@ -182,11 +182,8 @@ impl SegmentManager {
         let segment =
             self.create(capacity, preallocation).map_err(|error| self.failure("preparing a segment", &error))?;
         let entry = SegmentEntry { id: segment.id, sealed: None };
-        self.change_manifest(|manifest| manifest.segments.push(entry)).inspect_err(|error| {
-            if !matches!(error, Error::Poisoned { .. }) {
-                self.delete(&segment);
-            }
-        })?;
+        let listed = self.change_manifest(|manifest| manifest.segments.push(entry));
+        listed.inspect_err(|error| self.discard(&segment, error))?;
         Ok(self.insert(segment))
     }
 
@@ -219,6 +216,14 @@ impl SegmentManager {
     pub(super) fn forget(&self, segments: &[Arc<Segment>]) {
         segments.iter().for_each(|segment| self.delete(segment));
         self.change_table(|table| segments.iter().for_each(|segment| table.remove(segment)));
+    }
+
+    /// Deletes a new segment after `error` prevented listing it. After [`Error::Poisoned`] the file stays, because the
+    /// manifest on disk may list it.
+    pub(crate) fn discard(&self, segment: &Segment, error: &Error) {
+        if !matches!(error, Error::Poisoned { .. }) {
+            self.delete(segment);
+        }
     }
 
     /// Deletes a file that the manifest does not list.
@@ -272,10 +277,5 @@ impl SegmentManager {
 
     fn reusable(&self) -> MutexGuard<'_, Option<Arc<Segment>>> {
         self.reusable.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Whether `bytes` begin with the header line of this segment.
-    pub(crate) fn is_header_of(&self, segment: &Segment, bytes: &[u8]) -> bool {
-        header_bytes_of(bytes, &self.log, segment.id).is_some()
     }
 }

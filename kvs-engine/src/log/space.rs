@@ -4,9 +4,9 @@
 //! * while the ballast file is smaller than its full size, no write that makes the data larger is accepted;
 //! * space that was released for a compaction stays reserved until that compaction has ended.
 
-use super::ballast::{self, Sizes};
+use super::segments::ballast::{self, Sizes};
 use crate::error::{Error, Result};
-use crate::repeated::Repeated;
+use crate::log_throttle::LogThrottle;
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -45,7 +45,7 @@ pub(crate) struct SpaceManager {
     /// Whether `state` accepts all writes, so that a write needs no lock. Set under the lock.
     is_available: AtomicBool,
     /// Rate-limits the warning that a compaction uses the ballast: on a full disk, every compaction uses it.
-    loan_warnings: Repeated,
+    loan_warnings: LogThrottle,
 }
 
 /// A lock guard. Only the thread that holds it may reserve disk space.
@@ -64,7 +64,7 @@ impl SpaceManager {
             ballast_bytes: AtomicU64::new(ballast_bytes),
             state: Mutex::new(SpaceState::Available),
             is_available: AtomicBool::new(true),
-            loan_warnings: Repeated::default(),
+            loan_warnings: LogThrottle::default(),
         }
     }
 

@@ -13,12 +13,12 @@ const DELTA_DIVISOR: u64 = 2;
 const MAX_DELTAS: u32 = 32;
 
 /// The state of the checkpoint file. The default value makes the next checkpoint a full one.
-#[derive(Debug, Default)]
-pub(super) struct LastCheckpoint {
+#[derive(Debug, Clone, Default)]
+pub(in crate::kvs) struct LastCheckpoint {
     /// Size of the first part, which has the whole index.
-    pub(super) full_bytes: u64,
+    pub(in crate::kvs) full_bytes: u64,
     /// Size of all parts.
-    pub(super) bytes: u64,
+    pub(in crate::kvs) bytes: u64,
     /// How many deltas this process has appended.
     pub(super) deltas: u32,
     /// For each segment number, the offset at which the visible records ended when the last part was started. The

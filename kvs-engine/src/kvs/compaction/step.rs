@@ -24,17 +24,17 @@
 use std::borrow::Cow;
 
 use super::rate_limiter::RateLimiter;
-use super::state::microseconds;
-use super::window::Window;
 use crate::error::{Error, Result};
-use crate::kvs::core::Core;
-use crate::kvs::index::KeyHash;
+use crate::kvs::index::{Index, KeyHash};
 use crate::kvs::location::Location;
-use crate::kvs::prefetch;
+use crate::kvs::prefetch::{self, prefetch_lines};
 use crate::kvs::record::{self, Part, RecordError};
+use crate::kvs::response::StoreLog;
+use crate::kvs::usage::Usage;
 use crate::log::format::frame::{self, Line};
+use crate::log::format::group;
 use crate::log::format::manifest::Sealed;
-use crate::log::format::{group, name_of};
+use crate::log::lines::{Found, Lines};
 use crate::log::segments::segment::Segment;
 use crate::storage::write_all_at;
 use crate::sync::Arc;
@@ -63,17 +63,29 @@ struct Output {
     segment: Segment,
     /// Lines that are not in the file yet.
     buffer: Vec<u8>,
-    /// Length of the file, where the buffer will be written.
-    written_bytes: u64,
+    /// The lines so far, including those in the buffer.
     sealed: Sealed,
     moves: Vec<Move>,
     /// The size in bytes of the removal records that had to be copied to the output.
     kept_bytes: u64,
 }
 
-impl Core {
+/// The parts of a store that a step uses.
+pub(super) struct Step<'a> {
+    pub(super) index: &'a Index,
+    pub(super) log: &'a StoreLog,
+    pub(super) usage: &'a Usage,
+    /// Pauses after this many bytes of input were read. An error aborts the step.
+    pub(super) throttle: &'a dyn Fn(&mut RateLimiter, u64) -> Result<()>,
+}
+
+fn output_failed(action: &str, error: std::io::Error) -> Error {
+    Error::transient(&error).unwrap_or_else(|| Error::io(format!("{action} the output of a compaction"), error))
+}
+
+impl Step<'_> {
     /// Runs one compaction step without a retry; returns the number of bytes read and written.
-    pub(super) fn compact_once(&self, inputs: &[Arc<Segment>]) -> Result<(u64, u64)> {
+    pub(super) fn run(&self, inputs: &[Arc<Segment>]) -> Result<(u64, u64)> {
         // A thread that appended a record up to this sequence updates the index before it releases its shard's lock.
         let known = self.log.commit.appended_sequence();
         let mut inputs = inputs.to_vec();
@@ -86,99 +98,61 @@ impl Core {
             .collect();
         let droppable = |sequence: u64| !others.iter().any(|other| other.may_hold_older(sequence));
 
-        let segment = self.log.segments.create_output().map_err(|error| self.output_failed("creating", error))?;
-        let name = name_of(segment.id);
-        let written = self.write_output(&inputs, segment, known, &droppable).and_then(|output| {
+        let segment = self.log.segments.create_output().map_err(|error| output_failed("creating", error))?;
+        let sealed = Sealed { bytes: segment.header_bytes, compacted_at: Some(known), ..Sealed::default() };
+        let buffer = Vec::with_capacity(WRITE_BYTES);
+        let mut output = Output { segment, buffer, sealed, moves: Vec::new(), kept_bytes: 0 };
+        let replaced = self.write_output(&inputs, &droppable, &mut output).and_then(|()| {
             // The writes that superseded the dropped records must be durable first.
             self.log.commit.wait_until_synced()?;
-            let sealed = (output.sealed.records > 0).then_some((&output.segment, output.sealed));
-            self.log.replace(&inputs, sealed)?;
-            Ok(output)
+            self.log.replace(&inputs, (output.sealed.records > 0).then_some((&output.segment, output.sealed)))
         });
-        let output = match written {
-            Ok(output) => output,
-            // It is unknown whether the manifest on disk lists the output, so the output file must not be deleted.
-            Err(error @ Error::Poisoned { .. }) => return Err(error),
-            Err(error) => {
-                let _ = self.storage.remove(&name);
-                return Err(error);
-            }
-        };
+        replaced.inspect_err(|error| self.log.segments.discard(&output.segment, error))?;
         let read_bytes = inputs.iter().map(|segment| segment.record_bytes()).sum();
         let written_bytes = output.sealed.bytes - output.segment.header_bytes;
         if output.sealed.records > 0 {
             self.move_index(output);
-        } else if let Err(error) = self.storage.remove(&name) {
-            tracing::warn!(%error, "could not delete the empty output file of a compaction");
+        } else {
+            self.log.segments.delete(&output.segment);
         }
         self.log.segments.forget_inputs(&inputs);
         let reclaimed_bytes = u64::saturating_sub(read_bytes, written_bytes);
-        self.record_bytes.fetch_sub(reclaimed_bytes.min(self.record_bytes.load(Ordering::Relaxed)), Ordering::Relaxed);
+        self.usage
+            .record_bytes
+            .fetch_sub(reclaimed_bytes.min(self.usage.record_bytes.load(Ordering::Relaxed)), Ordering::Relaxed);
         Ok((read_bytes, written_bytes))
-    }
-
-    fn output_failed(&self, step: &str, error: std::io::Error) -> Error {
-        Error::transient(&error).unwrap_or_else(|| Error::io(format!("{step} the output of a compaction"), error))
     }
 
     /// Copies the live records to the output and fsyncs it.
     fn write_output(
         &self,
         inputs: &[Arc<Segment>],
-        segment: Segment,
-        known: u64,
         droppable: &dyn Fn(u64) -> bool,
-    ) -> Result<Output> {
-        let header_bytes = segment.header_bytes;
-        let mut output = Output {
-            segment,
-            buffer: Vec::with_capacity(WRITE_BYTES),
-            written_bytes: header_bytes,
-            sealed: Sealed { bytes: header_bytes, records: 0, first: 0, last: 0, compacted_at: Some(known) },
-            moves: Vec::new(),
-            kept_bytes: 0,
-        };
+        output: &mut Output,
+    ) -> Result<()> {
         let mut rate_limiter = RateLimiter::new();
         for input in inputs {
-            let path = input.path(self.storage.as_ref());
-            let corrupt = |offset: u64, sequence: u64, reason: &str| {
+            let corrupt = |offset, sequence, reason: &str| {
                 input.note_damage();
-                Error::Corruption { file: path.clone(), offset, sequence, reason: reason.to_owned() }
+                input.corruption(self.log.storage.as_ref(), offset, sequence, reason)
             };
-            let sealed = input.sealed.get().expect("only sealed segments are compacted");
-            // Sequences are consecutive, except in the output of an earlier compaction.
-            let mut expected = sealed.compacted_at.is_none().then_some(sealed.first);
-            let first_move = output.moves.len();
-            let mut window = Window::new(input.file.as_ref(), sealed.bytes);
-            let mut offset = input.header_bytes;
-            let mut paced = 0;
-            let mut prefetched = 0;
-            while offset < sealed.bytes {
-                let bytes = window.from(offset).map_err(|error| {
-                    input.note_damage();
-                    Error::io(format!("reading {}", path.display()), error)
-                })?;
-                if offset >= prefetched {
-                    prefetched = offset + self.prefetch_lines(bytes);
+            let (first_move, end) = (output.moves.len(), input.disk_bytes());
+            let mut lines = Lines::all(self.log, input);
+            let (mut throttled, mut prefetched) = (0, 0);
+            while lines.position().offset < end {
+                if lines.position().offset >= prefetched {
+                    prefetched = lines.position().offset + prefetch_lines(self.index, lines.buffered());
                 }
-                let line = frame::read_line(bytes).map_err(|defect| corrupt(offset, 0, defect.reason()))?;
-                if let Some(wanted) = expected.filter(|wanted| *wanted != line.sequence) {
-                    return Err(corrupt(offset, wanted, "the line's sequence is not the next one"));
-                }
-                expected = expected.map(|wanted| wanted + 1);
-                self.copy_line(input, offset, line, droppable, &mut output)
+                let Found { offset, line, .. } = lines.next().inspect_err(|_| input.note_damage())?;
+                self.copy_line(input, offset, line, droppable, output)
                     .map_err(|error| corrupt(offset, line.sequence, &error.to_string()))?;
-                offset += line.bytes() as u64;
                 if output.buffer.len() >= WRITE_BYTES {
-                    output.write_buffer().map_err(|error| self.output_failed("writing", error))?;
+                    output.write_buffer().map_err(|error| output_failed("writing", error))?;
                 }
-                if offset - paced > THROTTLE_BYTES {
-                    let pause = rate_limiter.count(offset - paced, self.background_bytes_per_second());
-                    paced = offset;
-                    self.counters().compaction_throttled_us += microseconds(pause);
-                    if self.compaction.pause(pause) {
-                        return Err(Error::Closed);
-                    }
+                let read = lines.position().offset;
+                if read - throttled > THROTTLE_BYTES {
+                    (self.throttle)(&mut rate_limiter, read - throttled)?;
+                    throttled = read;
                 }
             }
             let found_bytes: u64 = output.moves[first_move..].iter().map(|moved| moved.old.charge_bytes()).sum();
@@ -187,12 +161,7 @@ impl Core {
                 return Err(corrupt(0, 0, "the index refers to a record that is not there"));
             }
         }
-        output
-            .write_buffer()
-            .and_then(|()| output.cut())
-            .and_then(|()| output.segment.file.sync_data())
-            .map_err(|error| self.output_failed("syncing", error))?;
-        Ok(output)
+        output.finish().map_err(|error| output_failed("syncing", error))
     }
 
     /// Copies a line to the output, without the mutations that are obsolete.
@@ -213,7 +182,7 @@ impl Core {
         for Part { key, element } in parts {
             if element.value.is_none() {
                 removals.extend((!droppable(line.sequence)).then_some(Cow::Borrowed(element.json)));
-            } else if let Some(entry) = self.live_entry(input, offset, &key) {
+            } else if let Some(entry) = self.index.entry_at(input.slot(), offset, &key) {
                 if let Some(at) = element.expires_at {
                     output.segment.first_expiry.fetch_min(at, Ordering::Relaxed);
                 }
@@ -232,18 +201,10 @@ impl Core {
             output.moves.push(Move { hash, old, offset: output.sealed.bytes, bytes: bytes_of(json), batch });
         }
         output.kept_bytes += kept[entries.len()..].iter().map(bytes_of).sum::<u64>();
-        frame::append_line(&mut output.buffer, line.sequence, line.durable_sequence(), &record::join(&kept));
-        output.count(line.sequence);
+        let payload = record::join(&kept);
+        frame::append_line(&mut output.buffer, line.sequence, line.durable_sequence(), &payload);
+        output.sealed.add(line.sequence, frame::line_bytes(&payload));
         Ok(())
-    }
-
-    /// The index entry of a key, if it points at this line.
-    pub(in crate::kvs) fn live_entry(&self, input: &Segment, offset: u64, key: &[u8]) -> Option<(KeyHash, Location)> {
-        let hash = self.index.hash(key);
-        let shard = self.index.lock(hash);
-        let here = |place: &Location| place.slot() == input.slot() && place.offset() == offset;
-        let old = shard.candidates(hash).find(here)?;
-        Some((hash, old))
     }
 
     /// Makes the index refer to the output.
@@ -258,35 +219,29 @@ impl Core {
             let new = Location::new(segment.slot(), offset, batch, bytes);
             let mut shard = self.index.lock(hash);
             if shard.replace(hash, old, new) {
-                segment.live_bytes.fetch_add(new.charge_bytes(), Ordering::Relaxed);
-                self.live_bytes.fetch_add(new.charge_bytes(), Ordering::Relaxed);
-                self.live_bytes.fetch_sub(old.charge_bytes(), Ordering::Relaxed);
+                self.usage.add_live(&segment, new);
+                self.usage.live_bytes.fetch_sub(old.charge_bytes(), Ordering::Relaxed);
             }
         }
     }
 }
 
 impl Output {
-    /// Counts the line that was just added to the buffer.
-    fn count(&mut self, sequence: u64) {
-        let sealed = &mut self.sealed;
-        sealed.records += 1;
-        sealed.first = if sealed.first == 0 { sequence } else { sealed.first.min(sequence) };
-        sealed.last = sealed.last.max(sequence);
-        sealed.bytes = self.written_bytes + self.buffer.len() as u64;
-    }
-
-    /// Truncates the file after the last line: a reused file may be longer than the output.
-    fn cut(&self) -> std::io::Result<()> {
-        let Self { segment, sealed, .. } = self;
-        if segment.file.length()? > sealed.bytes { segment.file.set_length(sealed.bytes) } else { Ok(()) }
+    /// Writes the remaining lines and fsyncs the file.
+    fn finish(&mut self) -> std::io::Result<()> {
+        self.write_buffer()?;
+        // A reused file may be longer than the output.
+        if self.segment.file.length()? > self.sealed.bytes {
+            self.segment.file.set_length(self.sealed.bytes)?;
+        }
+        self.segment.file.sync_data()
     }
 
     fn write_buffer(&mut self) -> std::io::Result<()> {
-        let (offset, bytes) = (self.written_bytes, self.buffer.len() as u64);
+        let bytes = self.buffer.len() as u64;
+        let offset = self.sealed.bytes - bytes;
         write_all_at(self.segment.file.as_ref(), &self.buffer, offset)?;
         self.segment.file.begin_writeback(offset, bytes);
-        self.written_bytes += bytes;
         self.buffer.clear();
         Ok(())
     }

@@ -10,10 +10,9 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
-use super::{EXPIRY_VERSION, FORMAT_VERSION, MAX_FILE_BYTES, MAX_NUMBER, OLDEST_VERSION, frame, id_of};
-use crate::backup::BACKUP_NAME;
+use super::{BACKUP_NAME, EXPIRY_VERSION, FORMAT_VERSION, MAX_FILE_BYTES, MAX_NUMBER, OLDEST_VERSION, frame, id_of};
 use crate::error::{Error, Result};
-use crate::log::ballast;
+use crate::log::segments::ballast;
 use crate::storage::{Storage, is_not_regular_file, read_all, remove_if_exists, write_all_at};
 
 /// The manifest's name in the directory.

@@ -1,29 +1,26 @@
 //! Defines `Core`, the state that the handles and threads of a [`FramedLog`](super::FramedLog) share.
 
-use super::lines::Lines;
 use super::options::{Entry, LogOptions, ReadLimits};
-use super::sparse_index::{IndexEntry, SparseIndex};
+use super::sparse_index::SparseIndex;
 use super::waiters::{DurabilityWaiters, EntryWaiter, Listener};
-use crate::completion::Slot;
 use crate::directory::lock_to_write;
 use crate::error::{Error, Result};
 use crate::log::Log;
+use crate::log::format::frame::{self, Line};
+use crate::log::format::group;
 use crate::log::format::manifest::Holds;
-use crate::log::format::{frame, group};
+use crate::log::lines::Lines;
 use crate::log::recovery::checkpoint_state::CheckpointState;
 use crate::log::recovery::open::open;
 use crate::log::recovery::{StoredManifest, read_or_create};
-use crate::log::segments::segment::Segment;
 use crate::log::space::Purpose;
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicBool, Ordering};
-use crate::sync::thread::JoinHandle;
 use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use crate::threads;
+use crate::threads::{Job, Threads};
 
 /// State shared by handles and threads.
 pub(super) struct Core {
-    storage: Arc<dyn Storage>,
     pub(super) log: Log<EntryWaiter>,
     /// In the lock order, this lock has rank 3: it is taken after the write buffer's lock. It is never held across I/O.
     index: Mutex<SparseIndex>,
@@ -81,7 +78,6 @@ impl Core {
         let mut index = index.unwrap_or_else(|| SparseIndex::new(log.commit.appended_sequence() + 1));
         index.rebind(&log.segments.all());
         Ok(Self {
-            storage,
             log,
             index: Mutex::new(index),
             waiters: Arc::default(),
@@ -116,19 +112,6 @@ impl Core {
         Ok(())
     }
 
-    /// Blocks until the slot has a result. Commits on this thread first, unless the result is there already.
-    pub(super) fn wait(&self, slot: &Slot<u64>) -> Result<u64> {
-        if !slot.has_result() {
-            self.log.commit.commit();
-        }
-        slot.wait()
-    }
-
-    /// Reads the lines of a segment from an index entry on.
-    pub(super) fn lines(&self, segment: Arc<Segment>, start: IndexEntry) -> Lines<'_> {
-        Lines::new(self.storage.as_ref(), &self.log.commit, segment, start)
-    }
-
     pub(super) fn read(&self, from: u64, limits: ReadLimits, only_durable: bool) -> Result<Vec<Entry>> {
         if self.closed.load(Ordering::Acquire) {
             return Err(Error::Closed);
@@ -160,13 +143,12 @@ impl Core {
                     None => return Ok(entries),
                 }
             };
-            let mut lines = self.lines(start.segment, start.entry);
+            let mut lines = Lines::new(&self.log, &start.segment, start.entry);
             while lines.position().sequence <= through.min(start.last) {
-                let line = lines.next()?;
-                if line.entry.sequence < next {
+                let Line { sequence, payload, .. } = lines.next()?.line;
+                if sequence < next {
                     continue;
                 }
-                let payload = line.payload();
                 bytes += payload.len();
                 if !entries.is_empty() && (entries.len() >= limits.records || bytes > limits.bytes) {
                     return Ok(entries);
@@ -178,11 +160,11 @@ impl Core {
     }
 
     /// Starts the threads of the log.
-    pub(super) fn start(self: &Arc<Self>) -> Result<Vec<JoinHandle<()>>> {
-        let jobs: [threads::Job<Self>; 2] =
+    pub(super) fn start(self: &Arc<Self>) -> Result<Threads<()>> {
+        let jobs: [Job<Self>; 2] =
             [("log-commit", Self::run_commits), ("log-segments", |core| core.log.run_segments())];
         let panicked = |core: &Self, name: &str| core.waiters.end(&core.log.commit.poison_by_panic(name));
-        threads::start(self, &jobs, panicked).inspect_err(|_| self.stop())
+        Threads::start(self, &jobs, panicked).inspect_err(|_| self.stop())
     }
 
     fn run_commits(&self) {

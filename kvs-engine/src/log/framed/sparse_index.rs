@@ -7,6 +7,7 @@
 
 use std::collections::VecDeque;
 
+use crate::log::lines::Position;
 use crate::log::segments::segment::Segment;
 use crate::sync::Arc;
 
@@ -14,23 +15,16 @@ use crate::sync::Arc;
 /// log.
 const ENTRY_DISTANCE_BYTES: u64 = 4 * 1024;
 
-/// Sequence and offset of one line.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct IndexEntry {
-    pub(super) sequence: u64,
-    pub(super) offset: u64,
-}
-
 /// The index of one non-empty segment.
 #[derive(Debug)]
 pub(super) struct SegmentIndex {
     pub(super) segment: Arc<Segment>,
     /// The indexed lines in order. The segment's first line is always indexed.
-    entries: Vec<IndexEntry>,
+    entries: Vec<Position>,
 }
 
 impl SegmentIndex {
-    pub(super) fn new(segment: Arc<Segment>, first: IndexEntry) -> Self {
+    pub(super) fn new(segment: Arc<Segment>, first: Position) -> Self {
         Self { segment, entries: vec![first] }
     }
 
@@ -40,7 +34,7 @@ impl SegmentIndex {
     }
 
     /// Adds one more line of this segment.
-    pub(super) fn add(&mut self, entry: IndexEntry) {
+    pub(super) fn add(&mut self, entry: Position) {
         let last = self.entries.last().expect("the first line is always indexed");
         if entry.offset - last.offset >= ENTRY_DISTANCE_BYTES {
             self.entries.push(entry);
@@ -53,9 +47,9 @@ impl SegmentIndex {
 pub(super) struct Start {
     pub(super) segment: Arc<Segment>,
     /// The nearest indexed line at or before the entry.
-    pub(super) entry: IndexEntry,
+    pub(super) entry: Position,
     /// The segment's first line.
-    pub(super) first: IndexEntry,
+    pub(super) first: Position,
     /// The sequence of the segment's last line.
     pub(super) last: u64,
 }
@@ -83,7 +77,7 @@ impl SparseIndex {
 
     /// Adds the next entry.
     pub(super) fn add(&mut self, segment: &Arc<Segment>, offset: u64, sequence: u64) {
-        let entry = IndexEntry { sequence, offset };
+        let entry = Position { sequence, offset };
         match self.segments.back_mut() {
             Some(last) if last.segment.id == segment.id => last.add(entry),
             _ => self.segments.push_back(SegmentIndex::new(Arc::clone(segment), entry)),
@@ -163,7 +157,7 @@ mod tests {
         let index = example();
         assert_eq!((index.first_sequence(), index.next_sequence), (10, 25));
         let start = index.locate(13).unwrap();
-        assert_eq!(start.entry, IndexEntry { sequence: 12, offset: 100 + 2 * 2048 });
+        assert_eq!(start.entry, Position { sequence: 12, offset: 100 + 2 * 2048 });
         assert_eq!((start.segment.id, start.first.sequence, start.last), (1, 10, 19));
         let start = index.locate(24).unwrap();
         assert_eq!((start.segment.id, start.entry.sequence, start.last), (2, 24, 24));

@@ -21,13 +21,14 @@
 //! segments does not change meanwhile.
 
 use super::core::Core;
-use super::sparse_index::{IndexEntry, SegmentIndex};
+use super::sparse_index::SegmentIndex;
 use super::waiters::EntryWaiter;
 use crate::error::{Error, Result};
 use crate::log::commit::AppendBlock;
 use crate::log::format::MAX_NUMBER;
 use crate::log::format::header::header_line;
 use crate::log::format::manifest::SegmentEntry;
+use crate::log::lines::{Lines, Position};
 use crate::log::segments::preallocation::Preallocation;
 use crate::log::segments::segment::{Segment, Unsealed};
 use crate::storage::write_all_at;
@@ -45,7 +46,7 @@ struct NewEnd {
     removed_from: u64,
     /// The lines to copy from the first removed segment: the segment, the first line to copy, and the first line not to
     /// copy.
-    kept: Option<(Arc<Segment>, IndexEntry, IndexEntry)>,
+    kept: Option<(Arc<Segment>, Position, Position)>,
     /// The sequence of the next entry.
     next_sequence: u64,
 }
@@ -79,7 +80,7 @@ pub(super) fn truncate(core: &Core, after: u64) -> Result<()> {
         return Ok(());
     }
     let start = start.ok_or(Error::NotInLog { sequence: after, first, next })?;
-    let mut lines = core.lines(Arc::clone(&start.segment), start.entry);
+    let mut lines = Lines::new(&core.log, &start.segment, start.entry);
     while lines.position().sequence <= after {
         lines.next()?;
     }
@@ -119,7 +120,7 @@ pub(super) fn purge(core: &Core, before: u64) -> Result<()> {
     if removed.is_empty() {
         return Ok(());
     }
-    with_ballast(core, |_| core.log.replace(&removed, None))?;
+    core.log.with_ballast(|_| core.log.replace(&removed, None))?;
     core.index().drop_oldest(removed.len());
     core.log.segments.forget(&removed);
     Ok(())
@@ -137,33 +138,15 @@ fn seal_retired(core: &Core) -> Result<()> {
     Ok(())
 }
 
-/// Runs `attempt`. If there is no space for it, releases the ballast and runs it once more. The argument of `attempt`
-/// is `true` for the second run.
-fn with_ballast(core: &Core, attempt: impl Fn(bool) -> Result<()>) -> Result<()> {
-    match attempt(false) {
-        Err(Error::NoSpace) => {
-            core.log.space.lend_ballast();
-            let result = attempt(true);
-            core.log.space.end_loan();
-            core.log.retry_after_freeing_space();
-            result
-        }
-        result => result,
-    }
-}
-
 /// Replaces the removed segments by a new last segment. Call it only while appends are blocked and everything is
 /// durable.
 fn move_end(core: &Core, end: &NewEnd) -> Result<()> {
-    with_ballast(core, |is_last_attempt| {
+    core.log.with_ballast(|is_last_attempt| {
         let room_bytes = if is_last_attempt { 0 } else { core.log.segment_bytes };
         let segment = create_end(core, end, room_bytes)?;
         let mut target = Unsealed::empty(Arc::clone(&segment));
-        copy(core, end, &mut target).and_then(|copied| commit_end(core, end, target, copied)).inspect_err(|error| {
-            if !matches!(error, Error::Poisoned { .. }) {
-                core.log.segments.delete(&segment);
-            }
-        })
+        let moved = copy(core, end, &mut target).and_then(|copied| commit_end(core, end, target, copied));
+        moved.inspect_err(|error| core.log.segments.discard(&segment, error))
     })
 }
 
@@ -184,14 +167,14 @@ fn create_end(core: &Core, end: &NewEnd, room_bytes: u64) -> Result<Arc<Segment>
 /// Copies the lines to keep to the new segment, verifies each one, and fsyncs them.
 fn copy(core: &Core, end: &NewEnd, Unsealed { segment, contents }: &mut Unsealed) -> Result<Option<SegmentIndex>> {
     let Some((source, first, cut)) = &end.kept else { return Ok(None) };
-    let mut lines = core.lines(Arc::clone(source), *first);
-    let mut part = SegmentIndex::new(Arc::clone(segment), IndexEntry { offset: contents.bytes, ..*first });
+    let mut lines = Lines::new(&core.log, source, *first);
+    let mut part = SegmentIndex::new(Arc::clone(segment), Position { offset: contents.bytes, ..*first });
     let mut buffer = Vec::new();
     while lines.position().sequence < cut.sequence {
-        let line = lines.next()?;
-        part.add(IndexEntry { offset: contents.bytes, ..line.entry });
-        contents.add(line.entry.sequence, line.raw.len() as u64);
-        buffer.extend_from_slice(line.raw);
+        let found = lines.next()?;
+        part.add(Position { offset: contents.bytes, sequence: found.line.sequence });
+        contents.add(found.line.sequence, found.raw.len() as u64);
+        buffer.extend_from_slice(found.raw);
         if buffer.len() >= WRITE_BYTES || contents.last + 1 == cut.sequence {
             write_all_at(segment.file.as_ref(), &buffer, contents.bytes - buffer.len() as u64).map_err(copy_failed)?;
             buffer.clear();

@@ -6,11 +6,10 @@
 use std::hash::{BuildHasher, RandomState};
 
 use super::orphans::{self, Orphan};
-use crate::backup::BACKUP_NAME;
 use crate::error::{Error, Result};
-use crate::log::ballast;
 use crate::log::format::manifest::{Holds, MANIFEST_NAME, Manifest, NEW_MANIFEST_NAME, needs_manifest};
-use crate::log::format::{FORMAT_VERSION, MAX_NUMBER, id_of};
+use crate::log::format::{BACKUP_NAME, FORMAT_VERSION, MAX_NUMBER, id_of};
+use crate::log::segments::ballast;
 use crate::storage::Storage;
 
 /// A directory's manifest as it was read from disk. The checkpoint is validated against it before the log is opened.

@@ -11,12 +11,13 @@ use super::directory::{StoredManifest, remove_orphans};
 use super::end::recover_end;
 use super::reader::{Opening, Visit, last_sequence};
 use crate::error::{Error, Result};
+use crate::log::Log;
 use crate::log::commit::{GroupCommit, Waiter};
 use crate::log::segments::SegmentManager;
+use crate::log::segments::ballast;
 use crate::log::segments::supply::SegmentSupply;
 use crate::log::segments::table::SegmentTable;
 use crate::log::space::SpaceManager;
-use crate::log::{Log, ballast};
 use crate::options::Options;
 use crate::storage::Storage;
 use crate::sync::atomic::AtomicU64;
@@ -58,7 +59,14 @@ pub(crate) fn open<W: Waiter>(
     let space = Arc::new(SpaceManager::new(Arc::clone(&storage), options.segment_bytes, ballast_bytes));
     let supply = Arc::new(SegmentSupply::default());
     let segments = SegmentManager::new(Arc::clone(&storage), manifest, Arc::clone(&synced_sequence), table, next_id);
-    let commit = GroupCommit::new(storage, options, Arc::clone(&space), Arc::clone(&supply), active, synced_sequence);
+    let commit = GroupCommit::new(
+        Arc::clone(&storage),
+        options,
+        Arc::clone(&space),
+        Arc::clone(&supply),
+        active,
+        synced_sequence,
+    );
     let segment_bytes = options.segment_bytes;
-    Ok((Log { commit, segments, space, supply, segment_bytes, maintenance: Mutex::new(()) }, torn_bytes))
+    Ok((Log { storage, commit, segments, space, supply, segment_bytes, maintenance: Mutex::new(()) }, torn_bytes))
 }

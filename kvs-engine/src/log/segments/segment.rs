@@ -225,6 +225,11 @@ impl Segment {
         Error::Corruption { file: self.path(storage), offset, sequence, reason: reason.into() }
     }
 
+    /// The error for a failed read at an offset of its file.
+    pub(crate) fn read_failed(&self, storage: &dyn Storage, offset: u64, error: io::Error) -> Error {
+        Error::io(format!("reading {} at byte {offset}", self.path(storage).display()), error)
+    }
+
     /// The bytes of a sealed segment, if its file can be mapped into memory.
     pub(crate) fn mapped(&self) -> Option<&[u8]> {
         let sealed = self.sealed.get()?;

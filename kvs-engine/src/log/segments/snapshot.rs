@@ -38,6 +38,14 @@ pub(crate) struct Part {
     pub(crate) end: u64,
 }
 
+impl Part {
+    /// The whole segment if `sealed` is set; otherwise, the segment up to its last visible record.
+    pub(crate) fn of(segment: Arc<Segment>, sealed: Option<Sealed>) -> Self {
+        let end = sealed.map_or_else(|| segment.written.load(Ordering::Acquire), |sealed| sealed.bytes);
+        Self { segment, sealed, end }
+    }
+}
+
 impl Snapshot {
     /// Takes a snapshot. The caller has flushed everything up to `last_sequence`.
     ///
@@ -49,9 +57,7 @@ impl Snapshot {
             let manifest = log.manifest().clone();
             let segments = log.all();
             let part = |&SegmentEntry { id, sealed }: &SegmentEntry| {
-                let segment = segments.iter().find(|segment| segment.id == id).cloned()?;
-                let end = sealed.map_or_else(|| segment.written.load(Ordering::Acquire), |sealed| sealed.bytes);
-                Some(Part { segment, sealed, end })
+                Some(Part::of(segments.iter().find(|segment| segment.id == id).cloned()?, sealed))
             };
             if let Some(mut parts) = manifest.segments.iter().rev().map(part).collect::<Option<Vec<_>>>() {
                 parts.reverse();

@@ -126,7 +126,7 @@ fn run_steps(steps: &[Step]) {
             }
             store = open(&disk);
         }
-        assert_eq!(store.core().index.hash_key(), SECRET, "with another secret, the hashes differ");
+        assert_eq!(store.core().reader.index.hash_key(), SECRET, "with another secret, the hashes differ");
         for key in KEYS {
             assert_eq!(store.get(key).unwrap().as_ref(), model.get(key.as_bytes()), "{key}");
         }
@@ -164,7 +164,7 @@ fn a_collision_within_a_line_replaces_the_hash_key() {
     let disk = disk.after_kill();
     put_secret(&disk);
     let store = open(&disk);
-    assert_ne!(store.core().index.hash_key(), SECRET);
+    assert_ne!(store.core().reader.index.hash_key(), SECRET);
     store.remove(KEYS[0]).unwrap();
     assert_eq!(store.get(KEYS[1]).unwrap(), Some(KEYS[1].into()));
     assert_eq!(store.count().unwrap(), 1);

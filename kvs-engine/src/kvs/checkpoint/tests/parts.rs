@@ -48,7 +48,7 @@ fn a_torn_or_damaged_delta_is_ignored() {
     let says = || {
         let start = read(&storage, &stored).unwrap();
         assert_eq!(start.known.highest_segment, 9, "the number is not assigned again");
-        assert_eq!((start.full_bytes, start.bytes + start.torn_bytes), (first_bytes, file.length().unwrap()));
+        assert_eq!((start.last.full_bytes, start.last.bytes + start.torn_bytes), (first_bytes, file.length().unwrap()));
         let offsets = KEYS.map(|key| {
             let hash = start.index.hash(key);
             let shard = start.index.lock(hash);

@@ -31,7 +31,7 @@ fn a_damaged_segment_is_reported_again_after_the_retry_delay() {
         overwrite();
         assert!(Instant::now() < deadline, "the others are not compacted: {:?}", store.stats());
     }
-    let damaged = store.core().log.segments.all().into_iter().find(|segment| segment.is_damaged()).unwrap();
+    let damaged = store.core().reader.log.segments.all().into_iter().find(|segment| segment.is_damaged()).unwrap();
     let before = Instant::now().checked_sub(DAMAGE_RETRY).expect("this machine runs longer than a minute");
     *damaged.damaged_at.lock().unwrap() = Some(before);
     until_failures(2);
@@ -54,9 +54,9 @@ fn removals_pinned_by_a_damaged_segment_cause_no_rewrite() {
     // The first compaction finds the damage, the second one rewrites all the other segments.
     (0..2).for_each(|_| assert!(store.compact().is_err()));
     let core = store.core();
-    assert!(core.log.segments.all().iter().any(|segment| segment.kept_bytes() > 0), "the removals must be kept");
+    assert!(core.reader.log.segments.all().iter().any(|segment| segment.kept_bytes() > 0), "the removals must be kept");
     let compactions = store.stats().compactions;
-    let _running = core.compaction.running.lock().unwrap();
-    assert!(!core.drop_removals().unwrap());
+    let _running = core.background.begin_job();
+    assert!(!core.compactor.drop_removals().unwrap());
     assert_eq!(store.stats().compactions, compactions);
 }

@@ -35,7 +35,7 @@ struct Held {
 
 /// Maps all sealed segments, as readers do.
 fn hold(store: &KvStore) -> Vec<Held> {
-    let mut segments = store.core().log.segments.all();
+    let mut segments = store.core().reader.log.segments.all();
     segments.retain(|segment| segment.sealed.get().is_some());
     let held = |segment: Arc<Segment>| Held { bytes: segment.mapped().unwrap().to_vec(), segment };
     segments.into_iter().map(held).collect()

@@ -6,6 +6,7 @@
 //! files, which recovery removes.
 
 mod finding;
+pub(crate) mod online;
 mod segments;
 
 use std::io;
@@ -13,17 +14,17 @@ use std::path::Path;
 
 pub use finding::{Finding, FindingKind, MAX_FINDINGS, Report};
 
-pub(crate) use segments::{check_durable_prefix, check_sealed, check_segments};
+pub(crate) use segments::check_segments;
 
-use crate::backup::{BACKUP_NAME, Contents};
 use crate::directory::{existing, lock_store, no_store, sorted_names};
 use crate::error::{Error, Result};
 use crate::kvs::checkpoint::{self, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME};
-use crate::log::ballast;
 use crate::log::format::manifest::{Holds, MANIFEST_NAME, Manifest, NEW_MANIFEST_NAME, needs_manifest};
-use crate::log::format::{absence, id_of};
+use crate::log::format::{BACKUP_NAME, absence, id_of};
 use crate::log::recovery::StoredManifest;
 use crate::log::recovery::orphans::{self, Orphan};
+use crate::log::segments::ballast;
+use crate::maintenance::backup::Contents;
 use crate::storage::{Storage, read_exact_at};
 
 /// A ballast file is read in chunks of this many bytes, which limits the memory that the check needs.
@@ -213,6 +214,7 @@ fn first_not_zero(storage: &dyn Storage, name: &str, report: &mut Report) -> io:
 mod tests {
     use std::path::PathBuf;
 
+    use super::segments::check_sealed;
     use super::*;
     use crate::log::format::frame;
     use crate::log::format::manifest::Sealed;

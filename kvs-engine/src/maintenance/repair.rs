@@ -45,13 +45,13 @@ use crate::engine::KvsEngine as _;
 use crate::error::{Error, Result};
 use crate::kvs::KvStore;
 use crate::limits::{HIGHEST_MAX_VALUE_BYTES, MAX_BATCH_BYTES, MAX_BATCH_OPERATIONS};
-use crate::log::ballast;
 use crate::log::format::{absence, id_of};
+use crate::log::segments::ballast;
+use crate::maintenance::verify::{self, Finding, FindingKind};
 use crate::operation::{Action, Expected, Expiry, Operation};
 use crate::options::Options;
 use crate::scan::Entry;
 use crate::storage::Storage;
-use crate::verify::{self, Finding, FindingKind};
 
 /// The size limit for the keys and values in one batch that is written to the new store, in bytes.
 const BATCH_BYTES: usize = MAX_BATCH_BYTES / 16;
@@ -225,8 +225,8 @@ mod tests {
     use super::*;
     use crate::log::format::FORMAT_VERSION;
     use crate::log::format::manifest::{Holds, Manifest, Sealed, SegmentEntry};
+    use crate::maintenance::verify::MAX_FINDINGS;
     use crate::storage::MemoryStorage;
-    use crate::verify::MAX_FINDINGS;
 
     #[test]
     fn losses_beyond_the_findings_limit_are_counted() {

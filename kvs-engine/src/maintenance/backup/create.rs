@@ -2,76 +2,29 @@
 //!
 //! The invariants of [`crate::backup`] apply. In addition, no mutex is held while files are read, linked or copied.
 
-use std::path::Path;
-
-use super::core::Core;
-use super::store::KvStore;
-use crate::backup::{BACKUP_NAME, Backup, Contents, FileEntry, GROUP_KEYS};
-use crate::directory::{check_empty, existing_or_new, lock_to_write};
-use crate::engine::KvsEngine as _;
+use super::Backup;
+use super::contents::{Contents, FileEntry};
+use crate::directory::{check_empty, lock_to_write};
 use crate::error::{Error, Result};
+use crate::log::Log;
+use crate::log::commit::Waiter;
 use crate::log::format::manifest::{MANIFEST_NAME, Manifest, Sealed, SegmentEntry};
-use crate::log::format::name_of;
+use crate::log::format::{BACKUP_NAME, name_of};
 use crate::log::segments::snapshot::{Part, Snapshot};
+use crate::maintenance::verify::Report;
+use crate::maintenance::verify::online::read_checked;
 use crate::storage::{Storage, StorageFile, read_all, write_all_at};
-use crate::verify::Report;
 
-impl KvStore {
-    /// Makes a backup of this store in a directory, which must be empty or missing, while the store serves requests.
-    /// The backup is an independent copy; see [`crate::backup`] for its contents.
-    ///
-    /// `also` lists additional files in the data directory that the backup must include, such as files of the server.
-    /// Missing ones are skipped.
-    ///
-    /// # Errors
-    /// [`Error::WrongFolder`] if the directory is not empty, [`Error::Corruption`] if this store is damaged,
-    /// [`Error::Poisoned`], [`Error::Closed`], and I/O errors. After an error, the incomplete backup can't be opened.
-    pub fn backup(&self, dir: impl AsRef<Path>, also: &[&str]) -> Result<Backup> {
-        self.backup_storage(&existing_or_new(dir.as_ref())?, also)
-    }
-
-    /// As [`backup`](Self::backup), but uses hard links to the store's files where the file system allows it. Such a
-    /// backup takes little time and space. But if a linked file is damaged, or its owner or mode changes, both the
-    /// store and the backup are affected.
-    ///
-    /// # Errors
-    /// As [`backup`](Self::backup).
-    pub fn backup_linked(&self, dir: impl AsRef<Path>, also: &[&str]) -> Result<Backup> {
-        self.back_up(&existing_or_new(dir.as_ref())?, also, true)
-    }
-
-    /// As [`backup`](Self::backup), into any [`Storage`].
-    ///
-    /// # Errors
-    /// As [`backup`](Self::backup).
-    pub fn backup_storage(&self, target: &dyn Storage, also: &[&str]) -> Result<Backup> {
-        self.back_up(target, also, false)
-    }
-
-    /// Removes the [`GROUP_KEYS`]. Call this after restoring the backup of a replicated store: the restored store is
-    /// not a member of the Raft group.
-    ///
-    /// # Errors
-    /// As [`KvsEngine::remove`](crate::KvsEngine::remove).
-    pub fn leave_group(&self) -> Result<()> {
-        GROUP_KEYS.into_iter().try_for_each(|key| match self.remove(key) {
-            Err(Error::KeyNotFound) => Ok(()),
-            removed => removed,
-        })
-    }
-
-    fn back_up(&self, target: &dyn Storage, also: &[&str], links: bool) -> Result<Backup> {
-        let core = self.core();
-        let _source = core.hold_directory_lock()?;
-        let _lock = lock_to_write(target)?;
-        check_empty(target)?;
-        BackupWriter { core, target, links, files: Vec::new(), backup: Backup::default() }.run(also)
-    }
+/// Copies the log and the files named in `also` into `target`. The caller holds the lock of the log's directory.
+pub(crate) fn back_up<W: Waiter>(log: &Log<W>, target: &dyn Storage, also: &[&str], links: bool) -> Result<Backup> {
+    let _lock = lock_to_write(target)?;
+    check_empty(target)?;
+    BackupWriter { log, target, links, files: Vec::new(), backup: Backup::default() }.run(also)
 }
 
 /// A backup in progress.
-struct BackupWriter<'a> {
-    core: &'a Core,
+struct BackupWriter<'a, W> {
+    log: &'a Log<W>,
     target: &'a dyn Storage,
     /// Whether to hard-link sealed segments instead of copying them.
     links: bool,
@@ -79,9 +32,9 @@ struct BackupWriter<'a> {
     backup: Backup,
 }
 
-impl BackupWriter<'_> {
+impl<W: Waiter> BackupWriter<'_, W> {
     fn run(mut self, also: &[&str]) -> Result<Backup> {
-        let log = &self.core.log;
+        let log = self.log;
         log.commit.flush()?;
         let Snapshot { manifest, parts, mut last_sequence } =
             Snapshot::of(&log.segments, log.commit.visible_sequence())?;
@@ -129,7 +82,7 @@ impl BackupWriter<'_> {
     fn put_segment(&mut self, part: &Part, may_link: bool) -> Result<Sealed> {
         let name = name_of(part.segment.id);
         let mut report = Report::default();
-        let (bytes, sealed) = self.core.read_checked(&part.segment, part.sealed, part.end, &mut report)?;
+        let (bytes, sealed) = read_checked(self.log, part, &mut report)?;
         report.check("")?;
         if sealed.records == 0 {
             return Ok(sealed);
@@ -141,7 +94,7 @@ impl BackupWriter<'_> {
         }
         // A store that was opened read-only recovers its last segments in memory. Such a segment has no file to link.
         let has_name = may_link && part.segment.file.links().is_ok_and(|links| links > 0);
-        if has_name && self.target.link_from(self.core.storage.as_ref(), &name).is_ok() {
+        if has_name && self.target.link_from(self.log.storage.as_ref(), &name).is_ok() {
             self.backup.linked_files += 1;
         } else {
             self.put(&name, &bytes, part.sealed.map(|_| part.segment.file.as_ref()))?;
@@ -153,7 +106,7 @@ impl BackupWriter<'_> {
 
     /// Copies a file that does not belong to the engine, if it exists.
     fn put_other(&mut self, name: &str) -> Result<()> {
-        let storage = &self.core.storage;
+        let storage = &self.log.storage;
         let read = storage.open_to_read(name).and_then(|file| read_all(file.as_ref(), file.length()?));
         let bytes = match read {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),

@@ -14,9 +14,9 @@ use crate::log::format::manifest::Manifest;
 use crate::log::format::{MAX_FILE_BYTES, absence, frame, group, id_of};
 use crate::log::recovery::scan::{self, Scan, Verdict};
 use crate::log::segments::used::read_used;
+use crate::maintenance::verify::{Finding, FindingKind};
 use crate::scan::Entry;
 use crate::storage::{Storage, read_exact_at};
-use crate::verify::{Finding, FindingKind};
 
 /// The maximum number of keys in one [`Loss`]. If there are more, `others` is set.
 const MAX_KEYS_OF_A_LOSS: usize = 1_000;

@@ -38,13 +38,14 @@
 //! ```
 
 mod contents;
+pub(crate) mod create;
 mod restore;
 
 use serde::Serialize;
 
 pub use restore::{Restored, restore, restore_storage};
 
-pub(crate) use contents::{BACKUP_NAME, Contents, FileEntry};
+pub(crate) use contents::Contents;
 
 /// The keys in which a replicated store keeps its members, its position in the Raft log, and the ID of its group.
 pub const GROUP_KEYS: [&[u8]; 3] = [b"\0raft/members", b"\0raft/position", b"\0raft/group"];

@@ -1,4 +1,4 @@
-//! `Repeated` limits how often a repeated event is logged, and counts the events in between.
+//! `LogThrottle` limits how often a repeated event is logged, and counts the events in between.
 //!
 //! Invariant: the first event is logged at once, and later ones at most every ten seconds.
 
@@ -11,7 +11,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Throttles the log lines for one kind of event.
 #[derive(Debug, Default)]
-pub struct Repeated(Mutex<Seen>);
+pub struct LogThrottle(Mutex<Seen>);
 
 #[derive(Debug, Default)]
 struct Seen {
@@ -20,7 +20,7 @@ struct Seen {
     logged: Option<Instant>,
 }
 
-impl Repeated {
+impl LogThrottle {
     /// Counts an event. If it is time for a log line, returns the number of events since the previous line.
     #[must_use]
     pub fn count(&self) -> Option<u64> {
@@ -44,10 +44,10 @@ mod tests {
 
     #[test]
     fn repeated_events_are_logged_once_per_interval() {
-        let (repeated, begin) = (Repeated::default(), Instant::now());
-        assert_eq!(repeated.count_at(begin), Some(1));
-        assert!((0..999).all(|_| repeated.count_at(begin).is_none()));
-        assert_eq!(repeated.count_at(begin + LOG_INTERVAL), Some(1000));
-        assert_eq!(repeated.count_at(begin + LOG_INTERVAL), None);
+        let (throttle, begin) = (LogThrottle::default(), Instant::now());
+        assert_eq!(throttle.count_at(begin), Some(1));
+        assert!((0..999).all(|_| throttle.count_at(begin).is_none()));
+        assert_eq!(throttle.count_at(begin + LOG_INTERVAL), Some(1000));
+        assert_eq!(throttle.count_at(begin + LOG_INTERVAL), None);
     }
 }

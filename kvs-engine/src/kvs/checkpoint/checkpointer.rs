@@ -1,5 +1,5 @@
-//! Writes the next part of the checkpoint while the store serves requests. A crash at each step leaves the following
-//! state:
+//! `Checkpointer` writes the next part of the checkpoint while the store serves requests. A crash at each step leaves
+//! the following state:
 //!
 //! | crash after …                                | leaves …                                                 |
 //! |----------------------------------------------|----------------------------------------------------------|
@@ -19,16 +19,21 @@ use std::time::{Duration, Instant};
 
 use super::last_checkpoint::LastCheckpoint;
 use super::lines::Covered;
+use super::scheduler::CheckpointScheduler;
 use super::writer::Writer;
 use super::{CHECKPOINT_NAME, NEW_CHECKPOINT_NAME};
 use crate::error::{Error, Result};
+use crate::kvs::background::Background;
 use crate::kvs::compaction::rate_limiter::RateLimiter;
-use crate::kvs::compaction::state::microseconds;
-use crate::kvs::core::Core;
-use crate::kvs::index::SHARDS;
+use crate::kvs::index::{Index, SHARDS};
 use crate::kvs::location::Location;
+use crate::kvs::response::StoreLog;
+use crate::kvs::usage::Usage;
+use crate::options::Options;
+use crate::stats::microseconds;
 use crate::storage::{StorageFile, remove_if_exists};
-use crate::sync::atomic::Ordering;
+use crate::sync::atomic::{AtomicU64, Ordering};
+use crate::sync::{Arc, Lock as _, Mutex};
 
 /// At a clean shutdown, no checkpoint is written if the log has grown by less than this: replaying that much takes only
 /// a few milliseconds.
@@ -40,12 +45,26 @@ fn failed(error: std::io::Error) -> Error {
     Error::transient(&error).unwrap_or_else(|| Error::io("writing a checkpoint", error))
 }
 
-impl Core {
-    /// Writes the next part of the checkpoint if it is due. The caller must hold the compaction lock. After a failure,
+pub(in crate::kvs) struct Checkpointer {
+    pub(in crate::kvs) index: Arc<Index>,
+    pub(in crate::kvs) log: Arc<StoreLog>,
+    pub(in crate::kvs) usage: Arc<Usage>,
+    pub(in crate::kvs) background: Arc<Background>,
+    pub(in crate::kvs) scheduler: Arc<CheckpointScheduler>,
+    pub(in crate::kvs) options: Options,
+    /// The state of the checkpoint file. No other lock is taken while this one is held, and it is never held across
+    /// I/O.
+    pub(in crate::kvs) last: Mutex<LastCheckpoint>,
+    /// The number of parts that were written since the store was opened.
+    pub(in crate::kvs) parts: AtomicU64,
+}
+
+impl Checkpointer {
+    /// Writes the next part of the checkpoint if it is due. The caller must have begun a job. After a failure,
     /// for example because of a full disk, the part is postponed: no data is at risk, because the log has all records.
-    pub(in crate::kvs) fn checkpoint_when_due(&self) {
-        if self.checkpoints.is_due() && !self.compaction.is_stopping() {
-            if !self.checkpoints.last().takes_delta() {
+    pub(in crate::kvs) fn write_when_due(&self) {
+        if self.scheduler.is_due() && !self.background.is_closed() {
+            if !self.last.locked().takes_delta() {
                 // The old and the new checkpoint will be on disk at the same time. To limit the peak disk usage, delete
                 // the segment file that is kept for reuse.
                 self.log.segments.delete_reusable();
@@ -55,33 +74,36 @@ impl Core {
     }
 
     /// Writes a checkpoint after the log was sealed, if that makes the store open faster next time. The caller must
-    /// hold the compaction lock.
-    pub(in crate::kvs) fn checkpoint_at_close(&self) {
+    /// have begun a job.
+    pub(in crate::kvs) fn write_at_close(&self) {
         let min_bytes = self.options.checkpoint_bytes.min(MIN_BYTES_AT_CLOSE);
-        let has_deltas = self.checkpoints.last().has_deltas();
-        if has_deltas || self.checkpoints.grown_bytes() >= min_bytes {
+        let has_deltas = self.last.locked().has_deltas();
+        if has_deltas || self.scheduler.grown_bytes() >= min_bytes {
             // Write a full checkpoint instead of a delta: no request is waiting, and a full checkpoint is the fastest
             // to read.
-            *self.checkpoints.last() = LastCheckpoint::default();
+            self.last.locked().ends.clear();
             self.checkpoint(None);
         }
     }
 
     fn checkpoint(&self, rate: Option<RateLimiter>) {
-        let (grown_bytes, started) = (self.checkpoints.grown_bytes(), Instant::now());
-        let last = std::mem::take(&mut *self.checkpoints.last());
+        let (grown_bytes, started) = (self.scheduler.grown_bytes(), Instant::now());
+        let last = self.last.locked().clone();
+        // If this part fails, the next one must be a full checkpoint.
+        self.last.locked().ends.clear();
         match self.write_checkpoint(&last, grown_bytes, rate) {
             Ok(written) => {
                 let took_us = microseconds(started.elapsed());
                 tracing::debug!(bytes = written.bytes, took_us, "checkpointed the index");
-                self.checkpoints.finish(grown_bytes, written);
-                self.counters().checkpoints += 1;
+                self.scheduler.finish(grown_bytes, written.full_bytes);
+                *self.last.locked() = written;
+                self.parts.fetch_add(1, Ordering::Release);
             }
             Err(error) => {
                 tracing::warn!(%error, "could not write a checkpoint of the index; the next start reads more of the log");
-                self.checkpoints.postpone(grown_bytes);
+                self.scheduler.postpone(grown_bytes);
                 if !matches!(error, Error::Poisoned { .. }) {
-                    let _ = self.storage.remove(NEW_CHECKPOINT_NAME);
+                    let _ = self.log.storage.remove(NEW_CHECKPOINT_NAME);
                     self.log.retry_after_freeing_space();
                 }
             }
@@ -91,28 +113,21 @@ impl Core {
     /// Applies the rate limit after a block of `bytes` bytes. `written_bytes` is the size of the part so far, and
     /// `counted` is the growth of the log when the checkpoint began. Fails with [`Error::Closed`] if the store is
     /// closing.
-    fn throttle_checkpoint(
-        &self,
-        limiter: &mut RateLimiter,
-        bytes: u64,
-        written_bytes: u64,
-        counted: u64,
-    ) -> Result<()> {
+    fn throttle(&self, limiter: &mut RateLimiter, bytes: u64, written_bytes: u64, counted: u64) -> Result<()> {
         // No compaction can run until the checkpoint is written. So the checkpoint uses the compaction rate limit,
         // which rises when compactions fall behind.
-        let mut pause = limiter.count(bytes, self.background_bytes_per_second());
+        let bytes_per_second = self.usage.background_bytes_per_second(self.log.space.is_read_only(), &self.options);
+        let mut pause = limiter.count(bytes, bytes_per_second);
         while !pause.is_zero() {
             // After a crash, recovery must replay all records that were appended during the checkpoint. So stop pausing
             // once the log has grown by more bytes than the checkpoint has written.
-            let grown_bytes = self.checkpoints.grown_bytes().saturating_sub(counted);
+            let grown_bytes = self.scheduler.grown_bytes().saturating_sub(counted);
             if grown_bytes > written_bytes {
                 limiter.cancel_delay();
                 break;
             }
             let step = pause.min(THROTTLE_STEP);
-            if self.compaction.pause(step) {
-                return Err(Error::Closed);
-            }
+            self.background.pause(step)?;
             pause -= step;
         }
         Ok(())
@@ -127,7 +142,7 @@ impl Core {
         mut limiter: Option<RateLimiter>,
     ) -> Result<LastCheckpoint> {
         if last.takes_delta() {
-            let file = self.storage.open(CHECKPOINT_NAME).map_err(failed)?;
+            let file = self.log.storage.open(CHECKPOINT_NAME).map_err(failed)?;
             match self.write_part(file.as_ref(), Some(last), counted, &mut limiter) {
                 Ok(Some(written)) => {
                     return Ok(LastCheckpoint { full_bytes: last.full_bytes, deltas: last.deltas + 1, ..written });
@@ -139,14 +154,15 @@ impl Core {
                 }
             }
         }
-        remove_if_exists(self.storage.as_ref(), NEW_CHECKPOINT_NAME).map_err(failed)?;
-        let file = self.storage.create(NEW_CHECKPOINT_NAME).map_err(failed)?;
+        remove_if_exists(self.log.storage.as_ref(), NEW_CHECKPOINT_NAME).map_err(failed)?;
+        let file = self.log.storage.create(NEW_CHECKPOINT_NAME).map_err(failed)?;
         let written = self.write_part(file.as_ref(), None, counted, &mut limiter)?;
         // If the rename or its fsync fails, the state of the directory is unknown. So poison the log, as for a
         // manifest.
-        self.storage
+        self.log
+            .storage
             .rename(NEW_CHECKPOINT_NAME, CHECKPOINT_NAME)
-            .and_then(|()| self.storage.sync_folder())
+            .and_then(|()| self.log.storage.sync_folder())
             .map_err(|error| self.log.commit.poison(format!("replacing the checkpoint failed: {error}")))?;
         Ok(written.expect("a full checkpoint needs no recorded removals"))
     }
@@ -201,7 +217,7 @@ impl Core {
             let bytes = writer.block(&entries).map_err(failed)?;
             written_bytes += bytes;
             if let Some(limiter) = limiter {
-                self.throttle_checkpoint(limiter, bytes, written_bytes, counted)?;
+                self.throttle(limiter, bytes, written_bytes, counted)?;
             }
         }
         self.log.commit.wait_until_synced()?;
@@ -277,11 +293,11 @@ mod tests {
         let disk = MemoryStorage::new();
         let store = open_with_checkpoint(&disk);
         store.remove("key 5").unwrap();
-        let KeyHash { shard, .. } = store.core().index.hash(b"key 5");
+        let KeyHash { shard, .. } = store.core().reader.index.hash(b"key 5");
         for bits in 1..=10_000 {
             // There is no record at this location.
             let (hash, place) = (KeyHash::at(shard, bits), Location::new(0, 1, false, 1));
-            let mut shard = store.core().index.lock(hash);
+            let mut shard = store.core().reader.index.lock(hash);
             shard.insert(hash, place);
             assert!(shard.remove(hash, place));
         }

@@ -13,13 +13,13 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use super::contents::{BACKUP_NAME, Contents, FileEntry};
+use super::contents::{Contents, FileEntry};
 use crate::directory::{check_empty, existing, lock_to_read, lock_to_write, new_copy_of};
 use crate::error::{Error, Result};
 use crate::log::format::manifest::{MANIFEST_NAME, Manifest, NEW_MANIFEST_NAME};
-use crate::log::format::{absence, id_of};
+use crate::log::format::{BACKUP_NAME, absence, id_of};
+use crate::maintenance::verify::{self, Report};
 use crate::storage::{Storage, write_all_at};
-use crate::verify::{self, Report};
 
 /// The result of restoring a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -21,22 +21,22 @@ const MAX_REMOVAL_BYTES: u64 = 1024 * 1024;
 
 /// The sizes of the two parts of the ballast, in bytes.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Sizes {
+pub(crate) struct Sizes {
     /// The part for compactions. It has room for an output of one segment's size, the output's header and a new
     /// manifest.
-    pub(super) for_compactions: u64,
-    pub(super) for_removals: u64,
+    pub(crate) for_compactions: u64,
+    pub(crate) for_removals: u64,
 }
 
 impl Sizes {
-    pub(super) fn new(segment_bytes: u64) -> Self {
+    pub(crate) fn new(segment_bytes: u64) -> Self {
         Self {
             for_compactions: segment_bytes + (segment_bytes / 8).max(4096),
             for_removals: segment_bytes.min(MAX_REMOVAL_BYTES),
         }
     }
 
-    pub(super) fn sum(self) -> u64 {
+    pub(crate) fn sum(self) -> u64 {
         self.for_compactions + self.for_removals
     }
 }
@@ -51,7 +51,7 @@ pub(crate) fn has_name(name: &str) -> bool {
 /// # Errors
 /// Fails if the ballast's name is taken by something other than a regular file, such as a directory. The log could
 /// never create the ballast then, so a user must move that entry away.
-pub(super) fn length(storage: &dyn Storage) -> io::Result<u64> {
+pub(crate) fn length(storage: &dyn Storage) -> io::Result<u64> {
     match storage.open_to_read(NAME).and_then(|file| file.length()) {
         Err(error) if is_not_regular_file(&error) => Err(error),
         length => Ok(length.unwrap_or(0)),
@@ -64,12 +64,12 @@ pub(crate) fn release(storage: &dyn Storage) -> bool {
 }
 
 /// Runs `attempt`. If the disk is full, deletes the ballast file and runs `attempt` once more.
-pub(super) fn release_if_full<T>(storage: &dyn Storage, attempt: impl Fn() -> io::Result<T>) -> io::Result<T> {
+pub(crate) fn release_if_full<T>(storage: &dyn Storage, attempt: impl Fn() -> io::Result<T>) -> io::Result<T> {
     attempt().or_else(|error| if is_full(&error) && release(storage) { attempt() } else { Err(error) })
 }
 
 /// Grows the file to this size, or leaves it unchanged if there is not enough space; returns the file's length.
-pub(super) fn grow(storage: &dyn Storage, bytes: u64) -> io::Result<u64> {
+pub(crate) fn grow(storage: &dyn Storage, bytes: u64) -> io::Result<u64> {
     let file = open(storage)?;
     let length = file.length()?;
     if length >= bytes {
@@ -81,7 +81,7 @@ pub(super) fn grow(storage: &dyn Storage, bytes: u64) -> io::Result<u64> {
 }
 
 /// Shrinks the file to at most this size; returns its length.
-pub(super) fn shrink(storage: &dyn Storage, bytes: u64) -> io::Result<u64> {
+pub(crate) fn shrink(storage: &dyn Storage, bytes: u64) -> io::Result<u64> {
     let file = open(storage)?;
     let length = file.length()?;
     if length > bytes {

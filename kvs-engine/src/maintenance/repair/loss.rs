@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::verify::Finding;
+use crate::maintenance::verify::Finding;
 
 /// The effect of a damaged range on one key that is still legible in it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

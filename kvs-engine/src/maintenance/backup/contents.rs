@@ -9,11 +9,9 @@ use std::io;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
-use crate::log::format::frame;
+use crate::log::format::{BACKUP_NAME, frame};
 use crate::storage::{Storage, StorageFile, is_not_regular_file, read_all, read_exact_at, write_all_at};
 
-/// The file's name.
-pub(crate) const BACKUP_NAME: &str = "BACKUP";
 /// The format version of the `BACKUP` file. This program reads and writes only this version.
 const VERSION: u32 = 1;
 /// The size limit for reading a `BACKUP` file, in bytes. It is enough for about 100,000 files.

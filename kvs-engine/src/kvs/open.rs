@@ -1,0 +1,123 @@
+//! Opens a store: locks its directory, and builds the index from the checkpoint and the newer part of the log.
+//!
+//! Invariants: no file is read before the directory is locked; a directory with an incomplete copy of a store is
+//! refused.
+
+use super::checkpoint::{self, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME, Start, Unusable};
+use super::core::{Access, Core};
+use super::location::MAX_SEGMENT_BYTES;
+use super::replay;
+use crate::directory::lock_to_write;
+use crate::error::{Error, Result};
+use crate::limits::{self, HIGHEST_MAX_VALUE_BYTES, MAX_KEY_BYTES};
+use crate::log::recovery::StoredManifest;
+use crate::log::recovery::open::open;
+use crate::options::Options;
+use crate::parallel;
+use crate::stats::Stats;
+use crate::storage::{Storage, remove_if_exists};
+use crate::sync::atomic::Ordering;
+use crate::sync::{Arc, StdArc};
+
+/// The smallest segment, in bytes: room for a header and a few records.
+const MIN_SEGMENT_BYTES: u64 = 4 * 1024;
+/// How many random hash keys are tried before opening the store fails. A key is rejected if two keys of one line
+/// collide under it, which happens about once in millions of tries.
+const MAX_HASHES: u32 = 16;
+
+/// Locks the directory, and opens its store if `check` succeeds.
+pub(super) fn recover(
+    storage: Arc<dyn Storage>,
+    options: Options,
+    access: Access,
+    check: impl FnOnce(&dyn Storage) -> Result<()>,
+) -> Result<Core> {
+    let options = checked(options)?;
+    let lock = lock_to_write(storage.as_ref())?;
+    check(storage.as_ref())?;
+    let mut manifest = StoredManifest::read(storage.as_ref())?;
+    let mut start = start_of(storage.as_ref(), &manifest)?;
+    // Delete the checkpoint that a crash interrupted. The next checkpoint would replace the file, but possibly much
+    // later, and recovery may need the space if the disk is full.
+    remove(storage.as_ref(), NEW_CHECKPOINT_NAME)?;
+    let mut tries = 0;
+    let (log, torn_bytes, replayed_bytes) = loop {
+        let replay = replay::Replay::new(&start, storage.as_ref());
+        let (log, torn_bytes) = open(
+            Arc::clone(&storage),
+            &options,
+            manifest,
+            &start.known,
+            parallel::threads(),
+            &|table, segment, records| replay.visit(table, segment, records),
+        )?;
+        if !replay.collided() {
+            let replayed_bytes = replay.finish(&log.segments.all());
+            break (log, torn_bytes, replayed_bytes);
+        }
+        // Two keys in one line have the same hash, which is extremely rare. Retry with a new random hash key.
+        tries += 1;
+        if tries == MAX_HASHES {
+            let context =
+                format!("indexing the log: hashes of keys in one batch collided with {tries} different hash keys");
+            return Err(Error::io(context, std::io::ErrorKind::Other.into()));
+        }
+        remove(storage.as_ref(), CHECKPOINT_NAME)?;
+        start = Start::empty();
+        // Read the manifest again, because the failed attempt has changed it.
+        manifest = StoredManifest::read(storage.as_ref())?;
+    };
+    if log.segments.may_have_expiry() {
+        // The checkpoint has no expiry times, so make the background thread search each segment once.
+        log.segments.all().iter().for_each(|segment| segment.first_expiry.store(0, Ordering::Relaxed));
+    }
+    let recovery = Stats { torn_bytes, replayed_bytes, ..Stats::default() };
+    Ok(Core::new(log, start, recovery, options, access, StdArc::from(lock)))
+}
+
+/// The state from which the index is built: the checkpoint, or an empty index.
+fn start_of(storage: &dyn Storage, stored: &StoredManifest) -> Result<Start> {
+    match checkpoint::read(storage, stored) {
+        Ok(start) => {
+            let bytes = start.torn_bytes;
+            if bytes > 0 {
+                // Truncate the file. If the read error was transient, a later recovery could otherwise read this part
+                // after it has become stale.
+                tracing::warn!(
+                    bytes,
+                    "the last part of the index checkpoint is incomplete: reading more of the log instead"
+                );
+                truncate_checkpoint(storage, start.last.bytes)?;
+            }
+            return Ok(start);
+        }
+        Err(Unusable::Missing) => {}
+        Err(reason) => {
+            // Delete the file. If the read error was transient, a later recovery could otherwise use this checkpoint
+            // after new segments have reused its segment numbers.
+            tracing::warn!(%reason, "the index checkpoint is unusable and was deleted: reading the whole log instead");
+            remove(storage, CHECKPOINT_NAME)?;
+        }
+    }
+    Ok(Start::empty())
+}
+
+/// Truncates the checkpoint, durably.
+fn truncate_checkpoint(storage: &dyn Storage, bytes: u64) -> Result<()> {
+    let done = storage.open(CHECKPOINT_NAME).and_then(|file| file.set_length(bytes).and_then(|()| file.sync_data()));
+    done.map_err(|error| Error::io(format!("cutting {}", storage.path(CHECKPOINT_NAME).display()), error))
+}
+
+/// Deletes a checkpoint if it exists.
+fn remove(storage: &dyn Storage, name: &str) -> Result<()> {
+    remove_if_exists(storage, name)
+        .map_err(|error| Error::io(format!("removing {}", storage.path(name).display()), error))
+}
+
+/// Limits the options to what the format supports.
+fn checked(mut options: Options) -> Result<Options> {
+    limits::check("key limit", options.limits.key_bytes, MAX_KEY_BYTES)?;
+    limits::check("value limit", options.limits.value_bytes, HIGHEST_MAX_VALUE_BYTES)?;
+    options.segment_bytes = options.segment_bytes.clamp(MIN_SEGMENT_BYTES, MAX_SEGMENT_BYTES / 4);
+    Ok(options)
+}

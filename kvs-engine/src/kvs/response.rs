@@ -1,0 +1,44 @@
+//! Holds a response back in the log until the records that it depends on are durable.
+
+use crate::completion::Completion;
+use crate::error::Result;
+use crate::log::Log;
+use crate::log::commit::Waiter;
+use crate::operation::Outcome;
+
+/// The log of a store.
+pub(super) type StoreLog = Log<PendingResponse>;
+
+/// A response that waits until the data it depends on is durable.
+pub(super) struct PendingResponse {
+    pub(super) completion: Completion,
+    pub(super) result: Result<Outcome>,
+}
+
+impl Waiter for PendingResponse {
+    fn notify(self, committed: Result<()>) {
+        self.completion.complete(committed.and(self.result));
+    }
+}
+
+/// Sends a response once everything up to a sequence is visible.
+pub(super) fn respond_when_visible(log: &StoreLog, sequence: u64, result: Result<Outcome>, completion: Completion) {
+    if let Some(visible) = log.commit.wait_for_sequence(sequence, PendingResponse { completion, result }) {
+        visible.completion.complete(visible.result);
+    }
+}
+
+/// Blocks until everything up to a sequence is visible.
+pub(super) fn wait_until_visible(log: &StoreLog, sequence: u64) -> Result<()> {
+    if sequence <= log.commit.visible_sequence() {
+        return Ok(());
+    }
+    wait(log, |completion| respond_when_visible(log, sequence, Ok(Outcome::Done), completion)).map(drop)
+}
+
+/// Starts an operation and blocks until its response arrives.
+pub(super) fn wait(log: &StoreLog, begin: impl FnOnce(Completion)) -> Result<Outcome> {
+    let (completion, slot) = Completion::awaited();
+    begin(completion);
+    log.commit.wait_for_result(&slot)
+}

@@ -1,0 +1,69 @@
+//! `Usage` totals the sizes of a store's records and index, so that writers and statistics need no lock to read them.
+//!
+//! The record totals are approximate. They only decide when to wake the compactor, which then sums the segments.
+
+use super::compaction::trigger::bytes_per_second;
+use super::index::Index;
+use super::location::Location;
+use crate::log::segments::segment::Segment;
+use crate::options::Options;
+use crate::sync::Arc;
+use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+#[derive(Default)]
+pub(super) struct Usage {
+    /// The size of all records, in bytes.
+    pub(super) record_bytes: AtomicU64,
+    /// The size of the records that the index refers to, in bytes.
+    pub(super) live_bytes: AtomicU64,
+    /// The size of the removal records that compactions could not drop, in bytes, as of the compactor's last check.
+    pub(super) kept_bytes: AtomicU64,
+    /// The number of index entries. Counting them needs the shard locks, which an append holds while the disk hangs.
+    pub(super) keys: AtomicU64,
+    /// The memory of the index's tables, in bytes.
+    pub(super) index_bytes: AtomicU64,
+    /// Writers wake the compactor at this many unused bytes. The compactor raises the threshold when no segment is
+    /// worth compacting.
+    pub(super) wake_threshold_bytes: AtomicU64,
+    /// Whether a compaction is in progress.
+    pub(super) is_compacting: AtomicBool,
+}
+
+impl Usage {
+    /// The totals of a store that was just opened.
+    pub(super) fn of(index: &Index, segments: &[Arc<Segment>]) -> Self {
+        let (keys, index_bytes) = index.size();
+        let sum = |bytes: fn(&Arc<Segment>) -> u64| AtomicU64::new(segments.iter().map(bytes).sum());
+        Self {
+            record_bytes: sum(|segment| segment.record_bytes()),
+            live_bytes: sum(|segment| segment.live_bytes.load(Ordering::Relaxed)),
+            keys: AtomicU64::new(keys),
+            index_bytes: AtomicU64::new(index_bytes),
+            ..Self::default()
+        }
+    }
+
+    /// Counts a record of this segment that the index has begun to refer to.
+    pub(super) fn add_live(&self, segment: &Segment, place: Location) {
+        segment.live_bytes.fetch_add(place.charge_bytes(), Ordering::Relaxed);
+        self.live_bytes.fetch_add(place.charge_bytes(), Ordering::Relaxed);
+    }
+
+    /// The size in bytes of the records that the index does not refer to, which are obsolete values and removals.
+    pub(super) fn unused_bytes(&self) -> u64 {
+        self.record_bytes.load(Ordering::Relaxed).saturating_sub(self.live_bytes.load(Ordering::Relaxed))
+    }
+
+    /// Whether a compaction may be due. Called after each mutation, so it must be cheap.
+    pub(super) fn is_over_wake_threshold(&self) -> bool {
+        self.unused_bytes() >= self.wake_threshold_bytes.load(Ordering::Relaxed)
+            && !self.is_compacting.load(Ordering::Relaxed)
+    }
+
+    /// The current rate limit of background work. Read it again at every step, because it increases if compactions are
+    /// behind.
+    pub(super) fn background_bytes_per_second(&self, is_disk_full: bool, options: &Options) -> u64 {
+        let dead_bytes = self.unused_bytes().saturating_sub(self.kept_bytes.load(Ordering::Relaxed));
+        bytes_per_second(dead_bytes, self.record_bytes.load(Ordering::Relaxed), is_disk_full, options)
+    }
+}

@@ -1,0 +1,48 @@
+//! Verifies an open store while reads and writes go on.
+//!
+//! Invariants: only immutable bytes are checked. A sealed segment is checked completely, and an unsealed segment up to
+//! its last durable record. A segment stays readable while it is in use, even after a compaction has deleted its file's
+//! name.
+
+use super::finding::Report;
+use super::read_manifest;
+use super::segments::{check_durable_prefix, check_sealed};
+use crate::directory::sorted_names;
+use crate::error::{Error, Result};
+use crate::log::Log;
+use crate::log::format::header::header_bytes_of;
+use crate::log::format::manifest::Sealed;
+use crate::log::segments::snapshot::Part;
+use crate::storage::read_all;
+
+/// Checks the manifest and all segments. The caller holds the lock of the log's directory.
+pub(crate) fn verify<W>(log: &Log<W>) -> Result<Report> {
+    let mut report = Report::default();
+    read_manifest(log.storage.as_ref(), &sorted_names(log.storage.as_ref())?, &mut report)?;
+    let mut segments = log.segments.all();
+    segments.sort_by_key(|segment| segment.id);
+    for segment in segments {
+        let sealed = segment.sealed.get().copied();
+        read_checked(log, &Part::of(segment, sealed), &mut report)?;
+    }
+    Ok(report)
+}
+
+/// Reads and checks a part of a segment; returns its bytes and their summary.
+pub(crate) fn read_checked<W>(log: &Log<W>, part: &Part, report: &mut Report) -> Result<(Vec<u8>, Sealed)> {
+    let Part { ref segment, sealed, end } = *part;
+    let path = segment.path(log.storage.as_ref());
+    let failed = |error| Error::io(format!("reading {}", path.display()), error);
+    let bytes = read_all(segment.file.as_ref(), end).map_err(failed)?;
+    report.count_file(end);
+    let start = usize::try_from(segment.header_bytes).expect("a header is short");
+    if header_bytes_of(&bytes[..start.min(bytes.len())], log.segments.log(), segment.id).is_none() {
+        report.add_damaged_header(&path);
+    }
+    let Some(sealed) = sealed else {
+        let found = check_durable_prefix(&path, &bytes, start, report);
+        return Ok((bytes, Sealed { bytes: end, ..found }));
+    };
+    check_sealed(&path, &bytes, start, sealed, report);
+    Ok((bytes, sealed))
+}
