@@ -5,7 +5,7 @@
 
 use crate::error::{Error, Result};
 use crate::operation::Outcome;
-use crate::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use crate::sync::{Arc, Condvar, Lock as _, Mutex, PoisonError};
 
 /// Receives the results of operations. A connection can use one `Complete` for all its operations, which saves an
 /// allocation for each.
@@ -69,7 +69,7 @@ struct Once<F>(Mutex<Option<F>>);
 
 impl<F: FnOnce(Result<Outcome>) + Send + 'static> Complete for Once<F> {
     fn complete(&self, _token: u64, result: Result<Outcome>) {
-        let function = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let function = self.0.locked().take();
         if let Some(function) = function {
             function(result);
         }
@@ -78,32 +78,28 @@ impl<F: FnOnce(Result<Outcome>) + Send + 'static> Complete for Once<F> {
 
 /// Passes one result to a waiting thread.
 pub(crate) struct Slot<T> {
-    answer: Mutex<Option<Result<T>>>,
+    result: Mutex<Option<Result<T>>>,
     arrived: Condvar,
 }
 
 impl<T> Slot<T> {
     pub(crate) fn new() -> Arc<Self> {
-        Arc::new(Self { answer: Mutex::new(None), arrived: Condvar::new() })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Result<T>>> {
-        self.answer.lock().unwrap_or_else(PoisonError::into_inner)
+        Arc::new(Self { result: Mutex::new(None), arrived: Condvar::new() })
     }
 
     pub(crate) fn put(&self, result: Result<T>) {
-        *self.lock() = Some(result);
+        *self.result.locked() = Some(result);
         self.arrived.notify_one();
     }
 
     /// Whether the result has arrived.
     pub(crate) fn has_result(&self) -> bool {
-        self.lock().is_some()
+        self.result.locked().is_some()
     }
 
     /// Blocks until the result arrives, and takes it.
     pub(crate) fn wait(&self) -> Result<T> {
-        let filled = self.arrived.wait_while(self.lock(), |answer| answer.is_none());
+        let filled = self.arrived.wait_while(self.result.locked(), |result| result.is_none());
         filled.unwrap_or_else(PoisonError::into_inner).take().expect("the wait ends when the slot is filled")
     }
 }

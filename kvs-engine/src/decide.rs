@@ -2,7 +2,7 @@
 //! these rules.
 //!
 //! An engine locks and reads the keys of an operation, adds their values to a draft, and writes the draft's changes as
-//! one atomic step. The engine must add an expired key as missing.
+//! one atomic step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher as _;
@@ -28,11 +28,8 @@ impl Held {
     }
 }
 
-/// The write that an engine must make for a key.
-pub(crate) enum Change {
-    Set(Held),
-    Remove,
-}
+/// A key and its new value; `None` removes the key.
+pub(crate) type Change = (Vec<u8>, Option<Held>);
 
 /// The keys of an operation, with their values after the operation.
 pub(crate) struct Draft {
@@ -47,6 +44,7 @@ pub(crate) struct Draft {
 struct State {
     held: Option<Held>,
     is_changed: bool,
+    is_expired: bool,
 }
 
 impl Draft {
@@ -56,19 +54,22 @@ impl Draft {
         Self { keys: BTreeMap::new(), replaced: None, limits, now }
     }
 
-    pub(crate) fn now(&self) -> u64 {
-        self.now
-    }
-
-    /// Adds the current value of a key. Call this for each key of the operation.
+    /// Adds the current value of a key, even if it has expired. Call this for each key of the operation.
     pub(crate) fn add(&mut self, key: &[u8], held: Option<Held>) {
-        self.keys.insert(key.to_vec(), State { held, is_changed: false });
+        let is_expired = held.as_ref().is_some_and(|held| held.is_expired(self.now));
+        self.keys.insert(key.to_vec(), State { held: held.filter(|_| !is_expired), is_changed: false, is_expired });
     }
 
-    /// The change of each key, in ascending order of the keys; `None` for an unchanged key.
-    pub(crate) fn changes(self) -> Vec<Option<Change>> {
-        let change = |state: State| state.is_changed.then(|| state.held.map_or(Change::Remove, Change::Set));
-        self.keys.into_values().map(change).collect()
+    /// Whether an operation has changed a key. The removal of an expired key does not count.
+    pub(crate) fn is_changed(&self) -> bool {
+        self.keys.values().any(|state| state.is_changed)
+    }
+
+    /// The keys that the engine must write, in ascending order. Expired keys are removed, so that a key that was
+    /// reported as missing can't reappear.
+    pub(crate) fn changes(self) -> Vec<Change> {
+        let written = self.keys.into_iter().filter(|(_, state)| state.is_changed || state.is_expired);
+        written.map(|(key, state)| (key, state.held)).collect()
     }
 
     /// Applies an operation to the draft. An operation that fails leaves the draft unchanged.
@@ -226,7 +227,7 @@ impl Draft {
     }
 
     fn change(&mut self, key: &[u8], held: Option<Held>) {
-        let old = self.keys.insert(key.to_vec(), State { held, is_changed: true });
+        let old = self.keys.insert(key.to_vec(), State { held, is_changed: true, is_expired: false });
         if let Some(replaced) = &mut self.replaced {
             replaced.push((key.to_vec(), old.unwrap_or_default()));
         }
@@ -296,6 +297,6 @@ mod tests {
         let operations = keys.into_iter().map(expire).collect();
         let result = draft.apply(Operation::Transaction { conditions: Vec::new(), operations, stops_at_error: false });
         assert!(matches!(result, Err(Error::TooLarge { what: "batch", .. })), "{result:?}");
-        assert!(draft.changes().iter().all(Option::is_none));
+        assert!(draft.changes().is_empty());
     }
 }

@@ -33,10 +33,10 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     ///
     /// let dir = tempfile::tempdir()?;
     /// let store = KvStore::open(dir.path())?;
-    /// let (sender, answer) = std::sync::mpsc::channel();
+    /// let (sender, response) = std::sync::mpsc::channel();
     /// let set = Operation::Set { key: b"key".to_vec(), value: b"value".to_vec() };
     /// store.submit(set, Completion::call(move |result| drop(sender.send(result)))); // Returns at once.
-    /// assert_eq!(answer.recv()??, Outcome::Done); // It is durable.
+    /// assert_eq!(response.recv()??, Outcome::Done); // It is durable.
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     fn submit(&self, operation: Operation, completion: Completion);

@@ -23,7 +23,7 @@ pub use framed::{Entry, FramedLog};
 use crate::error::{Error, Result};
 use crate::log_throttle::LogThrottle;
 use crate::storage::Storage;
-use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use crate::sync::{Arc, Lock as _, Mutex};
 use commit::{GroupCommit, Waiter};
 use format::header::MAX_HEADER_BYTES;
 use format::manifest::Sealed;
@@ -47,11 +47,6 @@ pub(crate) struct Log<W> {
 }
 
 impl<W: Waiter> Log<W> {
-    /// Pauses the segment thread while the guard is held.
-    fn maintain(&self) -> MutexGuard<'_, ()> {
-        self.maintenance.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Poisons the log if the error leaves the state on disk unknown.
     fn checked<T>(&self, result: Result<T>) -> Result<T> {
         result.map_err(|error| match error {
@@ -75,7 +70,7 @@ impl<W: Waiter> Log<W> {
     pub(crate) fn run_segments(&self) {
         let seal_failures = LogThrottle::default();
         while let Some(task) = self.supply.next_task() {
-            let _maintenance = self.maintain();
+            let _maintenance = self.maintenance.locked();
             match task {
                 Task::Prepare(wanted) => self.prepare(wanted),
                 Task::Seal => {
@@ -213,7 +208,7 @@ impl<W: Waiter> Log<W> {
     /// as after a crash.
     pub(crate) fn seal_all(&self) -> Result<()> {
         self.commit.flush()?;
-        let _maintenance = self.maintain();
+        let _maintenance = self.maintenance.locked();
         let mut retired = self.supply.retired();
         retired.push(self.commit.active());
         // The prepared segment is empty, so sealing deletes it.

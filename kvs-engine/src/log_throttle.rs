@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Lock as _, Mutex};
 
 /// The time between two log lines about the same kind of event.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -28,7 +28,7 @@ impl LogThrottle {
     }
 
     fn count_at(&self, now: Instant) -> Option<u64> {
-        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.0.locked();
         seen.count += 1;
         if seen.logged.is_some_and(|logged| now.duration_since(logged) < LOG_INTERVAL) {
             return None;

@@ -1,18 +1,18 @@
 //! `MemoryEngine` keeps everything in memory and nothing on disk. Tests compare the other engines with it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use crate::clock::Clock;
 use crate::completion::Completion;
-use crate::decide::{Change, Draft, Held, version_of};
+use crate::decide::{Draft, Held, version_of};
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::limits::Limits;
 use crate::operation::{Operation, Outcome};
 use crate::scan::{Page, PageBuilder, Scan};
 use crate::stats::Stats;
-use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use crate::sync::{Arc, Lock as _, Mutex, MutexGuard};
 
 /// An engine that stores all entries in one map in memory. A write counts as durable as soon as it is in the map.
 #[derive(Debug, Clone, Default)]
@@ -46,7 +46,7 @@ impl MemoryEngine {
 
     /// The state, without the expired keys.
     fn state(&self) -> MutexGuard<'_, State> {
-        let mut state = self.map.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.map.locked();
         if state.has_expiry {
             let now = self.clock.now();
             state.entries.retain(|_, held| !held.is_expired(now));
@@ -63,18 +63,14 @@ impl MemoryEngine {
         self.limits.check_operation(&operation)?;
         let mut state = self.open_state()?;
         let mut draft = Draft::new(self.limits, self.clock.now());
-        let keys: BTreeSet<Vec<u8>> = operation.keys().into_iter().map(<[u8]>::to_vec).collect();
-        keys.iter().for_each(|key| draft.add(key, state.entries.get(key).cloned()));
+        operation.keys().into_iter().for_each(|key| draft.add(key, state.entries.get(key).cloned()));
         let result = draft.apply(operation);
-        for (key, change) in keys.into_iter().zip(draft.changes()) {
-            match change {
-                Some(Change::Set(held)) => {
-                    state.has_expiry |= held.expires_at.is_some();
-                    state.entries.insert(key, held);
-                }
-                Some(Change::Remove) => drop(state.entries.remove(&key)),
-                None => {}
-            }
+        for (key, held) in draft.changes() {
+            state.has_expiry |= held.as_ref().is_some_and(|held| held.expires_at.is_some());
+            match held {
+                Some(held) => state.entries.insert(key, held),
+                None => state.entries.remove(&key),
+            };
         }
         result
     }
@@ -126,7 +122,7 @@ impl KvsEngine for MemoryEngine {
     }
 
     fn close(&self) -> Result<()> {
-        self.map.lock().unwrap_or_else(PoisonError::into_inner).closed = true;
+        self.map.locked().closed = true;
         Ok(())
     }
 

@@ -196,10 +196,13 @@ impl Operation {
         }
     }
 
-    /// A transaction that reads these keys. An engine removes the expired keys that an operation reads.
-    pub(crate) fn get_all(keys: impl IntoIterator<Item = Vec<u8>>) -> Self {
-        let operations = keys.into_iter().map(|key| Self::Get { key }).collect();
-        Self::Transaction { conditions: Vec::new(), operations, stops_at_error: false }
+    /// A transaction without conditions.
+    pub(crate) fn all(operations: impl IntoIterator<Item = Self>) -> Self {
+        Self::Transaction {
+            conditions: Vec::new(),
+            operations: operations.into_iter().collect(),
+            stops_at_error: false,
+        }
     }
 
     /// The keys that the operation reads or changes, in order; a key can occur several times.

@@ -25,79 +25,55 @@
 //! * sled needs more disk space and memory than the size of the data, and its format may change between versions.
 //! * sled does its own file I/O, so the fault injection tests do not cover it.
 
-mod apply;
 mod commit;
+mod database;
 mod expiry;
 mod files;
 mod open;
 mod pending;
 
-use std::ops::Bound;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 use std::thread::{self, JoinHandle};
 
-use ::sled::IVec;
-
 use crate::completion::Completion;
 use crate::decide::version_of;
+use crate::directory::{existing_or_new, lock_to_write};
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
+use crate::limits::Limits;
 use crate::operation::Operation;
 use crate::options::Options;
-use crate::scan::{Page, PageBuilder, Scan};
+use crate::scan::{Page, Scan};
 use crate::stats::Stats;
 use crate::storage::{RealStorage, Storage as _, length_by_name};
+use crate::sync::Lock as _;
 
 use commit::{Committer, Queue, Queued};
+use database::Database;
 use files::{Barrier, Files, NamedFile};
-use open::{from_sled, open_sled, panic_message};
-use pending::PendingKeys;
-
-/// The name of the tree with the expiry times. Older versions of this program ignore the tree, so keys never expire
-/// there.
-const EXPIRY_TREE: &str = "expiry";
 
 /// A sled database: a handle that is cheap to clone. Dropping the last handle closes the store.
 #[derive(Clone)]
 pub struct SledEngine {
     inner: Arc<Inner>,
-    _last_handle: Arc<LastHandle>,
 }
-
-/// Closes the store when the last handle is dropped, even if the thread for expired keys is using it.
-struct LastHandle(Arc<Inner>);
 
 struct Inner {
     dir: PathBuf,
-    options: Options,
+    limits: Limits,
     /// The open database; `None` after the store is closed. An operation holds the read lock while it is applied and
     /// queued. Only `close` takes the write lock, so nothing is queued after a close. This lock is taken before a
     /// shard's lock.
-    opened: RwLock<Option<Opened>>,
-    pending: PendingKeys,
+    database: Arc<RwLock<Option<Database>>>,
     queue: Arc<Queue>,
     /// The directory and the files in it that have fixed names. The engine keeps them open to detect if another program
     /// removes them.
     storage: RealStorage,
     named_files: Vec<NamedFile>,
-    /// Whether `expiry` may have entries.
-    has_expiry: AtomicBool,
-    /// Bytes of keys and values written since the store was opened.
-    appended_bytes: AtomicU64,
     /// The committer thread; `None` after it was joined. Locked while joining, so that a second `close` waits too.
     committer: Mutex<Option<JoinHandle<()>>>,
-}
-
-/// The resources of an open store, which are released when it is closed.
-struct Opened {
-    db: ::sled::Db,
-    /// When keys expire, in milliseconds since 1970, as eight bytes in big-endian order.
-    expiry: ::sled::Tree,
-    /// The directory lock. It is the last field, so that it is released after `db` is dropped.
-    _lock: Box<dyn Send + Sync>,
 }
 
 impl SledEngine {
@@ -137,90 +113,73 @@ impl SledEngine {
         options: Options,
         barrier: impl FnOnce() -> Result<Box<dyn Barrier>>,
     ) -> Result<Self> {
-        let lock = files::lock(dir)?;
+        files::refuse_other_engine(dir)?;
+        let storage = existing_or_new(dir)?;
+        let lock = lock_to_write(&storage)?;
         files::remove_unfinished_snapshots(dir)?;
-        let db = open_sled(dir, options.sled_cache_bytes)?;
-        let expiry = db.open_tree(EXPIRY_TREE).map_err(|error| from_sled(dir, error))?;
-        let (storage, named_files) = files::open_named(dir)?;
-        let queue = Arc::new(Queue::new());
+        let database = Database::open(dir, options, lock)?;
+        let named_files = files::open_named(&storage)?;
+        let (queue, limits) = (Arc::clone(&database.queue), database.options.limits);
         let committer = Committer {
             queue: Arc::clone(&queue),
-            db: db.clone(),
+            db: database.db.clone(),
             barrier: barrier()?,
-            policy: options.sync,
-            observer: Arc::clone(&options.observer),
+            policy: database.options.sync,
+            observer: Arc::clone(&database.options.observer),
             unsynced: commit::Unsynced::default(),
         };
-        let committer = thread::Builder::new()
-            .name("sled-committer".into())
-            .spawn(move || committer.run())
-            .map_err(|error| Error::io("cannot start the committer thread", error))?;
-        let inner = Arc::new(Inner {
-            dir: dir.to_owned(),
-            options,
-            has_expiry: AtomicBool::new(!expiry.is_empty()),
-            opened: RwLock::new(Some(Opened { db, expiry, _lock: lock })),
-            pending: PendingKeys::new(),
-            queue,
-            storage,
-            named_files,
-            appended_bytes: AtomicU64::new(0),
-            committer: Mutex::new(Some(committer)),
-        });
-        let store = Arc::downgrade(&inner);
-        thread::Builder::new()
-            .name("sled-expiry".into())
-            .spawn(move || Inner::remove_expired_keys(&store))
-            .map_err(|error| Error::io("cannot start the thread for expired keys", error))?;
-        Ok(Self { _last_handle: Arc::new(LastHandle(Arc::clone(&inner))), inner })
+        let committer = Mutex::new(Some(spawn("sled-committer", move || committer.run())?));
+        let database = Arc::new(RwLock::new(Some(database)));
+        let scanned = Arc::clone(&database);
+        let inner = Arc::new(Inner { dir: dir.to_owned(), limits, database, queue, storage, named_files, committer });
+        spawn("sled-expiry", move || expiry::run(&scanned))?;
+        Ok(Self { inner })
     }
+}
+
+fn spawn(name: &str, job: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>> {
+    let started = thread::Builder::new().name(name.to_owned()).spawn(job);
+    started.map_err(|error| Error::io(format!("starting the thread {name}"), error))
 }
 
 impl KvsEngine for SledEngine {
     const NAME: &'static str = "sled";
 
     fn submit(&self, operation: Operation, completion: Completion) {
-        self.inner.submit(operation, completion);
+        let mut completion = Some(completion);
+        let checked = self.inner.limits.check_operation(&operation);
+        let result = checked
+            .and_then(|()| self.inner.database().as_ref().ok_or(Error::Closed)?.apply(operation, &mut completion));
+        // The completion runs code of the caller, so no lock may be held here.
+        if let (Some(completion), Some(result)) = (completion, result.transpose()) {
+            completion.complete(result);
+        }
     }
 
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
-        let inner = &*self.inner;
-        let opened = inner.opened();
-        let Some(opened) = opened.as_ref().filter(|_| inner.queue.check().is_ok()) else { return };
-        for key in inner.options.limits.keys_within(keys).iter().take_while(|_| !inner.has_expiry()) {
-            if !matches!(inner.read(opened, key), Ok((value, false)) if show(value.as_deref())) {
+        let database = self.inner.database();
+        let Some(database) = database.as_ref().filter(|_| self.inner.queue.check().is_ok()) else { return };
+        for key in self.inner.limits.keys_within(keys).iter().take_while(|_| !database.has_expiry()) {
+            if !matches!(database.read(key), Ok((value, false)) if show(value.as_deref())) {
                 return;
             }
         }
     }
 
     fn version(&self, key: &[u8]) -> Result<u64> {
-        self.inner.options.limits.check_key(key)?;
-        self.inner.while_open(|opened| Ok(version_of(self.inner.unexpired(opened, key)?.as_ref())))
+        self.inner.limits.check_key(key)?;
+        self.inner.while_open(|database| Ok(version_of(database.unexpired(key)?.as_ref())))
     }
 
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {
-        let value = self.inner.while_open(|opened| self.inner.guarded(|| opened.db.get(key)));
+        let value = self.inner.while_open(|database| database.guarded(|| database.db.get(key)));
         value.ok().flatten().map_or(0, |value| value.len())
     }
 
     fn scan(&self, scan: &Scan) -> Result<Page> {
-        let (inner, begin) = (&*self.inner, scan.start_bound()?);
-        let (page, durable) = inner.while_open(|opened| {
-            inner.queue.check()?;
-            let mut range = opened.db.range((begin, Bound::Unbounded));
-            let with_expiry = |(key, value): (IVec, IVec)| match inner.has_expiry() {
-                true => Ok(inner.unexpired(opened, &key)?.map(|held| (key, held.value.into(), held.expires_at))),
-                false => Ok(Some((key, value, None))),
-            };
-            let entries = std::iter::from_fn(|| inner.guarded(|| range.next().transpose()).transpose());
-            let entries = entries.filter_map(|entry| entry.and_then(with_expiry).transpose());
-            let page = PageBuilder::new(scan).fill_from_sorted(entries)?;
-            // A writer holds its key's lock from before its change is visible until its result is queued. So once
-            // every lock has been free, all writes that the page depends on are queued before the page's result.
-            inner.pending.wait_for_writers();
-            Ok((page, inner.queue.push_marker(&Queued::Read)))
-        })?;
+        let begin = scan.start_bound()?;
+        let read = |database: &Database| Ok((database.scan(scan, begin)?, database.queue.push_marker(&Queued::Read)));
+        let (page, durable) = self.inner.while_open(read)?;
         durable.wait().map(|_| page)
     }
 
@@ -228,8 +187,8 @@ impl KvsEngine for SledEngine {
         let inner = &*self.inner;
         Stats {
             is_partial: true,
-            disk_bytes: inner.opened().as_ref().and_then(|opened| opened.db.size_on_disk().ok()).unwrap_or(0),
-            appended_bytes: inner.appended_bytes.load(Ordering::Relaxed),
+            disk_bytes: inner.database().as_ref().and_then(|database| database.db.size_on_disk().ok()).unwrap_or(0),
+            appended_bytes: inner.queue.appended_bytes.load(Ordering::Relaxed),
             syncs: inner.queue.syncs.load(Ordering::Relaxed),
             ..Stats::default()
         }
@@ -266,32 +225,20 @@ impl std::fmt::Debug for SledEngine {
 
 impl Inner {
     /// The resources of the store; `None` if it is closed. A close waits while the guard exists.
-    fn opened(&self) -> RwLockReadGuard<'_, Option<Opened>> {
-        self.opened.read().unwrap_or_else(PoisonError::into_inner)
+    fn database(&self) -> RwLockReadGuard<'_, Option<Database>> {
+        self.database.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Runs `work` and keeps the store open meanwhile. For a closed store, returns its fatal error or
     /// [`Error::Closed`].
-    fn while_open<T>(&self, work: impl FnOnce(&Opened) -> Result<T>) -> Result<T> {
-        self.opened().as_ref().map_or_else(|| self.queue.check().and(Err(Error::Closed)), work)
-    }
-
-    /// Calls sled and converts its errors. Fatal errors and panics of sled poison the store.
-    fn guarded<T>(&self, call: impl FnOnce() -> ::sled::Result<T>) -> Result<T> {
-        match catch_unwind(AssertUnwindSafe(call)) {
-            Ok(Ok(value)) => Ok(value),
-            Ok(Err(error @ (::sled::Error::Io(_) | ::sled::Error::ReportableBug(_)))) => {
-                Err(self.queue.set_poison(format!("sled failed: {error}")))
-            }
-            Ok(Err(error)) => Err(from_sled(&self.dir, error)),
-            Err(panic) => Err(self.queue.set_poison(format!("sled panicked: {}", panic_message(&*panic)))),
-        }
+    fn while_open<T>(&self, work: impl FnOnce(&Database) -> Result<T>) -> Result<T> {
+        self.database().as_ref().map_or_else(|| self.queue.check().and(Err(Error::Closed)), work)
     }
 
     fn close(&self) -> Result<()> {
-        let opened = self.opened.write().unwrap_or_else(PoisonError::into_inner).take();
+        let database = self.database.write().unwrap_or_else(PoisonError::into_inner).take();
         self.queue.close();
-        let mut committer = self.committer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut committer = self.committer.locked();
         // A completion may drop the last handle on the committer thread, which can't join itself.
         if let Some(handle) = committer.take().filter(|handle| handle.thread().id() != thread::current().id())
             && handle.join().is_err()
@@ -301,20 +248,20 @@ impl Inner {
         if self.queue.check().is_err() {
             // Leak sled's handle, as the committer does: dropping it would fsync again after a failure. The directory
             // stays locked until the process exits.
-            std::mem::forget(opened);
+            std::mem::forget(database);
         } else {
             // Drop sled and the directory lock while `committer` is locked, so that a concurrent `close` returns only
             // after the directory lock has been released.
-            drop(opened);
+            drop(database);
         }
         self.queue.check()
     }
 }
 
-impl Drop for LastHandle {
+impl Drop for Inner {
     fn drop(&mut self) {
-        if let Err(error) = self.0.close() {
-            tracing::error!(folder = %self.0.dir.display(), %error, "the store was closed after a failure");
+        if let Err(error) = self.close() {
+            tracing::error!(folder = %self.dir.display(), %error, "the store was closed after a failure");
         }
     }
 }

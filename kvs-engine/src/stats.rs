@@ -95,6 +95,12 @@ pub trait Observer: Send + Sync + 'static {
     fn compacted(&self, _took: Duration, _read_bytes: u64, _written_bytes: u64) {}
 }
 
+impl std::fmt::Debug for dyn Observer {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("Observer")
+    }
+}
+
 /// Notifies the observer of an event. A panic of the observer must not affect the engine or its callers.
 pub(crate) fn observe(observer: &dyn Observer, event: impl FnOnce(&dyn Observer)) {
     if catch_unwind(AssertUnwindSafe(|| event(observer))).is_err() {

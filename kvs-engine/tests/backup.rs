@@ -412,7 +412,7 @@ fn non_empty_target_directory_is_refused() {
     }
     store.backup(folder("backup"), &[]).unwrap();
     let error = restore(folder("backup"), folder("full")).unwrap_err();
-    assert!(error.to_string().contains("is not empty (it contains notes.txt)"), "{error}");
+    assert!(matches!(error, Error::WrongFolder { .. }) && error.to_string().contains("notes.txt"), "{error}");
     assert!(matches!(restore(folder("backup"), folder("source")).unwrap_err(), Error::Locked { .. }));
     assert!(matches!(restore(folder("full"), folder("new")).unwrap_err(), Error::WrongFolder { .. }));
     assert!(!folder("new").exists());

@@ -112,7 +112,7 @@ fn a_write_during_a_compaction_wins() {
 #[test]
 fn records_overwritten_during_a_full_compaction_are_reclaimed_when_idle() {
     let (storage, hold) = holding(&MemoryStorage::new());
-    // Keep the default checkpoint threshold, because a due checkpoint would also wake the compaction thread.
+    // Keep the default checkpoint threshold, because a due checkpoint would also wake the background thread.
     let options = Options { segment_bytes: 64 * 1024, compaction_threshold_bytes: 8 * 1024, ..Options::default() };
     let store = KvStore::open_storage(storage, options).unwrap();
     let write_all = || (0..KEYS).for_each(|number| store.set(key(number), "x".repeat(300)).unwrap());
@@ -172,7 +172,7 @@ fn set_twice(delayed: (&'static str, &'static str), delay: Duration) -> KvStore 
     store
 }
 
-/// The compaction thread checks for work before the second record, which makes the first one dead, is written.
+/// The background thread checks for work before the second record, which makes the first one dead, is written.
 #[test]
 fn record_overwritten_by_a_slow_write_is_reclaimed_when_idle() {
     let store = set_twice(("write", "00000002.log"), Duration::from_millis(300));

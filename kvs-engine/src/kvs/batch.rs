@@ -37,13 +37,13 @@ pub(super) struct Lines<'a> {
 }
 
 impl<'a> Lines<'a> {
-    /// Encodes the writes. If `uses_reserve` is true, sets may also use the space that is reserved for removals.
-    pub(super) fn of(writes: &'a [Write<'a>], hashes: &'a [KeyHash], uses_reserve: bool) -> Self {
+    /// Encodes the writes. If `uses_ballast` is true, sets may also use the space that is reserved for removals.
+    pub(super) fn of(writes: &'a [Write<'a>], hashes: &'a [KeyHash], uses_ballast: bool) -> Self {
         let elements: Vec<Vec<u8>> = writes.iter().map(|write| record::encode(*write)).collect();
         let lines = lines_of(&elements, hashes);
         let payloads = lines.iter().map(|line| record::join(&elements[line.clone()])).collect();
         let only_removes = writes.iter().all(|write| write.value.is_none());
-        let purpose = if uses_reserve || only_removes { Purpose::Shrink } else { Purpose::Grow };
+        let purpose = if uses_ballast || only_removes { Purpose::Shrink } else { Purpose::Grow };
         Self { writes, hashes, elements, lines, payloads, purpose }
     }
 }

@@ -37,23 +37,20 @@
 mod block;
 pub(super) mod checkpointer;
 mod delta;
-mod last_checkpoint;
 mod lines;
 mod reader;
 pub(super) mod scheduler;
 mod writer;
 
-use std::collections::BTreeMap;
 use std::io;
 
 use super::index::{HashKey, Index, SHARDS, Shard};
 use super::location::MAX_SLOTS;
-use crate::log::recovery::StoredManifest;
-use crate::log::recovery::checkpoint_state::{CheckpointState, CoveredSegment};
-use crate::maintenance::verify::FindingKind;
+use crate::log::format::manifest::Manifest;
+use crate::log::recovery::checkpoint_state::CheckpointState;
 use crate::parallel;
 use crate::storage::Storage;
-pub(super) use last_checkpoint::LastCheckpoint;
+pub(super) use delta::LastCheckpoint;
 pub(crate) use lines::Unusable;
 use lines::{Covered, INVALID_LINE, Payload};
 use reader::Reader;
@@ -69,15 +66,13 @@ const OLDEST_VERSION: u32 = 3;
 
 /// The index and the other data that were loaded from the checkpoint. Recovery replays the newer records on top of
 /// them.
-pub(super) struct Start {
+pub(crate) struct Start {
     pub(super) index: Index,
-    pub(super) known: CheckpointState,
-    /// For each segment number, the size in bytes of the removal records that a compaction could not drop.
-    pub(super) kept_bytes: BTreeMap<u64, u64>,
+    pub(crate) known: CheckpointState,
     /// The sizes of the complete parts; zero without a checkpoint.
     pub(super) last: LastCheckpoint,
     /// The size in bytes of an incomplete part at the end of the file.
-    pub(super) torn_bytes: u64,
+    pub(crate) torn_bytes: u64,
 }
 
 impl Start {
@@ -86,7 +81,6 @@ impl Start {
         Self {
             index: Index::new(HashKey::random()),
             known: CheckpointState::default(),
-            kept_bytes: BTreeMap::new(),
             last: LastCheckpoint::default(),
             torn_bytes: 0,
         }
@@ -97,7 +91,7 @@ impl Start {
 ///
 /// # Errors
 /// The reason why there is no usable checkpoint.
-pub(super) fn read(storage: &dyn Storage, stored: &StoredManifest) -> Result<Start, Unusable> {
+pub(crate) fn read(storage: &dyn Storage, manifest: &Manifest) -> Result<Start, Unusable> {
     let file = match storage.open_to_read(CHECKPOINT_NAME) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Unusable::Missing),
         opened => opened?,
@@ -110,7 +104,7 @@ pub(super) fn read(storage: &dyn Storage, stored: &StoredManifest) -> Result<Sta
     if !(OLDEST_VERSION..=VERSION).contains(&version) {
         return Err(Unusable::Damaged("it has an unsupported version"));
     }
-    if log != stored.log() {
+    if log != manifest.log {
         return Err(Unusable::OtherLog);
     }
     let hash_key = u128::from_str_radix(&hash_key, 16).map_err(|_| Unusable::Damaged("its hash key"))?;
@@ -143,23 +137,22 @@ pub(super) fn read(storage: &dyn Storage, stored: &StoredManifest) -> Result<Sta
     let mut alive = vec![false; MAX_SLOTS as usize];
     // Skip a segment whose records are all newer than the checkpoint. When the checkpoint was written, that segment
     // number belonged to an empty or a deleted segment.
-    let is_known = |known: &&Covered| stored.lists(known.id) && !stored.begins_after(known.id, newest.sequence);
-    for Covered { slot, id, sealed_bytes, kept_bytes } in newest.segments.iter().filter(is_known).copied() {
-        if !stored.matches_checkpoint(id, sealed_bytes) {
+    let is_known = |known: &&Covered| manifest.lists(known.id) && !manifest.begins_after(known.id, newest.sequence);
+    for covered @ Covered { slot, id, sealed_bytes, .. } in newest.segments.iter().filter(is_known).copied() {
+        if !manifest.matches_checkpoint(id, sealed_bytes) {
             return Err(Unusable::Damaged("it refers to an earlier segment with a reused number"));
         }
         let is_alive = alive.get_mut(slot as usize).ok_or(Unusable::Damaged("a segment has an invalid slot"))?;
         if std::mem::replace(is_alive, true) {
             return Err(Unusable::Damaged("two segments have the same slot"));
         }
-        if start.known.segments.insert(id, CoveredSegment { slot, sealed_bytes }).is_some() {
+        if start.known.segments.insert(id, covered).is_some() {
             return Err(Unusable::Damaged("a segment has two slots"));
         }
-        start.kept_bytes.insert(id, kept_bytes);
     }
     // Every record after the checkpoint may add a key. Reserve room for these keys, but make each shard's table at most
     // an eighth larger.
-    let more = usize::try_from(stored.records_after(newest.sequence)).unwrap_or(usize::MAX) / SHARDS;
+    let more = usize::try_from(manifest.records_after(newest.sequence)).unwrap_or(usize::MAX) / SHARDS;
     // The thread that builds a shard also reads its blocks. Reading all blocks first would need 50 % more memory than
     // the index.
     parallel::share(SHARDS, parallel::threads(), |numbers| {
@@ -174,35 +167,6 @@ pub(super) fn read(storage: &dyn Storage, stored: &StoredManifest) -> Result<Sta
         Ok::<(), Unusable>(())
     })?;
     Ok(start)
-}
-
-/// The highest sequence that was durable according to the checkpoint of a directory; 0 without a usable checkpoint.
-pub(crate) fn durable_sequence(storage: &dyn Storage, stored: &StoredManifest) -> u64 {
-    read(storage, stored).map_or(0, |start| start.known.sequence)
-}
-
-/// A problem of a checkpoint: its kind and a description.
-pub(crate) type Flaw = (FindingKind, &'static str);
-
-/// Reads the whole checkpoint of a directory and returns its size and its problem, if any; `None` if there is no
-/// checkpoint. An outdated checkpoint is not reported as damaged.
-///
-/// # Errors
-/// I/O errors.
-pub(crate) fn check(storage: &dyn Storage, stored: &StoredManifest) -> io::Result<Option<(u64, Option<Flaw>)>> {
-    let bytes = match storage.open_to_read(CHECKPOINT_NAME) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        opened => opened?.length()?,
-    };
-    let flaw = match read(storage, stored) {
-        // A torn part and a damaged part are indistinguishable.
-        Ok(start) if start.torn_bytes > 0 => Some((FindingKind::TornTail, "its last part is incomplete")),
-        Ok(_) | Err(Unusable::Missing) => None,
-        Err(Unusable::OtherLog) => Some((FindingKind::DamagedCheckpoint, "it belongs to another log")),
-        Err(Unusable::Damaged(reason)) => Some((FindingKind::DamagedCheckpoint, reason)),
-        Err(Unusable::Io(error)) => return Err(error),
-    };
-    Ok(Some((bytes, flaw)))
 }
 
 /// Encodes arbitrary entries as the block of a shard, so that fuzz tests can build checkpoints that this program would
@@ -222,6 +186,7 @@ mod tests {
     use super::writer::Writer;
     use super::*;
     use crate::kvs::location::Location;
+    use crate::log::recovery::test_manifest;
     use crate::storage::{MemoryStorage, read_exact_at};
 
     /// Replaces the checkpoint by one without entries.
@@ -236,9 +201,9 @@ mod tests {
     }
 
     /// A checkpoint of 300 keys in two segments. The log lists only the first segment.
-    fn example() -> (MemoryStorage, StoredManifest, Vec<u8>) {
+    fn example() -> (MemoryStorage, Manifest, Vec<u8>) {
         let storage = MemoryStorage::new();
-        let stored = StoredManifest::read(&storage).unwrap();
+        let stored = test_manifest(&storage);
         let index = Index::new(HashKey([7; 16]));
         for number in 0..300_u64 {
             let hash = index.hash(&number.to_le_bytes());
@@ -246,7 +211,7 @@ mod tests {
             index.lock(hash).insert(hash, Location::new(slot, 100 + number, false, 50));
         }
         let file = storage.create(CHECKPOINT_NAME).unwrap();
-        let mut writer = Writer::begin(file.as_ref(), 300, stored.log(), index.hash_key());
+        let mut writer = Writer::begin(file.as_ref(), 300, &stored.log, index.hash_key());
         index.for_each_shard(|shard| {
             writer.block(&shard.entries_from(0).collect::<Vec<_>>()).unwrap();
         });
@@ -260,11 +225,11 @@ mod tests {
     #[test]
     fn entries_of_deleted_segments_are_dropped() {
         let (storage, mut stored, _) = example();
-        stored.manifest_for_tests(&[1, 2]);
+        stored.list_unsealed(&[1, 2]);
         let start = read(&storage, &stored).unwrap();
         assert_eq!((start.index.size().0, start.known.sequence), (300, 300));
         assert_eq!(start.index.hash(b"key"), Index::new(HashKey([7; 16])).hash(b"key"));
-        stored.manifest_for_tests(&[1]);
+        stored.list_unsealed(&[1]);
         assert_eq!(read(&storage, &stored).unwrap().index.size().0, 150);
         assert!(matches!(read(&MemoryStorage::new(), &stored), Err(Unusable::Missing)));
     }

@@ -27,7 +27,7 @@ use rate_limiter::RateLimiter;
 use step::Step;
 use trigger::{is_due, missing_bytes};
 
-/// How often the compaction thread checks for work even if it was not woken. A full disk may have space again, or a
+/// How often the background thread checks for work even if it was not woken. A full disk may have space again, or a
 /// segment may have been sealed after the last check.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay after a failed compaction. It doubles with each failure in a row, unless the error is temporary, such as a
@@ -35,7 +35,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_secs(1);
 /// The longest delay after a failed compaction.
 const MAX_RETRY: Duration = Duration::from_mins(1);
-/// How long the compaction thread waits for the active segment to be sealed. If sealing takes longer, the segment is
+/// How long the background thread waits for the active segment to be sealed. If sealing takes longer, the segment is
 /// compacted after a later check.
 const SEAL_WAIT: Duration = Duration::from_secs(2);
 /// How often to check whether the segment is sealed.
@@ -126,22 +126,23 @@ impl Compactor {
             let segments = self.log.segments.all();
             let sum = |bytes: fn(&Segment) -> u64| segments.iter().map(|segment| bytes(segment)).sum::<u64>();
             let (record_bytes, kept_bytes) = (sum(Segment::record_bytes), sum(Segment::kept_bytes));
-            let dead_bytes = sum(|segment| if is_recently_damaged(segment) { 0 } else { segment.dead_bytes() });
+            let reclaimable_bytes =
+                sum(|segment| if is_recently_damaged(segment) { 0 } else { segment.reclaimable_bytes() });
             self.usage.record_bytes.store(record_bytes, Ordering::Relaxed);
             self.usage.kept_bytes.store(kept_bytes, Ordering::Relaxed);
             // Read this before compacting: space that becomes reclaimable during the compaction must count towards the
             // next wake-up.
             let unused_bytes = self.usage.unused_bytes();
             let is_due = |bytes| is_due(bytes, record_bytes, &self.options);
-            let is_wanted = is_due(dead_bytes) || self.can_relieve_full_disk(&segments);
+            let is_wanted = is_due(reclaimable_bytes) || self.can_relieve_full_disk(&segments);
             // Release the segments: their files are deleted only when nothing refers to them.
             drop(segments);
             let has_gained = !self.background.is_closed()
-                && (is_wanted && self.compact_dead()? || is_due(kept_bytes) && self.drop_removals()?);
+                && (is_wanted && self.compact_most_reclaimable()? || is_due(kept_bytes) && self.drop_removals()?);
             if !has_gained {
-                let more_bytes = match is_due(dead_bytes) {
+                let more_bytes = match is_due(reclaimable_bytes) {
                     true => self.options.compaction_threshold_bytes,
-                    false => missing_bytes(dead_bytes, record_bytes, &self.options).max(1),
+                    false => missing_bytes(reclaimable_bytes, record_bytes, &self.options).max(1),
                 };
                 self.usage.wake_threshold_bytes.store(unused_bytes.saturating_add(more_bytes), Ordering::Relaxed);
                 return Ok(());
@@ -163,7 +164,7 @@ impl Compactor {
 
     /// Compacts the segments with the largest share of reclaimable space; returns whether the compaction freed at least
     /// the minimum percentage of its input.
-    fn compact_dead(&self) -> Result<bool> {
+    fn compact_most_reclaimable(&self) -> Result<bool> {
         let choose = || {
             // The output must fit into the free space or into the ballast.
             let room_bytes = self.log.storage.free_bytes().max(self.options.segment_bytes);
@@ -211,7 +212,7 @@ impl Compactor {
         // sealed.
         self.retire_active(Duration::MAX);
         let mut left: Vec<_> = self.log.segments.all();
-        left.retain(|segment| segment.sealed.get().is_some() && segment.may_have_dead());
+        left.retain(|segment| segment.sealed.get().is_some() && segment.may_shrink());
         left.sort_by_key(|segment| segment.id);
         // Damaged segments come last, so that the caller gets their error after all others are rewritten.
         let (damaged, sound) = left.into_iter().partition(|segment| segment.is_damaged());
@@ -220,7 +221,7 @@ impl Compactor {
         self.log.segments.delete_reusable();
         // Wait until the files are deleted, so that the caller can use the freed space at once.
         self.log.await_space();
-        // Writers did not wake the compaction thread during this compaction, and there may be no further write. So wake
+        // Writers did not wake the background thread during this compaction, and there may be no further write. So wake
         // the thread here.
         self.usage.wake_threshold_bytes.store(0, Ordering::Relaxed);
         self.background.wake();
@@ -304,7 +305,8 @@ mod tests {
         const READ_BYTES: usize = 256 * 1024;
         let lengths = [10, READ_BYTES - 200, 5, 3 * READ_BYTES, 0, 100_000, READ_BYTES, 7];
         let store = KvStore::open_storage(Arc::new(MemoryStorage::new()), Options::default()).unwrap();
-        store.set("0", "overwritten").unwrap();
+        // This value is overwritten. It is long, because the index rounds the sizes of the live records up.
+        store.set("0", vec![b'x'; 100_000]).unwrap();
         lengths.iter().for_each(|length| store.set(length.to_string(), vec![b'{'; *length]).unwrap());
         store.compact().unwrap();
         assert!(store.stats().compactions > 0);

@@ -126,7 +126,8 @@ impl ExpiryRemover {
     pub(super) fn remove_if_expired(&self, keys: Vec<Vec<u8>>) {
         let mut keys = keys.into_iter();
         while keys.len() > 0 {
-            self.read_expired(Operation::get_all(keys.by_ref().take(KEYS_AT_ONCE)), Completion::call(drop));
+            let reads = keys.by_ref().take(KEYS_AT_ONCE).map(|key| Operation::Get { key });
+            self.read_expired(Operation::all(reads), Completion::call(drop));
             self.reader.log.commit.request_commit();
         }
     }

@@ -13,7 +13,7 @@ use std::hash::{BuildHasher, RandomState};
 use siphasher::sip::SipHasher13;
 
 use super::location::Location;
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Lock as _, Mutex, MutexGuard};
 pub(crate) use shard::Shard;
 
 /// Number of shards. Each has its own lock and grows by itself. With 10 million keys, a shard has 40,000 entries, so
@@ -91,7 +91,7 @@ impl Index {
 
     /// Locks a shard by its number. To lock several, use ascending order.
     pub(crate) fn lock_shard(&self, shard: usize) -> MutexGuard<'_, Shard> {
-        self.shards[shard].lock().unwrap_or_else(PoisonError::into_inner)
+        self.shards[shard].locked()
     }
 
     /// The entry of a key, if it points at the line with this offset in the segment with this slot.

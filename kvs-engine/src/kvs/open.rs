@@ -10,8 +10,9 @@ use super::replay;
 use crate::directory::lock_to_write;
 use crate::error::{Error, Result};
 use crate::limits::{self, HIGHEST_MAX_VALUE_BYTES, MAX_KEY_BYTES};
-use crate::log::recovery::StoredManifest;
+use crate::log::format::manifest::{Holds, Manifest};
 use crate::log::recovery::open::open;
+use crate::log::recovery::read_or_create;
 use crate::options::Options;
 use crate::parallel;
 use crate::stats::Stats;
@@ -35,7 +36,7 @@ pub(super) fn recover(
     let options = checked(options)?;
     let lock = lock_to_write(storage.as_ref())?;
     check(storage.as_ref())?;
-    let mut manifest = StoredManifest::read(storage.as_ref())?;
+    let mut manifest = read_or_create(storage.as_ref(), Holds::Records)?;
     let mut start = start_of(storage.as_ref(), &manifest)?;
     // Delete the checkpoint that a crash interrupted. The next checkpoint would replace the file, but possibly much
     // later, and recovery may need the space if the disk is full.
@@ -65,7 +66,7 @@ pub(super) fn recover(
         remove(storage.as_ref(), CHECKPOINT_NAME)?;
         start = Start::empty();
         // Read the manifest again, because the failed attempt has changed it.
-        manifest = StoredManifest::read(storage.as_ref())?;
+        manifest = read_or_create(storage.as_ref(), Holds::Records)?;
     };
     if log.segments.may_have_expiry() {
         // The checkpoint has no expiry times, so make the background thread search each segment once.
@@ -76,8 +77,8 @@ pub(super) fn recover(
 }
 
 /// The state from which the index is built: the checkpoint, or an empty index.
-fn start_of(storage: &dyn Storage, stored: &StoredManifest) -> Result<Start> {
-    match checkpoint::read(storage, stored) {
+fn start_of(storage: &dyn Storage, manifest: &Manifest) -> Result<Start> {
+    match checkpoint::read(storage, manifest) {
         Ok(start) => {
             let bytes = start.torn_bytes;
             if bytes > 0 {
@@ -105,7 +106,7 @@ fn start_of(storage: &dyn Storage, stored: &StoredManifest) -> Result<Start> {
 /// Truncates the checkpoint, durably.
 fn truncate_checkpoint(storage: &dyn Storage, bytes: u64) -> Result<()> {
     let done = storage.open(CHECKPOINT_NAME).and_then(|file| file.set_length(bytes).and_then(|()| file.sync_data()));
-    done.map_err(|error| Error::io(format!("cutting {}", storage.path(CHECKPOINT_NAME).display()), error))
+    done.map_err(|error| Error::io(format!("truncating {}", storage.path(CHECKPOINT_NAME).display()), error))
 }
 
 /// Deletes a checkpoint if it exists.

@@ -4,7 +4,6 @@
 //! read the records; removals stay in the index as tombstones until the whole log is read, because a thread may read
 //! the key's older value after its removal; the keys of a line have different hashes.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 use super::checkpoint::Start;
@@ -14,19 +13,19 @@ use super::read::{check_collision, read_line_at};
 use super::record;
 use crate::error::{Error, Result};
 use crate::log::format::frame::{self, Line};
+use crate::log::recovery::checkpoint_state::CheckpointState;
 use crate::log::segments::segment::Segment;
 use crate::log::segments::table::SegmentTable;
 use crate::parallel;
 use crate::storage::Storage;
+use crate::sync::Arc;
 use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// An index that is being built.
 pub(super) struct Replay<'a> {
     index: &'a Index,
     storage: &'a dyn Storage,
-    /// For each segment number, the size of its removal records in bytes.
-    removal_bytes: Mutex<BTreeMap<u64, u64>>,
+    known: &'a CheckpointState,
     /// Whether the index has tombstones, which must be removed at the end.
     tombstones: AtomicBool,
     replayed_bytes: AtomicU64,
@@ -38,7 +37,7 @@ impl<'a> Replay<'a> {
         Self {
             index: &start.index,
             storage,
-            removal_bytes: Mutex::new(start.kept_bytes.clone()),
+            known: &start.known,
             tombstones: AtomicBool::new(false),
             replayed_bytes: AtomicU64::new(0),
             collided: AtomicBool::new(false),
@@ -75,7 +74,7 @@ impl<'a> Replay<'a> {
                 let place = if part.sets() {
                     Location::new(segment.slot(), offset, is_batch, bytes)
                 } else {
-                    *self.removal_bytes().entry(segment.id).or_default() += bytes;
+                    segment.kept_bytes.fetch_add(bytes, Ordering::Relaxed);
                     self.tombstones.store(true, Ordering::Relaxed);
                     Location::tombstone(segment.slot(), offset, is_batch)
                 };
@@ -89,10 +88,6 @@ impl<'a> Replay<'a> {
         let bytes: usize = records.iter().map(|(_, line)| line.bytes()).sum();
         self.replayed_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
         Ok(())
-    }
-
-    fn removal_bytes(&self) -> MutexGuard<'_, BTreeMap<u64, u64>> {
-        self.removal_bytes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes the index refer to a location for a key, unless the index has a newer record of the key.
@@ -152,13 +147,12 @@ impl<'a> Replay<'a> {
             }
             Ok::<(), Infallible>(())
         });
-        let removal_bytes = self.removal_bytes();
         for segment in segments {
-            // The removals in the output of a compaction are those that the compaction could not drop.
+            // `visit` has counted all removals. Only those in the output of a compaction count as kept.
             let compacted = segment.sealed.get().is_some_and(|sealed| sealed.compacted_at.is_some());
-            if let (true, Some(bytes)) = (compacted, removal_bytes.get(&segment.id)) {
-                segment.kept_bytes.store(*bytes, Ordering::Relaxed);
-            }
+            let covered_bytes = self.known.segments.get(&segment.id).map_or(0, |covered| covered.kept_bytes);
+            let kept_bytes = if compacted { segment.kept_bytes() + covered_bytes } else { 0 };
+            segment.kept_bytes.store(kept_bytes, Ordering::Relaxed);
         }
         self.replayed_bytes.load(Ordering::Relaxed)
     }

@@ -7,11 +7,10 @@
 use super::batch::{Lines, find_and_lock_all};
 use super::index::KeyHash;
 use super::mutate::{PENDING, Writer};
-use super::read::Found;
 use super::record::Write;
 use super::response::respond_when_visible;
 use crate::completion::Completion;
-use crate::decide::{Change, Draft};
+use crate::decide::Draft;
 use crate::error::{Error, Result};
 use crate::limits::Limits;
 use crate::operation::{Operation, Outcome};
@@ -51,7 +50,7 @@ impl Updater {
         Ok(results)
     }
 
-    /// Locks the keys, adds their values to the draft, calls `act` and writes the draft's changes. If `uses_reserve` is
+    /// Locks the keys, adds their values to the draft, calls `act` and writes the draft's changes. If `uses_ballast` is
     /// true, the changes may use the space that is reserved for removals. After an error, nothing is written.
     fn decide_locked(
         &self,
@@ -59,7 +58,7 @@ impl Updater {
         wants_values: bool,
         mut draft: Draft,
         act: impl FnOnce(&mut Draft) -> Result<Outcome>,
-        uses_reserve: bool,
+        uses_ballast: bool,
         completion: &mut Option<Completion>,
     ) -> Result<()> {
         let reader = &self.writer.reader;
@@ -69,24 +68,16 @@ impl Updater {
         let hashes: Vec<KeyHash> = keys.iter().map(|key| reader.index.hash(key)).collect();
         let (mut found, shards) = find_and_lock_all(reader, &keys, &hashes, wants_values)?;
 
-        let is_expired = |found: &Found| found.held.as_ref().is_some_and(|held| held.is_expired(draft.now()));
-        let expired: Vec<bool> = found.iter().map(is_expired).collect();
-        for ((key, found), is_expired) in keys.iter().zip(&mut found).zip(&expired) {
-            draft.add(key, found.held.take().filter(|_| !is_expired));
-        }
+        keys.iter().zip(&mut found).for_each(|(key, found)| draft.add(key, found.held.take()));
         let result = act(&mut draft);
-        let changes = draft.changes();
-        let is_changed = changes.iter().any(Option::is_some);
+        let (is_changed, changes) = (draft.is_changed(), draft.changes());
 
         let (mut writes, mut written_hashes, mut places) = (Vec::new(), Vec::new(), Vec::new());
-        for (number, change) in changes.iter().enumerate() {
-            let (value, expires_at) = match change {
-                Some(Change::Set(held)) => (Some(&held.value[..]), held.expires_at),
-                Some(Change::Remove) => (None, None),
-                None if expired[number] => (None, None),
-                None => continue,
-            };
-            writes.push(Write { key: keys[number], value, expires_at });
+        for (key, held) in &changes {
+            let number = keys.binary_search(&&key[..]).expect("an operation changes only its own keys");
+            let (value, expires_at) =
+                held.as_ref().map_or((None, None), |held| (Some(&held.value[..]), held.expires_at));
+            writes.push(Write { key, value, expires_at });
             written_hashes.push(hashes[number]);
             places.push(found[number].place);
         }
@@ -99,7 +90,7 @@ impl Updater {
         if writes.iter().any(|write| write.expires_at.is_some()) {
             reader.log.allow_expiry()?;
         }
-        let lines = Lines::of(&writes, &written_hashes, uses_reserve);
+        let lines = Lines::of(&writes, &written_hashes, uses_ballast);
         match self.writer.write_all(&lines, places.into_iter(), shards, result.clone(), completion) {
             // The only writes were removals of expired keys, and the log has no room for them. The operation still
             // succeeds, and treats these keys as missing.

@@ -63,7 +63,7 @@ impl Usage {
     /// The current rate limit of background work. Read it again at every step, because it increases if compactions are
     /// behind.
     pub(super) fn background_bytes_per_second(&self, is_disk_full: bool, options: &Options) -> u64 {
-        let dead_bytes = self.unused_bytes().saturating_sub(self.kept_bytes.load(Ordering::Relaxed));
-        bytes_per_second(dead_bytes, self.record_bytes.load(Ordering::Relaxed), is_disk_full, options)
+        let reclaimable_bytes = self.unused_bytes().saturating_sub(self.kept_bytes.load(Ordering::Relaxed));
+        bytes_per_second(reclaimable_bytes, self.record_bytes.load(Ordering::Relaxed), is_disk_full, options)
     }
 }

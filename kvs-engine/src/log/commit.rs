@@ -43,10 +43,6 @@ use waiter::notify_all;
 pub(crate) use waiter::{Waiter, run_callback};
 use writer::GroupWriter;
 
-/// The limit for queued, unwritten bytes. Above it, appends wait for the disk, which limits memory. The concurrency
-/// model tests write little data, so they use a limit that one long record exceeds.
-const MAX_QUEUED_BYTES: usize = if cfg!(shuttle) { 1024 } else { 64 * 1024 * 1024 };
-
 pub(crate) struct GroupCommit<W> {
     queue: CommitQueue<W>,
     writer: GroupWriter,
@@ -137,7 +133,7 @@ impl<W: Waiter> GroupCommit<W> {
             if !has_new_segment {
                 self.space.check(purpose)?;
             }
-            if buffer.blocks_appends || buffer.queued_bytes > MAX_QUEUED_BYTES {
+            if buffer.blocks_appends || CommitPolicy::is_full(buffer.queued_bytes) {
                 self.queue.request_commit(&mut buffer);
                 let began = Instant::now();
                 buffer = self.queue.wait_for_group(buffer);
@@ -263,7 +259,7 @@ impl<W: Waiter> GroupCommit<W> {
 
         let started = Instant::now();
         // Convert a panic into an error, or the waiters of this group would wait forever.
-        let result = match catch_unwind(AssertUnwindSafe(|| self.writer.write(&batch, &self.space))) {
+        let result = match catch_unwind(AssertUnwindSafe(|| self.writer.write(&batch, &self.space, started))) {
             Ok(written) => written.map_err(|reason| self.poison(reason)),
             Err(_) => Err(self.poison_by_panic("writing the log")),
         };
@@ -435,7 +431,7 @@ impl<W: Waiter> GroupCommit<W> {
             // drop the store's last handle, and that drop waits for the change. If no thread can be started, the
             // waiters are dropped, which reports `Closed` to them.
             let result = Err(error.clone());
-            let thread = thread::Builder::new().name("log-answers".to_owned());
+            let thread = thread::Builder::new().name("log-notify".to_owned());
             if let Err(error) = thread.spawn(move || notify_all(waiters, &result)) {
                 tracing::error!(%error, "could not start a thread to notify waiters that the log is poisoned");
             }

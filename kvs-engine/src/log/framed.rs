@@ -16,7 +16,7 @@ use crate::completion::Slot;
 use crate::directory::existing_or_new;
 use crate::error::{Error, Result};
 use crate::storage::Storage;
-use crate::sync::Arc;
+use crate::sync::{Arc, Lock as _};
 use crate::threads::Threads;
 pub use options::Entry;
 use options::{LogOptions, LogStats, ReadLimits};
@@ -96,7 +96,7 @@ impl FramedLog {
     /// [`Error::Poisoned`]: it is unknown whether the entry will be there when the log is opened again.
     pub fn append(&self, payload: &[u8]) -> Result<u64> {
         let slot = Slot::new();
-        self.handle.core.append(payload, Listener::Thread(Arc::clone(&slot)))?;
+        self.handle.core.append(payload, listener_for(&slot))?;
         self.handle.core.log.commit.wait_for_result(&slot)
     }
 
@@ -111,7 +111,7 @@ impl FramedLog {
     /// As [`append`](Self::append). `durable` is not called in that case.
     pub fn submit(&self, payload: &[u8], durable: impl FnOnce(Result<u64>) + Send + 'static) -> Result<u64> {
         let core = &self.handle.core;
-        let sequence = core.append(payload, Listener::Function(Box::new(durable)))?;
+        let sequence = core.append(payload, Box::new(durable))?;
         core.log.commit.request_commit();
         Ok(sequence)
     }
@@ -123,7 +123,7 @@ impl FramedLog {
     /// # Errors
     /// As [`append`](Self::append).
     pub fn enqueue(&self, payload: &[u8]) -> Result<u64> {
-        self.handle.core.append(payload, Listener::Discard)
+        self.handle.core.append(payload, Box::new(drop))
     }
 
     /// Calls `durable` when the entry with this sequence is durable, or with the error that prevents it. The entry need
@@ -135,7 +135,7 @@ impl FramedLog {
     /// `durable` is not called in these cases.
     pub fn when_durable(&self, sequence: u64, durable: impl FnOnce(Result<u64>) + Send + 'static) -> Result<()> {
         let core = &self.handle.core;
-        core.watch(sequence, Listener::Function(Box::new(durable)))?;
+        core.watch(sequence, Box::new(durable))?;
         core.log.commit.request_commit();
         Ok(())
     }
@@ -146,7 +146,7 @@ impl FramedLog {
     /// As [`when_durable`](Self::when_durable).
     pub fn wait_durable(&self, sequence: u64) -> Result<()> {
         let slot = Slot::new();
-        self.handle.core.watch(sequence, Listener::Thread(Arc::clone(&slot)))?;
+        self.handle.core.watch(sequence, listener_for(&slot))?;
         self.handle.core.log.commit.wait_for_result(&slot).map(drop)
     }
 
@@ -216,13 +216,13 @@ impl FramedLog {
     /// The lowest sequence that can be read; the sequence of the next entry if the log is empty.
     #[must_use]
     pub fn first_sequence(&self) -> u64 {
-        self.handle.core.index().first_sequence()
+        self.handle.core.index.locked().first_sequence()
     }
 
     /// The highest sequence that was appended; one less than the first if the log is empty.
     #[must_use]
     pub fn last_sequence(&self) -> u64 {
-        self.handle.core.index().next_sequence - 1
+        self.handle.core.index.locked().next_sequence - 1
     }
 
     /// Every entry up to this sequence is durable under the sync policy.
@@ -268,6 +268,12 @@ impl FramedLog {
     pub fn close(&self) -> Result<()> {
         self.handle.close()
     }
+}
+
+/// A listener that passes its result to a waiting thread.
+fn listener_for(slot: &Arc<Slot<u64>>) -> Listener {
+    let slot = Arc::clone(slot);
+    Box::new(move |result| slot.put(result))
 }
 
 impl Handle {

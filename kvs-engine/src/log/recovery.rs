@@ -10,4 +10,10 @@ pub(crate) mod orphans;
 pub(crate) mod reader;
 pub(crate) mod scan;
 
-pub(crate) use directory::{StoredManifest, read_or_create};
+pub(crate) use directory::read_or_create;
+
+/// The manifest of a store's directory, which gets a new log if it is empty.
+#[cfg(test)]
+pub(crate) fn test_manifest(storage: &dyn crate::storage::Storage) -> super::format::manifest::Manifest {
+    read_or_create(storage, super::format::manifest::Holds::Records).unwrap()
+}

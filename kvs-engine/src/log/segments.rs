@@ -35,7 +35,7 @@ use crate::log::format::manifest::{Manifest, Sealed, SegmentEntry};
 use crate::log::format::{EXPIRY_VERSION, name_of};
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use crate::sync::{Arc, Lock as _, Mutex};
 use preallocation::Preallocation;
 use reuse::reuse;
 use segment::{Segment, Unsealed};
@@ -99,13 +99,9 @@ impl SegmentManager {
         self.view().iter().cloned().collect()
     }
 
-    fn manifest(&self) -> MutexGuard<'_, Manifest> {
-        self.manifest.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Changes the table, and publishes the change to new views.
     pub(super) fn change_table(&self, change: impl FnOnce(&mut SegmentTable)) {
-        let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut table = self.table.locked();
         change(&mut table);
         self.view.store(table.clone().into());
     }
@@ -116,7 +112,7 @@ impl SegmentManager {
     /// [`Error::NoSpace`] and [`Error::TooManyFiles`]: nothing changed. [`Error::Poisoned`]: it is unknown whether the
     /// old or the new manifest is on disk.
     pub(super) fn change_manifest(&self, change: impl FnOnce(&mut Manifest)) -> Result<()> {
-        let mut manifest = self.manifest();
+        let mut manifest = self.manifest.locked();
         let mut next = manifest.clone();
         next.durable = self.synced_sequence.load(Ordering::Relaxed);
         change(&mut next);
@@ -239,7 +235,7 @@ impl SegmentManager {
     /// # Errors
     /// I/O errors.
     pub(crate) fn create_output(&self) -> io::Result<Segment> {
-        let old = self.reusable().take();
+        let old = self.reusable.locked().take();
         let reused = old
             .and_then(|old| reuse(self.storage.as_ref(), &self.log, old, self.next_id.fetch_add(1, Ordering::Relaxed)));
         reused.map_or_else(|| self.create(0, Preallocation::Zeros), Ok)
@@ -265,17 +261,13 @@ impl SegmentManager {
     pub(crate) fn forget_inputs(&self, inputs: &[Arc<Segment>]) {
         let Some((kept, others)) = inputs.split_last() else { return };
         self.change_table(|table| inputs.iter().for_each(|segment| table.remove(segment)));
-        let before = self.reusable().replace(Arc::clone(kept));
+        let before = self.reusable.locked().replace(Arc::clone(kept));
         others.iter().chain(&before).for_each(|segment| self.delete(segment));
     }
 
     /// Deletes the file that is kept for the output of the next compaction.
     pub(crate) fn delete_reusable(&self) {
-        let kept = self.reusable().take();
+        let kept = self.reusable.locked().take();
         kept.iter().for_each(|segment| self.delete(segment));
-    }
-
-    fn reusable(&self) -> MutexGuard<'_, Option<Arc<Segment>>> {
-        self.reusable.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

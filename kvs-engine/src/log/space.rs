@@ -9,7 +9,7 @@ use crate::error::{Error, Result};
 use crate::log_throttle::LogThrottle;
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use crate::sync::{Arc, Lock as _, Mutex, MutexGuard};
 
 /// The effect of a record on the size of the data. It decides whether the record is accepted on a full disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,7 +73,7 @@ impl SpaceManager {
         if self.is_available.load(Ordering::Acquire) {
             return Ok(());
         }
-        match &*self.state() {
+        match &*self.state.locked() {
             SpaceState::GrowthRefused(error) | SpaceState::AllRefused(error) if purpose == Purpose::Grow => {
                 Err(error.clone())
             }
@@ -88,11 +88,11 @@ impl SpaceManager {
 
     /// Whether even removals are refused.
     pub(crate) fn refuses_removals(&self) -> bool {
-        matches!(*self.state(), SpaceState::AllRefused(_))
+        matches!(*self.state.locked(), SpaceState::AllRefused(_))
     }
 
     pub(super) fn set_state(&self, state: SpaceState) {
-        let mut current = self.state();
+        let mut current = self.state.locked();
         if let (SpaceState::Available, SpaceState::GrowthRefused(error) | SpaceState::AllRefused(error)) =
             (&*current, &state)
         {
@@ -102,13 +102,9 @@ impl SpaceManager {
         *current = state;
     }
 
-    fn state(&self) -> MutexGuard<'_, SpaceState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Takes the lock that a thread must hold to reserve disk space.
     pub(super) fn lock(&self) -> SpaceGuard<'_> {
-        SpaceGuard { space: self, is_lent: self.is_lent.lock().unwrap_or_else(PoisonError::into_inner) }
+        SpaceGuard { space: self, is_lent: self.is_lent.locked() }
     }
 
     /// The size of the ballast file, in bytes.

@@ -42,10 +42,12 @@ use serde::Serialize;
 
 use crate::directory::{check_empty, existing, lock_store, new_copy_of, sorted_names};
 use crate::engine::KvsEngine as _;
-use crate::error::{Error, Result};
+#[cfg(doc)]
+use crate::error::Error;
+use crate::error::Result;
 use crate::kvs::KvStore;
 use crate::limits::{HIGHEST_MAX_VALUE_BYTES, MAX_BATCH_BYTES, MAX_BATCH_OPERATIONS};
-use crate::log::format::{absence, id_of};
+use crate::log::format::id_of;
 use crate::log::segments::ballast;
 use crate::maintenance::verify::{self, Finding, FindingKind};
 use crate::operation::{Action, Expected, Expiry, Operation};
@@ -75,8 +77,6 @@ pub struct Plan {
     /// Whether the manifest is damaged or outdated. In that case, the repair also reads segments that may be obsolete,
     /// and data that a compaction had dropped may reappear.
     pub without_manifest: bool,
-    /// Size of the damaged log on disk, in bytes.
-    log_bytes: u64,
     /// Locks the damaged directory against other processes until the plan is dropped.
     _lock: Box<dyn Send + Sync>,
 }
@@ -117,14 +117,6 @@ pub fn plan_storage(storage: Arc<dyn Storage>) -> Result<Plan> {
     let damage = report.findings.into_iter().filter(is_loss);
     let loss_of = |finding| salvage.loss_of(storage.as_ref(), manifest.as_ref(), finding);
     let losses = damage.map(loss_of).collect::<Result<_>>()?;
-    let mut log_bytes = 0;
-    for name in names.iter().filter(|name| id_of(name).is_some()) {
-        log_bytes += match storage.open_to_read(name).and_then(|file| file.length()) {
-            // A dangling symbolic link has no size.
-            Err(error) if absence(&error).is_some() => 0,
-            length => length.map_err(|error| Error::io(format!("reading {}", storage.path(name).display()), error))?,
-        };
-    }
     Ok(Plan {
         saved_keys: salvage.live_keys(),
         records: salvage.records,
@@ -133,7 +125,6 @@ pub fn plan_storage(storage: Arc<dyn Storage>) -> Result<Plan> {
         further_damage: report.further_damage,
         salvage,
         storage,
-        log_bytes,
         _lock: lock,
     })
 }
@@ -142,11 +133,6 @@ pub fn plan_storage(storage: Arc<dyn Storage>) -> Result<Plan> {
 /// the volume rarely has space for a second set of preallocated segments and ballast.
 fn segment_bytes_beside(log_bytes: u64) -> u64 {
     (log_bytes / FEWEST_SEGMENTS).clamp(SMALLEST_SEGMENT_BYTES, Options::default().segment_bytes)
-}
-
-/// Wraps operations in a transaction, so that they are written with one fsync.
-fn one_batch(operations: Vec<Operation>) -> Operation {
-    Operation::Transaction { conditions: Vec::new(), operations, stops_at_error: false }
 }
 
 impl std::fmt::Debug for Plan {
@@ -196,7 +182,7 @@ impl Plan {
     /// As [`save_into`](Self::save_into).
     pub fn save_into_storage(&self, target: Arc<dyn Storage>) -> Result<Repaired> {
         check_empty(target.as_ref())?;
-        let mut options = Options { segment_bytes: segment_bytes_beside(self.log_bytes), ..Options::default() };
+        let mut options = Options { segment_bytes: segment_bytes_beside(self.salvage.log_bytes), ..Options::default() };
         options.limits.value_bytes = HIGHEST_MAX_VALUE_BYTES;
         let keys = KvStore::build(&target, options, |store| {
             let (mut batch, mut bytes) = (Vec::new(), 0);
@@ -204,7 +190,7 @@ impl Plan {
                 let value = value.unwrap_or_default();
                 let entry_bytes = key.len() + value.len();
                 if !batch.is_empty() && (bytes + entry_bytes > BATCH_BYTES || batch.len() == MAX_BATCH_OPERATIONS) {
-                    store.execute(one_batch(std::mem::take(&mut batch)))?;
+                    store.execute(Operation::all(std::mem::take(&mut batch)))?;
                     bytes = 0;
                 }
                 bytes += entry_bytes;
@@ -213,7 +199,7 @@ impl Plan {
                 batch.push(Operation::Update { key, condition: Expected::Anything, action });
                 Ok(())
             })?;
-            store.execute(one_batch(batch))?;
+            store.execute(Operation::all(batch))?;
             Ok(store.stats().keys)
         })?;
         Ok(Repaired { keys })

@@ -18,10 +18,9 @@ pub(crate) use segments::check_segments;
 
 use crate::directory::{existing, lock_store, no_store, sorted_names};
 use crate::error::{Error, Result};
-use crate::kvs::checkpoint::{self, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME};
+use crate::kvs::checkpoint::{self, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME, Unusable};
 use crate::log::format::manifest::{Holds, MANIFEST_NAME, Manifest, NEW_MANIFEST_NAME, needs_manifest};
 use crate::log::format::{BACKUP_NAME, absence, id_of};
-use crate::log::recovery::StoredManifest;
 use crate::log::recovery::orphans::{self, Orphan};
 use crate::log::segments::ballast;
 use crate::maintenance::backup::Contents;
@@ -60,7 +59,7 @@ pub(crate) fn check_directory(storage: &dyn Storage, names: &[String]) -> Result
     if let Some(found) = &mut manifest {
         let durable = found.durable;
         // As in recovery, every record that the checkpoint covers was durable.
-        found.durable = durable.max(checkpoint::durable_sequence(storage, &StoredManifest::of(found.clone())));
+        found.durable = durable.max(checkpoint::read(storage, found).map_or(0, |start| start.known.sequence));
         check_segments(storage, found, &mut report)?;
         if let Some(reason) = unlisted_data(storage, names, found, report.last_sequence.max(durable))? {
             // The manifest does not match this directory, so discard the findings that were based on it.
@@ -162,12 +161,8 @@ fn check_other_files(
             }
             None if name == CHECKPOINT_NAME => {
                 let Some(manifest) = manifest else { continue };
-                let checked = checkpoint::check(storage, &StoredManifest::of(manifest.clone()));
                 let failed = |error| Error::io(format!("reading {}", storage.path(name).display()), error);
-                if let Some((bytes, flaw)) = checked.map_err(failed)? {
-                    report.count_file(bytes);
-                    flaw.into_iter().for_each(|(kind, reason)| report.add(found(kind, reason)));
-                }
+                check_checkpoint(storage, manifest, report).map_err(failed)?;
             }
             None if name == NEW_CHECKPOINT_NAME => {
                 report.add(found(FindingKind::LeftOver, "an incomplete checkpoint, left by a crash"));
@@ -189,6 +184,22 @@ fn check_other_files(
             None => report.add(found(FindingKind::UnknownFile, "not a file of this engine")),
         }
     }
+    Ok(())
+}
+
+/// Reads the whole checkpoint. An outdated checkpoint is not reported as damaged.
+fn check_checkpoint(storage: &dyn Storage, manifest: &Manifest, report: &mut Report) -> io::Result<()> {
+    let found = |kind, reason| Finding::of(kind, storage.path(CHECKPOINT_NAME), reason);
+    match checkpoint::read(storage, manifest) {
+        // A torn part and a damaged part are indistinguishable.
+        Ok(start) if start.torn_bytes > 0 => report.add(found(FindingKind::TornTail, "its last part is incomplete")),
+        Ok(_) => {}
+        Err(Unusable::Missing) => return Ok(()),
+        Err(Unusable::OtherLog) => report.add(found(FindingKind::DamagedCheckpoint, "it belongs to another log")),
+        Err(Unusable::Damaged(reason)) => report.add(found(FindingKind::DamagedCheckpoint, reason)),
+        Err(Unusable::Io(error)) => return Err(error),
+    }
+    report.count_file(storage.open_to_read(CHECKPOINT_NAME)?.length()?);
     Ok(())
 }
 

@@ -10,7 +10,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use crate::completion::{Completion, Slot};
@@ -18,11 +18,13 @@ use crate::error::{Error, Result};
 use crate::operation::Outcome;
 use crate::options::SyncPolicy;
 use crate::stats::Observer;
+use crate::sync::Lock as _;
 
 use super::files::Barrier;
 use super::open::panic_message;
 
 /// State shared by the committer and the threads that submit operations.
+#[derive(Default)]
 pub(super) struct Queue {
     /// The group that is collecting results. This lock is taken after a shard's lock, and is never held during I/O or
     /// while a completion runs.
@@ -34,6 +36,8 @@ pub(super) struct Queue {
     poison: OnceLock<Error>,
     /// Number of successful fsyncs since the store was opened.
     pub(super) syncs: AtomicU64,
+    /// Bytes of keys and values written since the store was opened.
+    pub(super) appended_bytes: AtomicU64,
 }
 
 /// The results that are returned after one flush and one fsync. The group has no size limit, because `submit` neither
@@ -63,22 +67,17 @@ pub(super) enum Queued {
 
 impl Queue {
     pub(super) fn new() -> Self {
-        Self {
-            open_group: Mutex::new(Group { generation: 1, ..Group::default() }),
-            arrived: Condvar::new(),
-            visible_generation: AtomicU64::new(0),
-            poison: OnceLock::new(),
-            syncs: AtomicU64::new(0),
-        }
+        Self { open_group: Mutex::new(Group { generation: 1, ..Group::default() }), ..Self::default() }
     }
 
     /// Queues a result; returns the generation of its group.
     pub(super) fn push(&self, completion: Completion, outcome: Result<Outcome>, queued: &Queued) -> u64 {
-        let mut group = self.lock();
+        let mut group = self.open_group.locked();
         match queued {
             Queued::Write(bytes) => {
                 group.records += 1;
                 group.bytes += bytes;
+                self.appended_bytes.fetch_add(*bytes, Ordering::Relaxed);
             }
             Queued::Read => {}
             Queued::Flush => group.is_flush_requested = true,
@@ -99,7 +98,7 @@ impl Queue {
 
     /// Makes the committer exit after it has delivered the queued results.
     pub(super) fn close(&self) {
-        self.lock().closing = true;
+        self.open_group.locked().closing = true;
         self.arrived.notify_one();
     }
 
@@ -127,14 +126,10 @@ impl Queue {
     fn take(&self, deadline: Option<Instant>) -> Group {
         let timeout = deadline.map_or(Duration::MAX, |deadline| deadline.saturating_duration_since(Instant::now()));
         let is_idle = |group: &mut Group| group.responses.is_empty() && !group.closing;
-        let waited = self.arrived.wait_timeout_while(self.lock(), timeout, is_idle);
+        let waited = self.arrived.wait_timeout_while(self.open_group.locked(), timeout, is_idle);
         let (mut group, _) = waited.unwrap_or_else(PoisonError::into_inner);
         let next = Group { generation: group.generation + 1, closing: group.closing, ..Group::default() };
         std::mem::replace(&mut *group, next)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Group> {
-        self.open_group.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

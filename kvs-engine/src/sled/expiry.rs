@@ -3,12 +3,11 @@
 //! sled keeps the expiry times in a tree of their own, by key. A thread scans this tree repeatedly. The thread pauses
 //! between scans, so that scanning takes about 5 % of its time, or 25 % while it finds expired keys.
 
-use std::sync::Weak;
-use std::sync::atomic::Ordering;
+use std::sync::{PoisonError, RwLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::{Inner, Opened};
+use super::database::Database;
 use crate::completion::Completion;
 use crate::operation::Operation;
 
@@ -24,55 +23,43 @@ const MAX_SCAN_TIME: Duration = Duration::from_millis(100);
 /// How many keys are removed together.
 const KEYS_AT_ONCE: usize = 100;
 
-impl Inner {
-    /// The loop of the thread. Ends after the store is closed.
-    pub(super) fn remove_expired_keys(store: &Weak<Self>) {
-        let (mut pause, mut begin) = (PAUSE, None);
-        loop {
-            thread::sleep(pause);
-            let Some(inner) = store.upgrade() else { return };
-            let began = Instant::now();
-            let opened = inner.opened();
-            let Some(opened) = opened.as_ref().filter(|_| inner.queue.check().is_ok()) else { return };
-            let has_removed = inner.has_expiry() && inner.remove_expired(opened, &mut begin);
-            let factor = if has_removed { REMOVAL_PAUSE_FACTOR } else { PAUSE_FACTOR };
-            let shortest = if begin.is_some() { Duration::ZERO } else { PAUSE };
-            pause = shortest.max(began.elapsed() * factor);
+/// The loop of the thread. Ends after the store is closed or poisoned.
+pub(super) fn run(database: &RwLock<Option<Database>>) {
+    let (mut pause, mut begin) = (PAUSE, None);
+    loop {
+        thread::sleep(pause);
+        let began = Instant::now();
+        let database = database.read().unwrap_or_else(PoisonError::into_inner);
+        let Some(database) = database.as_ref().filter(|database| database.queue.check().is_ok()) else { return };
+        let has_removed = database.has_expiry() && remove_expired(database, &mut begin);
+        let factor = if has_removed { REMOVAL_PAUSE_FACTOR } else { PAUSE_FACTOR };
+        let shortest = if begin.is_some() { Duration::ZERO } else { PAUSE };
+        pause = shortest.max(began.elapsed() * factor);
+    }
+}
+
+/// Removes expired keys from `begin` on, and sets `begin` to the key at which to continue, or to `None` at the end of
+/// the tree. Returns whether a key had expired. Does not wait until the removals are durable.
+fn remove_expired(database: &Database, begin: &mut Option<Vec<u8>>) -> bool {
+    // A read removes an expired key. A fatal error poisons the store; after any other error, the next scan finds the
+    // keys again.
+    let remove = |reads| drop(database.apply(Operation::all(reads), &mut Some(Completion::call(drop))));
+    let (began, now) = (Instant::now(), database.options.clock.now());
+    let (mut reads, mut has_expired) = (Vec::new(), false);
+    for entry in database.expiry.range(begin.take().unwrap_or_default()..) {
+        let Ok((key, time)) = entry else { break };
+        if began.elapsed() > MAX_SCAN_TIME {
+            *begin = Some(key.to_vec());
+            break;
+        }
+        if <[u8; 8]>::try_from(&time[..]).is_ok_and(|time| u64::from_be_bytes(time) <= now) {
+            reads.push(Operation::Get { key: key.to_vec() });
+            has_expired = true;
+        }
+        if reads.len() == KEYS_AT_ONCE {
+            remove(std::mem::take(&mut reads));
         }
     }
-
-    /// Whether the store may have keys that expire.
-    pub(super) fn has_expiry(&self) -> bool {
-        self.has_expiry.load(Ordering::SeqCst)
-    }
-
-    /// Removes expired keys from `begin` on, and sets `begin` to the key at which to continue, or to `None` at the end
-    /// of the tree. Returns whether a key had expired.
-    fn remove_expired(&self, opened: &Opened, begin: &mut Option<Vec<u8>>) -> bool {
-        let (began, now) = (Instant::now(), self.options.clock.now());
-        let (mut expired, mut has_expired) = (Vec::new(), false);
-        for entry in opened.expiry.range(begin.take().unwrap_or_default()..) {
-            let Ok((key, time)) = entry else { break };
-            if began.elapsed() > MAX_SCAN_TIME {
-                *begin = Some(key.to_vec());
-                break;
-            }
-            if <[u8; 8]>::try_from(&time[..]).is_ok_and(|time| u64::from_be_bytes(time) <= now) {
-                expired.push(key.to_vec());
-                has_expired = true;
-            }
-            if expired.len() == KEYS_AT_ONCE {
-                self.remove_if_expired(opened, std::mem::take(&mut expired));
-            }
-        }
-        self.remove_if_expired(opened, expired);
-        has_expired
-    }
-
-    /// Removes those of the keys that have expired. It does so by reading them, because a read removes an expired key.
-    /// Does not wait until the removals are durable.
-    fn remove_if_expired(&self, opened: &Opened, keys: Vec<Vec<u8>>) {
-        // A fatal error poisons the store. After any other error, the next search finds the keys again.
-        let _ = self.decide(opened, Operation::get_all(keys), &mut Some(Completion::call(drop)));
-    }
+    remove(reads);
+    has_expired
 }

@@ -1,4 +1,4 @@
-//! Locks the directory of a sled store and fsyncs its files, which sled itself does not do reliably.
+//! Checks the directory of a sled store and fsyncs its files, which sled itself does not do reliably.
 //!
 //! ```text
 //! <dir>/LOCK       created by this engine; locked while the store is open
@@ -35,13 +35,6 @@ pub(super) trait Barrier: Send + 'static {
     fn sync(&mut self) -> io::Result<()>;
 }
 
-/// Locks the directory for this process, and creates it if it is missing. Refuses the data of another engine.
-pub(super) fn lock(dir: &Path) -> Result<Box<dyn Send + Sync>> {
-    refuse_other_engine(dir)?;
-    let storage = RealStorage::create(dir).map_err(failed("create", dir))?;
-    storage.lock().map_err(failed("lock", dir))?.ok_or_else(|| Error::Locked { folder: dir.to_owned() })
-}
-
 /// Converts the I/O error of an action on the directory.
 fn failed(action: &str, dir: &Path) -> impl FnOnce(io::Error) -> Error {
     move |error| Error::io(format!("cannot {action} {}", dir.display()), error)
@@ -53,7 +46,7 @@ fn paths_in(dir: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// Refuses a directory with data of the `kvs` engine, before any write to it.
-fn refuse_other_engine(dir: &Path) -> Result<()> {
+pub(super) fn refuse_other_engine(dir: &Path) -> Result<()> {
     let paths = match paths_in(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         paths => paths.map_err(failed("read", dir))?,
@@ -83,14 +76,9 @@ pub(super) fn remove_unfinished_snapshots(dir: &Path) -> Result<()> {
 pub(super) type NamedFile = (&'static str, Arc<dyn StorageFile>);
 
 /// Opens the files that sled keeps under fixed names while it is open. Blobs are created and deleted all the time.
-pub(super) fn open_named(dir: &Path) -> Result<(RealStorage, Vec<NamedFile>)> {
-    let open = || {
-        let storage = RealStorage::existing(dir)?;
-        let files = ["conf", "db"].into_iter().map(|name| Ok((name, storage.open_to_read(name)?)));
-        let files = files.collect::<io::Result<_>>()?;
-        Ok((storage, files))
-    };
-    open().map_err(failed("open the files of", dir))
+pub(super) fn open_named(storage: &RealStorage) -> Result<Vec<NamedFile>> {
+    let files = ["conf", "db"].into_iter().map(|name| Ok((name, storage.open_to_read(name)?)));
+    files.collect::<io::Result<_>>().map_err(failed("open the files of", &storage.path("")))
 }
 
 /// The engine's own handles for sled's files, opened before the first write. So the kernel reports every failed write

@@ -8,7 +8,9 @@
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
+
+use crate::sync::Lock as _;
 
 /// Number of shards: at most 64, because a batch collects its shards in a 64-bit mask.
 const SHARDS: usize = 64;
@@ -43,19 +45,19 @@ impl PendingKeys {
 
     /// Locks the shard of one key.
     pub(super) fn lock(&self, hash: u64) -> MutexGuard<'_, Shard> {
-        lock(&self.shards[index(hash)])
+        self.shards[index(hash)].locked()
     }
 
     /// Waits until every write that is in progress now has marked its key.
     pub(super) fn wait_for_writers(&self) {
-        self.shards.iter().for_each(|shard| drop(lock(shard)));
+        self.shards.iter().for_each(|shard| drop(shard.locked()));
     }
 
     /// Locks the shards of several keys, each once, in ascending order to prevent deadlocks between batches.
     pub(super) fn lock_all(&self, hashes: &[u64]) -> Locked<'_> {
         let mask = hashes.iter().fold(0_u64, |mask, &hash| mask | 1 << index(hash));
         let shards = self.shards.iter().enumerate();
-        Locked(shards.map(|(index, shard)| (mask >> index & 1 == 1).then(|| lock(shard))).collect())
+        Locked(shards.map(|(index, shard)| (mask >> index & 1 == 1).then(|| shard.locked())).collect())
     }
 }
 
@@ -93,10 +95,6 @@ impl Shard {
 
 fn index(hash: u64) -> usize {
     usize::try_from(hash % SHARDS as u64).expect("less than the number of shards")
-}
-
-fn lock(shard: &Mutex<Shard>) -> MutexGuard<'_, Shard> {
-    shard.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -85,12 +85,12 @@ fn remove(key: &str) -> Operation {
     Operation::Remove { key: key.into() }
 }
 
-fn assert_held(answer: &Receiver<Result<Outcome>>) {
-    assert_eq!(answer.recv_timeout(WATCH).unwrap_err(), RecvTimeoutError::Timeout, "the response must wait");
+fn assert_held(response: &Receiver<Result<Outcome>>) {
+    assert_eq!(response.recv_timeout(WATCH).unwrap_err(), RecvTimeoutError::Timeout, "the response must wait");
 }
 
-fn answer(answer: &Receiver<Result<Outcome>>) -> Result<Outcome> {
-    answer.recv_timeout(DEADLINE).expect("a response arrives")
+fn response(response: &Receiver<Result<Outcome>>) -> Result<Outcome> {
+    response.recv_timeout(DEADLINE).expect("a response arrives")
 }
 
 #[test]
@@ -107,23 +107,23 @@ fn only_writes_and_dependent_reads_wait_for_the_fsync() {
     let (condition, old) = (Condition::Missing, false);
     let not_set = store.submit(Operation::SetIf { key: "batch".into(), value: "2".into(), condition, old });
     let of_another_key = store.submit(get("another"));
-    assert_eq!(answer(&of_another_key).unwrap(), Outcome::Value(None));
+    assert_eq!(response(&of_another_key).unwrap(), Outcome::Value(None));
     for held in [&written, &read, &removed, &removed_again, &batch, &read_of_batch, &not_set] {
         assert_held(held);
     }
 
     store.allow_sync();
-    assert_eq!(answer(&written).unwrap(), Outcome::Done);
+    assert_eq!(response(&written).unwrap(), Outcome::Done);
     store.wait_for_sync();
     assert_held(&read);
     store.allow_sync();
-    assert_eq!(answer(&read).unwrap(), Outcome::Value(Some(b"new".to_vec())));
-    assert_eq!(answer(&removed).unwrap(), Outcome::Done);
-    assert!(matches!(answer(&removed_again), Err(Error::KeyNotFound)));
-    assert_eq!(answer(&batch).unwrap(), Outcome::Done);
-    assert_eq!(answer(&read_of_batch).unwrap(), Outcome::Value(Some(b"1".to_vec())));
-    assert_eq!(answer(&not_set).unwrap(), Outcome::Stored(false));
-    assert_eq!(answer(&store.submit(get("key"))).unwrap(), Outcome::Value(None), "everything is durable: no wait");
+    assert_eq!(response(&read).unwrap(), Outcome::Value(Some(b"new".to_vec())));
+    assert_eq!(response(&removed).unwrap(), Outcome::Done);
+    assert!(matches!(response(&removed_again), Err(Error::KeyNotFound)));
+    assert_eq!(response(&batch).unwrap(), Outcome::Done);
+    assert_eq!(response(&read_of_batch).unwrap(), Outcome::Value(Some(b"1".to_vec())));
+    assert_eq!(response(&not_set).unwrap(), Outcome::Stored(false));
+    assert_eq!(response(&store.submit(get("key"))).unwrap(), Outcome::Value(None), "everything is durable: no wait");
 }
 
 #[test]
@@ -133,11 +133,11 @@ fn writes_during_one_fsync_share_the_next_fsync() {
     store.wait_for_sync();
     let others: Vec<_> = (0..500).map(|number| store.submit(set(&format!("key {number}"), "value"))).collect();
     store.allow_sync();
-    answer(&first).unwrap();
+    response(&first).unwrap();
     store.wait_for_sync();
     store.allow_sync();
     for other in &others {
-        answer(other).unwrap();
+        response(other).unwrap();
     }
     assert_eq!(store.engine.stats().syncs, 2);
 }
@@ -147,7 +147,7 @@ fn a_failed_fsync_poisons_the_store() {
     let store = Gated::new(SyncPolicy::Always);
     let written = store.submit(set("key", "value"));
     store.wait_for_sync();
-    let gathering = store.submit(set("later", "value"));
+    let next_group = store.submit(set("later", "value"));
     let read = store.submit(get("key"));
     let engine = store.engine.clone();
     let page = thread::spawn(move || engine.scan(&Scan::default()));
@@ -155,8 +155,8 @@ fn a_failed_fsync_poisons_the_store() {
     assert!(!page.is_finished(), "a page with the key must wait");
     store.fail_sync();
     assert!(matches!(page.join().unwrap(), Err(Error::Poisoned { .. })));
-    for failed in [&written, &gathering, &read] {
-        assert!(matches!(answer(failed), Err(Error::Poisoned { .. })));
+    for failed in [&written, &next_group, &read] {
+        assert!(matches!(response(failed), Err(Error::Poisoned { .. })));
     }
     assert!(store.engine.fatal().unwrap().to_string().contains("the disk is gone"));
     assert!(matches!(store.engine.set("key", "again"), Err(Error::Poisoned { .. })));

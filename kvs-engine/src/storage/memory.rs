@@ -14,9 +14,10 @@ mod content;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io::{self, Read as _};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use super::{Storage, StorageFile, usize_of};
+use crate::sync::Lock as _;
 use content::Content;
 
 /// The error number of a failing fsync: `EIO`, an input or output error.
@@ -42,7 +43,7 @@ struct Directory {
     durable: BTreeMap<String, MemoryFile>,
     /// Changes since the last fsync of the directory, in order.
     changes: Vec<Change>,
-    locked: bool,
+    is_locked: bool,
     /// The limit for the total length of all files; `None` for no limit.
     capacity_bytes: Option<u64>,
     /// The number of successful fsyncs of files before one fails; `None` if none fails.
@@ -60,13 +61,13 @@ impl Directory {
     }
 
     fn free_bytes(&self) -> u64 {
-        let used_bytes = || self.names.values().map(|file| locked(file).bytes.len() as u64).sum();
+        let used_bytes = || self.names.values().map(|file| file.locked().bytes.len() as u64).sum();
         self.capacity_bytes.map_or(u64::MAX, |limit| limit.saturating_sub(used_bytes()))
     }
 
     /// Returns `StorageFull` if there is no space to extend the file to this length.
     fn check_room(&self, file: &MemoryFile, length: usize) -> io::Result<()> {
-        let more_bytes = length.saturating_sub(locked(file).bytes.len()) as u64;
+        let more_bytes = length.saturating_sub(file.locked().bytes.len()) as u64;
         if more_bytes > 0 && more_bytes > self.free_bytes() { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
     }
 }
@@ -80,10 +81,6 @@ fn apply(change: &Change, names: &mut BTreeMap<String, MemoryFile>) {
     }
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl MemoryStorage {
     /// An empty directory.
     #[must_use]
@@ -93,19 +90,19 @@ impl MemoryStorage {
 
     /// Limits the total length of all files. Writes beyond it return `StorageFull`.
     pub fn set_capacity(&self, bytes: Option<u64>) {
-        locked(&self.directory).capacity_bytes = bytes;
+        self.directory.locked().capacity_bytes = bytes;
     }
 
     /// Makes one fsync of a file fail, after this many successful ones. Later fsyncs succeed, but do not write the data
     /// of the failed one.
     pub fn fail_sync_after(&self, syncs: u64) {
-        locked(&self.directory).syncs_until_failure = Some(syncs);
+        self.directory.locked().syncs_until_failure = Some(syncs);
     }
 
     /// Whether the failure of [`fail_sync_after`](Self::fail_sync_after) has not happened yet.
     #[must_use]
     pub fn awaits_failing_sync(&self) -> bool {
-        locked(&self.directory).syncs_until_failure.is_some()
+        self.directory.locked().syncs_until_failure.is_some()
     }
 
     /// A possible state of the directory after a power loss at this moment. `keep` decides which unsynced changes
@@ -114,7 +111,7 @@ impl MemoryStorage {
     /// newest first, until it returns `true`. So `|| true` keeps everything, and `|| false` nothing.
     #[must_use]
     pub fn after_power_loss(&self, mut keep: impl FnMut() -> bool) -> Self {
-        let directory = locked(&self.directory);
+        let directory = self.directory.locked();
         let mut names = directory.durable.clone();
         let mut lost = BTreeSet::new();
         for change in &directory.changes {
@@ -125,7 +122,7 @@ impl MemoryStorage {
             }
         }
         for file in names.values_mut() {
-            let bytes = locked(file).after_power_loss(&mut keep);
+            let bytes = file.locked().after_power_loss(&mut keep);
             *file = Arc::new(Mutex::new(Content::of_disk(bytes)));
         }
         Self { directory: Arc::new(Mutex::new(Directory { durable: names.clone(), names, ..Directory::default() })) }
@@ -135,14 +132,14 @@ impl MemoryStorage {
     /// not durable.
     #[must_use]
     pub fn after_kill(&self) -> Self {
-        let directory = locked(&self.directory);
+        let directory = self.directory.locked();
         let (mut names, mut durable) = (directory.names.clone(), directory.durable.clone());
         let mut changes = directory.changes.clone();
         let changed = changes.iter_mut().flatten().filter_map(|(_, file)| file.as_mut());
         // Copy each file only once, even if it has several names.
         let mut copies: HashMap<_, MemoryFile> = HashMap::new();
         for file in names.values_mut().chain(durable.values_mut()).chain(changed) {
-            let copy = copies.entry(Arc::as_ptr(file)).or_insert_with(|| Arc::new(Mutex::new(locked(file).clone())));
+            let copy = copies.entry(Arc::as_ptr(file)).or_insert_with(|| Arc::new(Mutex::new(file.locked().clone())));
             *file = Arc::clone(copy);
         }
         Self { directory: Arc::new(Mutex::new(Directory { names, durable, changes, ..Directory::default() })) }
@@ -153,9 +150,9 @@ impl MemoryStorage {
     /// # Panics
     /// If there is no such file or no such bit.
     pub fn flip_bit(&self, name: &str, bit: u64) {
-        let file = locked(&self.directory).file(name).expect("the file exists");
+        let file = self.directory.locked().file(name).expect("the file exists");
         let byte = usize::try_from(bit / 8).expect("an offset into memory");
-        locked(&file).flip_bit(byte, u32::try_from(bit % 8).expect("below 8"));
+        file.locked().flip_bit(byte, u32::try_from(bit % 8).expect("below 8"));
     }
 }
 
@@ -164,18 +161,18 @@ struct MemoryLock(MemoryStorage);
 
 impl Drop for MemoryLock {
     fn drop(&mut self) {
-        locked(&self.0.directory).locked = false;
+        self.0.directory.locked().is_locked = false;
     }
 }
 
 impl Storage for MemoryStorage {
     fn lock(&self) -> io::Result<Option<Box<dyn Send + Sync>>> {
-        let was_locked = std::mem::replace(&mut locked(&self.directory).locked, true);
+        let was_locked = std::mem::replace(&mut self.directory.locked().is_locked, true);
         Ok(if was_locked { None } else { Some(Box::new(MemoryLock(self.clone()))) })
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn StorageFile>> {
-        let mut directory = locked(&self.directory);
+        let mut directory = self.directory.locked();
         if directory.names.contains_key(name) {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
@@ -185,37 +182,37 @@ impl Storage for MemoryStorage {
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn StorageFile>> {
-        let file = locked(&self.directory).file(name)?;
+        let file = self.directory.locked().file(name)?;
         Ok(Arc::new(OpenFile { file, directory: Arc::clone(&self.directory) }))
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
-        Ok(locked(&self.directory).names.keys().cloned().collect())
+        Ok(self.directory.locked().names.keys().cloned().collect())
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        let mut directory = locked(&self.directory);
+        let mut directory = self.directory.locked();
         let file = directory.file(from)?;
         directory.change(vec![(from.to_owned(), None), (to.to_owned(), Some(file))]);
         Ok(())
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        let mut directory = locked(&self.directory);
+        let mut directory = self.directory.locked();
         directory.file(name)?;
         directory.change(vec![(name.to_owned(), None)]);
         Ok(())
     }
 
     fn sync_folder(&self) -> io::Result<()> {
-        let mut directory = locked(&self.directory);
+        let mut directory = self.directory.locked();
         directory.changes.clear();
         directory.durable = directory.names.clone();
         Ok(())
     }
 
     fn free_bytes(&self) -> u64 {
-        locked(&self.directory).free_bytes()
+        self.directory.locked().free_bytes()
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -231,25 +228,25 @@ struct OpenFile {
 
 impl StorageFile for OpenFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        locked(&self.file).bytes.get(usize_of(offset)?..).unwrap_or_default().read(buffer)
+        self.file.locked().bytes.get(usize_of(offset)?..).unwrap_or_default().read(buffer)
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
-        let (directory, start) = (locked(&self.directory), usize_of(offset)?);
+        let (directory, start) = (self.directory.locked(), usize_of(offset)?);
         directory.check_room(&self.file, start + bytes.len())?;
-        locked(&self.file).write(start, bytes);
+        self.file.locked().write(start, bytes);
         Ok(bytes.len())
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let mut directory = locked(&self.directory);
+        let mut directory = self.directory.locked();
         let left = directory.syncs_until_failure;
         directory.syncs_until_failure = left.and_then(|left| left.checked_sub(1));
         if left == Some(0) {
-            locked(&self.file).fail_sync();
+            self.file.locked().fail_sync();
             return Err(io::Error::from_raw_os_error(EIO));
         }
-        locked(&self.file).sync();
+        self.file.locked().sync();
         Ok(())
     }
 
@@ -258,17 +255,17 @@ impl StorageFile for OpenFile {
     }
 
     fn links(&self) -> io::Result<u64> {
-        Ok(locked(&self.directory).names.values().filter(|file| Arc::ptr_eq(file, &self.file)).count() as u64)
+        Ok(self.directory.locked().names.values().filter(|file| Arc::ptr_eq(file, &self.file)).count() as u64)
     }
 
     fn length(&self) -> io::Result<u64> {
-        Ok(locked(&self.file).bytes.len() as u64)
+        Ok(self.file.locked().bytes.len() as u64)
     }
 
     fn set_length(&self, bytes: u64) -> io::Result<()> {
-        let (directory, length) = (locked(&self.directory), usize_of(bytes)?);
+        let (directory, length) = (self.directory.locked(), usize_of(bytes)?);
         directory.check_room(&self.file, length)?;
-        locked(&self.file).set_length(length);
+        self.file.locked().set_length(length);
         Ok(())
     }
 }

@@ -10,9 +10,10 @@ use std::collections::HashMap;
 use std::io::{self, Read as _};
 use std::os::fd::BorrowedFd;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
 use super::{Mapped, Storage, StorageFile, read_all, usize_of};
+use crate::sync::Lock as _;
 
 /// A directory with changes that stay in memory.
 pub(crate) struct Overlay {
@@ -24,10 +25,6 @@ pub(crate) struct Overlay {
 impl Overlay {
     pub(crate) fn new(below: Arc<dyn Storage>) -> Self {
         Self { below, files: Mutex::default() }
-    }
-
-    fn files(&self) -> MutexGuard<'_, HashMap<String, Option<Arc<OverlayFile>>>> {
-        self.files.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -43,12 +40,12 @@ impl Storage for Overlay {
             _ => return Err(io::ErrorKind::AlreadyExists.into()),
         }
         let file = Arc::new(OverlayFile(RwLock::new(Content::Changed(Vec::new()))));
-        self.files().insert(name.to_owned(), Some(Arc::clone(&file)));
+        self.files.locked().insert(name.to_owned(), Some(Arc::clone(&file)));
         Ok(file)
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn StorageFile>> {
-        let mut files = self.files();
+        let mut files = self.files.locked();
         if let Some(known) = files.get(name) {
             return Ok(known.clone().ok_or(io::ErrorKind::NotFound)?);
         }
@@ -63,7 +60,7 @@ impl Storage for Overlay {
 
     fn list(&self) -> io::Result<Vec<String>> {
         let mut names = self.below.list()?;
-        let files = self.files();
+        let files = self.files.locked();
         names.retain(|name| !files.contains_key(name));
         names.extend(files.iter().filter(|(_, file)| file.is_some()).map(|(name, _)| name.clone()));
         Ok(names)
@@ -71,7 +68,7 @@ impl Storage for Overlay {
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         self.open(from)?;
-        let mut files = self.files();
+        let mut files = self.files.locked();
         let file = files.insert(from.to_owned(), None).flatten();
         files.insert(to.to_owned(), file);
         Ok(())
@@ -79,7 +76,7 @@ impl Storage for Overlay {
 
     fn remove(&self, name: &str) -> io::Result<()> {
         self.open(name)?;
-        self.files().insert(name.to_owned(), None);
+        self.files.locked().insert(name.to_owned(), None);
         Ok(())
     }
 

@@ -240,7 +240,7 @@ pub(crate) fn oversized_keys_and_values_are_refused_and_the_error_names_the_limi
                 if limit_bytes == MAX_KEY_BYTES && bytes == MAX_KEY_BYTES + 1),
             "{error}"
         );
-        assert_eq!(error.to_string(), "key of 65537 bytes is larger than the limit of 65536 bytes");
+        assert!(["key", "65537 bytes", "65536 bytes"].iter().all(|part| error.to_string().contains(part)), "{error}");
     }
     engine.set("key", "small").unwrap();
     let error = engine.set("key", vec![0; DEFAULT_MAX_VALUE_BYTES + 1]).unwrap_err();

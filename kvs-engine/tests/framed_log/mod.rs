@@ -2,7 +2,7 @@
 
 mod appending;
 mod crashes;
-mod cutting;
 mod fixture;
 mod model;
 mod reading;
+mod truncating;

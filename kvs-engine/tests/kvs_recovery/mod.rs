@@ -4,7 +4,7 @@
 mod closing;
 mod compaction;
 mod crashes;
-mod folder;
+mod directory;
 mod full_disk;
 use crate::support;
 mod sync;

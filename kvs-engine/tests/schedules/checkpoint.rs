@@ -3,8 +3,8 @@
 
 use kvs_engine::KvsEngine;
 
-use crate::answers::{Answers, get, get_after_power_loss, set};
 use crate::disk::Disk;
+use crate::responses::{Responses, get, get_after_power_loss, set};
 use crate::{go, join, open_with, start_late, try_schedules};
 
 #[test]
@@ -15,12 +15,12 @@ fn checkpoint_during_writes_is_consistent_with_the_log() {
         for (key, value) in [("key", 1), ("other", 2), ("key", 3)] {
             set(&store, &disk, key, value).unwrap();
         }
-        let answers = Answers::new(&disk);
+        let responses = Responses::new(&disk);
         let writer = {
-            let answers = answers.clone();
+            let responses = responses.clone();
             go(&store, move |store| {
                 start_late();
-                answers.submit(store, "key", 4);
+                responses.submit(store, "key", 4);
                 store.remove("other").unwrap();
             })
         };
@@ -29,7 +29,7 @@ fn checkpoint_during_writes_is_consistent_with_the_log() {
             store.compact().unwrap();
         });
         start_late();
-        let acknowledged = if answers.is_answered(4) { 4 } else { 3 };
+        let acknowledged = if responses.is_answered(4) { 4 } else { 3 };
         let value = get_after_power_loss(&disk, "key");
         assert!(value >= Some(acknowledged), "{acknowledged} was acknowledged, but the store has {value:?}");
         join([writer, compactor]);

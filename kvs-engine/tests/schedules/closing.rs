@@ -2,8 +2,8 @@
 
 use kvs_engine::{Completion, KvsEngine, Operation};
 
-use crate::answers::{Answers, get_after_power_loss, is_closed, set};
 use crate::disk::Disk;
+use crate::responses::{Responses, get_after_power_loss, is_closed, set};
 use crate::{go, join, open, try_schedules};
 
 #[test]
@@ -11,12 +11,12 @@ fn write_racing_with_close_is_durable_or_refused() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = open(&disk);
-        let answers = Answers::new(&disk);
+        let responses = Responses::new(&disk);
         let submitting = {
-            let answers = answers.clone();
+            let responses = responses.clone();
             go(&store, move |store| {
                 for value in 1..=3 {
-                    answers.submit(store, "submitted", value);
+                    responses.submit(store, "submitted", value);
                 }
             })
         };
@@ -31,7 +31,7 @@ fn write_racing_with_close_is_durable_or_refused() {
         let closing = go(&store, |store| store.close().unwrap());
         join([submitting, blocking, closing]);
         // No wait is needed: the close has delivered the results of all writes submitted before it.
-        let acknowledged = (1..=3).filter(|value| !is_closed(&answers.of(*value))).max();
+        let acknowledged = (1..=3).filter(|value| !is_closed(&responses.of(*value))).max();
         let found = get_after_power_loss(&disk, "submitted");
         assert!(found >= acknowledged, "{acknowledged:?} was acknowledged, but the store has {found:?}");
     });

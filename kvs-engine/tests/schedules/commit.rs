@@ -3,8 +3,8 @@
 use kvs_engine::{Error, KvsEngine};
 use shuttle::rand::{Rng, thread_rng};
 
-use crate::answers::{Answers, get, get_after_power_loss, set};
 use crate::disk::Disk;
+use crate::responses::{Responses, get, get_after_power_loss, set};
 use crate::{go, join, open, try_schedules};
 
 #[test]
@@ -12,19 +12,19 @@ fn every_write_completes_once_and_only_when_durable() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = open(&disk);
-        let answers = Answers::new(&disk);
+        let responses = Responses::new(&disk);
         let blocking = [1, 2].map(|value| {
             let disk = disk.clone();
             go(&store, move |store| set(store, &disk, "key", value).expect("the disk works"))
         });
         let submitting = [[3, 4], [5, 6]].map(|values| {
-            let answers = answers.clone();
-            go(&store, move |store| values.map(|value| answers.submit(store, "other", value)).into_iter().collect())
+            let responses = responses.clone();
+            go(&store, move |store| values.map(|value| responses.submit(store, "other", value)).into_iter().collect())
         });
         // Check this before the store is closed: the close would hide a missing wake-up.
-        answers.wait_for(4);
+        responses.wait_for(4);
         join(blocking.into_iter().chain(submitting));
-        (3..=6).for_each(|value| drop(answers.of(value).expect("the disk works")));
+        (3..=6).for_each(|value| drop(responses.of(value).expect("the disk works")));
         store.close().unwrap();
     });
 }
@@ -34,12 +34,12 @@ fn enqueued_writes_complete_after_a_kick() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = open(&disk);
-        let answers = Answers::new(&disk);
+        let responses = Responses::new(&disk);
         let enqueuing = [[1, 2], [3, 4]].map(|values| {
-            let answers = answers.clone();
+            let responses = responses.clone();
             go(&store, move |store| {
                 for value in values {
-                    answers.enqueue(store, "other", value);
+                    responses.enqueue(store, "other", value);
                 }
                 store.kick();
             })
@@ -50,9 +50,9 @@ fn enqueued_writes_complete_after_a_kick() {
             let disk = disk.clone();
             go(&store, move |store| set(store, &disk, "key", value).expect("the disk works"))
         });
-        answers.wait_for(4);
+        responses.wait_for(4);
         join(enqueuing.into_iter().chain(blocking));
-        (1..=4).for_each(|value| drop(answers.of(value).expect("the disk works")));
+        (1..=4).for_each(|value| drop(responses.of(value).expect("the disk works")));
         store.close().unwrap();
     });
 }
@@ -90,12 +90,12 @@ fn flush_returns_and_makes_earlier_writes_durable() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = open(&disk);
-        let answers = Answers::new(&disk);
+        let responses = Responses::new(&disk);
         let writers = [[1, 2], [3, 4]].map(|values| {
-            let (answers, disk) = (answers.clone(), disk.clone());
+            let (responses, disk) = (responses.clone(), disk.clone());
             go(&store, move |store| {
                 for value in values {
-                    answers.submit(store, "key", value);
+                    responses.submit(store, "key", value);
                 }
                 store.flush().unwrap();
                 for value in values {
@@ -107,7 +107,7 @@ fn flush_returns_and_makes_earlier_writes_durable() {
             })
         });
         join(writers);
-        answers.wait_for(4);
+        responses.wait_for(4);
         store.close().unwrap();
     });
 }
@@ -117,21 +117,21 @@ fn failed_fsync_completes_all_writes_without_a_false_acknowledgement() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = open(&disk);
-        let answers = Answers::new(&disk);
+        let responses = Responses::new(&disk);
         disk.fail_sync_after(thread_rng().gen_range(0..4));
         let blocking = [1, 2].map(|value| {
             let disk = disk.clone();
             go(&store, move |store| is_fatal_or_fine(set(store, &disk, "key", value)))
         });
         let submitting = {
-            let answers = answers.clone();
-            go(&store, move |store| [3, 4].map(|value| answers.submit(store, "other", value)).into_iter().collect())
+            let responses = responses.clone();
+            go(&store, move |store| [3, 4].map(|value| responses.submit(store, "other", value)).into_iter().collect())
         };
-        answers.wait_for(2);
+        responses.wait_for(2);
         join(blocking.into_iter().chain([submitting]));
-        is_fatal_or_fine(answers.of(3));
-        is_fatal_or_fine(answers.of(4));
-        if answers.of(4).is_ok() {
+        is_fatal_or_fine(responses.of(3));
+        is_fatal_or_fine(responses.of(4));
+        if responses.of(4).is_ok() {
             assert_eq!(get_after_power_loss(&disk, "other"), Some(4), "an acknowledged write is lost");
         }
         let poisoned = store.fatal().is_some();

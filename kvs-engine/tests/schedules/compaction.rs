@@ -2,8 +2,8 @@
 
 use kvs_engine::{KvStore, KvsEngine, Mutation};
 
-use crate::answers::{Answers, get, get_after_power_loss, set};
 use crate::disk::Disk;
+use crate::responses::{Responses, get, get_after_power_loss, set};
 use crate::{go, join, open, start_late, try_schedules};
 
 /// A store in which `key` and `other` have an older value as well, so that there is something to compact.
@@ -109,17 +109,17 @@ fn a_power_loss_at_any_moment_of_a_compaction_loses_nothing() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = store_with_dead_records(&disk);
-        let answers = Answers::new(&disk);
+        let responses = Responses::new(&disk);
         let compactor = go(&store, |store| store.compact().unwrap());
         let writer = {
-            let answers = answers.clone();
+            let responses = responses.clone();
             go(&store, move |store| {
                 start_late();
-                answers.submit(store, "key", 5);
+                responses.submit(store, "key", 5);
             })
         };
         start_late();
-        let acknowledged = if answers.is_answered(5) { 5 } else { 3 };
+        let acknowledged = if responses.is_answered(5) { 5 } else { 3 };
         let value = get_after_power_loss(&disk, "key");
         assert!(value >= Some(acknowledged), "{acknowledged} was acknowledged, but the store has {value:?}");
         assert_eq!(get_after_power_loss(&disk, "other"), Some(4));

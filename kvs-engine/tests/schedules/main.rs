@@ -7,13 +7,13 @@
 #![cfg(shuttle)]
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
-mod answers;
 mod checkpoint;
 mod closing;
 mod commit;
 mod compaction;
 mod disk;
 mod framed;
+mod responses;
 mod rotation;
 
 use std::sync::Arc;

@@ -2,8 +2,8 @@
 
 use kvs_engine::KvsEngine;
 
-use crate::answers::is_closed;
 use crate::disk::Disk;
+use crate::responses::is_closed;
 use crate::{go, join, open, try_schedules};
 
 /// Two records with a value of this size fill a segment.

@@ -17,7 +17,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::last_checkpoint::LastCheckpoint;
+use super::delta::LastCheckpoint;
 use super::lines::Covered;
 use super::scheduler::CheckpointScheduler;
 use super::writer::Writer;

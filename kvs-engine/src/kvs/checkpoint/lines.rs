@@ -4,6 +4,8 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
+pub(super) use crate::log::recovery::checkpoint_state::Covered;
+
 /// The payload of a line.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "lowercase", deny_unknown_fields)]
@@ -12,23 +14,6 @@ pub(super) enum Payload {
     Checkpoint { version: u32, log: String, hash_key: String },
     /// The last line of a part.
     Covered { entries: u64, segments: Vec<Covered> },
-}
-
-/// A segment in the checkpoint.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Covered {
-    pub(super) slot: u32,
-    pub(super) id: u64,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) sealed_bytes: Option<u64>,
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub(super) kept_bytes: u64,
-}
-
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-fn is_zero(number: &u64) -> bool {
-    *number == 0
 }
 
 /// Why a checkpoint can't be used.

@@ -7,6 +7,7 @@ use super::block::{self, BodyLayout};
 use super::lines::{Covered, INVALID_LINE, Payload, Unusable};
 use crate::kvs::index::SHARDS;
 use crate::kvs::location::Location;
+use crate::log::format::file::line_at;
 use crate::log::format::{MAX_FILE_BYTES, MAX_NUMBER, frame};
 use crate::storage::{StorageFile, read_exact_at};
 
@@ -42,13 +43,8 @@ impl Reader<'_> {
 
     /// Reads a line; returns its sequence and payload.
     pub(super) fn line(&mut self) -> Result<(u64, Payload), Unusable> {
-        let start = self.offset;
-        let prefix = self.take(frame::PREFIX_BYTES)?;
-        let count = frame::announced_bytes(&prefix)
-            .filter(|count| *count as u64 <= MAX_LINE_BYTES)
-            .ok_or(Unusable::Damaged("a line's prefix"))?;
-        self.offset = start;
-        let bytes = self.take(count)?;
+        let bytes = line_at(self.file, self.offset, self.bytes.min(self.offset + MAX_LINE_BYTES))?;
+        self.offset += bytes.len() as u64;
         let line = frame::read_line(&bytes).map_err(|defect| Unusable::Damaged(defect.reason()))?;
         Ok((line.sequence, serde_json::from_slice(line.payload).map_err(|_| INVALID_LINE)?))
     }
@@ -80,8 +76,7 @@ impl Reader<'_> {
             let read = BodyLayout::read(count, widths.first_chunk().expect("the buffer has this size"));
             layout = read.ok_or(Unusable::Damaged("a block's lengths"))?;
         }
-        let bytes = layout.bytes();
-        Ok(Block { wanted, checksum, layout, start: self.pass(bytes)?, bytes })
+        Ok(Block { wanted, checksum, start: self.pass(layout.bytes())?, layout })
     }
 }
 
@@ -112,8 +107,6 @@ pub(super) struct Block {
     layout: BodyLayout,
     /// Where the body begins in the file.
     start: u64,
-    /// The size of the block's body, in bytes.
-    bytes: usize,
 }
 
 impl Block {
@@ -129,7 +122,7 @@ impl Block {
 
     /// Reads the body and compares its checksum.
     fn read(&self, file: &dyn StorageFile, buffer: &mut Vec<u8>) -> Result<(), Unusable> {
-        buffer.resize(self.bytes, 0);
+        buffer.resize(self.layout.bytes(), 0);
         read_exact_at(file, buffer, self.start)?;
         if crc32c::crc32c_append(self.checksum, buffer) != self.wanted {
             return Err(WRONG_CHECKSUM);

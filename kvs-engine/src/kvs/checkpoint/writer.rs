@@ -1,4 +1,4 @@
-//! Writes a checkpoint file from front to back; `write.rs` decides when to write, and which entries.
+//! Writes a checkpoint file from front to back; `checkpointer.rs` decides when to write, and which entries.
 //!
 //! Invariants: the last line of a part comes after all its blocks; a part is durable before it counts as written.
 
@@ -8,7 +8,7 @@ use super::lines::{Covered, Payload};
 use super::{VERSION, block};
 use crate::kvs::index::HashKey;
 use crate::kvs::location::Location;
-use crate::log::format::frame;
+use crate::log::format::file::json_line;
 use crate::storage::{StorageFile, write_all_at};
 
 /// The buffer is written when it has this many bytes.
@@ -31,7 +31,7 @@ impl<'a> Writer<'a> {
     pub(super) fn begin(file: &'a dyn StorageFile, sequence: u64, log: &str, hash_key: HashKey) -> Self {
         let mut writer = Self::append_at(0, file, sequence);
         let hash_key = format!("{:032x}", u128::from_be_bytes(hash_key.0));
-        writer.line(&Payload::Checkpoint { version: VERSION, log: log.to_owned(), hash_key });
+        writer.buffer = json_line(sequence, &Payload::Checkpoint { version: VERSION, log: log.to_owned(), hash_key });
         writer
     }
 
@@ -53,15 +53,10 @@ impl<'a> Writer<'a> {
 
     /// Ends the part and makes it durable; returns the size of the file.
     pub(super) fn finish(mut self, segments: Vec<Covered>) -> io::Result<u64> {
-        self.line(&Payload::Covered { entries: self.entries, segments });
+        self.buffer.extend(json_line(self.sequence, &Payload::Covered { entries: self.entries, segments }));
         self.write_buffer()?;
         self.file.sync_data()?;
         Ok(self.offset)
-    }
-
-    fn line(&mut self, payload: &Payload) {
-        let payload = serde_json::to_vec(payload).expect("numbers and text have a JSON form");
-        frame::append_line(&mut self.buffer, self.sequence, self.sequence, &payload);
     }
 
     fn write_buffer(&mut self) -> io::Result<()> {

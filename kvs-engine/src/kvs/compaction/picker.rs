@@ -29,7 +29,7 @@ pub(super) fn choose(
         return vec![Arc::clone(damaged)];
     }
     segments.retain(|segment| !segment.is_damaged() && segment.retained_bytes() <= room_bytes);
-    let share = |segment: &Segment| segment.dead_bytes() * 1000 / segment.record_bytes().max(1);
+    let share = |segment: &Segment| segment.reclaimable_bytes() * 1000 / segment.record_bytes().max(1);
     segments.sort_by_key(|segment| std::cmp::Reverse(share(segment)));
     segments.truncate(fitting(&segments, segment_bytes));
     segments
@@ -37,8 +37,8 @@ pub(super) fn choose(
 
 /// Whether at least this percentage of the segment is reclaimable, and at least one byte.
 pub(super) fn is_worth_compacting(segment: &Segment, min_percent: u64) -> bool {
-    let dead_bytes = segment.dead_bytes();
-    dead_bytes > 0 && dead_bytes * 100 >= segment.record_bytes() * min_percent
+    let reclaimable_bytes = segment.reclaimable_bytes();
+    reclaimable_bytes > 0 && reclaimable_bytes * 100 >= segment.record_bytes() * min_percent
 }
 
 /// Whether a compaction found damage in the segment within the last [`DAMAGE_RETRY`].
@@ -55,7 +55,7 @@ pub(super) fn gain_bytes(segments: &[Arc<Segment>], min_percent: u64, ballast_by
             && !segment.is_damaged()
             && segment.retained_bytes() <= ballast_bytes
     };
-    segments.iter().filter(is_eligible).map(|segment| segment.dead_bytes()).sum()
+    segments.iter().filter(is_eligible).map(|segment| segment.reclaimable_bytes()).sum()
 }
 
 /// Whether a damaged segment prevents dropping removals. Such a segment can't be rewritten, so all removals after its

@@ -34,14 +34,14 @@ mod tests {
 
     #[test]
     fn each_step_is_delayed_at_its_own_rate() {
-        let mut pace = RateLimiter::new();
-        let slow = pace.count(1_000_000, 10_000);
+        let mut limiter = RateLimiter::new();
+        let slow = limiter.count(1_000_000, 10_000);
         assert!(slow > Duration::from_secs(90) && slow <= Duration::from_secs(100), "{slow:?}");
         // A faster step adds only a short delay, and does not reduce the existing one.
-        let fast = pace.count(1_000_000, 1_000_000);
+        let fast = limiter.count(1_000_000, 1_000_000);
         assert!(fast > Duration::from_secs(91) && fast <= Duration::from_secs(101), "{fast:?}");
-        pace.cancel_delay();
-        let next = pace.count(1_000_000, 1_000_000);
+        limiter.cancel_delay();
+        let next = limiter.count(1_000_000, 1_000_000);
         assert!(next <= Duration::from_secs(1), "{next:?}: a dropped delay must not come back");
         assert_eq!(RateLimiter::new().count(1, u64::MAX), Duration::ZERO);
     }

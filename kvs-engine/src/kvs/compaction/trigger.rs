@@ -11,9 +11,9 @@ const DOUBLING_PERMILLE: u64 = 5;
 const MAX_DOUBLINGS: u64 = 10;
 
 /// Whether enough space is reclaimable for a compaction to be worthwhile.
-pub(super) fn is_due(dead_bytes: u64, record_bytes: u64, options: &Options) -> bool {
-    dead_bytes >= options.compaction_threshold_bytes.max(1)
-        && dead_bytes * 100 >= record_bytes * u64::from(options.compaction_dead_percent)
+pub(super) fn is_due(reclaimable_bytes: u64, record_bytes: u64, options: &Options) -> bool {
+    reclaimable_bytes >= options.compaction_threshold_bytes.max(1)
+        && reclaimable_bytes * 100 >= record_bytes * u64::from(options.compaction_dead_percent)
 }
 
 /// The reclaimable bytes at which a compaction of a log of this size becomes due, rounded down.
@@ -22,30 +22,40 @@ fn threshold_bytes(record_bytes: u64, options: &Options) -> u64 {
 }
 
 /// Returns the backlog: the number of reclaimable bytes above the threshold at which a compaction starts.
-pub(in crate::kvs) fn backlog_bytes(dead_bytes: u64, kept_bytes: u64, record_bytes: u64, options: &Options) -> u64 {
+pub(in crate::kvs) fn backlog_bytes(
+    reclaimable_bytes: u64,
+    kept_bytes: u64,
+    record_bytes: u64,
+    options: &Options,
+) -> u64 {
     // Dead records and kept removals are each compared with the threshold on their own, so use the larger of the two.
-    let max_bytes = dead_bytes.saturating_sub(kept_bytes).max(kept_bytes);
+    let max_bytes = reclaimable_bytes.saturating_sub(kept_bytes).max(kept_bytes);
     max_bytes.saturating_sub(threshold_bytes(record_bytes, options))
 }
 
 /// A lower bound for the bytes that must still become reclaimable before a compaction is due.
-pub(super) fn missing_bytes(dead_bytes: u64, record_bytes: u64, options: &Options) -> u64 {
-    threshold_bytes(record_bytes, options).saturating_sub(dead_bytes)
+pub(super) fn missing_bytes(reclaimable_bytes: u64, record_bytes: u64, options: &Options) -> u64 {
+    threshold_bytes(record_bytes, options).saturating_sub(reclaimable_bytes)
 }
 
 /// Returns how many times to double the configured rate. The doubling bounds the size of the log even if keys are
 /// overwritten faster than the configured rate. Only the backlog beyond the threshold counts. Otherwise, with a large
 /// threshold, each compaction would begin at the full speed of the disk and delay all writes.
-fn doublings(dead_bytes: u64, record_bytes: u64, options: &Options) -> u64 {
-    let behind_bytes = backlog_bytes(dead_bytes, 0, record_bytes, options);
+fn doublings(reclaimable_bytes: u64, record_bytes: u64, options: &Options) -> u64 {
+    let behind_bytes = backlog_bytes(reclaimable_bytes, 0, record_bytes, options);
     let behind_permille = behind_bytes.saturating_mul(1000) / record_bytes.max(1);
     (behind_permille / DOUBLING_PERMILLE).min(MAX_DOUBLINGS)
 }
 
 /// The current rate of background work, in bytes per second. The configured rate is raised if compactions are behind.
-pub(in crate::kvs) fn bytes_per_second(dead_bytes: u64, record_bytes: u64, is_full: bool, options: &Options) -> u64 {
+pub(in crate::kvs) fn bytes_per_second(
+    reclaimable_bytes: u64,
+    record_bytes: u64,
+    is_full: bool,
+    options: &Options,
+) -> u64 {
     // On a full disk, use the highest rate: writes are refused until compactions free space.
-    let doublings = if is_full { MAX_DOUBLINGS } else { doublings(dead_bytes, record_bytes, options) };
+    let doublings = if is_full { MAX_DOUBLINGS } else { doublings(reclaimable_bytes, record_bytes, options) };
     options.compaction_bytes_per_second.saturating_mul(1 << doublings)
 }
 
@@ -57,19 +67,19 @@ mod tests {
     #[test]
     fn a_compaction_is_due_when_bytes_and_percentage_are_both_reached() {
         let options = Options { compaction_dead_percent: 12, compaction_threshold_bytes: 1_000, ..Options::default() };
-        for (dead_bytes, record_bytes, due) in [
+        for (reclaimable_bytes, record_bytes, due) in [
             (999, 2_000, false),
             (1_000, 2_000, true),
             (1_000, 100_000, false),
             (11_999, 100_000, false),
             (12_000, 100_000, true),
         ] {
-            let case = format!("{dead_bytes} of {record_bytes} bytes are dead");
-            assert_eq!(is_due(dead_bytes, record_bytes, &options), due, "{case}");
-            let missing_bytes = missing_bytes(dead_bytes, record_bytes, &options);
+            let case = format!("{reclaimable_bytes} of {record_bytes} bytes are dead");
+            assert_eq!(is_due(reclaimable_bytes, record_bytes, &options), due, "{case}");
+            let missing_bytes = missing_bytes(reclaimable_bytes, record_bytes, &options);
             assert_eq!(missing_bytes == 0, due, "{case}");
             // Each byte that becomes dead is caused by a new record, so the log grows by the same amount.
-            let is_due_with = |more: u64| is_due(dead_bytes + more, record_bytes + more, &options);
+            let is_due_with = |more: u64| is_due(reclaimable_bytes + more, record_bytes + more, &options);
             assert!(!(0..missing_bytes).any(is_due_with), "{case}, and {missing_bytes} are reported as missing");
         }
     }
@@ -77,22 +87,29 @@ mod tests {
     #[test]
     fn the_rate_doubles_for_each_half_percent_of_backlog() {
         let options = Options { compaction_dead_percent: 20, compaction_threshold_bytes: 1, ..Options::default() };
-        for (dead_bytes, expected) in
+        for (reclaimable_bytes, expected) in
             [(0, 0), (2_000, 0), (2_049, 0), (2_050, 1), (2_100, 2), (2_500, 10), (10_000, 10)]
         {
-            assert_eq!(doublings(dead_bytes, 10_000, &options), expected, "{dead_bytes} of 10,000 bytes are dead");
+            assert_eq!(
+                doublings(reclaimable_bytes, 10_000, &options),
+                expected,
+                "{reclaimable_bytes} of 10,000 bytes are dead"
+            );
         }
         assert_eq!(doublings(0, 0, &options), 0, "an empty log");
         let late = Options { compaction_threshold_bytes: 5_000, ..options };
-        assert_eq!([5_000, 5_050, 5_100].map(|dead_bytes| doublings(dead_bytes, 10_000, &late)), [0, 1, 2]);
+        assert_eq!(
+            [5_000, 5_050, 5_100].map(|reclaimable_bytes| doublings(reclaimable_bytes, 10_000, &late)),
+            [0, 1, 2]
+        );
     }
 
     #[test]
     fn the_backlog_counts_kept_removals_and_dead_records_separately() {
         let options = Options { compaction_dead_percent: 12, compaction_threshold_bytes: 1, ..Options::default() };
-        for (dead_bytes, kept_bytes, expected) in [(14, 0, 2), (14, 9, 0), (14, 14, 2), (12, 0, 0)] {
-            let backlog = backlog_bytes(dead_bytes, kept_bytes, 100, &options);
-            assert_eq!(backlog, expected, "{kept_bytes} of {dead_bytes} are removals");
+        for (reclaimable_bytes, kept_bytes, expected) in [(14, 0, 2), (14, 9, 0), (14, 14, 2), (12, 0, 0)] {
+            let backlog = backlog_bytes(reclaimable_bytes, kept_bytes, 100, &options);
+            assert_eq!(backlog, expected, "{kept_bytes} of {reclaimable_bytes} are removals");
         }
     }
 }

@@ -16,6 +16,9 @@ const LARGE_RECORDS: u64 = 64;
 /// Once this many bytes are queued, they are written even if no commit was requested. Such a group keeps the disk busy,
 /// so it has no commit delay.
 pub(super) const LARGE_BYTES: usize = 64 * 1024;
+/// The limit for queued, unwritten bytes. Above it, appends wait for the disk, which limits memory. The concurrency
+/// model tests write little data, so they use a limit that one long record exceeds.
+const MAX_QUEUED_BYTES: usize = if cfg!(shuttle) { 1024 } else { 64 * 1024 * 1024 };
 /// A group with this many records is not delayed. The cost of its fsync is already spread over many records, and
 /// waiting for more clients would take about as long as another fsync.
 const ENOUGH_RECORDS: u64 = 16;
@@ -57,6 +60,11 @@ impl CommitPolicy {
     /// Whether the queue is large enough to be written even if no commit was requested.
     pub(super) fn is_large(records: u64, bytes: usize) -> bool {
         records >= LARGE_RECORDS || bytes >= LARGE_BYTES
+    }
+
+    /// Whether appends must wait until the queue has been written.
+    pub(super) fn is_full(bytes: usize) -> bool {
+        bytes > MAX_QUEUED_BYTES
     }
 
     /// Whether a delayed group can stop waiting, because it has `awaited` records or is large.

@@ -30,9 +30,9 @@ impl GroupWriter {
         Self { storage, observer, syncs: AtomicU64::new(0), group_bytes: AtomicU64::new(0) }
     }
 
-    /// Writes a group, and fsyncs if the group requires it. The error is the reason for poisoning the log.
-    pub(super) fn write(&self, batch: &CommitBatch, space: &SpaceManager) -> Result<(), String> {
-        let started = Instant::now();
+    /// Writes a group, and fsyncs if the group requires it. `started` is the current time. The error is the
+    /// reason for poisoning the log.
+    pub(super) fn write(&self, batch: &CommitBatch, space: &SpaceManager, started: Instant) -> Result<(), String> {
         for chunk in batch.chunks.iter() {
             let write = || write_all_at(chunk.segment.file.as_ref(), &chunk.bytes, chunk.offset);
             // The retry writes the same bytes at the same offset, so a partial first write does no harm.

@@ -7,8 +7,9 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
+use super::file::{json_line, line_at};
 use super::{FORMAT_VERSION, MAX_FILE_BYTES, OLDEST_VERSION, frame, name_of};
-use crate::storage::{Storage, StorageFile, read_exact_at};
+use crate::storage::Storage;
 
 /// The longest header line, in bytes; this many bytes are read to check a header.
 pub(crate) const MAX_HEADER_BYTES: usize = 256;
@@ -25,11 +26,7 @@ pub(crate) fn header_line(log: &str, id: u64) -> Vec<u8> {
 }
 
 fn header_line_of(version: u32, log: &str, id: u64) -> Vec<u8> {
-    let header = Header::Segment { version, log: log.to_owned(), id };
-    let payload = serde_json::to_vec(&header).expect("numbers and text have a JSON form");
-    let mut line = Vec::new();
-    frame::append_line(&mut line, 0, 0, &payload);
-    line
+    json_line(0, &Header::Segment { version, log: log.to_owned(), id })
 }
 
 /// The log ID in the header at the beginning of `bytes`; `None` if they do not begin with a header of a supported
@@ -65,7 +62,7 @@ pub(crate) enum Beginning {
 /// I/O errors.
 pub(crate) fn beginning_of(storage: &dyn Storage, log: &str, id: u64) -> io::Result<Beginning> {
     let file = storage.open_to_read(&name_of(id))?;
-    let length = file.length()?;
+    let length = file.length()?.min(MAX_FILE_BYTES);
     let header = line_at(file.as_ref(), 0, length)?;
     if frame::read_line(&header).is_err() {
         let written = &header[..header.iter().position(|byte| *byte == 0).unwrap_or(header.len())];
@@ -76,18 +73,6 @@ pub(crate) fn beginning_of(storage: &dyn Storage, log: &str, id: u64) -> io::Res
     let log = log_of(&header).unwrap_or_default();
     let first = line_at(file.as_ref(), header.len() as u64, length)?;
     Ok(Beginning::Header { log, first: frame::read_line(&first).map_or(0, |line| line.sequence) })
-}
-
-/// Reads the line at an offset. The read stops at the end of the file, even if the line's prefix gives a greater
-/// length.
-fn line_at(file: &dyn StorageFile, offset: u64, length: u64) -> io::Result<Vec<u8>> {
-    let available = usize::try_from(length.min(MAX_FILE_BYTES).saturating_sub(offset)).unwrap_or(usize::MAX);
-    let read = |bytes: usize| {
-        let mut buffer = vec![0; bytes.min(available)];
-        read_exact_at(file, &mut buffer, offset).map(|()| buffer)
-    };
-    let prefix = read(frame::PREFIX_BYTES)?;
-    frame::announced_bytes(&prefix).map_or(Ok(prefix), read)
 }
 
 /// The length of the header line at the beginning of a file; `None` if it is not the header of this segment.

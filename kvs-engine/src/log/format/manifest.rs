@@ -10,7 +10,8 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
-use super::{BACKUP_NAME, EXPIRY_VERSION, FORMAT_VERSION, MAX_FILE_BYTES, MAX_NUMBER, OLDEST_VERSION, frame, id_of};
+use super::file::{json_line, read_only_line};
+use super::{BACKUP_NAME, EXPIRY_VERSION, FORMAT_VERSION, MAX_FILE_BYTES, MAX_NUMBER, OLDEST_VERSION, id_of};
 use crate::error::{Error, Result};
 use crate::log::segments::ballast;
 use crate::storage::{Storage, is_not_regular_file, read_all, remove_if_exists, write_all_at};
@@ -18,8 +19,6 @@ use crate::storage::{Storage, is_not_regular_file, read_all, remove_if_exists, w
 /// The manifest's name in the directory.
 pub(crate) const MANIFEST_NAME: &str = "MANIFEST";
 pub(crate) const NEW_MANIFEST_NAME: &str = "MANIFEST.new";
-/// The largest manifest that is read, in bytes: enough for 100,000 segments of 150 bytes each, and spare room.
-const MAX_MANIFEST_BYTES: u64 = 64 * 1024 * 1024;
 /// The length of a log ID. Every segment begins with the ID, so an ID of unlimited length would leave no room for
 /// records.
 const LOG_DIGITS: usize = 32;
@@ -139,25 +138,16 @@ impl Manifest {
     /// [`Error::Corruption`] if it is damaged, [`Error::WrongFolder`] if another version wrote it.
     pub(crate) fn read(storage: &dyn Storage) -> Result<Option<Self>> {
         let path = storage.path(MANIFEST_NAME);
-        let context = || format!("reading {}", path.display());
         let corrupt = |reason: &str| Error::corrupt(&path, reason);
         let file = match storage.open_to_read(MANIFEST_NAME) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) if is_not_regular_file(&error) => return Err(corrupt("MANIFEST is not a regular file")),
-            Err(error) => return Err(Error::io(context(), error)),
+            Err(error) => return Err(Error::io(format!("reading {}", path.display()), error)),
         };
-        let length = file.length().map_err(|error| Error::io(context(), error))?;
-        if length > MAX_MANIFEST_BYTES {
-            return Err(corrupt("the file is larger than any manifest"));
-        }
-        let bytes = read_all(file.as_ref(), length).map_err(|error| Error::io(context(), error))?;
-        let line = frame::read_line(&bytes).map_err(|defect| corrupt(defect.reason()))?;
-        if line.bytes() != bytes.len() {
-            return Err(corrupt("there are extra bytes after the line"));
-        }
+        let (sequence, payload) = read_only_line(file.as_ref(), &path)?;
         let invalid = |error: serde_json::Error| corrupt(&error.to_string());
-        let version = serde_json::from_slice::<Versioned>(line.payload).map_err(invalid)?.manifest.version;
+        let version = serde_json::from_slice::<Versioned>(&payload).map_err(invalid)?.manifest.version;
         if !(OLDEST_VERSION..=EXPIRY_VERSION).contains(&version) {
             let reason = format!(
                 "has format {version}, this program reads formats {OLDEST_VERSION} to {EXPIRY_VERSION}; \
@@ -165,8 +155,8 @@ impl Manifest {
             );
             return Err(Error::WrongFolder { folder: path, reason });
         }
-        let Payload { manifest } = serde_json::from_slice(line.payload).map_err(invalid)?;
-        if line.sequence != manifest.generation {
+        let Payload { manifest } = serde_json::from_slice(&payload).map_err(invalid)?;
+        if sequence != manifest.generation {
             return Err(corrupt("generation and sequence differ"));
         }
         if let Some(reason) = manifest.defect() {
@@ -177,11 +167,7 @@ impl Manifest {
 
     /// The manifest as the bytes of its file.
     pub(crate) fn to_line(&self) -> Vec<u8> {
-        let payload =
-            serde_json::to_vec(&Payload { manifest: self.clone() }).expect("numbers and text have a JSON form");
-        let mut bytes = Vec::with_capacity(payload.len() + frame::OVERHEAD_BYTES);
-        frame::append_line(&mut bytes, self.generation, self.generation, &payload);
-        bytes
+        json_line(self.generation, &Payload { manifest: self.clone() })
     }
 
     /// Checks that the log has this kind of payloads.
@@ -232,6 +218,33 @@ impl Manifest {
     pub(crate) fn sealed(&self, id: u64) -> Option<Sealed> {
         let place = self.segments.binary_search_by_key(&id, |entry| entry.id).ok()?;
         self.segments[place].sealed
+    }
+
+    /// A lower bound for the number of records after a sequence.
+    pub(crate) fn records_after(&self, sequence: u64) -> u64 {
+        self.durable.max(self.sealed_through).saturating_sub(sequence)
+    }
+
+    /// Whether all records of a listed segment come after a sequence.
+    pub(crate) fn begins_after(&self, id: u64, sequence: u64) -> bool {
+        let before = self.sealed(id).map_or(self.sealed_through, |sealed| sealed.first - 1);
+        before >= sequence
+    }
+
+    /// Whether the segment with this number can still be the one that the checkpoint refers to. `sealed_bytes` is its
+    /// length according to the checkpoint.
+    ///
+    /// A segment number can be reused after newer checkpoints have dropped it. If the new segment received appends, the
+    /// reuse is harmless: its records are newer than the checkpoint, so recovery reads them anyway. If the new segment
+    /// is the output of a compaction, its length differs from `sealed_bytes`, which reveals the reuse.
+    pub(crate) fn matches_checkpoint(&self, id: u64, sealed_bytes: Option<u64>) -> bool {
+        self.sealed(id).is_none_or(|sealed| sealed.compacted_at.is_none() || sealed_bytes == Some(sealed.bytes))
+    }
+
+    /// Lists these segments as unsealed.
+    #[cfg(test)]
+    pub(crate) fn list_unsealed(&mut self, ids: &[u64]) {
+        self.segments = ids.iter().map(|id| SegmentEntry { id: *id, sealed: None }).collect();
     }
 
     /// Marks a segment as sealed.

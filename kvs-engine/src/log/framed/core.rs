@@ -5,6 +5,7 @@ use super::sparse_index::SparseIndex;
 use super::waiters::{DurabilityWaiters, EntryWaiter, Listener};
 use crate::directory::lock_to_write;
 use crate::error::{Error, Result};
+use crate::limits;
 use crate::log::Log;
 use crate::log::format::frame::{self, Line};
 use crate::log::format::group;
@@ -12,18 +13,18 @@ use crate::log::format::manifest::Holds;
 use crate::log::lines::Lines;
 use crate::log::recovery::checkpoint_state::CheckpointState;
 use crate::log::recovery::open::open;
-use crate::log::recovery::{StoredManifest, read_or_create};
+use crate::log::recovery::read_or_create;
 use crate::log::space::Purpose;
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicBool, Ordering};
-use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use crate::sync::{Arc, Lock as _, Mutex, PoisonError};
 use crate::threads::{Job, Threads};
 
 /// State shared by handles and threads.
 pub(super) struct Core {
     pub(super) log: Log<EntryWaiter>,
     /// In the lock order, this lock has rank 3: it is taken after the write buffer's lock. It is never held across I/O.
-    index: Mutex<SparseIndex>,
+    pub(super) index: Mutex<SparseIndex>,
     pub(super) waiters: Arc<DurabilityWaiters>,
     payload_bytes: usize,
     purpose: Purpose,
@@ -33,11 +34,9 @@ pub(super) struct Core {
     _lock: Box<dyn Send + Sync>,
 }
 
-/// Refuses a payload that can't be stored as one line of the log.
+/// Refuses a payload that can't be manifest as one line of the log.
 fn check(payload: &[u8], limit_bytes: usize) -> Result<()> {
-    if payload.len() > limit_bytes {
-        return Err(Error::TooLarge { what: "payload", bytes: payload.len(), limit_bytes });
-    }
+    limits::check("payload", payload.len(), limit_bytes)?;
     if payload.is_empty() {
         return Err(Error::NotALine { offset: 0, reason: "is missing" });
     }
@@ -58,12 +57,12 @@ impl Core {
     pub(super) fn open(storage: Arc<dyn Storage>, options: &LogOptions) -> Result<Self> {
         let log_options = options.checked()?;
         let lock = lock_to_write(storage.as_ref())?;
-        let stored = StoredManifest::of(read_or_create(storage.as_ref(), Holds::Entries)?);
+        let manifest = read_or_create(storage.as_ref(), Holds::Entries)?;
         let index: Mutex<Option<SparseIndex>> = Mutex::new(None);
         let no_checkpoint = CheckpointState::default();
         let (log, torn_bytes) =
-            open(Arc::clone(&storage), &log_options, stored, &no_checkpoint, 1, &|_, segment, records| {
-                let mut index = index.lock().unwrap_or_else(PoisonError::into_inner);
+            open(Arc::clone(&storage), &log_options, manifest, &no_checkpoint, 1, &|_, segment, records| {
+                let mut index = index.locked();
                 for (offset, line) in records {
                     let index = index.get_or_insert_with(|| SparseIndex::new(line.sequence));
                     if line.sequence != index.next_sequence {
@@ -89,14 +88,10 @@ impl Core {
         })
     }
 
-    pub(super) fn index(&self) -> MutexGuard<'_, SparseIndex> {
-        self.index.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn append(&self, payload: &[u8], listener: Listener) -> Result<u64> {
         check(payload, self.payload_bytes)?;
         let placed = self.log.commit.append(payload, self.purpose, |placed| {
-            self.index().add(&placed.segment, placed.offset, placed.sequence);
+            self.index.locked().add(&placed.segment, placed.offset, placed.sequence);
             EntryWaiter::new(&self.waiters, placed.sequence, listener)
         })?;
         Ok(placed.sequence)
@@ -124,7 +119,7 @@ impl Core {
         let mut seen = None;
         loop {
             let (start, through) = {
-                let index = self.index();
+                let index = self.index.locked();
                 let (through, end_changes) = *seen.get_or_insert_with(|| {
                     let appended = index.next_sequence - 1;
                     let through = if only_durable { self.log.commit.visible_sequence() } else { appended };

@@ -1,7 +1,7 @@
 //! Defines the options, read limits and result types of a [`FramedLog`](crate::log::FramedLog).
 
-use crate::error::{Error, Result};
-use crate::limits::{DEFAULT_MAX_PAYLOAD_BYTES, HIGHEST_MAX_PAYLOAD_BYTES};
+use crate::error::Result;
+use crate::limits::{self, DEFAULT_MAX_PAYLOAD_BYTES, HIGHEST_MAX_PAYLOAD_BYTES};
 use crate::options::{Options, SyncPolicy};
 use crate::stats::{NoObserver, Observer};
 use crate::sync::Arc;
@@ -11,7 +11,7 @@ use crate::sync::Arc;
 const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = 4 * 1024..=1024 * 1024 * 1024;
 
 /// Options for opening a [`FramedLog`](crate::log::FramedLog).
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub struct LogOptions {
     /// When an entry counts as durable; default [`SyncPolicy::Always`].
     pub sync: SyncPolicy,
@@ -40,31 +40,13 @@ impl Default for LogOptions {
     }
 }
 
-impl std::fmt::Debug for LogOptions {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter
-            .debug_struct("LogOptions")
-            .field("sync", &self.sync)
-            .field("segment_bytes", &self.segment_bytes)
-            .field("payload_bytes", &self.payload_bytes)
-            .field("uses_reserve", &self.uses_reserve)
-            .finish_non_exhaustive()
-    }
-}
-
 impl LogOptions {
     /// The options for the underlying log.
     ///
     /// # Errors
-    /// [`Error::TooLarge`] if a limit is higher than the format supports.
+    /// [`Error::TooLarge`](crate::Error::TooLarge) if a limit is higher than the format supports.
     pub(super) fn checked(&self) -> Result<Options> {
-        if self.payload_bytes > HIGHEST_MAX_PAYLOAD_BYTES {
-            return Err(Error::TooLarge {
-                what: "payload limit",
-                bytes: self.payload_bytes,
-                limit_bytes: HIGHEST_MAX_PAYLOAD_BYTES,
-            });
-        }
+        limits::check("payload limit", self.payload_bytes, HIGHEST_MAX_PAYLOAD_BYTES)?;
         Ok(Options {
             sync: self.sync,
             segment_bytes: self.segment_bytes.clamp(*SEGMENT_BYTES.start(), *SEGMENT_BYTES.end()),
@@ -118,6 +100,7 @@ pub struct LogStats {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error::Error;
     use crate::log::format::MAX_FILE_BYTES;
 
     #[test]

@@ -32,7 +32,7 @@ use crate::log::lines::{Lines, Position};
 use crate::log::segments::preallocation::Preallocation;
 use crate::log::segments::segment::{Segment, Unsealed};
 use crate::storage::write_all_at;
-use crate::sync::Arc;
+use crate::sync::{Arc, Lock as _};
 
 /// The size of the writes that fill the copy, in bytes.
 const WRITE_BYTES: usize = 256 * 1024;
@@ -53,7 +53,7 @@ struct NewEnd {
 
 /// The lowest sequence that can be read, and the sequence of the next entry.
 fn bounds(core: &Core) -> (u64, u64) {
-    let index = core.index();
+    let index = core.index.locked();
     (index.first_sequence(), index.next_sequence)
 }
 
@@ -72,10 +72,11 @@ fn block_appends(core: &Core) -> Result<AppendBlock<'_, EntryWaiter>> {
 /// [`Error::Corruption`] and I/O errors: the log is unchanged. [`Error::Poisoned`]: the next open finds the old log or
 /// the new one.
 pub(super) fn truncate(core: &Core, after: u64) -> Result<()> {
-    let (_maintenance, _poison_on_panic) = (core.log.maintain(), core.log.commit.or_poison("truncating the log"));
+    let (_maintenance, _poison_on_panic) =
+        (core.log.maintenance.locked(), core.log.commit.or_poison("truncating the log"));
     core.log.commit.check_open()?;
     let _block = block_appends(core)?;
-    let ((first, next), start) = (bounds(core), core.index().locate(after.saturating_add(1)));
+    let ((first, next), start) = (bounds(core), core.index.locked().locate(after.saturating_add(1)));
     if after.saturating_add(1) >= next {
         return Ok(());
     }
@@ -94,7 +95,8 @@ pub(super) fn truncate(core: &Core, after: u64) -> Result<()> {
 /// # Errors
 /// As [`truncate`]; [`Error::NotInLog`] for a sequence that no log reaches.
 pub(super) fn purge(core: &Core, before: u64) -> Result<()> {
-    let (_maintenance, _poison_on_panic) = (core.log.maintain(), core.log.commit.or_poison("purging the log"));
+    let (_maintenance, _poison_on_panic) =
+        (core.log.maintenance.locked(), core.log.commit.or_poison("purging the log"));
     core.log.commit.check_open()?;
     if before > MAX_FIRST {
         let (first, next) = bounds(core);
@@ -115,13 +117,13 @@ pub(super) fn purge(core: &Core, before: u64) -> Result<()> {
         }
     }
     seal_retired(core)?;
-    let below = core.index().below(before);
+    let below = core.index.locked().below(before);
     let removed: Vec<_> = below.into_iter().take_while(|segment| segment.sealed.get().is_some()).collect();
     if removed.is_empty() {
         return Ok(());
     }
     core.log.with_ballast(|_| core.log.replace(&removed, None))?;
-    core.index().drop_oldest(removed.len());
+    core.index.locked().drop_oldest(removed.len());
     core.log.segments.forget(&removed);
     Ok(())
 }
@@ -156,7 +158,7 @@ fn copy_failed(error: std::io::Error) -> Error {
 
 /// Creates a segment with room for the lines to keep. The manifest does not list it yet.
 fn create_end(core: &Core, end: &NewEnd, room_bytes: u64) -> Result<Arc<Segment>> {
-    let kept_bytes = end.kept.as_ref().map_or(0, |(_, first, cut)| cut.offset - first.offset);
+    let kept_bytes = end.kept.as_ref().map_or(0, |(_, first, stop)| stop.offset - first.offset);
     // Allow for the longest possible header, because the segment's number is not known yet. The capacity never exceeds
     // the maximum file size: at least one line is removed, and a line is longer than the difference between two
     // headers.
@@ -166,16 +168,16 @@ fn create_end(core: &Core, end: &NewEnd, room_bytes: u64) -> Result<Arc<Segment>
 
 /// Copies the lines to keep to the new segment, verifies each one, and fsyncs them.
 fn copy(core: &Core, end: &NewEnd, Unsealed { segment, contents }: &mut Unsealed) -> Result<Option<SegmentIndex>> {
-    let Some((source, first, cut)) = &end.kept else { return Ok(None) };
+    let Some((source, first, stop)) = &end.kept else { return Ok(None) };
     let mut lines = Lines::new(&core.log, source, *first);
     let mut part = SegmentIndex::new(Arc::clone(segment), Position { offset: contents.bytes, ..*first });
     let mut buffer = Vec::new();
-    while lines.position().sequence < cut.sequence {
+    while lines.position().sequence < stop.sequence {
         let found = lines.next()?;
         part.add(Position { offset: contents.bytes, sequence: found.line.sequence });
         contents.add(found.line.sequence, found.raw.len() as u64);
         buffer.extend_from_slice(found.raw);
-        if buffer.len() >= WRITE_BYTES || contents.last + 1 == cut.sequence {
+        if buffer.len() >= WRITE_BYTES || contents.last + 1 == stop.sequence {
             write_all_at(segment.file.as_ref(), &buffer, contents.bytes - buffer.len() as u64).map_err(copy_failed)?;
             buffer.clear();
         }
@@ -188,7 +190,7 @@ fn copy(core: &Core, end: &NewEnd, Unsealed { segment, contents }: &mut Unsealed
 /// Replaces the removed segments by the new one in the manifest, activates the new segment, and deletes the old files.
 fn commit_end(core: &Core, end: &NewEnd, active: Unsealed, copied: Option<SegmentIndex>) -> Result<()> {
     // Remove empty segments as well: they would come before the new segment, and must not take appends.
-    let kept: Vec<u64> = core.index().below(end.removed_from).iter().map(|segment| segment.id).collect();
+    let kept: Vec<u64> = core.index.locked().below(end.removed_from).iter().map(|segment| segment.id).collect();
     let mut removed = core.log.segments.all();
     removed.retain(|segment| !kept.contains(&segment.id));
     let durable = end.next_sequence - 1;
@@ -207,7 +209,7 @@ fn commit_end(core: &Core, end: &NewEnd, active: Unsealed, copied: Option<Segmen
     core.log.supply.retain(|retired| kept.contains(&retired.id));
     drop(core.log.supply.take_ready());
     core.log.commit.move_end(active, end.next_sequence, || {
-        core.index().move_end(end.removed_from, copied, end.next_sequence);
+        core.index.locked().move_end(end.removed_from, copied, end.next_sequence);
     });
     core.log.segments.forget(&removed);
     Ok(())

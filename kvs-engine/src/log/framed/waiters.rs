@@ -4,35 +4,17 @@
 //! Invariants: every callback is called exactly once. If the entry can't become durable, the callback gets
 //! [`Error::Closed`] or the cause of the failure. No lock is held during a callback.
 
-use crate::completion::Slot;
 use crate::error::{Error, Result};
+use crate::limits;
 use crate::log::commit::{Waiter, run_callback};
 use crate::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use crate::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use crate::sync::{Arc, Condvar, Lock as _, Mutex, PoisonError};
 
 /// The limit for callbacks that wait for sequences: each callback takes memory until its sequence is durable.
 const MAX_WATCHES: usize = 100_000;
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// How a waiter is notified.
-pub(super) enum Listener {
-    Discard,
-    Function(Box<dyn FnOnce(Result<u64>) + Send>),
-    Thread(Arc<Slot<u64>>),
-}
-
-impl Listener {
-    fn notify(self, result: Result<u64>) {
-        match self {
-            Self::Discard => {}
-            Self::Function(function) => run_callback(|| function(result)),
-            Self::Thread(slot) => slot.put(result),
-        }
-    }
-}
+/// Receives a sequence when its entry is durable, or the error that prevents it.
+pub(super) type Listener = Box<dyn FnOnce(Result<u64>) + Send>;
 
 /// The waiter for one appended entry.
 pub(super) struct EntryWaiter {
@@ -51,7 +33,7 @@ impl EntryWaiter {
 
     fn notify_once(&mut self, result: &Result<()>) {
         if let Some(listener) = self.listener.take() {
-            listener.notify(result.clone().map(|()| self.sequence));
+            run_callback(|| listener(result.clone().map(|()| self.sequence)));
             self.waiters.notify(self.sequence, result);
         }
     }
@@ -68,7 +50,7 @@ impl Drop for EntryWaiter {
         self.notify_once(&Err(Error::Closed));
         let is_last = self.waiters.pending.fetch_sub(1, Ordering::SeqCst) == 1;
         if is_last && self.waiters.draining_threads.load(Ordering::SeqCst) > 0 {
-            drop(locked(&self.waiters.watches));
+            drop(self.waiters.watches.locked());
             self.waiters.drained.notify_all();
         }
     }
@@ -110,14 +92,11 @@ impl DurabilityWaiters {
     /// # Errors
     /// [`Error::TooLarge`] if too many callers wait; the error that was set when the log was closed or poisoned.
     pub(super) fn watch(&self, sequence: u64, listener: Listener) -> Result<u64> {
-        let mut watches = locked(&self.watches);
+        let mut watches = self.watches.locked();
         if let Some(error) = &watches.ended {
             return Err(error.clone());
         }
-        let watched = watches.waiting.len();
-        if watched >= MAX_WATCHES {
-            return Err(Error::TooLarge { what: "waiting calls", bytes: watched + 1, limit_bytes: MAX_WATCHES });
-        }
+        limits::check("waiting calls", watches.waiting.len() + 1, MAX_WATCHES)?;
         watches.registered += 1;
         let number = watches.registered;
         watches.waiting.push(Watch { number, sequence, listener });
@@ -135,24 +114,24 @@ impl DurabilityWaiters {
     }
 
     fn notify_where(&self, is_due: impl Fn(&Watch) -> bool, result: &Result<()>) {
-        let mut watches = locked(&self.watches);
+        let mut watches = self.watches.locked();
         let due: Vec<_> = watches.waiting.extract_if(.., |watch| is_due(watch)).collect();
         drop(watches);
         for watch in due {
-            watch.listener.notify(result.clone().map(|()| watch.sequence));
+            run_callback(|| (watch.listener)(result.clone().map(|()| watch.sequence)));
         }
     }
 
     /// Fails all registered watches with this error, and refuses new ones. Called when the log is closed or poisoned.
     pub(super) fn end(&self, error: &Error) {
-        locked(&self.watches).ended.get_or_insert_with(|| error.clone());
+        self.watches.locked().ended.get_or_insert_with(|| error.clone());
         self.notify(0, &Err(error.clone()));
     }
 
     /// Waits until all notifications were delivered. Call it only while nothing is appended, and after a flush.
     pub(super) fn drain(&self) {
         self.draining_threads.fetch_add(1, Ordering::SeqCst);
-        let mut watches = locked(&self.watches);
+        let mut watches = self.watches.locked();
         while self.pending.load(Ordering::SeqCst) > 0 {
             watches = self.drained.wait(watches).unwrap_or_else(PoisonError::into_inner);
         }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 use crate::log::format::manifest::Sealed;
 
 /// The part of a log that a checkpoint covers.
@@ -11,19 +13,30 @@ pub(crate) struct CheckpointState {
     pub(crate) sequence: u64,
     /// The segments that existed at the checkpoint, by number. Records in any other segment are not covered, whatever
     /// their sequence: a compaction may have moved them there.
-    pub(crate) segments: BTreeMap<u64, CoveredSegment>,
+    pub(crate) segments: BTreeMap<u64, Covered>,
     /// The highest segment number in the checkpoint, deleted segments included. A new segment must get a higher number,
     /// or the checkpoint's entries for the old segment would apply to the new one.
     pub(crate) highest_segment: u64,
 }
 
-/// A segment that a checkpoint covers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct CoveredSegment {
+/// A segment that a checkpoint covers, as the checkpoint's file lists it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Covered {
     /// The slot by which the checkpoint refers to it.
     pub(crate) slot: u32,
+    pub(crate) id: u64,
     /// Its length if it was sealed; `None` if it was not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) sealed_bytes: Option<u64>,
+    /// The size in bytes of the removal records that a compaction could not drop.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) kept_bytes: u64,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 impl CheckpointState {

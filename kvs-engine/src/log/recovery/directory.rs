@@ -12,66 +12,6 @@ use crate::log::format::{BACKUP_NAME, FORMAT_VERSION, MAX_NUMBER, id_of};
 use crate::log::segments::ballast;
 use crate::storage::Storage;
 
-/// A directory's manifest as it was read from disk. The checkpoint is validated against it before the log is opened.
-pub(crate) struct StoredManifest {
-    pub(super) manifest: Manifest,
-}
-
-impl StoredManifest {
-    /// Reads the manifest of a store's directory; creates a new log without segments if the directory is empty.
-    ///
-    /// # Errors
-    /// [`Error::Corruption`], [`Error::WrongFolder`], and I/O errors.
-    pub(crate) fn read(storage: &dyn Storage) -> Result<Self> {
-        read_or_create(storage, Holds::Records).map(Self::of)
-    }
-
-    /// Wraps a manifest that was read before.
-    pub(crate) fn of(manifest: Manifest) -> Self {
-        Self { manifest }
-    }
-
-    /// The log ID: 32 hexadecimal digits, unique to this log.
-    pub(crate) fn log(&self) -> &str {
-        &self.manifest.log
-    }
-
-    /// A lower bound for the number of records after a sequence.
-    pub(crate) fn records_after(&self, sequence: u64) -> u64 {
-        self.manifest.durable.max(self.manifest.sealed_through).saturating_sub(sequence)
-    }
-
-    /// Lists these segments as unsealed.
-    #[cfg(test)]
-    pub(crate) fn manifest_for_tests(&mut self, ids: &[u64]) {
-        use crate::log::format::manifest::SegmentEntry;
-        self.manifest.segments = ids.iter().map(|id| SegmentEntry { id: *id, sealed: None }).collect();
-    }
-
-    /// Whether a segment is part of the log.
-    pub(crate) fn lists(&self, id: u64) -> bool {
-        self.manifest.lists(id)
-    }
-
-    /// Whether all records of a listed segment come after a sequence.
-    pub(crate) fn begins_after(&self, id: u64, sequence: u64) -> bool {
-        let before = self.manifest.sealed(id).map_or(self.manifest.sealed_through, |sealed| sealed.first - 1);
-        before >= sequence
-    }
-
-    /// Whether the segment with this number can still be the one that the checkpoint refers to. `sealed_bytes` is its
-    /// length according to the checkpoint.
-    ///
-    /// A segment number can be reused after newer checkpoints have dropped it. If the new segment received appends, the
-    /// reuse is harmless: its records are newer than the checkpoint, so recovery reads them anyway. If the new segment
-    /// is the output of a compaction, its length differs from `sealed_bytes`, which reveals the reuse.
-    pub(crate) fn matches_checkpoint(&self, id: u64, sealed_bytes: Option<u64>) -> bool {
-        self.manifest
-            .sealed(id)
-            .is_none_or(|sealed| sealed.compacted_at.is_none() || sealed_bytes == Some(sealed.bytes))
-    }
-}
-
 /// Reads the manifest of a log with this kind of payloads; creates a log without segments if the directory is new.
 pub(crate) fn read_or_create(storage: &dyn Storage, holds: Holds) -> Result<Manifest> {
     if let Some(manifest) = Manifest::read(storage)? {
@@ -101,7 +41,7 @@ pub(crate) fn read_or_create(storage: &dyn Storage, holds: Holds) -> Result<Mani
 pub(super) fn remove_orphans(storage: &dyn Storage, manifest: &Manifest, last: u64) -> Result<u64> {
     let failed = |error| Error::io("deleting files that a crash left over", error);
     let mut highest = manifest.segments.iter().map(|entry| entry.id).max().unwrap_or(0);
-    let mut garbage = Vec::new();
+    let mut deletable = Vec::new();
     for name in storage.list().map_err(failed)? {
         match id_of(&name).filter(|id| !manifest.lists(*id)) {
             Some(id) => match orphans::classify(storage, manifest, id, last)? {
@@ -109,7 +49,7 @@ pub(super) fn remove_orphans(storage: &dyn Storage, manifest: &Manifest, last: u
                     // Ignore very high numbers, which only a user can have given to a file. Numbering new segments from
                     // there would soon reach the limit.
                     highest = if id <= MAX_NUMBER / 2 { highest.max(id) } else { highest };
-                    garbage.push(name);
+                    deletable.push(name);
                 }
                 Orphan::Foreign => tracing::warn!(
                     segment = id,
@@ -121,14 +61,16 @@ pub(super) fn remove_orphans(storage: &dyn Storage, manifest: &Manifest, last: u
                 }
             },
             // Once a backup is opened as a store, its `BACKUP` file is obsolete.
-            None if [NEW_MANIFEST_NAME, BACKUP_NAME, ballast::OLD_NAME].contains(&name.as_str()) => garbage.push(name),
+            None if [NEW_MANIFEST_NAME, BACKUP_NAME, ballast::OLD_NAME].contains(&name.as_str()) => {
+                deletable.push(name)
+            }
             None => {}
         }
     }
-    if !garbage.is_empty() {
+    if !deletable.is_empty() {
         // The name of the current manifest may not be durable yet, and the previous manifest lists these files.
         storage.sync_folder().map_err(failed)?;
     }
-    garbage.iter().try_for_each(|name| storage.remove(name)).map_err(failed)?;
+    deletable.iter().try_for_each(|name| storage.remove(name)).map_err(failed)?;
     Ok(highest + 1)
 }

@@ -16,7 +16,7 @@ const SHARED_RECORDS: usize = 32 * VISIT_RECORDS;
 /// The position at which recovery truncates the log. It consists of an index into the list of unsealed segments, and an
 /// offset in that segment.
 #[derive(Debug, Clone, Copy)]
-struct Cut {
+struct Truncation {
     index: usize,
     offset: usize,
     /// The sequence of the next record after the cut.
@@ -28,9 +28,9 @@ struct Cut {
 pub(super) fn recover_end(opening: &Opening<'_>, manifest: &Manifest, open: &mut [Open]) -> Result<u64> {
     let durable = manifest.durable.max(opening.known.sequence);
     let durable = open.iter().map(|open| open.scan.durable).fold(durable, u64::max);
-    let cut = find_cut(opening, open, durable)?;
+    let truncation = find_truncation(opening, open, durable)?;
     let last = last_sequence(manifest, open);
-    if cut.is_none() && last < durable {
+    if truncation.is_none() && last < durable {
         let (file, reason) = match open.last() {
             Some(open) => (open.segment.path(opening.storage), "durable records are missing at the end"),
             None => (opening.storage.path(MANIFEST_NAME), "durable records are missing: no segment has them"),
@@ -39,9 +39,9 @@ pub(super) fn recover_end(opening: &Opening<'_>, manifest: &Manifest, open: &mut
     }
     let mut torn_bytes = 0;
     for (index, open) in open.iter_mut().enumerate() {
-        if let Some(cut) = cut.filter(|cut| index >= cut.index) {
-            let from = if index == cut.index { cut.offset } else { usize_of(open.segment.header_bytes) };
-            torn_bytes += cut_off(open, from, cut.expected);
+        if let Some(at) = truncation.filter(|at| index >= at.index) {
+            let from = if index == at.index { at.offset } else { usize_of(open.segment.header_bytes) };
+            torn_bytes += truncate(open, from, at.expected);
         }
         write_again(opening, open, durable)?;
         open.segment.mark_visible(open.scan.end_offset as u64);
@@ -70,12 +70,12 @@ fn visit_open(opening: &Opening<'_>, open: &Open) -> Result<()> {
 }
 
 /// Where the log must be cut, by the rules in `scan.rs`; `None` if it ends cleanly.
-fn find_cut(opening: &Opening<'_>, open: &[Open], durable: u64) -> Result<Option<Cut>> {
+fn find_truncation(opening: &Opening<'_>, open: &[Open], durable: u64) -> Result<Option<Truncation>> {
     for (index, Open { segment, bytes, scan }) in open.iter().enumerate() {
         let start = if index == 0 { 0 } else { usize_of(segment.header_bytes) };
         match scan.verdict(bytes, start, durable) {
             Verdict::Clean => {}
-            Verdict::Torn { offset, expected } => return Ok(Some(Cut { index, offset, expected })),
+            Verdict::Torn { offset, expected } => return Ok(Some(Truncation { index, offset, expected })),
             Verdict::Corrupt(reason) => {
                 return Err(segment.corruption(opening.storage, scan.end_offset as u64, scan.expected, reason));
             }
@@ -97,7 +97,7 @@ fn write_again(opening: &Opening<'_>, open: &Open, durable: u64) -> Result<()> {
 }
 
 /// Drops the records from an offset on; returns the number of bytes that were cut off.
-fn cut_off(open: &mut Open, from: usize, expected: u64) -> u64 {
+fn truncate(open: &mut Open, from: usize, expected: u64) -> u64 {
     let end = open.scan.used_end.max(from);
     open.bytes[from..end].fill(0);
     open.scan.records.retain(|found| found.offset < from);

@@ -7,12 +7,13 @@
 
 use super::begin::begin;
 use super::checkpoint_state::CheckpointState;
-use super::directory::{StoredManifest, remove_orphans};
+use super::directory::remove_orphans;
 use super::end::recover_end;
 use super::reader::{Opening, Visit, last_sequence};
 use crate::error::{Error, Result};
 use crate::log::Log;
 use crate::log::commit::{GroupCommit, Waiter};
+use crate::log::format::manifest::Manifest;
 use crate::log::segments::SegmentManager;
 use crate::log::segments::ballast;
 use crate::log::segments::supply::SegmentSupply;
@@ -32,12 +33,11 @@ use crate::sync::{Arc, Mutex};
 pub(crate) fn open<W: Waiter>(
     storage: Arc<dyn Storage>,
     options: &Options,
-    stored: StoredManifest,
+    mut manifest: Manifest,
     known: &CheckpointState,
     readers: usize,
     visit: &Visit<'_>,
 ) -> Result<(Log<W>, u64)> {
-    let StoredManifest { mut manifest } = stored;
     let ballast_bytes = || {
         let failed = |error| Error::io(format!("opening {}", storage.path("").display()), error);
         ballast::length(storage.as_ref()).map_err(failed)

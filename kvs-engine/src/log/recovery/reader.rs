@@ -177,20 +177,20 @@ mod tests {
     use super::scan::End;
     use super::*;
     use crate::log::format::name_of;
-    use crate::log::recovery::StoredManifest;
+    use crate::log::recovery::test_manifest;
     use crate::log::segments::preallocation::Preallocation;
     use crate::storage::MemoryStorage;
 
     #[test]
     fn trailing_zeros_of_an_unsealed_segment_are_not_loaded() {
         let storage = MemoryStorage::new();
-        let mut stored = StoredManifest::read(&storage).unwrap();
-        stored.manifest_for_tests(&[1]);
-        Segment::create(&storage, stored.log(), 1, 4096, Preallocation::Zeros).unwrap();
+        let mut stored = test_manifest(&storage);
+        stored.list_unsealed(&[1]);
+        Segment::create(&storage, &stored.log, 1, 4096, Preallocation::Zeros).unwrap();
         storage.open(&name_of(1)).unwrap().set_length(4 * 1024 * 1024).unwrap();
         let (known, table) = (CheckpointState::default(), SegmentTable::default());
         let mut opening = Opening { storage: &storage, known: &known, readers: 1, visit: &|_, _, _| Ok(()), table };
-        let open = opening.read_segments(&stored.manifest).unwrap();
+        let open = opening.read_segments(&stored).unwrap();
         assert_eq!(open[0].scan.end, End::Clean);
         assert!(open[0].bytes.len() < 4096, "{} bytes", open[0].bytes.len());
     }

@@ -11,6 +11,7 @@ use super::segment::Segment;
 use crate::log::format::manifest::MANIFEST_NAME;
 use crate::log::format::name_of;
 use crate::storage::{Storage, length_by_name};
+use crate::sync::Lock as _;
 use crate::sync::atomic::Ordering;
 
 /// The files that the next open needs and that are missing, replaced or truncated. Files that give an I/O error are not
@@ -19,7 +20,7 @@ pub(crate) fn missing_files(segments: &SegmentManager, is_active: impl Fn(u64) -
     let storage = segments.storage.as_ref();
     let mut missing = segments.all();
     missing.retain(|segment| !is_in_place(storage, segment, &is_active));
-    let manifest = segments.manifest();
+    let manifest = segments.manifest.locked();
     let listed = missing.iter().filter(|segment| manifest.lists(segment.id));
     let mut paths: Vec<_> = listed.map(|segment| segment.path(storage)).collect();
     if !manifest.is_current(storage) {

@@ -20,7 +20,7 @@ use crate::log::format::manifest::Sealed;
 use crate::log::format::{MAX_FILE_BYTES, absence, frame, name_of};
 use crate::storage::{Mapped, Storage, StorageFile, read_exact_at, write_all_at};
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use crate::sync::{Arc, Mutex, OnceLock, PoisonError};
+use crate::sync::{Arc, Lock as _, Mutex, OnceLock};
 
 /// When a segment is created, at most this many file names are skipped because they already exist. The limit prevents
 /// an endless loop if a faulty disk reports every name as taken.
@@ -261,14 +261,14 @@ impl Segment {
     }
 
     /// Total size of the records, without the header. Includes queued records, because the index already refers to them
-    /// and `dead_bytes` would otherwise be too low.
+    /// and `reclaimable_bytes` would otherwise be too low.
     pub(crate) fn record_bytes(&self) -> u64 {
         let end = self.sealed.get().map_or_else(|| self.appended.load(Ordering::Relaxed), |sealed| sealed.bytes);
         end.saturating_sub(self.header_bytes)
     }
 
     /// Whether a compaction might make the segment smaller.
-    pub(crate) fn may_have_dead(&self) -> bool {
+    pub(crate) fn may_shrink(&self) -> bool {
         // A removal that an earlier compaction kept may be obsolete by now.
         self.live_bytes.load(Ordering::Relaxed) < self.record_bytes() || self.kept_bytes() > 0
     }
@@ -285,13 +285,13 @@ impl Segment {
     }
 
     /// Estimated space that a compaction of this segment would free, in bytes.
-    pub(crate) fn dead_bytes(&self) -> u64 {
+    pub(crate) fn reclaimable_bytes(&self) -> u64 {
         self.record_bytes().saturating_sub(self.retained_bytes())
     }
 
     /// Records that a compaction found the segment damaged or unreadable.
     pub(crate) fn note_damage(&self) {
-        *self.damaged_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *self.damaged_at.locked() = Some(Instant::now());
     }
 
     /// Whether a compaction found the segment damaged or unreadable.
@@ -301,7 +301,7 @@ impl Segment {
 
     /// Time since a compaction last found the segment damaged or unreadable; `None` if that never happened.
     pub(crate) fn damaged_since(&self) -> Option<Duration> {
-        self.damaged_at.lock().unwrap_or_else(PoisonError::into_inner).map(|at| at.elapsed())
+        self.damaged_at.locked().map(|at| at.elapsed())
     }
 
     /// The length of the file on disk.

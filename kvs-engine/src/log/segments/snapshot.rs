@@ -12,7 +12,7 @@ use super::segment::Segment;
 use crate::error::{Error, Result};
 use crate::log::format::manifest::{Manifest, Sealed, SegmentEntry};
 use crate::sync::atomic::Ordering;
-use crate::sync::{Arc, thread};
+use crate::sync::{Arc, Lock as _, thread};
 
 /// How long to wait for the segment table to match the manifest. A compaction changes the manifest first and the table
 /// shortly after.
@@ -54,7 +54,7 @@ impl Snapshot {
     pub(crate) fn of(log: &SegmentManager, last_sequence: u64) -> Result<Self> {
         let deadline = Instant::now() + TABLE_WAIT;
         loop {
-            let manifest = log.manifest().clone();
+            let manifest = log.manifest.locked().clone();
             let segments = log.all();
             let part = |&SegmentEntry { id, sealed }: &SegmentEntry| {
                 Some(Part::of(segments.iter().find(|segment| segment.id == id).cloned()?, sealed))

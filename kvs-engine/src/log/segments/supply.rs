@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::segment::{Segment, Unsealed};
 use crate::error::{Error, Result};
-use crate::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use crate::sync::{Arc, Condvar, Lock as _, Mutex, PoisonError};
 
 /// How often the idle segment thread checks for free space and for a removed directory.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -63,18 +63,14 @@ impl State {
 }
 
 impl SegmentSupply {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Takes the next segment if it is ready and has room for this many bytes.
     pub(crate) fn take(&self, bytes: u64) -> Option<Unsealed> {
-        self.lock().ready.take_if(|ready| ready.has_room(bytes)).inspect(|_| self.work.notify_one())
+        self.state.locked().ready.take_if(|ready| ready.has_room(bytes)).inspect(|_| self.work.notify_one())
     }
 
     /// Whether the next segment has room for this many bytes.
     pub(crate) fn has_room(&self, bytes: u64) -> bool {
-        self.lock().has_room(bytes)
+        self.state.locked().has_room(bytes)
     }
 
     /// Waits until a segment with enough room is ready, or until the segment thread has tried to prepare one for this
@@ -83,7 +79,7 @@ impl SegmentSupply {
     /// # Errors
     /// The error of the attempt, or the error that was set when the log was closed or poisoned.
     pub(crate) fn wait_for(&self, wanted: Wanted) -> Result<()> {
-        let mut state = self.lock();
+        let mut state = self.state.locked();
         state.wanted = Some(match state.wanted {
             Some(earlier) if earlier.for_removal == wanted.for_removal => {
                 Wanted { bytes: wanted.bytes.max(earlier.bytes), ..wanted }
@@ -111,7 +107,7 @@ impl SegmentSupply {
 
     /// Waits for the thread's next task; `None` when the log ends.
     pub(crate) fn next_task(&self) -> Option<Task> {
-        let mut state = self.lock();
+        let mut state = self.state.locked();
         loop {
             if state.ended.is_some() {
                 return None;
@@ -137,7 +133,7 @@ impl SegmentSupply {
     /// Records the result of an attempt. If the new segment replaces a prepared one that was too short, that empty
     /// segment is retired.
     pub(crate) fn prepared(&self, created: Result<Option<Arc<Segment>>>) {
-        let mut state = self.lock();
+        let mut state = self.state.locked();
         state.is_attempting = false;
         state.failure = created.as_ref().err().cloned();
         if let Ok(Some(segment)) = created {
@@ -150,7 +146,7 @@ impl SegmentSupply {
     /// Queues a full segment for sealing. Also retries a failed sealing, because under load the retry timer may never
     /// expire.
     pub(crate) fn retire(&self, retired: Unsealed) {
-        let mut state = self.lock();
+        let mut state = self.state.locked();
         state.retired.push_back(retired);
         state.is_seal_deferred = false;
         drop(state);
@@ -159,7 +155,7 @@ impl SegmentSupply {
 
     /// Records whether the oldest retired segment could be sealed.
     pub(crate) fn sealed(&self, is_sealed: bool) {
-        let mut state = self.lock();
+        let mut state = self.state.locked();
         state.is_seal_deferred = !is_sealed;
         if is_sealed {
             state.retired.pop_front();
@@ -168,35 +164,35 @@ impl SegmentSupply {
 
     /// Whether the last attempt to seal a segment failed and has not been retried yet.
     pub(crate) fn is_seal_deferred(&self) -> bool {
-        self.lock().is_seal_deferred
+        self.state.locked().is_seal_deferred
     }
 
     /// The segments that wait for sealing, oldest first.
     pub(crate) fn retired(&self) -> Vec<Unsealed> {
-        self.lock().retired.iter().cloned().collect()
+        self.state.locked().retired.iter().cloned().collect()
     }
 
     /// Makes the segment thread retry immediately, because space may have been freed.
     pub(crate) fn retry_now(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.locked();
         (state.should_retry, state.is_seal_deferred) = (true, false);
         self.work.notify_one();
     }
 
     /// Ends all waits with this error.
     pub(crate) fn end(&self, error: Error) {
-        self.lock().ended = Some(error);
+        self.state.locked().ended = Some(error);
         self.work.notify_all();
         self.attempted.notify_all();
     }
 
     /// Takes the prepared segment.
     pub(crate) fn take_ready(&self) -> Option<Unsealed> {
-        self.lock().ready.take()
+        self.state.locked().ready.take()
     }
 
     /// Drops the retired segments that a truncation removed from the log.
     pub(crate) fn retain(&self, is_kept: impl Fn(&Segment) -> bool) {
-        self.lock().retired.retain(|retired| is_kept(&retired.segment));
+        self.state.locked().retired.retain(|retired| is_kept(&retired.segment));
     }
 }

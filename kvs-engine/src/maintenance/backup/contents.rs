@@ -9,13 +9,12 @@ use std::io;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
+use crate::log::format::file::{json_line, read_only_line};
 use crate::log::format::{BACKUP_NAME, frame};
-use crate::storage::{Storage, StorageFile, is_not_regular_file, read_all, read_exact_at, write_all_at};
+use crate::storage::{Storage, StorageFile, is_not_regular_file, read_exact_at, write_all_at};
 
 /// The format version of the `BACKUP` file. This program reads and writes only this version.
 const VERSION: u32 = 1;
-/// The size limit for reading a `BACKUP` file, in bytes. It is enough for about 100,000 files.
-const MAX_BYTES: u64 = 64 * 1024 * 1024;
 /// How much of a file is read at once, in bytes.
 const CHUNK_BYTES: usize = 1024 * 1024;
 
@@ -87,9 +86,7 @@ impl Contents {
 
     /// Writes and fsyncs the `BACKUP` file. The file's name becomes durable with the next fsync of the directory.
     pub(crate) fn write(&self, storage: &dyn Storage) -> io::Result<()> {
-        let payload = serde_json::to_vec(&Payload { backup: self.clone() }).expect("numbers and text have a JSON form");
-        let mut line = Vec::with_capacity(payload.len() + frame::OVERHEAD_BYTES);
-        frame::append_line(&mut line, self.last, self.last, &payload);
+        let line = json_line(self.last, &Payload { backup: self.clone() });
         let file = storage.create(BACKUP_NAME)?;
         write_all_at(file.as_ref(), &line, 0)?;
         file.sync_data()
@@ -110,26 +107,18 @@ impl Contents {
             Err(error) if error.kind() == io::ErrorKind::NotFound || is_not_regular_file(&error) => return Ok(None),
             Err(error) => return Err(failed(error)),
         };
-        let length = file.length().map_err(failed)?;
-        if length > MAX_BYTES {
-            return Err(corrupt("the file is too large for the list of a backup"));
-        }
-        let bytes = read_all(file.as_ref(), length).map_err(failed)?;
-        let line = frame::read_line(&bytes).map_err(|defect| corrupt(defect.reason()))?;
-        if line.bytes() != bytes.len() {
-            return Err(corrupt("there are extra bytes after the line"));
-        }
-        let Payload { backup } = serde_json::from_slice(line.payload).map_err(|error| corrupt(&error.to_string()))?;
+        let (sequence, payload) = read_only_line(file.as_ref(), &path)?;
+        let Payload { backup } = serde_json::from_slice(&payload).map_err(|error| corrupt(&error.to_string()))?;
         if backup.version != VERSION {
             let reason = format!("is a backup of version {}, this program reads version {VERSION}", backup.version);
             return Err(Error::WrongFolder { folder: storage.path(""), reason });
         }
         // Refuse names with a path: they would refer to files outside of the directory.
         let is_plain = |name: &str| !name.is_empty() && !name.starts_with('.') && !name.contains(['/', '\0']);
-        if backup.last != line.sequence || !backup.files.iter().all(|entry| is_plain(&entry.name)) {
+        if backup.last != sequence || !backup.files.iter().all(|entry| is_plain(&entry.name)) {
             return Err(corrupt("the list of the backup is invalid"));
         }
-        Ok(Some((backup, length)))
+        Ok(Some((backup, frame::line_bytes(&payload))))
     }
 }
 

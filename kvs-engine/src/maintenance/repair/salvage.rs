@@ -38,6 +38,8 @@ pub(super) struct Salvage {
     files: Vec<String>,
     keys: HashMap<Vec<u8>, Location>,
     pub(super) records: u64,
+    /// The size of the segments that were read, without their preallocated space.
+    pub(super) log_bytes: u64,
     /// The sequences of all intact records.
     sequences: BTreeSet<u64>,
 }
@@ -88,6 +90,7 @@ impl Salvage {
     fn take(&mut self, name: &str, bytes: &[u8]) {
         let file = self.files.len();
         self.files.push(name.to_owned());
+        self.log_bytes += bytes.len() as u64;
         let mut offset = 0;
         while let Some(start) = scan::next_line(bytes, offset) {
             let line = frame::read_line(&bytes[start..]).expect("a line was found here");

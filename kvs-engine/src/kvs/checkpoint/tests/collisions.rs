@@ -11,7 +11,7 @@ use proptest::prelude::*;
 
 use super::put_empty;
 use crate::kvs::index::HashKey;
-use crate::log::recovery::StoredManifest;
+use crate::log::recovery::test_manifest;
 use crate::storage::MemoryStorage;
 use crate::{Condition, Entries, KvStore, KvsEngine, Mutation, Options, Scan};
 
@@ -30,8 +30,8 @@ fn open(storage: &MemoryStorage) -> KvStore {
 
 /// Writes an empty checkpoint, so that the next opening replays the whole log with [`SECRET`].
 fn put_secret(storage: &MemoryStorage) {
-    let stored = StoredManifest::read(storage).unwrap();
-    put_empty(storage, 0, stored.log(), SECRET, Vec::new());
+    let stored = test_manifest(storage);
+    put_empty(storage, 0, &stored.log, SECRET, Vec::new());
 }
 
 #[derive(Debug, Clone)]

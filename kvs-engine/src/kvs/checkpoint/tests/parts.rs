@@ -4,7 +4,7 @@ use crate::kvs::checkpoint::writer::Writer;
 use crate::kvs::checkpoint::{CHECKPOINT_NAME, Covered, read};
 use crate::kvs::index::{HashKey, Index};
 use crate::kvs::location::Location;
-use crate::log::recovery::StoredManifest;
+use crate::log::recovery::test_manifest;
 use crate::storage::{MemoryStorage, Storage};
 
 const KEYS: [&[u8]; 3] = [b"stays", b"changes", b"goes"];
@@ -20,15 +20,15 @@ fn covered(slot: u32, id: u64) -> Covered {
 #[test]
 fn a_torn_or_damaged_delta_is_ignored() {
     let storage = MemoryStorage::new();
-    let mut stored = StoredManifest::read(&storage).unwrap();
-    stored.manifest_for_tests(&[1]);
+    let mut stored = test_manifest(&storage);
+    stored.list_unsealed(&[1]);
     let index = Index::new(HashKey([7; 16]));
     for (key, offset) in KEYS.into_iter().zip([100, 200, 300]) {
         let hash = index.hash(key);
         index.lock(hash).insert(hash, place(offset));
     }
     let file = storage.create(CHECKPOINT_NAME).unwrap();
-    let mut writer = Writer::begin(file.as_ref(), 3, stored.log(), index.hash_key());
+    let mut writer = Writer::begin(file.as_ref(), 3, &stored.log, index.hash_key());
     index.for_each_shard(|shard| {
         shard.take_removed();
         writer.block(&shard.entries_from(0).collect::<Vec<_>>()).unwrap();

@@ -15,7 +15,7 @@ use crate::log::format::frame;
 use crate::log::format::header::header_line;
 use crate::log::format::manifest::{Holds, Manifest, Sealed, SegmentEntry};
 use crate::log::format::{FORMAT_VERSION, MAX_FILE_BYTES, MAX_NUMBER, name_of};
-use crate::log::recovery::StoredManifest;
+use crate::log::recovery::test_manifest;
 use crate::operation::Mutation;
 use crate::options::Options;
 use crate::storage::{MemoryStorage, Storage, write_all_at};
@@ -67,7 +67,7 @@ fn storage_with_slot(slot: u32) -> MemoryStorage {
 #[test]
 fn a_new_segment_does_not_take_a_checkpointed_slot() {
     let storage = storage_with_slot(0);
-    let unusable = read(&storage, &StoredManifest::read(&storage).unwrap()).err();
+    let unusable = read(&storage, &test_manifest(&storage)).err();
     assert!(unusable.is_none(), "the checkpoint must be usable for this test: {unusable:?}");
     let store = KvStore::open_storage(Arc::new(storage), Options::default()).unwrap();
     for key in ["old", "new"] {
@@ -78,11 +78,11 @@ fn a_new_segment_does_not_take_a_checkpointed_slot() {
 #[test]
 fn an_out_of_range_slot_makes_a_checkpoint_unusable() {
     let storage = storage_with_slot(MAX_SLOTS - 1);
-    assert!(read(&storage, &StoredManifest::read(&storage).unwrap()).is_ok());
+    assert!(read(&storage, &test_manifest(&storage)).is_ok());
     let storage = storage_with_slot(0);
     let sealed_bytes = storage.open(&name_of(2)).unwrap().length().ok();
     put_empty(&storage, 1, LOG, HashKey([7; 16]), vec![Covered { slot: u32::MAX, id: 2, sealed_bytes, kept_bytes: 0 }]);
-    let unusable = read(&storage, &StoredManifest::read(&storage).unwrap()).err();
+    let unusable = read(&storage, &test_manifest(&storage)).err();
     assert!(matches!(unusable, Some(Unusable::Damaged(_))), "{unusable:?}");
 }
 
@@ -131,7 +131,7 @@ fn out_of_range_numbers_make_a_checkpoint_unusable() {
         store.set("new", "newer").unwrap();
         store.compact().unwrap();
         store.close().unwrap();
-        let unusable = read(&storage, &StoredManifest::read(&storage).unwrap()).err();
+        let unusable = read(&storage, &test_manifest(&storage)).err();
         assert!(!matches!(unusable, Some(Unusable::Damaged(_))), "{known:?} is still in the checkpoint: {unusable:?}");
         let store = open();
         assert_eq!(store.get("old").unwrap(), Some("old".into()), "{known:?}");

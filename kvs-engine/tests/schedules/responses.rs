@@ -11,13 +11,13 @@ use shuttle::sync::{Condvar, Mutex};
 use crate::disk::Disk;
 
 /// The results of submitted writes. The token of a write is its value.
-pub(crate) struct Answers {
+pub(crate) struct Responses {
     disk: Disk,
     given: Mutex<BTreeMap<u64, Result<Outcome>>>,
     arrived: Condvar,
 }
 
-impl Answers {
+impl Responses {
     pub(crate) fn new(disk: &Disk) -> Arc<Self> {
         Arc::new(Self { disk: disk.clone(), given: Mutex::default(), arrived: Condvar::new() })
     }
@@ -53,7 +53,7 @@ impl Answers {
     }
 }
 
-impl Complete for Answers {
+impl Complete for Responses {
     fn complete(&self, value: u64, result: Result<Outcome>) {
         if result.is_ok() {
             assert!(is_durable(&self.disk, value), "write {value} was acknowledged before it was durable");

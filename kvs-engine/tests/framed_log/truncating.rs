@@ -157,13 +157,13 @@ fn truncation_past_the_end_is_a_no_op_and_before_the_start_is_refused() {
 #[test]
 fn truncation_waits_for_pending_callbacks() {
     let storage = MemoryStorage::new();
-    let cutting = Arc::new(AtomicBool::new(false));
+    let truncating = Arc::new(AtomicBool::new(false));
     let log = {
-        let cutting = Arc::clone(&cutting);
+        let truncating = Arc::clone(&truncating);
         open_on(Hooked::new(&storage, move |call, name| {
             // An empty log has segments 1 and 2, so the truncation creates segment 3.
             if call == "create" && name == "00000003.log" {
-                cutting.store(true, Ordering::SeqCst);
+                truncating.store(true, Ordering::SeqCst);
             }
             Ok(())
         }))
@@ -171,15 +171,15 @@ fn truncation_waits_for_pending_callbacks() {
     wait_until("the next segment is prepared", || segments(&storage).len() == 2);
     let (entered, notified) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     for number in 1..=5 {
-        let (entered, notified, cutting) = (Arc::clone(&entered), Arc::clone(&notified), Arc::clone(&cutting));
+        let (entered, notified, truncating) = (Arc::clone(&entered), Arc::clone(&notified), Arc::clone(&truncating));
         log.submit(&payload(1, number), move |result| {
             entered.store(true, Ordering::SeqCst);
             // A truncation that does not wait for this callback would start within this time.
             let deadline = Instant::now() + Duration::from_millis(100);
-            while !cutting.load(Ordering::SeqCst) && Instant::now() < deadline {
+            while !truncating.load(Ordering::SeqCst) && Instant::now() < deadline {
                 std::thread::sleep(Duration::from_millis(1));
             }
-            assert!(!cutting.load(Ordering::SeqCst), "truncated while {number} was being notified");
+            assert!(!truncating.load(Ordering::SeqCst), "truncated while {number} was being notified");
             assert_eq!(result.unwrap(), number);
             notified.fetch_add(1, Ordering::SeqCst);
         })
@@ -195,13 +195,13 @@ fn truncation_waits_for_pending_callbacks() {
 #[test]
 fn append_during_truncation_follows_the_new_last_entry() {
     let storage = MemoryStorage::new();
-    let cutting = Arc::new(AtomicBool::new(false));
+    let truncating = Arc::new(AtomicBool::new(false));
     let appended = Arc::new(AtomicU64::new(0));
     let log = {
-        let (cutting, appended) = (Arc::clone(&cutting), Arc::clone(&appended));
+        let (truncating, appended) = (Arc::clone(&truncating), Arc::clone(&appended));
         open_on(Hooked::new(&storage, move |call, name| {
             if call == "create" && name == "00000003.log" {
-                cutting.store(true, Ordering::SeqCst);
+                truncating.store(true, Ordering::SeqCst);
                 // An append that does not wait for the truncation would finish within this time.
                 let deadline = Instant::now() + Duration::from_millis(200);
                 while appended.load(Ordering::SeqCst) == 0 && Instant::now() < deadline {
@@ -214,9 +214,9 @@ fn append_during_truncation_follows_the_new_last_entry() {
     wait_until("the next segment is prepared", || segments(&storage).len() == 2);
     fill(&log, 1, 6);
     let append = {
-        let (log, cutting, appended) = (log.clone(), Arc::clone(&cutting), Arc::clone(&appended));
+        let (log, truncating, appended) = (log.clone(), Arc::clone(&truncating), Arc::clone(&appended));
         std::thread::spawn(move || {
-            wait_until("the truncation has started", || cutting.load(Ordering::SeqCst));
+            wait_until("the truncation has started", || truncating.load(Ordering::SeqCst));
             appended.store(log.append(&payload(2, 4)).expect("the disk works"), Ordering::SeqCst);
         })
     };

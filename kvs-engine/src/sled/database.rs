@@ -1,0 +1,215 @@
+//! `Database` applies operations to sled. Other threads see the effect at once, so the results of writes wait for the
+//! next fsync. The result of a read that saw such a write waits for that fsync too.
+//!
+//! Invariants: a writer holds the lock of its key's shard from before the change is visible until its result is queued
+//! and the key is marked as pending; a reader checks the shard after it has read the value, or holds the lock during
+//! the read.
+
+use std::ops::Bound;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use ::sled::IVec;
+use ::sled::transaction::{TransactionError, Transactional as _};
+
+use super::commit::{Queue, Queued};
+use super::open::{from_sled, open_sled, panic_message};
+use super::pending::PendingKeys;
+use crate::completion::Completion;
+use crate::decide::{Change, Draft, Held};
+use crate::error::Result;
+use crate::operation::{Operation, Outcome};
+use crate::options::Options;
+use crate::scan::{Page, PageBuilder, Scan};
+
+/// The name of the tree with the expiry times. Older versions of this program ignore the tree, so keys never expire
+/// there.
+const EXPIRY_TREE: &str = "expiry";
+
+/// The resources of an open store, which are released when it is closed.
+pub(super) struct Database {
+    dir: PathBuf,
+    pub(super) options: Options,
+    pub(super) db: ::sled::Db,
+    /// When keys expire, in milliseconds since 1970, as eight bytes in big-endian order.
+    pub(super) expiry: ::sled::Tree,
+    /// Whether `expiry` may have entries.
+    has_expiry: AtomicBool,
+    pending: PendingKeys,
+    pub(super) queue: Arc<Queue>,
+    /// The directory lock. It is the last field, so that it is released after `db` is dropped.
+    _lock: Box<dyn Send + Sync>,
+}
+
+impl Database {
+    /// Opens sled's files in a directory that `lock` has locked.
+    pub(super) fn open(dir: &Path, options: Options, lock: Box<dyn Send + Sync>) -> Result<Self> {
+        let db = open_sled(dir, options.sled_cache_bytes)?;
+        let expiry = db.open_tree(EXPIRY_TREE).map_err(|error| from_sled(dir, error))?;
+        let (has_expiry, pending) = (AtomicBool::new(!expiry.is_empty()), PendingKeys::new());
+        let queue = Arc::new(Queue::new());
+        Ok(Self { dir: dir.to_owned(), options, db, expiry, has_expiry, pending, queue, _lock: lock })
+    }
+
+    /// Whether the store may have keys that expire.
+    pub(super) fn has_expiry(&self) -> bool {
+        self.has_expiry.load(Ordering::SeqCst)
+    }
+
+    /// Calls sled and converts its errors. Fatal errors and panics of sled poison the store.
+    pub(super) fn guarded<T>(&self, call: impl FnOnce() -> ::sled::Result<T>) -> Result<T> {
+        match catch_unwind(AssertUnwindSafe(call)) {
+            Ok(Ok(value)) => Ok(value),
+            Ok(Err(error @ (::sled::Error::Io(_) | ::sled::Error::ReportableBug(_)))) => {
+                Err(self.queue.set_poison(format!("sled failed: {error}")))
+            }
+            Ok(Err(error)) => Err(from_sled(&self.dir, error)),
+            Err(panic) => Err(self.queue.set_poison(format!("sled panicked: {}", panic_message(&*panic)))),
+        }
+    }
+
+    /// Reads a page. The caller must wait for a marker in the queue before it returns the page.
+    pub(super) fn scan(&self, scan: &Scan, begin: Bound<Vec<u8>>) -> Result<Page> {
+        self.queue.check()?;
+        let mut range = self.db.range((begin, Bound::Unbounded));
+        let with_expiry = |(key, value): (IVec, IVec)| match self.has_expiry() {
+            true => Ok(self.unexpired(&key)?.map(|held| (key, held.value.into(), held.expires_at))),
+            false => Ok(Some((key, value, None))),
+        };
+        let entries = std::iter::from_fn(|| self.guarded(|| range.next().transpose()).transpose());
+        let entries = entries.filter_map(|entry| entry.and_then(with_expiry).transpose());
+        let page = PageBuilder::new(scan).fill_from_sorted(entries)?;
+        // A writer holds its key's lock from before its change is visible until its result is queued. So once every
+        // lock has been free, all writes that the page depends on are queued before the marker.
+        self.pending.wait_for_writers();
+        Ok(page)
+    }
+
+    /// Applies an operation to sled. Returns its result, or takes `completion`, queues the result and returns `None`.
+    pub(super) fn apply(&self, operation: Operation, completion: &mut Option<Completion>) -> Result<Option<Outcome>> {
+        self.queue.check()?;
+        match operation {
+            Operation::Get { key } if !self.has_expiry() => {
+                let (value, is_pending) = self.read(&key)?;
+                self.finish_read(is_pending, Ok(Outcome::Value(value.map(|value| value.to_vec()))), completion)
+            }
+            operation => self.decide(operation, completion),
+        }
+    }
+
+    /// The value of a key that never expires, and whether the key has a change that is not durable.
+    ///
+    /// Reads the value first, and locks the shard afterwards. A writer holds that lock from before its change is
+    /// visible until it has marked the key as pending. So if this read saw a change, either the key is marked as
+    /// pending or the change is durable.
+    pub(super) fn read(&self, key: &[u8]) -> Result<(Option<IVec>, bool)> {
+        let value = self.guarded(|| self.db.get(key))?;
+        let hash = self.pending.hash(key);
+        Ok((value, self.pending.lock(hash).contains(hash, self.queue.visible_generation())))
+    }
+
+    /// Locks all keys of an operation, computes the operation's result, and writes its changes atomically. The return
+    /// value is the same as for [`apply`](Self::apply).
+    fn decide(&self, operation: Operation, completion: &mut Option<Completion>) -> Result<Option<Outcome>> {
+        let mut keys = operation.keys();
+        keys.sort_unstable();
+        keys.dedup();
+        let hashes: Vec<u64> = keys.iter().map(|key| self.pending.hash(key)).collect();
+        let mut shards = self.pending.lock_all(&hashes);
+
+        let mut draft = Draft::new(self.options.limits, self.options.clock.now());
+        let reads = !only_sets(&operation);
+        for key in &keys {
+            draft.add(key, if reads { self.held(key)? } else { None });
+        }
+        let result = draft.apply(operation);
+        let writes = draft.changes();
+
+        if writes.is_empty() {
+            let is_pending =
+                hashes.iter().any(|hash| shards.of(*hash).contains(*hash, self.queue.visible_generation()));
+            return self.finish_read(is_pending, result, completion);
+        }
+        self.write(&writes)?;
+        let bytes_of = |(key, held): &Change| key.len() + held.as_ref().map_or(0, |held| held.value.len());
+        let bytes = writes.iter().map(bytes_of).sum::<usize>() as u64;
+        let generation =
+            self.queue.push(completion.take().expect("the result is queued once"), result, &Queued::Write(bytes));
+        for hash in writes.iter().map(|(key, _)| self.pending.hash(key)) {
+            shards.of(hash).mark(hash, generation);
+        }
+        Ok(None)
+    }
+
+    /// The value and expiry of a key, unless it has expired. Locks the key's shard.
+    pub(super) fn unexpired(&self, key: &[u8]) -> Result<Option<Held>> {
+        let _shard = self.pending.lock(self.pending.hash(key));
+        Ok(self.held(key)?.filter(|held| !held.is_expired(self.options.clock.now())))
+    }
+
+    /// The value and expiry of a key, even if it has expired. If any key can expire, the caller must hold the lock of
+    /// its shard.
+    fn held(&self, key: &[u8]) -> Result<Option<Held>> {
+        let Some(value) = self.guarded(|| self.db.get(key))? else { return Ok(None) };
+        let time = if self.has_expiry() { self.guarded(|| self.expiry.get(key))? } else { None };
+        let expires_at = time.and_then(|time| Some(u64::from_be_bytes(time[..].try_into().ok()?)));
+        Ok(Some(Held { value: value.to_vec(), expires_at }))
+    }
+
+    fn write(&self, writes: &[Change]) -> Result<()> {
+        if writes.iter().any(|(_, change)| matches!(change, Some(Held { expires_at: Some(_), .. }))) {
+            self.has_expiry.store(true, Ordering::SeqCst);
+        }
+        if !self.has_expiry() {
+            let mut batch = ::sled::Batch::default();
+            for (key, change) in writes {
+                match change {
+                    Some(held) => batch.insert(&key[..], &held.value[..]),
+                    None => batch.remove(&key[..]),
+                }
+            }
+            return self.guarded(|| self.db.apply_batch(batch));
+        }
+        self.guarded(|| {
+            let written = (&*self.db, &self.expiry).transaction(|(values, expiry)| {
+                for (key, change) in writes {
+                    match change {
+                        Some(held) => values.insert(&key[..], &held.value[..])?,
+                        None => values.remove(&key[..])?,
+                    };
+                    match change {
+                        Some(Held { expires_at: Some(at), .. }) => expiry.insert(&key[..], &at.to_be_bytes())?,
+                        _ => expiry.remove(&key[..])?,
+                    };
+                }
+                Ok(())
+            });
+            written.map_err(|(TransactionError::Storage(error) | TransactionError::Abort(error))| error)
+        })
+    }
+
+    /// Queues the result of a read if it depends on a write that is not durable; otherwise, returns it.
+    fn finish_read(
+        &self,
+        is_pending: bool,
+        result: Result<Outcome>,
+        completion: &mut Option<Completion>,
+    ) -> Result<Option<Outcome>> {
+        if !is_pending {
+            return result.map(Some);
+        }
+        self.queue.push(completion.take().expect("the result is queued once"), result, &Queued::Read);
+        Ok(None)
+    }
+}
+
+/// Whether the operation does not depend on the current values of its keys.
+fn only_sets(operation: &Operation) -> bool {
+    match operation {
+        Operation::Set { .. } => true,
+        Operation::Batch(mutations) => mutations.iter().all(|mutation| mutation.value().is_some()),
+        _ => false,
+    }
+}
