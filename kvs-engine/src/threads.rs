@@ -18,8 +18,8 @@ pub(crate) struct Threads<T> {
 }
 
 impl<T: Clone> Threads<T> {
-    /// Starts a thread for each job. `panicked` is called with the name of a job that panicked, because other threads may
-    /// be waiting for its work.
+    /// Starts a thread for each job. `panicked` is called with the name of a job that panicked, because other threads
+    /// may be waiting for its work.
     ///
     /// # Errors
     /// [`Error::Io`] if the system can't start a thread; threads that were already started continue.

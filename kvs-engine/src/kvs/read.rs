@@ -117,7 +117,7 @@ impl Reader {
     /// location with that result. `buffer` holds one record, and can be reused for several searches.
     ///
     /// # Errors
-    /// [`Error::Corruption`](crate::Error::Corruption) if a candidate's record is damaged or replaced by another one, and I/O errors.
+    /// `Corruption` if a candidate's record is damaged or replaced by another one, and I/O errors.
     pub(super) fn search<T>(
         &self,
         key: &[u8],
@@ -178,7 +178,7 @@ impl Reader {
     /// queued.
     ///
     /// # Errors
-    /// [`Error::Corruption`](crate::Error::Corruption) if the line is damaged or `parse` fails, [`Error::Poisoned`](crate::Error::Poisoned) if the line was never written
+    /// `Corruption` if the line is damaged or `parse` fails, `Poisoned` if the line was never written
     /// to the file, and I/O errors.
     pub(super) fn with_line<T>(
         &self,
