@@ -4,21 +4,23 @@
 //! fetches the value first, and then confirms that the member is still the leader of that term. The confirmation proves
 //! that no other leader accepted a newer write before the value was fetched.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use openraft::Instant as _;
 
+use crate::lock::Lock as _;
 use crate::tasks::Instant;
 
 /// A member has caught up if it lacks at most this many entries.
 pub(crate) const MAX_LAG_ENTRIES: u64 = 100;
-/// Time without a message after which the leader counts as lost, in milliseconds. A leader sends a heartbeat every 60
-/// ms.
-const HEARTBEAT_TIMEOUT_MS: u64 = 1000;
+/// Time without a message after which the leader counts as lost. A leader sends a heartbeat every 60 ms.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Whether this member is the leader, and how much of the log it has applied. Client threads read this state without a
+/// Whether this member is the leader, and how much of the log it has applied. Operations read this state without a
 /// lock.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Leadership {
     /// The term in which this member was elected; 0 if it is not the leader.
     elected: AtomicU64,
@@ -27,24 +29,9 @@ pub(crate) struct Leadership {
     /// The term and the index of the last applied entry.
     applied: AtomicU64,
     index: AtomicU64,
-    /// When the last message of the leader arrived, in milliseconds after `began`; 0 if none has arrived.
-    last_heartbeat: AtomicU64,
+    /// When the last message of the leader arrived; `None` if none has arrived.
+    last_heartbeat: Mutex<Option<Instant>>,
     has_joined: AtomicBool,
-    began: Instant,
-}
-
-impl Default for Leadership {
-    fn default() -> Self {
-        Self {
-            elected: AtomicU64::new(0),
-            handed_over: AtomicU64::new(0),
-            applied: AtomicU64::new(0),
-            index: AtomicU64::new(0),
-            last_heartbeat: AtomicU64::new(0),
-            has_joined: AtomicBool::new(false),
-            began: Instant::now(),
-        }
-    }
 }
 
 impl Leadership {
@@ -59,13 +46,9 @@ impl Leadership {
         self.index.load(Ordering::Acquire)
     }
 
-    fn now(&self) -> u64 {
-        u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX).max(1)
-    }
-
     /// Records a message from the leader, with the leader's commit index.
     pub(crate) fn record_heartbeat(&self, committed: u64) {
-        self.last_heartbeat.store(self.now(), Ordering::Relaxed);
+        *self.last_heartbeat.locked() = Some(Instant::now());
         self.has_joined.fetch_or(self.index() + MAX_LAG_ENTRIES >= committed, Ordering::Relaxed);
     }
 
@@ -74,10 +57,9 @@ impl Leadership {
         self.has_joined.load(Ordering::Relaxed)
     }
 
-    /// Whether a message from the leader arrived within `HEARTBEAT_TIMEOUT_MS`.
+    /// Whether a message from the leader arrived within `HEARTBEAT_TIMEOUT`.
     pub(crate) fn has_recent_heartbeat(&self) -> bool {
-        let last_heartbeat = self.last_heartbeat.load(Ordering::Relaxed);
-        last_heartbeat > 0 && self.now() - last_heartbeat < HEARTBEAT_TIMEOUT_MS
+        self.last_heartbeat.locked().is_some_and(|arrived| arrived.elapsed() < HEARTBEAT_TIMEOUT)
     }
 
     /// Records the term in which this member is the leader; `None` if it is not the leader.

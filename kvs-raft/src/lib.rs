@@ -15,6 +15,7 @@ mod group_id;
 mod hand_over;
 mod leadership;
 mod local_state;
+mod lock;
 mod log;
 mod log_compaction;
 #[cfg_attr(test, path = "simulation/machine.rs")]

@@ -5,13 +5,14 @@
 use std::fs::{self, File};
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, OnceLock};
 
 use kvs_engine::Error;
 use kvs_engine::storage::{RealStorage, Storage as _, write_file};
 use serde::{Deserialize, Serialize};
 
 use crate::group_id::GroupId;
+use crate::lock::Lock as _;
 use crate::machine::random;
 use crate::types::{LogId, Vote};
 
@@ -92,12 +93,8 @@ impl LocalState {
         Ok(local)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Metadata> {
-        self.metadata.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn metadata(&self) -> Metadata {
-        self.lock().clone()
+        self.metadata.locked().clone()
     }
 
     /// The free space on the disk; `u64::MAX` if the query fails.
@@ -154,7 +151,7 @@ impl LocalState {
     /// # Errors
     /// I/O errors. After an error, the metadata in memory is unchanged.
     pub(crate) fn change(&self, change: impl FnOnce(&mut Metadata)) -> io::Result<()> {
-        let mut metadata = self.lock();
+        let mut metadata = self.metadata.locked();
         let mut changed = metadata.clone();
         change(&mut changed);
         let new = self.directory.join(format!("{NAME}.new"));

@@ -5,10 +5,10 @@
 use std::collections::VecDeque;
 use std::io;
 use std::ops::{Bound, RangeBounds};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures::{Stream, StreamExt as _, stream};
+use futures::{Stream, TryStreamExt as _, stream};
 use kvs_engine::Error;
 use kvs_engine::log::{FramedLog, ReadLimits};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
@@ -16,6 +16,7 @@ use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 
 use crate::entry;
 use crate::local_state::LocalState;
+use crate::lock::Lock as _;
 use crate::machine;
 use crate::tasks::sleep;
 use crate::types::{Entry, LogId, Types, Vote};
@@ -80,21 +81,17 @@ impl RaftLog {
         Self { log, local, recent: Arc::default() }
     }
 
-    fn recent(&self) -> MutexGuard<'_, Recent> {
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// One chunk of the entries in `start..end`. It has at least one entry unless the range is empty.
     fn read(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         if start >= end {
             return Ok(Vec::new());
         }
-        if let Some(entries) = self.recent().read(start, end) {
+        if let Some(entries) = self.recent.locked().read(start, end) {
             return Ok(entries);
         }
         let records = usize::try_from(end - start).unwrap_or(usize::MAX);
         let lines = self.log.read_appended(start + 1, ReadLimits { records, bytes: CHUNK_BYTES });
-        let lines = self.local.checked(lines).map_err(io_error)?;
+        let lines = self.local.checked(lines).map_err(io::Error::other)?;
         lines.into_iter().map(|line| entry::decode(line.sequence - 1, &line.payload)).collect()
     }
 
@@ -109,7 +106,7 @@ impl RaftLog {
             let cause = format!("entry {index} can't follow entry {}", next - 2);
             return Err(io::Error::new(io::ErrorKind::InvalidInput, cause));
         }
-        self.log.purge_before(index + 1).map_err(io_error)
+        self.log.purge_before(index + 1).map_err(io::Error::other)
     }
 
     /// Limits a range to the entries in the log. Returns the first index and the exclusive end.
@@ -131,11 +128,11 @@ impl RaftLog {
 
     /// Appends a line, and retries while the disk is full. The other members continue, and this member catches up
     /// later.
-    async fn append_line<T>(&self, append: impl Fn(&FramedLog) -> kvs_engine::Result<T>) -> io::Result<T> {
+    async fn append_line(&self, line: &[u8]) -> io::Result<u64> {
         loop {
-            match append(&self.log) {
+            match self.log.enqueue(line) {
                 Err(Error::NoSpace | Error::TooManyFiles) => sleep(DISK_FULL_RETRY).await,
-                result => return result.map_err(io_error),
+                result => return result.map_err(io::Error::other),
             }
         }
     }
@@ -149,24 +146,12 @@ pub(crate) fn last_entry(log: &FramedLog) -> Option<LogId> {
     Some(entry::decode(sequence - 1, &line.payload).ok()?.log_id)
 }
 
-pub(crate) fn io_error(error: Error) -> io::Error {
-    io::Error::other(error)
-}
-
 impl RaftLogReader<Types> for RaftLog {
     async fn try_get_log_entries<R: RangeBounds<u64> + Clone + std::fmt::Debug + OptionalSend>(
         &mut self,
         range: R,
     ) -> io::Result<Vec<Entry>> {
-        let (mut start, end) = self.ends_of(&range);
-        let mut entries = Vec::new();
-        while start < end {
-            let chunk = self.read(start, end)?;
-            let Some(last) = chunk.last() else { break };
-            start = last.log_id.index() + 1;
-            entries.extend(chunk);
-        }
-        Ok(entries)
+        self.entries_stream(range).await.try_collect().await
     }
 
     /// Reads the entries in chunks, because a member may have to apply many entries at its start.
@@ -175,20 +160,13 @@ impl RaftLogReader<Types> for RaftLog {
         R: RangeBounds<u64> + Clone + std::fmt::Debug + OptionalSend,
     {
         let (start, end) = self.ends_of(&range);
-        let log = self.clone();
-        let chunks = stream::unfold(start, move |start| {
-            let chunk = log.read(start, end);
-            async move {
-                match chunk {
-                    Ok(chunk) => chunk.last().map(|last| last.log_id.index() + 1).map(|next| (Ok(chunk), next)),
-                    Err(error) => Some((Err(error), end)),
-                }
-            }
+        let log = &*self;
+        let chunks = stream::try_unfold(start, move |start| async move {
+            let chunk = log.read(start, end)?;
+            let next = chunk.last().map(|last| last.log_id.index() + 1);
+            io::Result::Ok(next.map(|next| (stream::iter(chunk.into_iter().map(Ok)), next)))
         });
-        chunks.flat_map(|chunk| match chunk {
-            Ok(entries) => stream::iter(entries.into_iter().map(Ok).collect::<Vec<_>>()),
-            Err(error) => stream::iter(vec![Err(error)]),
-        })
+        chunks.try_flatten()
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
@@ -209,7 +187,7 @@ impl RaftLogStorage<Types> for RaftLog {
             && self.log.last_sequence() < purged.index() + 1
         {
             // The member crashed after it recorded the purge, and before it removed the entries.
-            self.log.purge_before(purged.index() + 2).map_err(io_error)?;
+            self.log.purge_before(purged.index() + 2).map_err(io::Error::other)?;
         }
         let end = self.log.last_sequence();
         let last = match end.checked_sub(1) {
@@ -235,24 +213,24 @@ impl RaftLogStorage<Types> for RaftLog {
     {
         for entry in entries {
             self.begin_at(entry.log_id.index())?;
-            let line = entry::encode(&entry);
-            self.append_line(|log| log.enqueue(&line)).await?;
-            self.recent().push(entry);
+            self.append_line(&entry::encode(&entry)).await?;
+            self.recent.locked().push(entry);
         }
-        let durable = move |result: kvs_engine::Result<u64>| callback.io_completed(result.map(drop).map_err(io_error));
-        machine::sync_log(&self.log, durable).map_err(io_error)
+        let durable =
+            move |result: kvs_engine::Result<u64>| callback.io_completed(result.map(drop).map_err(io::Error::other));
+        machine::sync_log(&self.log, durable).map_err(io::Error::other)
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        *self.recent() = Recent::default();
-        self.log.truncate_after(last.map_or(0, |last| last.index() + 1)).map_err(io_error)
+        *self.recent.locked() = Recent::default();
+        self.log.truncate_after(last.map_or(0, |last| last.index() + 1)).map_err(io::Error::other)
     }
 
     async fn purge(&mut self, last: LogId) -> io::Result<()> {
         // Record the purge before deleting the entries. After a crash between the two steps, the next start then finds
         // that the entries are missing on purpose.
         self.local.change(|metadata| metadata.set_purged(&last))?;
-        self.log.purge_before(last.index() + 2).map_err(io_error)
+        self.log.purge_before(last.index() + 2).map_err(io::Error::other)
     }
 }
 

@@ -103,7 +103,7 @@ fn store_options(options: &Options, queue: &Arc<Queue>) -> Options {
         sync: SyncPolicy::Os,
         remove_expired: Some(Arc::new(move |operation, completion| {
             queue.push(&operation, 0, completion);
-            queue.kick();
+            queue.wake();
         })),
         ..options.clone()
     }

@@ -212,7 +212,7 @@ impl Node {
                 }
                 drop(unconfirmed);
             }
-            self.frontend.queue.kick();
+            self.frontend.queue.wake();
         }
     }
 }

@@ -3,7 +3,7 @@
 //! Invariant: operations leave the queue in the order of their arrival.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kvs_engine::{Completion, Error, Operation, Outcome, Result};
@@ -12,6 +12,7 @@ use serde_json::value::{RawValue, to_raw_value};
 use tokio::sync::Notify;
 
 use crate::busy::{BusyKeys, Write};
+use crate::lock::Lock as _;
 use crate::tasks::Instant;
 
 /// Maximum number of operations and of bytes in one log entry.
@@ -49,7 +50,7 @@ impl PendingBatch {
     /// Completes each operation with its result.
     pub(crate) fn complete(self, results: Vec<Result<Outcome>>) {
         for ((completion, write), result) in self.waiting.into_iter().zip(results) {
-            // Releases the key first, because the client may send its next request immediately.
+            // Release the key first, because the client may send its next request immediately.
             drop(write);
             completion.complete(result);
         }
@@ -70,7 +71,7 @@ pub(crate) struct Ticket(Arc<Mutex<Option<PendingBatch>>>);
 impl Ticket {
     /// Takes the batch to complete it; `None` if it was already taken.
     pub(crate) fn take(&self) -> Option<PendingBatch> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.0.locked().take()
     }
 }
 
@@ -106,17 +107,13 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds an operation. `more_bytes` is the size of the stored values that the operation may read or rewrite. Call
-    /// [`kick`](Self::kick) afterwards to wake the Raft thread.
+    /// [`wake`](Self::wake) afterwards.
     pub(crate) fn push(&self, operation: &Operation, more_bytes: usize, completion: Completion) {
-        // Serializes outside the lock, because serializing is the slowest step.
+        // Serialize outside the lock, because serializing is the slowest step.
         let text = to_raw_value(operation).expect("keys, values and numbers can be written as JSON");
         let write = self.busy.begin(operation);
-        let mut state = self.lock();
+        let mut state = self.state.locked();
         if state.is_closed {
             drop(state);
             return completion.complete(Err(Error::Closed));
@@ -137,7 +134,7 @@ impl Queue {
     /// Puts a batch back at its original position, after a change of the leader.
     pub(crate) fn put_back(&self, mut batch: PendingBatch) {
         batch.is_requeued = true;
-        let mut state = self.lock();
+        let mut state = self.state.locked();
         if state.is_closed {
             drop(state);
             return batch.fail(&Error::Closed);
@@ -145,33 +142,37 @@ impl Queue {
         let index = state.batches.partition_point(|other| other.number < batch.number);
         state.batches.insert(index, batch);
         drop(state);
-        self.kick();
+        self.wake();
     }
 
-    pub(crate) fn kick(&self) {
+    /// Makes the Raft thread take the queued batches.
+    pub(crate) fn wake(&self) {
         self.batch_arrived.notify_one();
     }
 
     /// Waits for the next batch; `None` once the queue is closed.
     pub(crate) async fn next(&self) -> Option<PendingBatch> {
+        self.wait_for(&self.batch_arrived, |state| state.batches.pop_front()).await
+    }
+
+    /// Calls `take` after each notification, until it returns work; `None` once the queue is closed.
+    async fn wait_for<T>(&self, arrived: &Notify, take: fn(&mut State) -> Option<T>) -> Option<T> {
         loop {
             {
-                let mut state = self.lock();
-                if let Some(batch) = state.batches.pop_front() {
-                    return Some(batch);
-                }
-                if state.is_closed {
-                    return None;
+                let mut state = self.state.locked();
+                let work = take(&mut state);
+                if work.is_some() || state.is_closed {
+                    return work;
                 }
             }
-            self.batch_arrived.notified().await;
+            arrived.notified().await;
         }
     }
 
     /// Registers a batch as sent, so that [`expire`](Self::expire) can time it out.
     pub(crate) fn send(&self, batch: PendingBatch) -> Ticket {
         let ticket = Ticket(Arc::new(Mutex::new(Some(batch))));
-        self.lock().sent.push_back((Instant::now(), ticket.clone()));
+        self.state.locked().sent.push_back((Instant::now(), ticket.clone()));
         ticket
     }
 
@@ -180,7 +181,7 @@ impl Queue {
     pub(crate) fn expire(&self, time_limit: Duration) {
         let mut expired = Vec::new();
         {
-            let mut state = self.lock();
+            let mut state = self.state.locked();
             while state.sent.front().is_some_and(|(since, _)| since.elapsed() > time_limit) {
                 expired.extend(state.sent.pop_front().and_then(|(_, ticket)| ticket.take()));
             }
@@ -192,7 +193,7 @@ impl Queue {
     }
 
     pub(crate) fn push_read(&self, read: Read) {
-        let mut state = self.lock();
+        let mut state = self.state.locked();
         if state.is_closed {
             drop(state);
             return read.completion.complete(Err(Error::Closed));
@@ -204,34 +205,24 @@ impl Queue {
 
     /// Waits for reads and takes all of them; `None` once the queue is closed.
     pub(crate) async fn next_reads(&self) -> Option<Vec<Read>> {
-        loop {
-            {
-                let mut state = self.lock();
-                if !state.reads.is_empty() {
-                    return Some(std::mem::take(&mut state.reads));
-                }
-                if state.is_closed {
-                    return None;
-                }
-            }
-            self.read_arrived.notified().await;
-        }
+        let take = |state: &mut State| (!state.reads.is_empty()).then(|| std::mem::take(&mut state.reads));
+        self.wait_for(&self.read_arrived, take).await
     }
 
     pub(crate) fn is_closed(&self) -> bool {
-        self.lock().is_closed
+        self.state.locked().is_closed
     }
 
     /// Fails all sent batches with `OutcomeUnknown`. Call this after the member has stopped.
     pub(crate) fn end(&self) {
-        let sent = std::mem::take(&mut self.lock().sent);
+        let sent = std::mem::take(&mut self.state.locked().sent);
         sent.into_iter().filter_map(|(_, ticket)| ticket.take()).for_each(|batch| batch.fail(&Error::OutcomeUnknown));
     }
 
     /// Refuses all queued and all future operations.
     pub(crate) fn close(&self) {
         let (batches, reads) = {
-            let mut state = self.lock();
+            let mut state = self.state.locked();
             state.is_closed = true;
             (std::mem::take(&mut state.batches), std::mem::take(&mut state.reads))
         };

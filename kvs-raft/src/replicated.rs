@@ -3,7 +3,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
+use std::sync::{Arc, Mutex, OnceLock, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -13,6 +13,7 @@ use kvs_engine::{Completion, Error, KvStore, KvsEngine, Operation, Options, Outc
 use openraft::async_runtime::watch::WatchReceiver as _;
 
 use crate::frontend::Frontend;
+use crate::lock::Lock as _;
 use crate::log::last_entry;
 use crate::machine::Listener;
 use crate::member::{Group, Member};
@@ -153,7 +154,7 @@ impl KvsEngine for ReplicatedStore {
     }
 
     fn kick(&self) {
-        self.shared.frontend.queue.kick();
+        self.shared.frontend.queue.wake();
     }
 
     fn prefetch(&self, keys: &[&[u8]]) {
@@ -207,7 +208,7 @@ impl KvsEngine for ReplicatedStore {
     fn close(&self) -> Result<()> {
         let Shared { frontend, thread, closed, .. } = &*self.shared;
         let Frontend { store, log, stop, .. } = &**frontend;
-        let mut thread = thread.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut thread = thread.locked();
         stop.notify_one();
         if let Some(thread) = thread.take() {
             // The panic hook has already reported a panic of the thread.

@@ -11,7 +11,6 @@ use kvs_engine::KvStore;
 use openraft::RaftSnapshotBuilder;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 
-use crate::log::io_error;
 use crate::machine;
 use crate::store::{CurrentStore, TemporaryDirectory};
 use crate::types::Types;
@@ -41,7 +40,7 @@ impl Snapshot {
             let directory = store.new_directory()?;
             // The copy is verified, so no damage reaches another member.
             let copied = KvStore::clone(&store.get()).backup_linked(directory.path(), &[IDENTITY]);
-            store.local.checked(copied).map_err(io_error)?;
+            store.local.checked(copied).map_err(io::Error::other)?;
             Ok(directory)
         })
         .await
@@ -59,7 +58,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
 
     async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, Snapshot>> {
         let store = Arc::clone(&self.store);
-        machine::blocking(move || machine::sync_store(&store.get()).map_err(io_error)).await?;
+        machine::blocking(move || machine::sync_store(&store.get()).map_err(io::Error::other)).await?;
         Ok(SnapshotOf::<Types, _> { meta: self.meta.clone(), snapshot: Snapshot::Here(Arc::clone(&self.store)) })
     }
 }

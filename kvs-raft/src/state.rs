@@ -19,7 +19,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::entry::Members;
 use crate::leadership::Leadership;
-use crate::log::io_error;
 use crate::machine;
 use crate::snapshot::{Builder, Snapshot};
 use crate::store::CurrentStore;
@@ -64,7 +63,7 @@ pub(crate) struct State {
 }
 
 fn read<T: for<'a> Deserialize<'a>>(store: &CurrentStore, key: &[u8]) -> io::Result<Option<T>> {
-    let value = store.local.checked(store.get().get(key)).map_err(io_error)?;
+    let value = store.local.checked(store.get().get(key)).map_err(io::Error::other)?;
     Ok(value.map(|value| serde_json::from_slice(&value)).transpose()?)
 }
 
@@ -133,7 +132,7 @@ impl State {
             operations.push(set(POSITION, &position));
             match self.store.get().apply(operations, position.at, limits) {
                 Err(Error::NoSpace | Error::TooManyFiles) => sleep(DISK_FULL_RETRY).await,
-                applied => break self.store.local.checked(applied).map_err(io_error)?,
+                applied => break self.store.local.checked(applied).map_err(io::Error::other)?,
             }
         };
         self.position = Some(position);
@@ -177,7 +176,7 @@ impl RaftStateMachine<Types> for State {
     async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, snapshot: Snapshot) -> io::Result<()> {
         let received = snapshot.into_directory().await?;
         let store = Arc::clone(&self.store);
-        machine::blocking(move || store.replace(received).map_err(io_error)).await?;
+        machine::blocking(move || store.replace(received).map_err(io::Error::other)).await?;
         self.meta = meta.clone();
         self.read_position()
     }

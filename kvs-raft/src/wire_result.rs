@@ -1,11 +1,13 @@
 //! Converts the result of an operation to and from `WireResult`. The leader sends this serializable form to the member
 //! that forwarded the operation.
 
-use std::collections::HashSet;
-use std::sync::{Mutex, PoisonError};
+use std::collections::BTreeSet;
+use std::sync::Mutex;
 
 use kvs_engine::{Error, Outcome, Result, text};
 use serde::{Deserialize, Serialize};
+
+use crate::lock::Lock as _;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
@@ -76,9 +78,8 @@ impl From<WireResult> for Result<Outcome> {
 /// Interns a string for the lifetime of the process. The leak is bounded, because the engine has only a few such
 /// strings.
 fn intern(text: String) -> &'static str {
-    static TEXTS: Mutex<Option<HashSet<&'static str>>> = Mutex::new(None);
-    let mut texts = TEXTS.lock().unwrap_or_else(PoisonError::into_inner);
-    let texts = texts.get_or_insert_default();
+    static TEXTS: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
+    let mut texts = TEXTS.locked();
     if let Some(known) = texts.get(text.as_str()) {
         return known;
     }

@@ -63,8 +63,7 @@ impl Peer {
             self.connection = Some(connection);
             io::Result::Ok(response)
         };
-        let response = timeout(TIMEOUT, calling).await.flatten();
-        match response {
+        match timeout(TIMEOUT, calling).await.flatten() {
             Ok(Response::Refused(cause)) => Err(Unreachable::from_string(cause)),
             response => response.map_err(|error| Unreachable::new(&error)),
         }
@@ -103,18 +102,14 @@ impl RaftNetworkV2<Types> for Peer {
     {
         Box::pin(async move {
             let connection = self.connect().await.map_err(|error| Unreachable::new(&error))?;
-            let flow = Flow { connection: Some(connection), back: &mut self.connection, sent: VecDeque::new() };
-            let appends = Appends { requests, flow, is_ended: false };
-            let responses: Appending<'a> = Box::pin(stream::unfold(Some(appends), |appends| async move {
-                let mut appends = appends?;
-                match appends.next().await {
-                    Ok(Some(result)) => {
-                        let continues = result.is_ok();
-                        Some((Ok(result), continues.then_some(appends)))
-                    }
-                    Ok(None) => None,
-                    Err(error) => Some((Err(Unreachable::new(&error).into()), None)),
-                }
+            let (connection, back) = (Some(connection), &mut self.connection);
+            let appends = Appends { requests, is_ended: false, connection, back, sent: VecDeque::new() };
+            // The stream ends after an error, and after an append that the member has rejected.
+            let responses: Appending<'a> = Box::pin(stream::try_unfold(Some(appends), |appends| async move {
+                let Some(mut appends) = appends else { return Ok(None) };
+                let result = appends.next().await.map_err(|error| Unreachable::new(&error))?;
+                let rest = matches!(result, Some(Ok(_))).then_some(appends);
+                Ok(result.map(|result| (result, rest)))
             }));
             Ok(responses)
         })
@@ -171,15 +166,10 @@ impl RaftNetworkV2<Types> for Peer {
     }
 }
 
-/// The pipelined appends to one member.
+/// The pipelined appends to one member. On drop, the connection returns to its [`Peer`] if no response is outstanding.
 struct Appends<'a, S> {
     requests: S,
-    flow: Flow<'a>,
     is_ended: bool,
-}
-
-/// A borrowed connection. On drop, it returns to its [`Peer`] if no response is outstanding.
-struct Flow<'a> {
     /// `None` after an error, and while a request is being written.
     connection: Option<Connection>,
     back: &'a mut Option<Connection>,
@@ -188,7 +178,7 @@ struct Flow<'a> {
     sent: VecDeque<(Option<LogId>, Option<LogId>)>,
 }
 
-impl Drop for Flow<'_> {
+impl<S> Drop for Appends<'_, S> {
     fn drop(&mut self) {
         if self.sent.is_empty() {
             *self.back = self.connection.take();
@@ -199,7 +189,7 @@ impl Drop for Flow<'_> {
 impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<'_, S> {
     /// Sends further appends while it waits for the next response. Returns `None` after the last response.
     async fn next(&mut self) -> io::Result<Option<StreamAppendResult<Types>>> {
-        let Flow { connection, sent, .. } = &mut self.flow;
+        let (connection, sent) = (&mut self.connection, &mut self.sent);
         loop {
             let may_send = !self.is_ended && sent.len() < APPENDS_IN_FLIGHT;
             if sent.is_empty() && !may_send {

@@ -56,17 +56,21 @@ impl Connection {
         own: &OwnConfig,
         time_limit: Option<Duration>,
     ) -> io::Result<(Self, Hello)> {
-        timeout(TIMEOUT, Self::connect(address, own, time_limit)).await?
+        let opening = async {
+            let stream = machine::connect(address, time_limit).await?;
+            let mut connection = Self::of(own.security.connect(stream).await?);
+            match connection.call(&Request::Hello { version: VERSION }).await? {
+                Response::Hello(hello) => Ok((connection, hello)),
+                other => Err(unexpected(other)),
+            }
+        };
+        timeout(TIMEOUT, opening).await?
     }
 
-    async fn connect(address: &str, own: &OwnConfig, time_limit: Option<Duration>) -> io::Result<(Self, Hello)> {
-        let stream = machine::connect(address, time_limit).await?;
-        let (reader, writer) = split(own.security.connect(stream).await?);
-        let mut connection = Self { reader: BufReader::new(reader), writer, line: Vec::new() };
-        match connection.call(&Request::Hello { version: VERSION }).await? {
-            Response::Hello(hello) => Ok((connection, hello)),
-            other => Err(unexpected(other)),
-        }
+    /// Wraps an authenticated stream.
+    pub(super) fn of(stream: Box<dyn Link>) -> Self {
+        let (reader, writer) = split(stream);
+        Self { reader: BufReader::new(reader), writer, line: Vec::new() }
     }
 
     pub(crate) async fn send(&mut self, request: &Request) -> io::Result<()> {
@@ -80,10 +84,6 @@ impl Connection {
     pub(crate) async fn call(&mut self, request: &Request) -> io::Result<Response> {
         self.send(request).await?;
         self.receive().await
-    }
-
-    pub(crate) fn split(self) -> (Reader, Writer) {
-        (self.reader, self.writer)
     }
 }
 

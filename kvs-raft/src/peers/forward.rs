@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kvs_engine::Error;
@@ -16,6 +16,7 @@ use tokio::io::AsyncWriteExt as _;
 
 use super::Response;
 use super::connection::{Connection, OwnConfig, Reader, Writer, receive};
+use crate::lock::Lock as _;
 use crate::queue::{PendingBatch, Queue, Ticket};
 use crate::status::Metrics;
 use crate::tasks::{Task, sleep, timeout};
@@ -49,19 +50,7 @@ struct Link {
 
 impl Drop for Link {
     fn drop(&mut self) {
-        self.end();
-    }
-}
-
-impl Link {
-    /// Whether responses are outstanding and can still arrive.
-    fn is_awaited(&self) -> bool {
-        let sent = self.sent.lock().unwrap_or_else(PoisonError::into_inner);
-        !sent.is_broken && !sent.batches.is_empty()
-    }
-
-    fn end(&self) -> bool {
-        self.sent.lock().unwrap_or_else(PoisonError::into_inner).end(false)
+        self.sent.locked().end(false);
     }
 }
 
@@ -98,17 +87,24 @@ impl Forwarder {
 
     /// Sends a batch to the leader. Returns the batch as the error if it can't be sent.
     pub(crate) async fn send(&mut self, leader: u64, address: &str, batch: PendingBatch) -> Result<(), PendingBatch> {
-        let is_usable =
-            |link: &Link| link.leader == leader && !link.sent.lock().unwrap_or_else(PoisonError::into_inner).is_broken;
-        if self.link.as_ref().is_some_and(|link| link.leader != leader && link.is_awaited()) {
-            // Wait until the former leader has responded to the batches in progress, so that the batches stay in order.
-            return Err(batch);
-        }
-        if !self.link.as_ref().is_some_and(is_usable) {
-            // Requeued batches are older than this batch, and must be sent first.
-            if self.link.take().is_some_and(|link| link.end()) {
+        if let Some(link) = &self.link {
+            let mut sent = link.sent.locked();
+            if link.leader != leader && !sent.batches.is_empty() {
+                // Wait until the former leader has responded to the batches in progress, so that the batches stay in
+                // order.
                 return Err(batch);
             }
+            if link.leader != leader || sent.is_broken {
+                let has_requeued = sent.end(false);
+                drop(sent);
+                self.link = None;
+                if has_requeued {
+                    // Requeued batches are older than this batch, and must be sent first.
+                    return Err(batch);
+                }
+            }
+        }
+        if self.link.is_none() {
             match self.connect(leader, address).await {
                 Ok(link) => self.link = Some(link),
                 Err(error) => {
@@ -122,7 +118,7 @@ impl Forwarder {
             serde_json::to_vec(&Submit { submit: &batch.operations }).expect("the operations are valid JSON");
         line.push(b'\n');
         {
-            let mut sent = link.sent.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut sent = link.sent.locked();
             if sent.is_broken {
                 return Err(batch);
             }
@@ -149,7 +145,7 @@ impl Forwarder {
         if hello.node != leader {
             return Err(io::Error::other(format!("the member at {address} is not the expected leader")));
         }
-        let (reader, writer) = connection.split();
+        let Connection { reader, writer, .. } = connection;
         let sent =
             Sent { batches: VecDeque::new(), queue: Arc::clone(&self.queue), is_broken: false, has_requeued: false };
         let sent = Arc::new(Mutex::new(sent));
@@ -174,22 +170,14 @@ async fn receive_all(mut reader: Reader, replaced: impl Future<Output = ()>, sen
             response = receive(&mut reader, &mut line) => response,
             () = &mut replaced => Err(io::ErrorKind::TimedOut.into()),
         };
-        let ticket = {
-            let mut sent = sent.lock().unwrap_or_else(PoisonError::into_inner);
-            match &response {
-                Ok(Response::Submit(_)) => sent.batches.pop_front(),
-                // The peer is not the leader. It has applied neither this batch nor the later batches.
-                Ok(_) => {
-                    sent.end(true);
-                    return;
-                }
-                Err(_) => {
-                    sent.end(false);
-                    return;
-                }
-            }
+        let Ok(Response::Submit(results)) = response else {
+            // Any other response means that the peer is not the leader. It has applied neither this batch nor the later
+            // batches.
+            sent.locked().end(response.is_ok());
+            return;
         };
-        if let (Some(batch), Ok(Response::Submit(results))) = (ticket.and_then(|ticket| ticket.take()), response) {
+        let ticket = sent.locked().batches.pop_front();
+        if let Some(batch) = ticket.and_then(|ticket| ticket.take()) {
             batch.complete(results.into_iter().map(Into::into).collect());
         }
     }

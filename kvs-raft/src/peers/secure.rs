@@ -37,10 +37,6 @@ struct Shared {
     acceptor: TlsAcceptor,
 }
 
-fn failed(error: impl std::error::Error + Send + Sync + 'static) -> io::Error {
-    io::Error::other(error)
-}
-
 impl Security {
     /// Without a secret, connections are not encrypted, and every client that reaches the address counts as a member.
     ///
@@ -54,17 +50,22 @@ impl Security {
         }
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let versions = &[&rustls::version::TLS13];
-        let made = rcgen::generate_simple_self_signed(vec!["member".to_owned()]).map_err(failed)?;
+        let made = rcgen::generate_simple_self_signed(vec!["member".to_owned()]).map_err(io::Error::other)?;
         let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(made.signing_key.serialize_der()));
         let server = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_protocol_versions(versions);
-        let server = server.map_err(failed)?.with_no_client_auth().with_single_cert(vec![made.cert.der().clone()], key);
+        let server = server
+            .map_err(io::Error::other)?
+            .with_no_client_auth()
+            .with_single_cert(vec![made.cert.der().clone()], key);
         let client = ClientConfig::builder_with_provider(Arc::clone(&provider)).with_protocol_versions(versions);
-        let client =
-            client.map_err(failed)?.dangerous().with_custom_certificate_verifier(Arc::new(AnyCertificate(provider)));
+        let client = client
+            .map_err(io::Error::other)?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(AnyCertificate(provider)));
         Ok(Self(Some(Arc::new(Shared {
             secrets: secrets.iter().map(|secret| hmac::Key::new(hmac::HMAC_SHA256, secret)).collect(),
             connector: TlsConnector::from(Arc::new(client.with_no_client_auth())),
-            acceptor: TlsAcceptor::from(Arc::new(server.map_err(failed)?)),
+            acceptor: TlsAcceptor::from(Arc::new(server.map_err(io::Error::other)?)),
         }))))
     }
 
@@ -75,7 +76,7 @@ impl Security {
         let name = ServerName::try_from("member").expect("`member` is a valid DNS name");
         let mut stream = shared.connector.connect(name, stream).await?;
         let keying_material =
-            stream.get_ref().1.export_keying_material([0; PROOF_BYTES], LABEL, None).map_err(failed)?;
+            stream.get_ref().1.export_keying_material([0; PROOF_BYTES], LABEL, None).map_err(io::Error::other)?;
         stream.write_all(shared.proof(b"client", &keying_material).as_ref()).await?;
         stream.flush().await?;
         shared.check(&mut stream, b"server", &keying_material).await?;
@@ -88,7 +89,7 @@ impl Security {
         let Some(shared) = &self.0 else { return Ok(Box::new(stream)) };
         let mut stream = shared.acceptor.accept(stream).await?;
         let keying_material =
-            stream.get_ref().1.export_keying_material([0; PROOF_BYTES], LABEL, None).map_err(failed)?;
+            stream.get_ref().1.export_keying_material([0; PROOF_BYTES], LABEL, None).map_err(io::Error::other)?;
         // Verify the client's proof before sending the server's proof. Otherwise an attacker could use the server's
         // proof to guess the secret offline.
         shared.check(&mut stream, b"client", &keying_material).await?;

@@ -2,21 +2,24 @@
 //!
 //! Invariant: the requests of one connection start in order, and their responses are sent in order.
 
-use std::future::Future;
+use std::fmt::Display;
+use std::future::{Future, ready};
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kvs_engine::{Complete, Completion, KvsEngine as _, Operation, Outcome};
 use openraft::alias::SnapshotOf;
-use openraft::raft::AppendEntriesResponse;
+use openraft::errors::RaftError;
+use openraft::raft::AppendEntriesRequest;
 use serde_json::value::RawValue;
-use tokio::io::{BufReader, split};
 use tokio::sync::{mpsc, oneshot};
 
+use super::connection::Connection;
 use super::snapshot::receive_files;
 use super::{Request, Response, VERSION, read_message, write_line};
+use crate::lock::Lock as _;
 use crate::machine::{Listener, Stream};
 use crate::node::Node;
 use crate::snapshot::Snapshot;
@@ -54,86 +57,67 @@ pub(crate) async fn accept(mut listener: Listener, node: Arc<Node>) {
 
 async fn serve(stream: Stream, node: &Arc<Node>) -> io::Result<()> {
     let stream = timeout(HANDSHAKE_TIMEOUT, node.own.security.accept(stream)).await??;
-    let (reader, writer) = split(stream);
+    let Connection { mut reader, mut writer, mut line } = Connection::of(stream);
     let (sender, mut responses) = mpsc::channel::<ResponseFuture>(REQUESTS_IN_FLIGHT);
     spawn(async move {
-        let mut writer = writer;
         while let Some(response) = responses.recv().await {
             if write_line(&mut writer, &response.await).await.is_err() {
                 return;
             }
         }
     });
-    let (mut reader, mut line) = (BufReader::new(reader), Vec::new());
     while let Some(request) = read_message(&mut reader, &mut line).await? {
-        if let Request::Snapshot { vote, meta, files } = request {
-            let received = receive_files(&mut reader, &files, &node.frontend.store).await?;
-            let (raft, snapshot) =
-                (node.raft.clone(), SnapshotOf::<Types, _> { meta, snapshot: Snapshot::Received(received) });
-            let installed: ResponseFuture = Box::pin(async move {
-                let installed = raft.install_full_snapshot(vote, snapshot).await;
-                installed.map_or_else(|error| Response::Refused(error.to_string()), Response::Snapshot)
-            });
-            if sender.send(installed).await.is_err() {
-                break;
+        let raft = node.raft.clone();
+        let response: ResponseFuture = match request {
+            Request::Hello { version: VERSION } => Box::pin(ready(Response::Hello(node.hello()))),
+            Request::Hello { version } => {
+                refuse(format!("this member supports version {VERSION} of the protocol, not {version}"))
             }
-            continue;
-        }
-        let (response, continues) = match request {
+            Request::Append(request) => start(append(request, Arc::clone(node))),
+            Request::Vote(request) => start(async move { raft.vote(request).await.map(Response::Vote) }),
+            Request::PreVote(request) => start(async move { raft.pre_vote(request).await.map(Response::Vote) }),
+            Request::TransferLeader(request) => {
+                start(async move { raft.handle_transfer_leader(request).await.map(|_| Response::Done) })
+            }
+            Request::Snapshot { vote, meta, files } => {
+                let snapshot = Snapshot::Received(receive_files(&mut reader, &files, &node.frontend.store).await?);
+                let snapshot = SnapshotOf::<Types, _> { meta, snapshot };
+                start(async move { raft.install_full_snapshot(vote, snapshot).await.map(Response::Snapshot) })
+            }
             Request::Submit(operations) => match submit(&operations, node) {
-                Ok(response) => (response, true),
-                // Stop reading from this connection. The other member resends this batch and all later batches, so none
-                // of the later batches may run here.
-                Err(cause) => (Box::pin(std::future::ready(Response::Refused(cause))) as ResponseFuture, false),
+                Ok(response) => response,
+                Err(cause) => {
+                    // Stop reading from this connection. The other member resends this batch and all later batches, so
+                    // none of the later batches may run here.
+                    let _ = sender.send(refuse(cause)).await;
+                    break;
+                }
             },
-            request => (begin(request, node), true),
         };
-        if sender.send(response).await.is_err() || !continues {
+        if sender.send(response).await.is_err() {
             break;
         }
     }
     Ok(())
 }
 
-/// Starts a request, and returns the future of its response.
-fn begin(request: Request, node: &Arc<Node>) -> ResponseFuture {
-    let refused = |error: &dyn std::fmt::Display| Response::Refused(error.to_string());
-    let (raft, frontend) = (node.raft.clone(), Arc::clone(&node.frontend));
-    // Spawning starts the request without waiting for earlier responses. Tasks start in the order of spawning.
-    let spawned = |response: ResponseFuture| -> ResponseFuture {
-        let task = spawn(response);
-        Box::pin(async move { task.await.unwrap_or_else(|error| Response::Refused(error.to_string())) })
-    };
-    match request {
-        Request::Hello { version } => {
-            let response = if version == VERSION {
-                Response::Hello(node.hello())
-            } else {
-                Response::Refused(format!("this member supports version {VERSION} of the protocol, not {version}"))
-            };
-            Box::pin(std::future::ready(response))
-        }
-        Request::Append(request) => spawned(Box::pin(async move {
-            let committed = request.leader_commit.map_or(0, |last| last.index());
-            let appended = raft.append_entries(request).await;
-            if appended.as_ref().is_ok_and(AppendEntriesResponse::is_success) {
-                frontend.leadership.record_heartbeat(committed);
-            }
-            appended.map_or_else(|error| refused(&error), Response::Append)
-        })),
-        Request::Vote(request) => {
-            spawned(Box::pin(
-                async move { raft.vote(request).await.map_or_else(|error| refused(&error), Response::Vote) },
-            ))
-        }
-        Request::PreVote(request) => spawned(Box::pin(async move {
-            raft.pre_vote(request).await.map_or_else(|error| refused(&error), Response::Vote)
-        })),
-        Request::TransferLeader(request) => spawned(Box::pin(async move {
-            raft.handle_transfer_leader(request).await.map_or_else(|error| refused(&error), |_| Response::Done)
-        })),
-        Request::Snapshot { .. } | Request::Submit(_) => unreachable!("`serve` handles these requests"),
+fn refuse(cause: String) -> ResponseFuture {
+    Box::pin(ready(Response::Refused(cause)))
+}
+
+/// Starts a request without waiting for earlier responses. Tasks start in the order of these calls.
+fn start<E: Display>(work: impl Future<Output = Result<Response, E>> + Send + 'static) -> ResponseFuture {
+    let task = spawn(async move { work.await.unwrap_or_else(|error| Response::Refused(error.to_string())) });
+    Box::pin(async move { task.await.unwrap_or_else(|error| Response::Refused(error.to_string())) })
+}
+
+async fn append(request: AppendEntriesRequest<Types>, node: Arc<Node>) -> Result<Response, RaftError<Types>> {
+    let committed = request.leader_commit.map_or(0, |last| last.index());
+    let response = node.raft.append_entries(request).await?;
+    if response.is_success() {
+        node.frontend.leadership.record_heartbeat(committed);
     }
+    Ok(Response::Append(response))
 }
 
 /// Submits forwarded operations like those of local clients. On an error, no operation was submitted.
@@ -144,43 +128,39 @@ fn submit(texts: &[Box<RawValue>], node: &Node) -> Result<ResponseFuture, String
     let operations: Result<Vec<Operation>, _> = texts.iter().map(|text| serde_json::from_str(text.get())).collect();
     let operations = operations.map_err(|error| error.to_string())?;
     let (sender, receiver) = oneshot::channel();
-    let missing = operations.len();
-    let collected = Collected { results: vec![WireResult::OutcomeUnknown; missing], missing, sender: Some(sender) };
-    let collector = Arc::new(ResultCollector(Mutex::new(collected)));
+    let count = operations.len();
+    let results = Mutex::new(vec![WireResult::OutcomeUnknown; count]);
+    let collector = Arc::new(ResultCollector { results, sender: Some(sender) });
     for (number, operation) in (0..).zip(operations) {
         node.frontend.enqueue(operation, Completion::new(Arc::clone(&collector) as Arc<dyn Complete>, number));
     }
-    node.frontend.queue.kick();
+    node.frontend.queue.wake();
     node.frontend.store.get().kick();
     let forwarded = Arc::clone(&node.forwarded);
     Ok(Box::pin(async move {
-        let results = receiver.await.unwrap_or_else(|_| vec![WireResult::OutcomeUnknown; missing]);
+        let results = receiver.await.unwrap_or_else(|_| vec![WireResult::OutcomeUnknown; count]);
         drop(forwarded);
         Response::Submit(results)
     }))
 }
 
-/// Collects the results of forwarded operations.
-struct ResultCollector(Mutex<Collected>);
-
-struct Collected {
-    results: Vec<WireResult>,
-    missing: usize,
+/// Collects the results of forwarded operations. Each completion holds the collector, so the collector is dropped after
+/// the last result, and then sends all results.
+struct ResultCollector {
+    results: Mutex<Vec<WireResult>>,
     sender: Option<oneshot::Sender<Vec<WireResult>>>,
 }
 
 impl Complete for ResultCollector {
     fn complete(&self, token: u64, result: kvs_engine::Result<Outcome>) {
-        let mut collected = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Collected { results, missing, sender } = &mut *collected;
         let index = usize::try_from(token).expect("the token is an index into the results");
-        results[index] = result.into();
-        *missing -= 1;
-        if *missing == 0
-            && let Some(sender) = sender.take()
-        {
-            // The other member may have disconnected.
-            let _ = sender.send(std::mem::take(results));
-        }
+        self.results.locked()[index] = result.into();
+    }
+}
+
+impl Drop for ResultCollector {
+    fn drop(&mut self) {
+        // The other member may have disconnected.
+        let _ = self.sender.take().map(|sender| sender.send(std::mem::take(&mut *self.results.locked())));
     }
 }

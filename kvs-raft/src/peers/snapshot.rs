@@ -14,8 +14,8 @@ use openraft::alias::SnapshotMetaOf;
 use openraft::raft::SnapshotResponse;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::connection::{Connection, receive, unexpected};
-use super::{Request, Response, write_line};
+use super::connection::{Connection, unexpected};
+use super::{Request, Response};
 use crate::machine::blocking;
 use crate::snapshot::Snapshot;
 use crate::store::{CurrentStore, TemporaryDirectory};
@@ -30,7 +30,7 @@ const CHUNK_BYTES: usize = 256 * 1024;
 
 /// Copies the store, and sends the copy.
 pub(super) async fn send_snapshot(
-    connection: Connection,
+    mut connection: Connection,
     vote: Vote,
     meta: SnapshotMetaOf<Types>,
     snapshot: Snapshot,
@@ -41,18 +41,17 @@ pub(super) async fn send_snapshot(
         let entry = entry?;
         files.push((entry.file_name().to_string_lossy().into_owned(), entry.metadata()?.len()));
     }
-    let (mut reader, mut writer) = connection.split();
-    write_line(&mut writer, &Request::Snapshot { vote, meta, files: files.clone() }).await?;
+    connection.send(&Request::Snapshot { vote, meta, files: files.clone() }).await?;
     for (name, bytes) in &files {
         let file = Arc::new(File::open(directory.path().join(name))?);
         for (offset, mut chunk) in chunks(*bytes) {
             let file = Arc::clone(&file);
             let chunk = blocking(move || file.read_exact_at(&mut chunk, offset).map(|()| chunk)).await?;
-            timeout(TIMEOUT, writer.write_all(&chunk)).await??;
+            timeout(TIMEOUT, connection.writer.write_all(&chunk)).await??;
         }
     }
-    timeout(TIMEOUT, writer.flush()).await??;
-    match timeout(OPENING_TIMEOUT, receive(&mut reader, &mut Vec::new())).await?? {
+    timeout(TIMEOUT, connection.writer.flush()).await??;
+    match timeout(OPENING_TIMEOUT, connection.receive()).await?? {
         Response::Snapshot(response) => Ok(response),
         other => Err(unexpected(other)),
     }

@@ -167,7 +167,7 @@ impl Servers {
         let asked = spawn(process.run(async move {
             let (sender, result) = oneshot::channel();
             node.frontend.enqueue(operation, Completion::call(move |result| drop(sender.send(result))));
-            node.frontend.queue.kick();
+            node.frontend.queue.wake();
             result.await.ok()
         }));
         timeout(Duration::from_secs(3), asked).await.ok()?.ok()??
