@@ -9,10 +9,10 @@
 //! Lock order: `maintenance`, space reservation, manifest, write buffer, segment supply, segment table, space state.
 //! Only the first three locks are held across I/O.
 
-pub(crate) mod ballast;
 pub(crate) mod commit;
 pub(crate) mod format;
 mod framed;
+pub(crate) mod lines;
 pub(crate) mod recovery;
 pub(crate) mod segments;
 pub(crate) mod space;
@@ -21,8 +21,9 @@ pub use framed::options::{LogOptions, LogStats, ReadLimits};
 pub use framed::{Entry, FramedLog};
 
 use crate::error::{Error, Result};
-use crate::repeated::Repeated;
-use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use crate::log_throttle::LogThrottle;
+use crate::storage::Storage;
+use crate::sync::{Arc, Lock as _, Mutex};
 use commit::{GroupCommit, Waiter};
 use format::header::MAX_HEADER_BYTES;
 use format::manifest::Sealed;
@@ -34,6 +35,7 @@ use space::{SpaceManager, SpaceState};
 
 /// An open log, shared by its threads. To shut it down, call [`Log::close`], then [`Log::seal_all`].
 pub(crate) struct Log<W> {
+    pub(crate) storage: Arc<dyn Storage>,
     pub(crate) commit: GroupCommit<W>,
     pub(crate) segments: SegmentManager,
     pub(crate) space: Arc<SpaceManager>,
@@ -45,11 +47,6 @@ pub(crate) struct Log<W> {
 }
 
 impl<W: Waiter> Log<W> {
-    /// Pauses the segment thread while the guard is held.
-    fn maintain(&self) -> MutexGuard<'_, ()> {
-        self.maintenance.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Poisons the log if the error leaves the state on disk unknown.
     fn checked<T>(&self, result: Result<T>) -> Result<T> {
         result.map_err(|error| match error {
@@ -71,9 +68,9 @@ impl<W: Waiter> Log<W> {
     /// This thread never takes a lock of the index: an append may hold its key's lock while it waits for a segment from
     /// this thread.
     pub(crate) fn run_segments(&self) {
-        let seal_failures = Repeated::default();
+        let seal_failures = LogThrottle::default();
         while let Some(task) = self.supply.next_task() {
-            let _maintenance = self.maintain();
+            let _maintenance = self.maintenance.locked();
             match task {
                 Task::Prepare(wanted) => self.prepare(wanted),
                 Task::Seal => {
@@ -171,6 +168,21 @@ impl<W: Waiter> Log<W> {
         self.checked(self.segments.replace(inputs, output))
     }
 
+    /// Runs `attempt`. If there is no space for it, releases the ballast and runs it once more. The argument of
+    /// `attempt` is `true` for the second run.
+    pub(crate) fn with_ballast<T>(&self, attempt: impl Fn(bool) -> Result<T>) -> Result<T> {
+        match attempt(false) {
+            Err(Error::NoSpace) => {
+                self.space.lend_ballast();
+                let result = attempt(true);
+                self.space.end_loan();
+                self.retry_after_freeing_space();
+                result
+            }
+            result => result,
+        }
+    }
+
     /// Immediately retries the steps that failed on a full disk. Call it when space may have been freed.
     pub(crate) fn retry_after_freeing_space(&self) {
         self.supply.retry_now();
@@ -196,7 +208,7 @@ impl<W: Waiter> Log<W> {
     /// as after a crash.
     pub(crate) fn seal_all(&self) -> Result<()> {
         self.commit.flush()?;
-        let _maintenance = self.maintain();
+        let _maintenance = self.maintenance.locked();
         let mut retired = self.supply.retired();
         retired.push(self.commit.active());
         // The prepared segment is empty, so sealing deletes it.

@@ -23,13 +23,14 @@ mod writer;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
+use crate::completion::Slot;
 use crate::error::{Error, Result};
 use crate::log::format::{frame, group};
 use crate::log::segments::segment::{Segment, Unsealed};
 use crate::log::segments::supply::{SegmentSupply, Wanted};
 use crate::log::space::{Purpose, SpaceManager};
 use crate::options::{Options, SyncPolicy};
-use crate::stats::observe;
+use crate::stats::{microseconds, observe};
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicU64, Ordering};
 use crate::sync::{Arc, thread};
@@ -41,10 +42,6 @@ use queue::{CommitQueue, Locked};
 use waiter::notify_all;
 pub(crate) use waiter::{Waiter, run_callback};
 use writer::GroupWriter;
-
-/// The limit for queued, unwritten bytes. Above it, appends wait for the disk, which limits memory. The concurrency
-/// model tests write little data, so they use a limit that one long record exceeds.
-const MAX_QUEUED_BYTES: usize = if cfg!(shuttle) { 1024 } else { 64 * 1024 * 1024 };
 
 pub(crate) struct GroupCommit<W> {
     queue: CommitQueue<W>,
@@ -106,6 +103,10 @@ impl<W: Waiter> GroupCommit<W> {
         purpose: Purpose,
         waiter: impl FnOnce() -> W,
     ) -> Result<Vec<Placed>> {
+        if let [payload] = payloads {
+            // A single line is atomic without an announcement.
+            return self.append(payload, purpose, |_| waiter()).map(|placed| vec![placed]);
+        }
         let announcement = group::announcement(payloads.len());
         let bytes = payloads.iter().chain([&announcement]).map(|payload| frame::line_bytes(payload)).sum();
         let push = |buffer: &mut WriteBuffer<W>| {
@@ -132,7 +133,7 @@ impl<W: Waiter> GroupCommit<W> {
             if !has_new_segment {
                 self.space.check(purpose)?;
             }
-            if buffer.blocks_appends || buffer.queued_bytes > MAX_QUEUED_BYTES {
+            if buffer.blocks_appends || CommitPolicy::is_full(buffer.queued_bytes) {
                 self.queue.request_commit(&mut buffer);
                 let began = Instant::now();
                 buffer = self.queue.wait_for_group(buffer);
@@ -178,8 +179,7 @@ impl<W: Waiter> GroupCommit<W> {
 
     /// Adds the time since `began` to the stall time.
     fn count_stall(&self, began: Instant) {
-        let took_us = u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
-        self.stall_us.fetch_add(took_us, Ordering::Relaxed);
+        self.stall_us.fetch_add(microseconds(began.elapsed()), Ordering::Relaxed);
     }
 
     /// Schedules the active segment for sealing, so that a compaction can rewrite it. Returns that segment, or `None`
@@ -243,6 +243,14 @@ impl<W: Waiter> GroupCommit<W> {
         }
     }
 
+    /// Blocks until a waiter has filled the slot. Commits on this thread first, unless the result is there already.
+    pub(crate) fn wait_for_result<T>(&self, slot: &Slot<T>) -> Result<T> {
+        if !slot.has_result() {
+            self.commit();
+        }
+        slot.wait()
+    }
+
     /// Commits the queued lines as one group and notifies its waiters. Releases the buffer's lock before the I/O.
     fn commit_group(&self, mut buffer: Locked<'_, W>, forces_sync: bool) {
         let is_due = buffer.sync_due_in(self.sync).is_some_and(|time| time.is_zero());
@@ -251,7 +259,7 @@ impl<W: Waiter> GroupCommit<W> {
 
         let started = Instant::now();
         // Convert a panic into an error, or the waiters of this group would wait forever.
-        let result = match catch_unwind(AssertUnwindSafe(|| self.writer.write(&batch, &self.space))) {
+        let result = match catch_unwind(AssertUnwindSafe(|| self.writer.write(&batch, &self.space, started))) {
             Ok(written) => written.map_err(|reason| self.poison(reason)),
             Err(_) => Err(self.poison_by_panic("writing the log")),
         };
@@ -423,7 +431,7 @@ impl<W: Waiter> GroupCommit<W> {
             // drop the store's last handle, and that drop waits for the change. If no thread can be started, the
             // waiters are dropped, which reports `Closed` to them.
             let result = Err(error.clone());
-            let thread = thread::Builder::new().name("log-answers".to_owned());
+            let thread = thread::Builder::new().name("log-notify".to_owned());
             if let Err(error) = thread.spawn(move || notify_all(waiters, &result)) {
                 tracing::error!(%error, "could not start a thread to notify waiters that the log is poisoned");
             }

@@ -1,6 +1,7 @@
 //! Defines the on-disk format of a log: framed lines, segment files that begin with a header, and the manifest that
 //! lists the segments. FORMAT.md specifies all three.
 
+pub(crate) mod file;
 pub(crate) mod frame;
 pub(crate) mod group;
 pub(crate) mod header;
@@ -24,6 +25,8 @@ pub(crate) const OLDEST_VERSION: u32 = 1;
 pub(crate) const MAX_NUMBER: u64 = 1 << 62;
 /// The longest segment file, in bytes: an index entry stores the offset of a record in 30 bits.
 pub(crate) const MAX_FILE_BYTES: u64 = 1 << 30;
+/// The file that marks a directory as a backup, and lists its files.
+pub(crate) const BACKUP_NAME: &str = "BACKUP";
 /// The suffix of segment files.
 const NAME_SUFFIX: &str = ".log";
 

@@ -4,7 +4,6 @@
 //! reported as durable only after its fsync; truncated and purged entries never reappear.
 
 mod core;
-mod lines;
 pub(super) mod options;
 mod sparse_index;
 mod truncate;
@@ -17,9 +16,8 @@ use crate::completion::Slot;
 use crate::directory::existing_or_new;
 use crate::error::{Error, Result};
 use crate::storage::Storage;
-use crate::sync::thread::JoinHandle;
-use crate::sync::{Arc, Mutex, OnceLock, PoisonError};
-use crate::threads;
+use crate::sync::{Arc, Lock as _};
+use crate::threads::Threads;
 pub use options::Entry;
 use options::{LogOptions, LogStats, ReadLimits};
 use waiters::Listener;
@@ -67,10 +65,7 @@ impl std::fmt::Debug for FramedLog {
 /// Owns the log's threads.
 struct Handle {
     core: Arc<Core>,
-    /// Locked during `close`, so that a concurrent `close` waits.
-    threads: Mutex<Vec<JoinHandle<()>>>,
-    /// The result of the first `close`. Later calls of `close` return the same result.
-    closed: OnceLock<Result<()>>,
+    threads: Threads<()>,
 }
 
 impl FramedLog {
@@ -90,7 +85,7 @@ impl FramedLog {
     pub fn open_storage(storage: Arc<dyn Storage>, options: LogOptions) -> Result<Self> {
         let core = Arc::new(Core::open(storage, &options)?);
         let threads = core.start()?;
-        Ok(Self { handle: Arc::new(Handle { core, threads: Mutex::new(threads), closed: OnceLock::new() }) })
+        Ok(Self { handle: Arc::new(Handle { core, threads }) })
     }
 
     /// Appends an entry and returns its sequence once it is durable. Concurrent calls share one fsync.
@@ -101,8 +96,8 @@ impl FramedLog {
     /// [`Error::Poisoned`]: it is unknown whether the entry will be there when the log is opened again.
     pub fn append(&self, payload: &[u8]) -> Result<u64> {
         let slot = Slot::new();
-        self.handle.core.append(payload, Listener::Thread(Arc::clone(&slot)))?;
-        self.handle.core.wait(&slot)
+        self.handle.core.append(payload, listener_for(&slot))?;
+        self.handle.core.log.commit.wait_for_result(&slot)
     }
 
     /// Appends an entry and returns its sequence immediately. The log later calls `durable` once: with the sequence
@@ -116,7 +111,7 @@ impl FramedLog {
     /// As [`append`](Self::append). `durable` is not called in that case.
     pub fn submit(&self, payload: &[u8], durable: impl FnOnce(Result<u64>) + Send + 'static) -> Result<u64> {
         let core = &self.handle.core;
-        let sequence = core.append(payload, Listener::Function(Box::new(durable)))?;
+        let sequence = core.append(payload, Box::new(durable))?;
         core.log.commit.request_commit();
         Ok(sequence)
     }
@@ -128,7 +123,7 @@ impl FramedLog {
     /// # Errors
     /// As [`append`](Self::append).
     pub fn enqueue(&self, payload: &[u8]) -> Result<u64> {
-        self.handle.core.append(payload, Listener::Discard)
+        self.handle.core.append(payload, Box::new(drop))
     }
 
     /// Calls `durable` when the entry with this sequence is durable, or with the error that prevents it. The entry need
@@ -140,7 +135,7 @@ impl FramedLog {
     /// `durable` is not called in these cases.
     pub fn when_durable(&self, sequence: u64, durable: impl FnOnce(Result<u64>) + Send + 'static) -> Result<()> {
         let core = &self.handle.core;
-        core.watch(sequence, Listener::Function(Box::new(durable)))?;
+        core.watch(sequence, Box::new(durable))?;
         core.log.commit.request_commit();
         Ok(())
     }
@@ -151,8 +146,8 @@ impl FramedLog {
     /// As [`when_durable`](Self::when_durable).
     pub fn wait_durable(&self, sequence: u64) -> Result<()> {
         let slot = Slot::new();
-        self.handle.core.watch(sequence, Listener::Thread(Arc::clone(&slot)))?;
-        self.handle.core.wait(&slot).map(drop)
+        self.handle.core.watch(sequence, listener_for(&slot))?;
+        self.handle.core.log.commit.wait_for_result(&slot).map(drop)
     }
 
     /// Makes every entry that was appended before this call durable, regardless of the sync policy.
@@ -221,13 +216,13 @@ impl FramedLog {
     /// The lowest sequence that can be read; the sequence of the next entry if the log is empty.
     #[must_use]
     pub fn first_sequence(&self) -> u64 {
-        self.handle.core.index().first_sequence()
+        self.handle.core.index.locked().first_sequence()
     }
 
     /// The highest sequence that was appended; one less than the first if the log is empty.
     #[must_use]
     pub fn last_sequence(&self) -> u64 {
-        self.handle.core.index().next_sequence - 1
+        self.handle.core.index.locked().next_sequence - 1
     }
 
     /// Every entry up to this sequence is durable under the sync policy.
@@ -275,18 +270,21 @@ impl FramedLog {
     }
 }
 
+/// A listener that passes its result to a waiting thread.
+fn listener_for(slot: &Arc<Slot<u64>>) -> Listener {
+    let slot = Arc::clone(slot);
+    Box::new(move |result| slot.put(result))
+}
+
 impl Handle {
     fn close(&self) -> Result<()> {
-        let mut threads = self.threads.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(closed) = self.closed.get() {
-            return closed.clone();
-        }
-        self.core.stop();
-        threads::join(&mut threads);
         // Seal the log after its threads have stopped, because sealing must be the last change of the manifest.
-        let sealed = self.core.log.seal_all();
-        self.core.waiters.end(&sealed.clone().err().unwrap_or(Error::Closed));
-        self.closed.get_or_init(|| sealed).clone()
+        let seal = || {
+            let sealed = self.core.log.seal_all();
+            self.core.waiters.end(&sealed.clone().err().unwrap_or(Error::Closed));
+            sealed
+        };
+        self.threads.close(|| self.core.stop(), seal)
     }
 }
 

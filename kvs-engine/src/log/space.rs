@@ -4,12 +4,12 @@
 //! * while the ballast file is smaller than its full size, no write that makes the data larger is accepted;
 //! * space that was released for a compaction stays reserved until that compaction has ended.
 
-use super::ballast::{self, Sizes};
+use super::segments::ballast::{self, Sizes};
 use crate::error::{Error, Result};
-use crate::repeated::Repeated;
+use crate::log_throttle::LogThrottle;
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use crate::sync::{Arc, Lock as _, Mutex, MutexGuard};
 
 /// The effect of a record on the size of the data. It decides whether the record is accepted on a full disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,7 +45,7 @@ pub(crate) struct SpaceManager {
     /// Whether `state` accepts all writes, so that a write needs no lock. Set under the lock.
     is_available: AtomicBool,
     /// Rate-limits the warning that a compaction uses the ballast: on a full disk, every compaction uses it.
-    loan_warnings: Repeated,
+    loan_warnings: LogThrottle,
 }
 
 /// A lock guard. Only the thread that holds it may reserve disk space.
@@ -64,7 +64,7 @@ impl SpaceManager {
             ballast_bytes: AtomicU64::new(ballast_bytes),
             state: Mutex::new(SpaceState::Available),
             is_available: AtomicBool::new(true),
-            loan_warnings: Repeated::default(),
+            loan_warnings: LogThrottle::default(),
         }
     }
 
@@ -73,7 +73,7 @@ impl SpaceManager {
         if self.is_available.load(Ordering::Acquire) {
             return Ok(());
         }
-        match &*self.state() {
+        match &*self.state.locked() {
             SpaceState::GrowthRefused(error) | SpaceState::AllRefused(error) if purpose == Purpose::Grow => {
                 Err(error.clone())
             }
@@ -88,11 +88,11 @@ impl SpaceManager {
 
     /// Whether even removals are refused.
     pub(crate) fn refuses_removals(&self) -> bool {
-        matches!(*self.state(), SpaceState::AllRefused(_))
+        matches!(*self.state.locked(), SpaceState::AllRefused(_))
     }
 
     pub(super) fn set_state(&self, state: SpaceState) {
-        let mut current = self.state();
+        let mut current = self.state.locked();
         if let (SpaceState::Available, SpaceState::GrowthRefused(error) | SpaceState::AllRefused(error)) =
             (&*current, &state)
         {
@@ -102,13 +102,9 @@ impl SpaceManager {
         *current = state;
     }
 
-    fn state(&self) -> MutexGuard<'_, SpaceState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Takes the lock that a thread must hold to reserve disk space.
     pub(super) fn lock(&self) -> SpaceGuard<'_> {
-        SpaceGuard { space: self, is_lent: self.is_lent.lock().unwrap_or_else(PoisonError::into_inner) }
+        SpaceGuard { space: self, is_lent: self.is_lent.locked() }
     }
 
     /// The size of the ballast file, in bytes.

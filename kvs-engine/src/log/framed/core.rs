@@ -1,32 +1,30 @@
 //! Defines `Core`, the state that the handles and threads of a [`FramedLog`](super::FramedLog) share.
 
-use super::lines::Lines;
 use super::options::{Entry, LogOptions, ReadLimits};
-use super::sparse_index::{IndexEntry, SparseIndex};
+use super::sparse_index::SparseIndex;
 use super::waiters::{DurabilityWaiters, EntryWaiter, Listener};
-use crate::completion::Slot;
 use crate::directory::lock_to_write;
 use crate::error::{Error, Result};
+use crate::limits;
 use crate::log::Log;
+use crate::log::format::frame::{self, Line};
+use crate::log::format::group;
 use crate::log::format::manifest::Holds;
-use crate::log::format::{frame, group};
+use crate::log::lines::Lines;
 use crate::log::recovery::checkpoint_state::CheckpointState;
 use crate::log::recovery::open::open;
-use crate::log::recovery::{StoredManifest, read_or_create};
-use crate::log::segments::segment::Segment;
+use crate::log::recovery::read_or_create;
 use crate::log::space::Purpose;
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicBool, Ordering};
-use crate::sync::thread::JoinHandle;
-use crate::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use crate::threads;
+use crate::sync::{Arc, Lock as _, Mutex, PoisonError};
+use crate::threads::{Job, Threads};
 
 /// State shared by handles and threads.
 pub(super) struct Core {
-    storage: Arc<dyn Storage>,
     pub(super) log: Log<EntryWaiter>,
     /// In the lock order, this lock has rank 3: it is taken after the write buffer's lock. It is never held across I/O.
-    index: Mutex<SparseIndex>,
+    pub(super) index: Mutex<SparseIndex>,
     pub(super) waiters: Arc<DurabilityWaiters>,
     payload_bytes: usize,
     purpose: Purpose,
@@ -36,11 +34,9 @@ pub(super) struct Core {
     _lock: Box<dyn Send + Sync>,
 }
 
-/// Refuses a payload that can't be stored as one line of the log.
+/// Refuses a payload that can't be manifest as one line of the log.
 fn check(payload: &[u8], limit_bytes: usize) -> Result<()> {
-    if payload.len() > limit_bytes {
-        return Err(Error::TooLarge { what: "payload", bytes: payload.len(), limit_bytes });
-    }
+    limits::check("payload", payload.len(), limit_bytes)?;
     if payload.is_empty() {
         return Err(Error::NotALine { offset: 0, reason: "is missing" });
     }
@@ -61,12 +57,12 @@ impl Core {
     pub(super) fn open(storage: Arc<dyn Storage>, options: &LogOptions) -> Result<Self> {
         let log_options = options.checked()?;
         let lock = lock_to_write(storage.as_ref())?;
-        let stored = StoredManifest::of(read_or_create(storage.as_ref(), Holds::Entries)?);
+        let manifest = read_or_create(storage.as_ref(), Holds::Entries)?;
         let index: Mutex<Option<SparseIndex>> = Mutex::new(None);
         let no_checkpoint = CheckpointState::default();
         let (log, torn_bytes) =
-            open(Arc::clone(&storage), &log_options, stored, &no_checkpoint, 1, &|_, segment, records| {
-                let mut index = index.lock().unwrap_or_else(PoisonError::into_inner);
+            open(Arc::clone(&storage), &log_options, manifest, &no_checkpoint, 1, &|_, segment, records| {
+                let mut index = index.locked();
                 for (offset, line) in records {
                     let index = index.get_or_insert_with(|| SparseIndex::new(line.sequence));
                     if line.sequence != index.next_sequence {
@@ -81,7 +77,6 @@ impl Core {
         let mut index = index.unwrap_or_else(|| SparseIndex::new(log.commit.appended_sequence() + 1));
         index.rebind(&log.segments.all());
         Ok(Self {
-            storage,
             log,
             index: Mutex::new(index),
             waiters: Arc::default(),
@@ -93,14 +88,10 @@ impl Core {
         })
     }
 
-    pub(super) fn index(&self) -> MutexGuard<'_, SparseIndex> {
-        self.index.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn append(&self, payload: &[u8], listener: Listener) -> Result<u64> {
         check(payload, self.payload_bytes)?;
         let placed = self.log.commit.append(payload, self.purpose, |placed| {
-            self.index().add(&placed.segment, placed.offset, placed.sequence);
+            self.index.locked().add(&placed.segment, placed.offset, placed.sequence);
             EntryWaiter::new(&self.waiters, placed.sequence, listener)
         })?;
         Ok(placed.sequence)
@@ -116,19 +107,6 @@ impl Core {
         Ok(())
     }
 
-    /// Blocks until the slot has a result. Commits on this thread first, unless the result is there already.
-    pub(super) fn wait(&self, slot: &Slot<u64>) -> Result<u64> {
-        if !slot.has_result() {
-            self.log.commit.commit();
-        }
-        slot.wait()
-    }
-
-    /// Reads the lines of a segment from an index entry on.
-    pub(super) fn lines(&self, segment: Arc<Segment>, start: IndexEntry) -> Lines<'_> {
-        Lines::new(self.storage.as_ref(), &self.log.commit, segment, start)
-    }
-
     pub(super) fn read(&self, from: u64, limits: ReadLimits, only_durable: bool) -> Result<Vec<Entry>> {
         if self.closed.load(Ordering::Acquire) {
             return Err(Error::Closed);
@@ -141,7 +119,7 @@ impl Core {
         let mut seen = None;
         loop {
             let (start, through) = {
-                let index = self.index();
+                let index = self.index.locked();
                 let (through, end_changes) = *seen.get_or_insert_with(|| {
                     let appended = index.next_sequence - 1;
                     let through = if only_durable { self.log.commit.visible_sequence() } else { appended };
@@ -160,13 +138,12 @@ impl Core {
                     None => return Ok(entries),
                 }
             };
-            let mut lines = self.lines(start.segment, start.entry);
+            let mut lines = Lines::new(&self.log, &start.segment, start.entry);
             while lines.position().sequence <= through.min(start.last) {
-                let line = lines.next()?;
-                if line.entry.sequence < next {
+                let Line { sequence, payload, .. } = lines.next()?.line;
+                if sequence < next {
                     continue;
                 }
-                let payload = line.payload();
                 bytes += payload.len();
                 if !entries.is_empty() && (entries.len() >= limits.records || bytes > limits.bytes) {
                     return Ok(entries);
@@ -178,11 +155,11 @@ impl Core {
     }
 
     /// Starts the threads of the log.
-    pub(super) fn start(self: &Arc<Self>) -> Result<Vec<JoinHandle<()>>> {
-        let jobs: [threads::Job<Self>; 2] =
+    pub(super) fn start(self: &Arc<Self>) -> Result<Threads<()>> {
+        let jobs: [Job<Self>; 2] =
             [("log-commit", Self::run_commits), ("log-segments", |core| core.log.run_segments())];
         let panicked = |core: &Self, name: &str| core.waiters.end(&core.log.commit.poison_by_panic(name));
-        threads::start(self, &jobs, panicked).inspect_err(|_| self.stop())
+        Threads::start(self, &jobs, panicked).inspect_err(|_| self.stop())
     }
 
     fn run_commits(&self) {

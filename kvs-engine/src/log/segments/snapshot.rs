@@ -12,7 +12,7 @@ use super::segment::Segment;
 use crate::error::{Error, Result};
 use crate::log::format::manifest::{Manifest, Sealed, SegmentEntry};
 use crate::sync::atomic::Ordering;
-use crate::sync::{Arc, thread};
+use crate::sync::{Arc, Lock as _, thread};
 
 /// How long to wait for the segment table to match the manifest. A compaction changes the manifest first and the table
 /// shortly after.
@@ -38,6 +38,14 @@ pub(crate) struct Part {
     pub(crate) end: u64,
 }
 
+impl Part {
+    /// The whole segment if `sealed` is set; otherwise, the segment up to its last visible record.
+    pub(crate) fn of(segment: Arc<Segment>, sealed: Option<Sealed>) -> Self {
+        let end = sealed.map_or_else(|| segment.written.load(Ordering::Acquire), |sealed| sealed.bytes);
+        Self { segment, sealed, end }
+    }
+}
+
 impl Snapshot {
     /// Takes a snapshot. The caller has flushed everything up to `last_sequence`.
     ///
@@ -46,12 +54,10 @@ impl Snapshot {
     pub(crate) fn of(log: &SegmentManager, last_sequence: u64) -> Result<Self> {
         let deadline = Instant::now() + TABLE_WAIT;
         loop {
-            let manifest = log.manifest().clone();
+            let manifest = log.manifest.locked().clone();
             let segments = log.all();
             let part = |&SegmentEntry { id, sealed }: &SegmentEntry| {
-                let segment = segments.iter().find(|segment| segment.id == id).cloned()?;
-                let end = sealed.map_or_else(|| segment.written.load(Ordering::Acquire), |sealed| sealed.bytes);
-                Some(Part { segment, sealed, end })
+                Some(Part::of(segments.iter().find(|segment| segment.id == id).cloned()?, sealed))
             };
             if let Some(mut parts) = manifest.segments.iter().rev().map(part).collect::<Option<Vec<_>>>() {
                 parts.reverse();

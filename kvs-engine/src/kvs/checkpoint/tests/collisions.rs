@@ -11,7 +11,7 @@ use proptest::prelude::*;
 
 use super::put_empty;
 use crate::kvs::index::HashKey;
-use crate::log::recovery::StoredManifest;
+use crate::log::recovery::test_manifest;
 use crate::storage::MemoryStorage;
 use crate::{Condition, Entries, KvStore, KvsEngine, Mutation, Options, Scan};
 
@@ -30,8 +30,8 @@ fn open(storage: &MemoryStorage) -> KvStore {
 
 /// Writes an empty checkpoint, so that the next opening replays the whole log with [`SECRET`].
 fn put_secret(storage: &MemoryStorage) {
-    let stored = StoredManifest::read(storage).unwrap();
-    put_empty(storage, 0, stored.log(), SECRET, Vec::new());
+    let stored = test_manifest(storage);
+    put_empty(storage, 0, &stored.log, SECRET, Vec::new());
 }
 
 #[derive(Debug, Clone)]
@@ -126,7 +126,7 @@ fn run_steps(steps: &[Step]) {
             }
             store = open(&disk);
         }
-        assert_eq!(store.core().index.hash_key(), SECRET, "with another secret, the hashes differ");
+        assert_eq!(store.core().reader.index.hash_key(), SECRET, "with another secret, the hashes differ");
         for key in KEYS {
             assert_eq!(store.get(key).unwrap().as_ref(), model.get(key.as_bytes()), "{key}");
         }
@@ -164,7 +164,7 @@ fn a_collision_within_a_line_replaces_the_hash_key() {
     let disk = disk.after_kill();
     put_secret(&disk);
     let store = open(&disk);
-    assert_ne!(store.core().index.hash_key(), SECRET);
+    assert_ne!(store.core().reader.index.hash_key(), SECRET);
     store.remove(KEYS[0]).unwrap();
     assert_eq!(store.get(KEYS[1]).unwrap(), Some(KEYS[1].into()));
     assert_eq!(store.count().unwrap(), 1);

@@ -14,9 +14,9 @@ use crate::log::format::manifest::Manifest;
 use crate::log::format::{MAX_FILE_BYTES, absence, frame, group, id_of};
 use crate::log::recovery::scan::{self, Scan, Verdict};
 use crate::log::segments::used::read_used;
+use crate::maintenance::verify::{Finding, FindingKind};
 use crate::scan::Entry;
 use crate::storage::{Storage, read_exact_at};
-use crate::verify::{Finding, FindingKind};
 
 /// The maximum number of keys in one [`Loss`]. If there are more, `others` is set.
 const MAX_KEYS_OF_A_LOSS: usize = 1_000;
@@ -38,6 +38,8 @@ pub(super) struct Salvage {
     files: Vec<String>,
     keys: HashMap<Vec<u8>, Location>,
     pub(super) records: u64,
+    /// The size of the segments that were read, without their preallocated space.
+    pub(super) log_bytes: u64,
     /// The sequences of all intact records.
     sequences: BTreeSet<u64>,
 }
@@ -88,6 +90,7 @@ impl Salvage {
     fn take(&mut self, name: &str, bytes: &[u8]) {
         let file = self.files.len();
         self.files.push(name.to_owned());
+        self.log_bytes += bytes.len() as u64;
         let mut offset = 0;
         while let Some(start) = scan::next_line(bytes, offset) {
             let line = frame::read_line(&bytes[start..]).expect("a line was found here");
