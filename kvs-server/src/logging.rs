@@ -5,7 +5,7 @@ mod backlog;
 use std::io::{self, IsTerminal as _};
 use std::sync::OnceLock;
 
-use kvs_engine::Repeated;
+use kvs_engine::LogThrottle;
 use kvs_protocol::config::LogConfig;
 use kvs_protocol::names::LogFormat;
 use tracing_subscriber::filter::LevelFilter;
@@ -82,7 +82,7 @@ pub fn start(config: &LogConfig) -> Result<(), ServerError> {
     let _ = FILTER.set(handle);
     let _ = Registry::default().with(filter).with(lines).try_init();
     // Limits the log lines about panics, because a panic that every request triggers must not fill the disk.
-    let faults = Repeated::default();
+    let faults = LogThrottle::default();
     std::panic::set_hook(Box::new(move |panic| {
         if let Some(failed) = faults.count() {
             tracing::error!(failed, "a fault of the server: {panic}");

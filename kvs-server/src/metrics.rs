@@ -16,7 +16,7 @@ mod tls;
 use std::collections::BTreeSet;
 use std::time::UNIX_EPOCH;
 
-use kvs_engine::Repeated;
+use kvs_engine::LogThrottle;
 use kvs_protocol::names::{EngineName, PoolStrategy, SyncMode};
 use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge, TextEncoder};
 use serde_json::json;
@@ -86,7 +86,7 @@ pub(crate) struct ListenerMetrics {
     accepted: IntCounter,
     pub(crate) accept_errors: IntCounter,
     /// Limits the log lines about failed `accept` calls.
-    pub(crate) failed: Repeated,
+    pub(crate) failed: LogThrottle,
     closed: IntCounterVec,
     name: &'static str,
 }
@@ -120,7 +120,7 @@ impl Metrics {
                 open: open.with_label_values(&[name]),
                 accepted: accepted.with_label_values(&[name]),
                 accept_errors: accept_errors.with_label_values(&[name]),
-                failed: Repeated::default(),
+                failed: LogThrottle::default(),
                 closed: closed.clone(),
                 name,
             }

@@ -11,7 +11,7 @@ use std::io;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use kvs_engine::Repeated;
+use kvs_engine::LogThrottle;
 use rustls::ServerConfig;
 use tokio::net::TcpStream;
 
@@ -32,7 +32,7 @@ pub(crate) struct Tls {
     config: RwLock<Arc<ServerConfig>>,
     metrics: TlsMetrics,
     /// Limits the log lines, so that a port scanner can't fill the disk.
-    failed: Repeated,
+    failed: LogThrottle,
 }
 
 impl Tls {
@@ -43,7 +43,7 @@ impl Tls {
     pub(crate) fn load(settings: TlsSettings, metrics: TlsMetrics) -> Result<Arc<Self>, ServerError> {
         let (config, validity) = load_files(&settings)?;
         metrics.serves(validity);
-        Ok(Arc::new(Self { settings, config: RwLock::new(config), metrics, failed: Repeated::default() }))
+        Ok(Arc::new(Self { settings, config: RwLock::new(config), metrics, failed: LogThrottle::default() }))
     }
 
     /// Reads the files again. New connections use the new files; open connections continue.

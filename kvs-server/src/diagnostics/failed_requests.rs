@@ -3,7 +3,7 @@
 //!
 //! Invariants: no line contains a key or a value; each error code is logged at most once in ten seconds.
 
-use kvs_engine::Repeated;
+use kvs_engine::LogThrottle;
 use kvs_protocol::{ErrorCode, RequestId, WireError};
 
 use crate::metrics::is_failure;
@@ -22,7 +22,7 @@ pub(crate) struct RequestName {
 
 /// Limits the log lines for each error code, in the order of [`ErrorCode::ALL`].
 #[derive(Debug, Default)]
-pub(crate) struct FailedRequests([Repeated; ErrorCode::ALL.len()]);
+pub(crate) struct FailedRequests([LogThrottle; ErrorCode::ALL.len()]);
 
 impl FailedRequests {
     /// Logs a failed request, if the server caused the failure and is not shutting down. Further failures with the same
@@ -31,7 +31,7 @@ impl FailedRequests {
         if !is_failure(error.code) || error.code == ErrorCode::ShuttingDown {
             return;
         }
-        let Some(failed) = self.0.get(error.code as usize).and_then(Repeated::count) else { return };
+        let Some(failed) = self.0.get(error.code as usize).and_then(LogThrottle::count) else { return };
         let RequestName { connection, request, id } = name();
         let (op, code, id) = (operation.as_str(), error.code.as_str(), id.as_ref().map(tracing::field::display));
         // These errors end when the load decreases or space is freed.

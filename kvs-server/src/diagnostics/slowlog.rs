@@ -19,7 +19,7 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use kvs_engine::Repeated;
+use kvs_engine::LogThrottle;
 use kvs_protocol::{ErrorCode, RequestId};
 use serde_json::{Value, json};
 
@@ -69,7 +69,7 @@ pub(crate) struct SlowRequest {
 pub(crate) struct SlowLog {
     /// The latest requests. The lock is held only to add a request or to copy the list.
     last: Mutex<Last>,
-    logged: Repeated,
+    logged: LogThrottle,
 }
 
 #[derive(Debug, Default)]

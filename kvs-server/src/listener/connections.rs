@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use kvs_engine::Repeated;
+use kvs_engine::LogThrottle;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
@@ -21,7 +21,7 @@ pub(crate) struct Connections {
     /// Notified when the last connection was removed.
     emptied: Notify,
     /// Limits the log lines about idle clients that were disconnected to make room for new clients.
-    idle_closed: Repeated,
+    idle_closed: LogThrottle,
 }
 
 #[derive(Default)]

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, PoisonError, RwLock};
 
-use kvs_engine::Repeated;
+use kvs_engine::LogThrottle;
 use kvs_protocol::resp::Clients;
 use tokio::sync::Notify;
 
@@ -33,7 +33,7 @@ pub(crate) struct Shared {
     pub(crate) failed_requests: FailedRequests,
     pub(crate) unsupported: UnsupportedCommands,
     /// Limits the log lines about connections that were closed because their clients did not read responses in time.
-    pub(crate) unread_closed: Repeated,
+    pub(crate) unread_closed: LogThrottle,
     /// The connections that use RESP.
     pub(crate) resp_clients: Arc<Clients>,
 }
@@ -57,7 +57,7 @@ impl Shared {
             fatal_error: Notify::new(),
             failed_requests: FailedRequests::default(),
             unsupported: UnsupportedCommands::default(),
-            unread_closed: Repeated::default(),
+            unread_closed: LogThrottle::default(),
             resp_clients: Arc::default(),
         })
     }
