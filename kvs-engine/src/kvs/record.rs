@@ -81,7 +81,7 @@ pub(crate) fn append_field(payload: &mut Vec<u8>, name: &str, bytes: &[u8]) {
     match std::str::from_utf8(bytes) {
         Ok(text) => {
             payload.extend_from_slice(b"\":");
-            serde_json::to_writer(&mut *payload, text).expect("a string can be serialized as JSON");
+            append_string(payload, text);
         }
         Err(_) => {
             payload.extend_from_slice(b"64\":\"");
@@ -91,6 +91,24 @@ pub(crate) fn append_field(payload: &mut Vec<u8>, name: &str, bytes: &[u8]) {
             payload.push(b'"');
         }
     }
+}
+
+/// Appends a JSON string exactly as serde_json writes it. serde_json examines one byte at a time, which takes 12 % of
+/// the instructions of a set, so it is used only for text with control characters.
+fn append_string(payload: &mut Vec<u8>, text: &str) {
+    let bytes = text.as_bytes();
+    if bytes.iter().fold(false, |has_control, byte| has_control | (*byte < b' ')) {
+        return serde_json::to_writer(payload, text).expect("a string can be serialized as JSON");
+    }
+    payload.push(b'"');
+    let mut copied = 0;
+    for place in memchr::memchr2_iter(b'"', b'\\', bytes) {
+        payload.extend_from_slice(&bytes[copied..place]);
+        payload.push(b'\\');
+        copied = place;
+    }
+    payload.extend_from_slice(&bytes[copied..]);
+    payload.push(b'"');
 }
 
 /// Combines several records into one batch record. A single record is returned unchanged.

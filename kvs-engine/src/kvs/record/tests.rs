@@ -146,3 +146,14 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn strings_are_written_as_serde_json_writes_them() {
+    for character in ('\0'..='\u{ff}').chain(['\u{2028}', '\u{1f600}']) {
+        for text in [String::new(), character.to_string(), format!("\"a\\\\{character}b\"")] {
+            let mut written = Vec::new();
+            append_string(&mut written, &text);
+            assert_eq!(written, serde_json::to_vec(&text).unwrap(), "{text:?}");
+        }
+    }
+}

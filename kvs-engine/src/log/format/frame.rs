@@ -152,10 +152,10 @@ fn read_prefix(prefix: &[u8]) -> Option<(usize, u64, u16, u32)> {
     if [prefix[8], prefix[17], prefix[34], prefix[39]] != [b' '; 4] {
         return None;
     }
-    let checksum = u32::try_from(get_hex(&prefix[0..8])?).ok()?;
-    let length = usize::try_from(get_hex(&prefix[9..17])?).ok()?;
-    let sequence = get_hex(&prefix[18..34])?;
-    let lag = u16::try_from(get_hex(&prefix[35..39])?).ok()?;
+    let word = |place: usize| get_hex(*prefix[place..].first_chunk()?);
+    let (checksum, length) = (word(0)?, usize::try_from(word(9)?).ok()?);
+    let sequence = u64::from(word(18)?) << 32 | u64::from(word(26)?);
+    let lag = u16::try_from(get_hex([b'0', b'0', b'0', b'0', prefix[35], prefix[36], prefix[37], prefix[38]])?).ok()?;
     Some((length, sequence, lag, checksum))
 }
 
@@ -166,27 +166,23 @@ fn put_hex(field: &mut [u8], mut number: u64) {
     }
 }
 
-/// Parses a number in strict lower-case hexadecimal, of at most 16 digits.
-fn get_hex(field: &[u8]) -> Option<u64> {
-    let (mut number, mut all) = (0_u64, 0_u8);
-    for digit in field {
-        let value = DIGITS[usize::from(*digit)];
-        all |= value;
-        number = number << 4 | u64::from(value);
+/// Parses eight lower-case hexadecimal digits. All digits are converted at once, because a loop over them takes 7 % of
+/// the instructions of a get or a set.
+fn get_hex(digits: [u8; 8]) -> Option<u32> {
+    /// A one in each byte.
+    const ONES: u64 = u64::MAX / 255;
+    let text = u64::from_be_bytes(digits);
+    // A letter has bit 6 set, and its value is 9 more than its low four bits.
+    let values = ((text & (15 * ONES)) + 9 * (text >> 6 & ONES)) & (15 * ONES);
+    // The text is valid if writing the values gives the same text.
+    let letters = (values + 6 * ONES) >> 4 & ONES;
+    if values + u64::from(b'0') * ONES + u64::from(b'a' - b'0' - 10) * letters != text {
+        return None;
     }
-    (all < 16).then_some(number)
+    let pairs = (values | values >> 4) & 0x00ff_00ff_00ff_00ff;
+    let halves = (pairs | pairs >> 8) & 0x0000_ffff_0000_ffff;
+    u32::try_from((halves | halves >> 16) & 0xffff_ffff).ok()
 }
-
-/// The value of each byte as a hexadecimal digit; 255 if it is not one.
-const DIGITS: [u8; 256] = {
-    let mut digits = [u8::MAX; 256];
-    let mut value = 0;
-    while value < 16 {
-        digits[b"0123456789abcdef"[value as usize] as usize] = value;
-        value += 1;
-    }
-    digits
-};
 
 #[cfg(test)]
 mod tests {
@@ -196,6 +192,17 @@ mod tests {
         let mut bytes = Vec::new();
         append_line(&mut bytes, sequence, durable, payload.as_bytes());
         bytes
+    }
+
+    #[test]
+    fn only_lower_case_hexadecimal_digits_are_parsed() {
+        for (place, byte) in (0..8).flat_map(|place| (0..=u8::MAX).map(move |byte| (place, byte))) {
+            let mut digits = *b"09af3c7e";
+            digits[place] = byte;
+            let is_digit = matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+            let expected = is_digit.then(|| u32::from_str_radix(str::from_utf8(&digits).unwrap(), 16).unwrap());
+            assert_eq!(get_hex(digits), expected, "{digits:?}");
+        }
     }
 
     #[test]
