@@ -81,14 +81,14 @@ monitoring:
     enabled: false
     # Labels of the PodMonitor, for the podMonitorSelector of your Prometheus, often {release: NAME}.
     labels: {}
-    # How often it asks, such as 15s.
+    # Scrape interval, such as 15s.
     interval: 15s
   serviceMonitor:
     # Create a ServiceMonitor and its Service, instead of the PodMonitor.
     enabled: false
     # Labels of the ServiceMonitor, for the serviceMonitorSelector of your Prometheus, often {release: NAME}.
     labels: {}
-    # How often it asks, such as 15s.
+    # Scrape interval, such as 15s.
     interval: 15s
   rules:
     # Create a PrometheusRule with the alerts of files/kvs.rules.yaml.
@@ -96,7 +96,7 @@ monitoring:
     # Labels of the PrometheusRule, for the ruleSelector of your Prometheus.
     labels: {}
     # URL of the runbooks. Each alert links to this URL with its name in lower case as the fragment.
-    runbooks: docs/runbooks.md
+    runbooks: https://kvs.aryavarth.io/docs/runbooks.md
   dashboards:
     # Create a ConfigMap for each dashboard, which Grafana's sidecar loads.
     enabled: false

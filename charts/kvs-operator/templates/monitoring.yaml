@@ -71,7 +71,8 @@ metadata:
   labels:
     {{- include "kvs-operator.labelsWith" (dict "labels" .rules.labels "root" $) | nindent 4 }}
 spec:
-  {{- $.Files.Get "files/kvs.rules.yaml" | replace "runbook_url: docs/runbooks.md" (printf "runbook_url: %s" (default "docs/runbooks.md" .rules.runbooks)) | nindent 2 }}
+  {{- $shipped := printf "%s/docs/runbooks.md" $.Chart.Home }}
+  {{- $.Files.Get "files/kvs.rules.yaml" | replace $shipped (default $shipped .rules.runbooks) | nindent 2 }}
 ---
 {{- end }}
 {{- if (.dashboards).enabled }}

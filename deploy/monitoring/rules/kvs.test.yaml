@@ -24,7 +24,7 @@ tests:
         severity: critical
       exp_annotations:
         description: All scrapes of shop/orders-0 have failed for 1 minute.
-        runbook_url: docs/runbooks.md#kvsdown
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsdown
         summary: Prometheus can't scrape a server.
   - eval_time: 5m
     alertname: KvsMetricsAbsent
@@ -184,7 +184,7 @@ tests:
         severity: critical
       exp_annotations:
         description: All scrapes of a:9090 have failed for 1 minute.
-        runbook_url: docs/runbooks.md#kvsdown
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsdown
         summary: Prometheus can't scrape a server.
   - eval_time: 5m
     alertname: KvsMetricsAbsent
@@ -325,7 +325,7 @@ tests:
         severity: warning
       exp_annotations:
         description: Prometheus has no target with the job kvs-server, so problems there go unnoticed.
-        runbook_url: docs/runbooks.md#kvsmetricsabsent
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsmetricsabsent
         summary: Prometheus has no targets for the servers or for the operators.
   - eval_time: 15m
     alertname: KvsDown
@@ -516,7 +516,7 @@ tests:
         severity: warning
       exp_annotations:
         description: Prometheus has no target with the job kvs-operator, so problems there go unnoticed.
-        runbook_url: docs/runbooks.md#kvsmetricsabsent
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsmetricsabsent
         summary: Prometheus has no targets for the servers or for the operators.
   - eval_time: 15m
     alertname: KvsDown
@@ -748,7 +748,7 @@ tests:
         severity: warning
       exp_annotations:
         description: Prometheus scraped shop/orders within the last 6 hours and has no target for it any more. More stores run without being scraped than 6 hours ago.
-        runbook_url: docs/runbooks.md#kvsstoreunwatched
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsstoreunwatched
         summary: A running store is no longer scraped.
   - eval_time: 40m
     alertname: KvsDown
@@ -979,7 +979,7 @@ tests:
         severity: warning
       exp_annotations:
         description: Prometheus scraped shop/orders within the last 6 hours and has no target for it any more. More stores run without being scraped than 6 hours ago.
-        runbook_url: docs/runbooks.md#kvsstoreunwatched
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsstoreunwatched
         summary: A running store is no longer scraped.
   - eval_time: 440m
     alertname: KvsDown
@@ -1172,7 +1172,7 @@ tests:
         severity: warning
       exp_annotations:
         description: Prometheus scraped shop/orders within the last 6 hours and has no target for it any more. More stores run without being scraped than 6 hours ago.
-        runbook_url: docs/runbooks.md#kvsstoreunwatched
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsstoreunwatched
         summary: A running store is no longer scraped.
   - eval_time: 40m
     alertname: KvsDown
@@ -1359,7 +1359,7 @@ tests:
         severity: critical
       exp_annotations:
         description: shop/orders-0 has been running without being ready for 5 minutes.
-        runbook_url: docs/runbooks.md#kvsnotready
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsnotready
         summary: A server is running but not ready.
   - eval_time: 10m
     alertname: KvsMetricsAbsent
@@ -1522,7 +1522,7 @@ tests:
         severity: critical
       exp_annotations:
         description: Reads and writes on shop/orders-0 have failed for 2 minutes because most members of the store are down or unreachable.
-        runbook_url: docs/runbooks.md#kvsnoleader
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsnoleader
         summary: A replicated store has no leader.
   - eval_time: 10m
     alertname: KvsMetricsAbsent
@@ -1694,7 +1694,7 @@ tests:
         severity: warning
       exp_annotations:
         description: For 10 minutes, shop/orders has had only as many working members as it needs for a majority.
-        runbook_url: docs/runbooks.md#kvsquorumatrisk
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsquorumatrisk
         summary: A replicated store stops if it loses another member.
   - eval_time: 15m
     alertname: KvsMetricsAbsent
@@ -1901,7 +1901,7 @@ tests:
         severity: warning
       exp_annotations:
         description: orders-2 in the namespace 'shop' has lacked more than 1,000 log entries for 10 minutes. The store may stop if it loses another member.
-        runbook_url: docs/runbooks.md#kvsmemberbehind
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsmemberbehind
         summary: A member of a replicated store lacks many log entries.
   - eval_time: 15m
     alertname: KvsMetricsAbsent
@@ -2091,7 +2091,7 @@ tests:
         severity: warning
       exp_annotations:
         description: orders-2 in the namespace 'shop' has lacked more than 1,000 log entries for 10 minutes. The store may stop if it loses another member.
-        runbook_url: docs/runbooks.md#kvsmemberbehind
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsmemberbehind
         summary: A member of a replicated store lacks many log entries.
   - eval_time: 15m
     alertname: KvsMetricsAbsent
@@ -2263,7 +2263,7 @@ tests:
         severity: critical
       exp_annotations:
         description: shop/orders fails far more than 0.1 % of its requests, and at least 10 requests.
-        runbook_url: docs/runbooks.md#kvserrorbudgetburn
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvserrorbudgetburn
         summary: At the current error rate, a store uses up its monthly error budget within days.
   - eval_time: 15m
     alertname: KvsMetricsAbsent
@@ -2431,7 +2431,7 @@ tests:
         severity: critical
       exp_annotations:
         description: shop/orders fails far more than 0.1 % of its requests, and at least 10 requests.
-        runbook_url: docs/runbooks.md#kvserrorbudgetburn
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvserrorbudgetburn
         summary: At the current error rate, a store uses up its monthly error budget within days.
   - eval_time: 15m
     alertname: KvsMetricsAbsent
@@ -2565,7 +2565,7 @@ tests:
         severity: critical
       exp_annotations:
         description: shop/orders fails far more than 0.1 % of its requests, and at least 10 requests.
-        runbook_url: docs/runbooks.md#kvserrorbudgetburn
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvserrorbudgetburn
         summary: At the current error rate, a store uses up its monthly error budget within days.
   - eval_time: 115m
     alertname: KvsMetricsAbsent
@@ -2701,7 +2701,7 @@ tests:
         severity: warning
       exp_annotations:
         description: shop/orders has failed more than 0.1 % of its requests for days.
-        runbook_url: docs/runbooks.md#kvserrorbudgetslowburn
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvserrorbudgetslowburn
         summary: At the current error rate, a store uses up its monthly error budget.
   - eval_time: 70m
     alertname: KvsMetricsAbsent
@@ -2871,7 +2871,7 @@ tests:
         severity: critical
       exp_annotations:
         description: Far more than 1 % of the requests to shop/orders, and at least 10 requests, take longer than 82 ms.
-        runbook_url: docs/runbooks.md#kvslatencybudgetburn
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvslatencybudgetburn
         summary: At the current rate of slow requests, a store uses up its monthly latency budget within days.
   - eval_time: 15m
     alertname: KvsDown
@@ -3056,7 +3056,7 @@ tests:
         severity: critical
       exp_annotations:
         description: Far more than 1 % of the requests to shop/orders, and at least 10 requests, take longer than 82 ms.
-        runbook_url: docs/runbooks.md#kvslatencybudgetburn
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvslatencybudgetburn
         summary: At the current rate of slow requests, a store uses up its monthly latency budget within days.
   - eval_time: 15m
     alertname: KvsDown
@@ -3207,7 +3207,7 @@ tests:
         severity: warning
       exp_annotations:
         description: More than 1 % of the requests to shop/orders have taken longer than 82 ms for days.
-        runbook_url: docs/runbooks.md#kvslatencybudgetslowburn
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvslatencybudgetslowburn
         summary: At the current rate of slow requests, a store uses up its monthly latency budget.
   - eval_time: 70m
     alertname: KvsDown
@@ -3394,7 +3394,7 @@ tests:
         severity: critical
       exp_annotations:
         description: A client of shop/orders-0 has been waiting for more than 30 s for a request that usually takes milliseconds.
-        runbook_url: docs/runbooks.md#kvsrequestshang
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsrequestshang
         summary: Requests hang without a response.
   - eval_time: 10m
     alertname: KvsMetricsAbsent
@@ -3558,7 +3558,7 @@ tests:
         severity: warning
       exp_annotations:
         description: 1 % of the fsyncs of shop/orders-0 take longer than 100 ms.
-        runbook_url: docs/runbooks.md#kvsfsyncslow
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsfsyncslow
         summary: The disk is slow to make writes durable.
   - eval_time: 20m
     alertname: KvsDown
@@ -3774,7 +3774,7 @@ tests:
         severity: critical
       exp_annotations:
         description: 1 % of the fsyncs of shop/orders-0 take longer than 400 ms, and at least 10 did within the last hour.
-        runbook_url: docs/runbooks.md#kvsfsyncveryslow
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsfsyncveryslow
         summary: The disk is extremely slow to make writes durable.
   - eval_time: 20m
     alertname: KvsDown
@@ -3984,7 +3984,7 @@ tests:
         severity: warning
       exp_annotations:
         description: Writes to shop/orders-0 wait for space in the log more than 20 % of the time.
-        runbook_url: docs/runbooks.md#kvswritestalls
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvswritestalls
         summary: Writes arrive faster than the disk can handle.
   - eval_time: 20m
     alertname: KvsDown
@@ -4162,7 +4162,7 @@ tests:
         severity: critical
       exp_annotations:
         description: A write or an fsync of shop/orders-0 failed within the last hour. The server then acknowledges no further writes, exits and restarts.
-        runbook_url: docs/runbooks.md#kvsstorefailed
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsstorefailed
         summary: A server exited because of a disk failure.
   - eval_time: 5m
     alertname: KvsMetricsAbsent
@@ -4357,7 +4357,7 @@ tests:
         severity: critical
       exp_annotations:
         description: shop/orders-0 found a record with a wrong checksum, or a log file that compaction can't read.
-        runbook_url: docs/runbooks.md#kvscorruption
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvscorruption
         summary: An acknowledged record is damaged on disk.
   - eval_time: 10m
     alertname: KvsDown
@@ -4550,7 +4550,7 @@ tests:
         severity: critical
       exp_annotations:
         description: shop/orders-0 found a record with a wrong checksum, or a log file that compaction can't read.
-        runbook_url: docs/runbooks.md#kvscorruption
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvscorruption
         summary: An acknowledged record is damaged on disk.
   - eval_time: 30m
     alertname: KvsDown
@@ -4728,7 +4728,7 @@ tests:
         severity: warning
       exp_annotations:
         description: A request to shop/orders-0 failed with an internal error. The server's log has the details.
-        runbook_url: docs/runbooks.md#kvsinternalerrors
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsinternalerrors
         summary: A server had an internal error.
   - eval_time: 10m
     alertname: KvsDown
@@ -4921,7 +4921,7 @@ tests:
         severity: critical
       exp_annotations:
         description: The volume of shop/orders-0 is full. Writes are refused; reads and removals still work.
-        runbook_url: docs/runbooks.md#kvsreadonly
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsreadonly
         summary: A store refuses writes because its volume is full.
   - eval_time: 10m
     alertname: KvsDown
@@ -5090,7 +5090,7 @@ tests:
         severity: critical
       exp_annotations:
         description: shop/orders-0 still has the files open, and they are lost when it exits. Take a backup before you do anything else.
-        runbook_url: docs/runbooks.md#kvsdatafilesmissing
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsdatafilesmissing
         summary: Another program removed data files of a running server.
   - eval_time: 10m
     alertname: KvsDown
@@ -5285,7 +5285,7 @@ tests:
         severity: warning
       exp_annotations:
         description: Less than 15 % of the volume of shop/orders-0 is free.
-        runbook_url: docs/runbooks.md#kvsdiskspacelow
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsdiskspacelow
         summary: A volume is nearly full.
   - eval_time: 20m
     alertname: KvsDown
@@ -5461,7 +5461,7 @@ tests:
         severity: warning
       exp_annotations:
         description: At the growth rate of the last hour, the volume of shop/orders-0 will be full within 4 hours.
-        runbook_url: docs/runbooks.md#kvsdiskwillfill
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsdiskwillfill
         summary: A volume will be full within 4 hours.
   - eval_time: 60m
     alertname: KvsDown
@@ -5635,7 +5635,7 @@ tests:
         severity: warning
       exp_annotations:
         description: Compactions of shop/orders-0 have been failing for 15 minutes, so the log keeps growing.
-        runbook_url: docs/runbooks.md#kvscompactionfailing
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvscompactionfailing
         summary: Compaction keeps failing.
   - eval_time: 30m
     alertname: KvsDown
@@ -5821,7 +5821,7 @@ tests:
         severity: warning
       exp_annotations:
         description: The log of shop/orders-0 has enough reclaimable space to start a compaction, but none has finished for 15 minutes.
-        runbook_url: docs/runbooks.md#kvscompactionstuck
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvscompactionstuck
         summary: Compaction is due but makes no progress.
   - eval_time: 40m
     alertname: KvsDown
@@ -6012,7 +6012,7 @@ tests:
         severity: warning
       exp_annotations:
         description: More than 70 % of the log of shop/orders-0 is reclaimable space. Compaction does not keep up.
-        runbook_url: docs/runbooks.md#kvsspaceamplification
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsspaceamplification
         summary: Most of a log is reclaimable space.
   - eval_time: 60m
     alertname: KvsDown
@@ -6219,7 +6219,7 @@ tests:
         severity: warning
       exp_annotations:
         description: The pool sharedQueue of shop/orders-0 is busy more than 90 % of the time, and 1 % of its jobs wait longer than 41 ms.
-        runbook_url: docs/runbooks.md#kvspoolsaturated
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvspoolsaturated
         summary: A thread pool is overloaded, and requests wait for it.
   - eval_time: 20m
     alertname: KvsDown
@@ -6404,7 +6404,7 @@ tests:
         severity: warning
       exp_annotations:
         description: The pool rayon of shop/orders-0 refuses requests with the error busy.
-        runbook_url: docs/runbooks.md#kvspoolrejectingwork
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvspoolrejectingwork
         summary: A thread pool is full and refuses requests.
   - eval_time: 20m
     alertname: KvsDown
@@ -6583,7 +6583,7 @@ tests:
         severity: warning
       exp_annotations:
         description: A job of the pool inline of shop/orders-0 panicked, which is a bug. The server's log has the location.
-        runbook_url: docs/runbooks.md#kvspoolpanics
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvspoolpanics
         summary: A job of a server panicked.
   - eval_time: 10m
     alertname: KvsDown
@@ -6780,7 +6780,7 @@ tests:
         severity: warning
       exp_annotations:
         description: 10 % of the timers of shop/orders-0 are more than 50 ms late. Requests wait as long before the server reads them.
-        runbook_url: docs/runbooks.md#kvscpusaturated
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvscpusaturated
         summary: A server gets too little CPU time.
   - eval_time: 20m
     alertname: KvsMetricsAbsent
@@ -6964,7 +6964,7 @@ tests:
         severity: warning
       exp_annotations:
         description: shop/orders-0 uses more than 85 % of its connections. At the limit, new clients have to wait.
-        runbook_url: docs/runbooks.md#kvsconnectionsnearlimit
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsconnectionsnearlimit
         summary: A server is close to its connection limit.
   - eval_time: 15m
     alertname: KvsDown
@@ -7164,7 +7164,7 @@ tests:
         severity: critical
       exp_annotations:
         description: shop/orders-0 has been at its connection limit for 5 minutes. New clients wait until another client disconnects.
-        runbook_url: docs/runbooks.md#kvsconnectionsexhausted
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsconnectionsexhausted
         summary: A server has reached its connection limit.
   - eval_time: 15m
     alertname: KvsDown
@@ -7362,7 +7362,7 @@ tests:
         severity: critical
       exp_annotations:
         description: shop/orders-0 can't accept connections, usually because it has no free file descriptors.
-        runbook_url: docs/runbooks.md#kvsaccepterrors
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsaccepterrors
         summary: Clients can't connect.
   - eval_time: 15m
     alertname: KvsDown
@@ -7563,7 +7563,7 @@ tests:
         severity: warning
       exp_annotations:
         description: shop/orders-0 uses more than 90 % of its file descriptors.
-        runbook_url: docs/runbooks.md#kvsdescriptorslow
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsdescriptorslow
         summary: A server has hardly any file descriptors left.
   - eval_time: 15m
     alertname: KvsDown
@@ -7760,7 +7760,7 @@ tests:
         severity: warning
       exp_annotations:
         description: Large requests and responses of shop/orders-0 use more than 90 % of their memory limit. Beyond the limit, requests fail with the error busy.
-        runbook_url: docs/runbooks.md#kvslargerequestsfillmemory
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvslargerequestsfillmemory
         summary: Large requests use nearly all the memory reserved for them.
   - eval_time: 15m
     alertname: KvsDown
@@ -7958,7 +7958,7 @@ tests:
         severity: warning
       exp_annotations:
         description: shop/orders-0 has refused more than one token every 5 seconds for 10 minutes.
-        runbook_url: docs/runbooks.md#kvsauthfailures
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsauthfailures
         summary: A client sends unknown tokens.
   - eval_time: 20m
     alertname: KvsDown
@@ -8157,7 +8157,7 @@ tests:
         severity: warning
       exp_annotations:
         description: shop/orders-0 has refused more than one request every 5 seconds for 10 minutes because the client has no token or lacks a role.
-        runbook_url: docs/runbooks.md#kvsrequestsforbidden
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsrequestsforbidden
         summary: Clients send requests that they have no permission for.
   - eval_time: 20m
     alertname: KvsDown
@@ -8358,7 +8358,7 @@ tests:
         severity: warning
       exp_annotations:
         description: More TLS handshakes with shop/orders-0 fail than succeed. The server's log has the reason.
-        runbook_url: docs/runbooks.md#kvshandshakesfailing
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvshandshakesfailing
         summary: Most TLS handshakes fail.
   - eval_time: 20m
     alertname: KvsDown
@@ -8555,7 +8555,7 @@ tests:
         severity: warning
       exp_annotations:
         description: The certificate of shop/orders-0 expires within two weeks. More than 80 % of its lifetime has passed, and it has not been renewed.
-        runbook_url: docs/runbooks.md#kvscertificateexpiressoon
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvscertificateexpiressoon
         summary: A server's certificate expires within two weeks.
   - eval_time: 30m
     alertname: KvsDown
@@ -8769,7 +8769,7 @@ tests:
         severity: critical
       exp_annotations:
         description: The certificate of shop/orders-0 expires within two days or has expired. Clients refuse an expired certificate.
-        runbook_url: docs/runbooks.md#kvscertificateexpires
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvscertificateexpires
         summary: A server's certificate expires within two days or has expired.
   - eval_time: 30m
     alertname: KvsDown
@@ -8981,7 +8981,7 @@ tests:
         severity: warning
       exp_annotations:
         description: shop/orders-0 failed to reload its configuration, certificates or tokens and keeps the previous ones. Its log has the reason.
-        runbook_url: docs/runbooks.md#kvsconfigreloadfailed
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsconfigreloadfailed
         summary: A server could not reload its configuration.
   - eval_time: 15m
     alertname: KvsDown
@@ -9173,7 +9173,7 @@ tests:
         severity: critical
       exp_annotations:
         description: shop/orders-0 has started three times within 15 minutes.
-        runbook_url: docs/runbooks.md#kvsrestarting
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsrestarting
         summary: A server or an operator keeps restarting.
   - eval_time: 15m
     alertname: KvsMetricsAbsent
@@ -9350,7 +9350,7 @@ tests:
         severity: critical
       exp_annotations:
         description: shop/orders-0 has started three times within 15 minutes.
-        runbook_url: docs/runbooks.md#kvsrestarting
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsrestarting
         summary: A server or an operator keeps restarting.
   - eval_time: 15m
     alertname: KvsMetricsAbsent
@@ -9506,7 +9506,7 @@ tests:
         severity: critical
       exp_annotations:
         description: a:9090 has started three times within 15 minutes.
-        runbook_url: docs/runbooks.md#kvsrestarting
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsrestarting
         summary: A server or an operator keeps restarting.
   - eval_time: 15m
     alertname: KvsMetricsAbsent
@@ -9682,7 +9682,7 @@ tests:
         severity: critical
       exp_annotations:
         description: kvs-system/kvs-operator-0 has started three times within 15 minutes.
-        runbook_url: docs/runbooks.md#kvsrestarting
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsrestarting
         summary: A server or an operator keeps restarting.
   - eval_time: 15m
     alertname: KvsMetricsAbsent
@@ -9855,7 +9855,7 @@ tests:
         severity: warning
       exp_annotations:
         description: shop/orders-0 has started six times within 6 hours.
-        runbook_url: docs/runbooks.md#kvsrestartsoften
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsrestartsoften
         summary: A server or an operator restarts often.
   - eval_time: 170m
     alertname: KvsMetricsAbsent
@@ -10031,7 +10031,7 @@ tests:
         severity: warning
       exp_annotations:
         description: Some scrapes of shop/orders-0 fail, so alerts about it may be late or missing.
-        runbook_url: docs/runbooks.md#kvsscrapesfailing
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsscrapesfailing
         summary: Some scrapes of a server or an operator fail.
   - eval_time: 25m
     alertname: KvsMetricsAbsent
@@ -10200,7 +10200,7 @@ tests:
         severity: warning
       exp_annotations:
         description: An upgrade in the namespace 'shop' has been incomplete for an hour or longer.
-        runbook_url: docs/runbooks.md#kvsversionskew
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsversionskew
         summary: Servers of different versions run in one namespace.
   - eval_time: 80m
     alertname: KvsDown
@@ -10397,7 +10397,7 @@ tests:
         severity: critical
       exp_annotations:
         description: All scrapes of the job kvs-operator fail in the namespace 'kvs-system'. Stores keep serving requests, but changes to them are not applied.
-        runbook_url: docs/runbooks.md#kvsoperatordown
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsoperatordown
         summary: No operator is running in an installation.
   - eval_time: 10m
     alertname: KvsDown
@@ -10583,7 +10583,7 @@ tests:
         severity: critical
       exp_annotations:
         description: All scrapes of the job kvs-operator fail in the namespace 'kvs-system'. Stores keep serving requests, but changes to them are not applied.
-        runbook_url: docs/runbooks.md#kvsoperatordown
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsoperatordown
         summary: No operator is running in an installation.
   - eval_time: 10m
     alertname: KvsDown
@@ -10758,7 +10758,7 @@ tests:
         severity: critical
       exp_annotations:
         description: All scrapes of the job kvs-operator fail in the namespace 'kvs-system'. Stores keep serving requests, but changes to them are not applied.
-        runbook_url: docs/runbooks.md#kvsoperatordown
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsoperatordown
         summary: No operator is running in an installation.
   - eval_time: 30m
     alertname: KvsDown
@@ -10957,7 +10957,7 @@ tests:
         severity: critical
       exp_annotations:
         description: No operator in kvs-system holds the lease. Stores keep serving requests, but changes to them are not applied.
-        runbook_url: docs/runbooks.md#kvsoperatornoleader
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsoperatornoleader
         summary: Operators are running without a leader.
   - eval_time: 10m
     alertname: KvsDown
@@ -11138,7 +11138,7 @@ tests:
         severity: critical
       exp_annotations:
         description: More than one operator in kvs-system reports that it holds the lease. They may overwrite each other's changes.
-        runbook_url: docs/runbooks.md#kvsoperatortwoleaders
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsoperatortwoleaders
         summary: Two operators act as leader.
   - eval_time: 10m
     alertname: KvsDown
@@ -11370,7 +11370,7 @@ tests:
         store_namespace: shop
       exp_annotations:
         description: shop/orders has not served requests for 10 minutes. Run kubectl describe kvsstore for the reason.
-        runbook_url: docs/runbooks.md#kvsstorenotready
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsstorenotready
         summary: A store is unavailable.
   - eval_time: 14m
     alertname: KvsMetricsAbsent
@@ -11555,7 +11555,7 @@ tests:
         severity: warning
       exp_annotations:
         description: The operator in kvs-system can't apply a part of a store's spec. Run kubectl get kvsstores -A to find the store.
-        runbook_url: docs/runbooks.md#kvsstoredegraded
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsstoredegraded
         summary: A store serves requests but differs from its spec.
   - eval_time: 30m
     alertname: KvsDown
@@ -11725,7 +11725,7 @@ tests:
         severity: warning
       exp_annotations:
         description: Reconciles of the operator kvs-system/kvs-operator-0 keep failing. Its log and the conditions of the stores have the reason.
-        runbook_url: docs/runbooks.md#kvsoperatorreconcileerrors
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsoperatorreconcileerrors
         summary: Reconciles of an operator keep failing.
   - eval_time: 30m
     alertname: KvsDown
@@ -11904,7 +11904,7 @@ tests:
         severity: warning
       exp_annotations:
         description: The operator kvs-system/kvs-operator-0 keeps retrying resources that it can't reconcile. Run kubectl get kvsstores,kvsbackups,kvsbackupschedules -A to find them.
-        runbook_url: docs/runbooks.md#kvsoperatorstoresfailing
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsoperatorstoresfailing
         summary: The operator can't reconcile a resource.
   - eval_time: 30m
     alertname: KvsDown
@@ -12086,7 +12086,7 @@ tests:
         severity: warning
       exp_annotations:
         description: Watches of the operator kvs-system/kvs-operator-0 have kept failing for 15 minutes. Its log has the kinds of resources and the reason.
-        runbook_url: docs/runbooks.md#kvsoperatorwatcherrors
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsoperatorwatcherrors
         summary: The operator does not receive changes from the API server.
   - eval_time: 40m
     alertname: KvsDown
@@ -12293,7 +12293,7 @@ tests:
         severity: warning
       exp_annotations:
         description: A KvsBackup managed by the operator in kvs-system has failed. Run kubectl get kvsbackups -A to find it and the reason.
-        runbook_url: docs/runbooks.md#kvsbackupfailed
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsbackupfailed
         summary: A backup failed, and the store has no newer complete backup.
   - eval_time: 10m
     alertname: KvsDown
@@ -12484,7 +12484,7 @@ tests:
         severity: warning
       exp_annotations:
         description: A KvsBackupSchedule managed by the operator in kvs-system keeps backups with another storeId. Run kubectl describe kvsbackupschedules -A to find them.
-        runbook_url: docs/runbooks.md#kvsbackupstorereplaced
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsbackupstorereplaced
         summary: A store was lost, replaced or restored, and backups of the former store are kept.
   - eval_time: 10m
     alertname: KvsDown
@@ -12679,7 +12679,7 @@ tests:
         severity: warning
       exp_annotations:
         description: A KvsBackupSchedule managed by the operator in kvs-system has missed two scheduled times, or its schedule is invalid. Run kubectl get kvsbackupschedules -A to find it.
-        runbook_url: docs/runbooks.md#kvsbackuplate
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsbackuplate
         summary: The last complete backup of a store is older than its schedule allows.
   - eval_time: 70m
     alertname: KvsDown
@@ -12868,7 +12868,7 @@ tests:
         severity: warning
       exp_annotations:
         description: A KvsBackupSchedule managed by the operator in kvs-system has missed two scheduled times, or its schedule is invalid. Run kubectl get kvsbackupschedules -A to find it.
-        runbook_url: docs/runbooks.md#kvsbackuplate
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsbackuplate
         summary: The last complete backup of a store is older than its schedule allows.
   - eval_time: 70m
     alertname: KvsDown

@@ -18,7 +18,9 @@ pub use alerts::ALERTS;
 pub use recorded::RECORDED;
 pub use unit_tests::unit_tests;
 
-/// Path of the runbooks in the repository. The chart replaces it by a URL.
+/// The project's site, which is the `home` of the chart kvs-operator. charts/check fails if the two differ.
+const HOME: &str = "https://kvs.aryavarth.io";
+/// The path of the runbooks, in the repository and on the project's site.
 pub const RUNBOOKS: &str = "docs/runbooks.md";
 
 /// How soon an administrator must react.
@@ -213,10 +215,10 @@ pub fn company(name: &str) -> BTreeSet<&'static str> {
     company
 }
 
-/// The path or URL of an alert's runbook.
+/// The URL of an alert's runbook. The chart value `monitoring.rules.runbooks` replaces the part before the fragment.
 #[must_use]
 pub fn runbook(alert: &str) -> String {
-    format!("{RUNBOOKS}#{}", alert.to_ascii_lowercase())
+    format!("{HOME}/{RUNBOOKS}#{}", alert.to_ascii_lowercase())
 }
 
 /// An expression as Prometheus reads it, with its times divided by `scale`.
