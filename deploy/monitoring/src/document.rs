@@ -6,39 +6,26 @@ use kvs_protocol::metric::{Kind, Metric};
 
 use crate::dashboards;
 use crate::metrics::{PROCESS, uses};
-use crate::rules::{ALERTS, RECORDED, RUNBOOKS, Severity};
+use crate::rules::{ALERTS, RECORDED};
 
 /// The text of docs/metrics.md.
 #[must_use]
 pub fn metrics() -> String {
     let mut text = String::from(
         "# Metrics\n\n<!-- Made by deploy/generate; change its source instead. -->\n\n\
-         Server and operator export Prometheus metrics under `/metrics` on their admin ports (`--admin-addr`, port 9090 in a pod). \
-         All\nvalues are in base units. Each label has a fixed set of values. A server has at most 600 series, a member of a replicated store 610.\n\n\
-         The alert rules are in deploy/monitoring/rules, and [the runbooks](runbooks.md) have a section for each alert. The \
-         Grafana\ndashboards are in deploy/dashboards; [dashboards.md](dashboards.md) has pictures of them.\n\n\
-         The engine `sled` has no metrics for keys, live and dead bytes, files, index, checkpoints, compactions and stalls.\n",
+         Look up the Prometheus metrics of server and operator. Start with [the five to watch](production.md#monitoring), the \
+         [dashboards](dashboards.md)\nand the [alerts](troubleshooting.md), whose rules are in deploy/monitoring/rules.\n\n\
+         * Both programs export `/metrics` on their admin ports (`--admin-addr`; port 9090 in a pod).\n\
+         * All values are in base units, and each label has a fixed set of values.\n\
+         * A server has at most 600 series, and a member of a replicated store at most 610.\n\
+         * The engine `sled` has no metrics for keys, live and reclaimable bytes, files, index, checkpoints, compactions and \
+         stalls.\n",
     );
     section(&mut text, "Server", kvs_server::catalogue::ALL);
     section(&mut text, "Operator", kvs_operator::metrics::catalogue::ALL);
     text.push_str("\n## Process\n\nServer and operator also export these metrics of their process: ");
     let names: Vec<String> = PROCESS.iter().map(|name| format!("`{name}`")).collect();
     let _ = writeln!(text, "{}.", names.join(", "));
-    text.push_str("\n## Alerts\n\n| alert | severity | problem |\n|---|---|---|\n");
-    for alert in ALERTS {
-        let severity = match alert.severity {
-            Severity::Page => "critical",
-            Severity::Ticket => "warning",
-        };
-        let file = RUNBOOKS.trim_start_matches("docs/");
-        let _ = writeln!(
-            text,
-            "| [{}]({file}#{}) | {severity} | {} |",
-            alert.name,
-            alert.name.to_ascii_lowercase(),
-            alert.summary
-        );
-    }
     text
 }
 
@@ -47,9 +34,9 @@ pub fn metrics() -> String {
 pub fn dashboards() -> String {
     let mut text = String::from(
         "# Dashboards\n\n<!-- Made by deploy/generate; change its source instead. -->\n\n\
-         The Grafana dashboards are in deploy/dashboards. With `monitoring.dashboards.enabled`, the chart kvs-operator creates a \
-         ConfigMap for\neach, which Grafana's sidecar loads. The pictures show a server under load and an operator whose API \
-         server sometimes fails\n(`tests/bin/dashboards`).\n",
+         Watch stores and the operator in Grafana. Import the files in deploy/dashboards, or [let the \
+         chart](production.md#monitoring) create a\nConfigMap for each, which Grafana's sidecar loads. The pictures show a server \
+         under load, and an operator whose API server sometimes fails.\n",
     );
     for dashboard in dashboards::ALL {
         let _ = write!(
