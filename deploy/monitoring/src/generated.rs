@@ -21,8 +21,8 @@ pub fn files() -> Vec<(String, String)> {
         ),
     ];
     for dashboard in dashboards::ALL {
-        for folder in ["deploy/dashboards", &format!("{CHART}/dashboards")] {
-            files.push((format!("{folder}/{}.json", dashboard.name), dashboard.json()));
+        for directory in ["deploy/dashboards", &format!("{CHART}/dashboards")] {
+            files.push((format!("{directory}/{}.json", dashboard.name), dashboard.json()));
         }
     }
     files

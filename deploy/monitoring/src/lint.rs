@@ -16,7 +16,7 @@ const RUNBOOKS: &str = include_str!("../../../docs/runbooks.md");
 /// The parts that the runbook of each alert must have.
 const SECTIONS: [&str; 4] = ["Meaning", "Impact", "Diagnosis", "Mitigation"];
 /// Metrics without a panel or an alert, for manual queries.
-const BY_HAND: [&str; 3] =
+const FOR_MANUAL_QUERIES: [&str; 3] =
     ["kvs_config_last_reload_success_timestamp_seconds", "kvs_log_lines_lost_total", "kvs_server_info"];
 
 /// All problems.
@@ -47,7 +47,8 @@ fn expressions() -> Vec<(String, &'static str)> {
 
 fn catalogues() -> Vec<String> {
     let mut names = BTreeSet::new();
-    let twice = all().filter(|metric| !names.insert(metric.name)).map(|metric| format!("{} comes twice", metric.name));
+    let twice =
+        all().filter(|metric| !names.insert(metric.name)).map(|metric| format!("{} is listed twice", metric.name));
     let mut problems: Vec<String> = twice.collect();
     problems.extend(all().filter_map(|metric| metric.check().err()));
     problems
@@ -63,10 +64,10 @@ fn registrations() -> Vec<String> {
     ] {
         let listed: BTreeSet<&str> = catalogue.iter().map(|metric| metric.name).collect();
         problems.extend(
-            listed.difference(&registered).map(|name| format!("the {program} lists {name} and registers it nowhere")),
+            listed.difference(&registered).map(|name| format!("the {program} lists {name} but does not register it")),
         );
         problems.extend(
-            registered.difference(&listed).map(|name| format!("the {program} registers {name} and does not list it")),
+            registered.difference(&listed).map(|name| format!("the {program} registers {name} but does not list it")),
         );
     }
     problems
@@ -84,7 +85,7 @@ fn unused_metrics() -> Vec<String> {
     let mut problems = Vec::new();
     for metric in all() {
         let used = expressions.iter().any(|(_, expression)| uses(expression, metric));
-        match (used, BY_HAND.contains(&metric.name)) {
+        match (used, FOR_MANUAL_QUERIES.contains(&metric.name)) {
             (false, false) => problems.push(format!("{} is in no panel, rule or alert", metric.name)),
             (true, true) => problems.push(format!("{} is listed for manual queries only, but is used", metric.name)),
             (true, false) | (false, true) => {}
@@ -161,7 +162,7 @@ fn pages(text: &str) -> Vec<String> {
     let mut problems = Vec::new();
     for alert in ALERTS {
         let Some(page) = pages.get(alert.name) else {
-            problems.push(format!("docs/runbooks.md has no page for {}", alert.name));
+            problems.push(format!("docs/runbooks.md has no section for {}", alert.name));
             continue;
         };
         for title in SECTIONS {

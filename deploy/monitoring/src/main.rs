@@ -22,7 +22,7 @@ enum Command {
     /// Check the sources, and write all generated files into a directory, with the same paths as in the repository
     Generate {
         /// The directory
-        folder: PathBuf,
+        directory: PathBuf,
     },
     /// Print the rules with all durations divided by a number, for fast tests
     Rules {
@@ -39,7 +39,7 @@ enum Command {
         #[arg(long, default_value_t = 60)]
         seconds: u32,
         /// The directory for the pictures
-        folder: PathBuf,
+        directory: PathBuf,
     },
 }
 
@@ -56,21 +56,21 @@ fn main() -> ExitCode {
 
 fn run(command: Command) -> io::Result<()> {
     match command {
-        Command::Generate { folder } => {
+        Command::Generate { directory } => {
             let problems = lint::problems();
             if !problems.is_empty() {
                 return Err(io::Error::other(format!("nothing was written:\n  {}", problems.join("\n  "))));
             }
             for (path, text) in generated::files() {
-                write(&folder.join(path), &text)?;
+                write(&directory.join(path), &text)?;
             }
         }
         Command::Rules { scale } => io::stdout().lock().write_all(rules::rule_file(scale).as_bytes())?,
-        Command::Pictures { prometheus, seconds, folder } => {
+        Command::Pictures { prometheus, seconds, directory } => {
             let api = Api::new(prometheus);
             for dashboard in dashboards::ALL {
                 let picture = picture::draw(dashboard, &api, seconds).map_err(io::Error::other)?;
-                write(&folder.join(format!("{}.svg", dashboard.name)), &picture)?;
+                write(&directory.join(format!("{}.svg", dashboard.name)), &picture)?;
             }
         }
     }

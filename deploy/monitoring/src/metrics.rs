@@ -56,7 +56,7 @@ pub fn uses(expression: &str, metric: &Metric) -> bool {
 pub fn bucket(name: &str, number: u16) -> String {
     let metric = all().find(|metric| metric.name == name).expect("the histogram is in the catalogue");
     let kvs_protocol::metric::Kind::Histogram { first, factor, count } = metric.kind else {
-        panic!("{name} is no histogram")
+        panic!("{name} is not a histogram")
     };
     assert!(usize::from(number) < count, "{name} has {count} buckets");
     (first * factor.powi(number.into())).to_string()

@@ -20,7 +20,7 @@ const HEAD: f64 = 40.0;
 /// The number of points in a line.
 const POINTS: u32 = 120;
 /// The maximum number of series names under a panel: two lines with up to three names each.
-const MOST_NAMES: usize = 6;
+const MAX_NAMES: usize = 6;
 /// The maximum width of a character in a name, in pixels.
 const LETTER: f64 = 5.1;
 /// The maximum number of steps on a scale.
@@ -130,10 +130,12 @@ fn draw_lines(svg: &mut String, panel: &Panel, found: &[(String, Series)], times
             let _ = write!(path, "{letter}{:.1} {:.1}", x_of(*time, times), y_of(*value));
         }
         let _ = writeln!(svg, "<path d=\"{path}\" fill=\"none\" stroke=\"{colour}\" stroke-width=\"1.5\"/>");
-        draw_name(svg, (place, columns), name, colour);
+        if place < MAX_NAMES {
+            draw_name(svg, (place, columns), name, colour);
+        }
     }
-    if found.len() > MOST_NAMES {
-        draw_name(svg, (MOST_NAMES, columns), &format!("and {} more", found.len() - MOST_NAMES), "#fff");
+    if found.len() > MAX_NAMES {
+        draw_name(svg, (MAX_NAMES, columns), &format!("and {} more", found.len() - MAX_NAMES), "#fff");
     }
 }
 
@@ -173,7 +175,7 @@ fn draw_times(svg: &mut String, (from, to): (f64, f64)) {
 fn in_order(found: &[(String, Series)]) -> Vec<&(String, Series)> {
     let most = |(_, series): &(String, Series)| series.points.iter().map(|(_, value)| *value).fold(0.0, f64::max);
     let mut order: Vec<_> = found.iter().collect();
-    if order.len() > MOST_NAMES {
+    if order.len() > MAX_NAMES {
         order.sort_by(|one, other| most(other).total_cmp(&most(one)));
     }
     order
@@ -181,9 +183,6 @@ fn in_order(found: &[(String, Series)]) -> Vec<&(String, Series)> {
 
 /// Draws the name of a series at its place in the legend.
 fn draw_name(svg: &mut String, (place, columns): (usize, usize), name: &str, colour: &str) {
-    if place > MOST_NAMES || (place == MOST_NAMES && !name.starts_with("and ")) {
-        return;
-    }
     let width = (WIDTH - 12.0) / columns as f64;
     let x = 10.0 + (place % columns) as f64 * width;
     let y = HEIGHT - FOOT + 28.0 + (place / columns) as f64 * 13.0;

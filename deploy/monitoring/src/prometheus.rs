@@ -13,11 +13,11 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 /// The time limit of a query.
-const ANSWER_LIMIT: Duration = Duration::from_secs(20);
+const RESPONSE_LIMIT: Duration = Duration::from_secs(20);
 /// The time limit for a start, with a margin for a busy machine.
 const START_LIMIT: Duration = Duration::from_secs(60);
 /// The maximum number of ports to try.
-const MOST_STARTS: u32 = 3;
+const MAX_STARTS: u32 = 3;
 /// The message that Prometheus logs if its port is in use.
 const PORT_IS_TAKEN: &str = "address already in use";
 
@@ -58,8 +58,9 @@ pub fn tool(program: &'static str) -> Result<PathBuf, Error> {
     let usual = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
     let usual = usual.or_else(|| std::env::var_os("HOME").map(|home| Path::new(&home).join(".cache")));
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders = named.chain(usual.map(|cache| cache.join("aryavarth-kvs/tools"))).chain(std::env::split_paths(&path));
-    folders.map(|folder| folder.join(program)).find(|file| file.is_file()).ok_or(Error::Missing { program })
+    let directories =
+        named.chain(usual.map(|cache| cache.join("aryavarth-kvs/tools"))).chain(std::env::split_paths(&path));
+    directories.map(|directory| directory.join(program)).find(|file| file.is_file()).ok_or(Error::Missing { program })
 }
 
 /// A target to scrape.
@@ -87,9 +88,9 @@ impl Prometheus {
     ///
     /// # Errors
     /// [`Error::Missing`], [`Error::Start`], [`Error::Io`].
-    pub fn start(folder: &Path, targets: &[Target], rules: &str) -> Result<Self, Error> {
-        fs::write(folder.join("rules.yaml"), rules)?;
-        Self::start_with(folder, &configuration(targets))
+    pub fn start(directory: &Path, targets: &[Target], rules: &str) -> Result<Self, Error> {
+        fs::write(directory.join("rules.yaml"), rules)?;
+        Self::start_with(directory, &configuration(targets))
     }
 
     /// Starts a Prometheus with a configuration, whose other files must exist in the directory. Waits until each known
@@ -97,25 +98,25 @@ impl Prometheus {
     ///
     /// # Errors
     /// As [`start`](Self::start).
-    pub fn start_with(folder: &Path, configuration: &str) -> Result<Self, Error> {
+    pub fn start_with(directory: &Path, configuration: &str) -> Result<Self, Error> {
         let program = tool("prometheus")?;
-        fs::write(folder.join("prometheus.yaml"), configuration)?;
+        fs::write(directory.join("prometheus.yaml"), configuration)?;
         let mut starts = 0;
         loop {
             starts += 1;
-            match Self::start_once(&program, folder) {
-                Err(Error::Start { log }) if starts < MOST_STARTS && log.contains(PORT_IS_TAKEN) => {}
+            match Self::start_once(&program, directory) {
+                Err(Error::Start { log }) if starts < MAX_STARTS && log.contains(PORT_IS_TAKEN) => {}
                 started => return started,
             }
         }
     }
 
-    fn start_once(program: &Path, folder: &Path) -> Result<Self, Error> {
+    fn start_once(program: &Path, directory: &Path) -> Result<Self, Error> {
         // Another program may take the port before Prometheus does, so try several.
         let addr = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
-        let log = folder.join("prometheus.log");
+        let log = directory.join("prometheus.log");
         let child = Command::new(program)
-            .current_dir(folder)
+            .current_dir(directory)
             .args(["--config.file=prometheus.yaml", "--storage.tsdb.path=data", "--log.level=warn"])
             // The default would delay the first scrape by five seconds.
             .arg("--scrape.discovery-reload-interval=100ms")
@@ -271,8 +272,8 @@ impl Api {
 
     /// Sends a GET request and returns the body.
     fn get(&self, path: &str) -> Result<String, Error> {
-        let mut stream = TcpStream::connect_timeout(&self.addr, ANSWER_LIMIT)?;
-        stream.set_read_timeout(Some(ANSWER_LIMIT))?;
+        let mut stream = TcpStream::connect_timeout(&self.addr, RESPONSE_LIMIT)?;
+        stream.set_read_timeout(Some(RESPONSE_LIMIT))?;
         // HTTP/1.0: the body is not chunked and ends with the connection.
         write!(stream, "GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", self.addr)?;
         let mut bytes = Vec::new();

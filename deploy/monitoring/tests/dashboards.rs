@@ -2,7 +2,7 @@
 //! server under load and an operator's metrics. A query without a result fails the test unless the result may be empty.
 //! The test also checks the metrics with promtool, counts the series and measures the duration of scrapes.
 //!
-//! With `KVS_PICTURES=FOLDER`, it draws the servers' dashboards into this directory after half a minute of load. The
+//! With `KVS_PICTURES=DIRECTORY`, it draws the servers' dashboards into this directory after half a minute of load. The
 //! tests of the alerts draw the operator's dashboard, because they run a real operator.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
@@ -24,7 +24,7 @@ use kvs_monitoring::prometheus::{Prometheus, tool};
 use kvs_monitoring::rules::rule_file;
 use kvs_operator::resource::KvsStore;
 use serde_json::json;
-use support::{Background, Operator, PATIENCE, Server, get, say, until};
+use support::{Background, Operator, Server, WAIT_LIMIT, get, say, until};
 use tempfile::tempdir;
 
 /// The maximum number of series of a server.
@@ -76,7 +76,7 @@ fn stores() -> reflector::Store<KvsStore> {
 
 #[test]
 fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
-    let folder = tempdir().unwrap();
+    let directory = tempdir().unwrap();
     let drawn = std::env::var_os("KVS_PICTURES");
     let arguments = [
         "--pool",
@@ -97,8 +97,8 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
         drop(load);
         server.kill();
         server.run();
-        let mut carts = Server::start("carts", None, None, &["--auth-tokens", "{folder}/tokens"]);
-        std::fs::write(carts.folder().join("tokens"), "0123456789abcdef0123456789abcdef\n").unwrap();
+        let mut carts = Server::start("carts", None, None, &["--auth-tokens", "{directory}/tokens"]);
+        std::fs::write(carts.directory().join("tokens"), "0123456789abcdef0123456789abcdef\n").unwrap();
         carts.run();
         carts
     });
@@ -109,7 +109,7 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
     let mut targets = vec![server.target(), operator.target()];
     targets.extend(group.iter().map(Server::target));
     targets.extend(carts.as_ref().map(Server::target));
-    let prometheus = Prometheus::start(folder.path(), &targets, &rule_file(60)).unwrap();
+    let prometheus = Prometheus::start(directory.path(), &targets, &rule_file(60)).unwrap();
 
     // Reads, overwrites that make compaction necessary, and some failing requests.
     let load = [
@@ -142,7 +142,7 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
         (!runs.is_empty()).then_some(())
     });
     // Retry, because a scrape or a rule may be late.
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_LIMIT;
     let questions = loop {
         work(Instant::now(), Duration::from_secs(1));
         let mut asked = ask::everything(&prometheus.api, 60, "5s").unwrap();
@@ -162,10 +162,10 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
         assert!(Instant::now() < deadline, "queries without a result:\n{}", asked.silent.join("\n"));
     };
 
-    if let Some(folder) = drawn {
+    if let Some(directory) = drawn {
         for dashboard in dashboards::ALL.iter().filter(|dashboard| dashboard.job == "kvs-server") {
             let text = picture::draw(dashboard, &prometheus.api, 30).unwrap();
-            std::fs::write(Path::new(&folder).join(format!("{}.svg", dashboard.name)), text).unwrap();
+            std::fs::write(Path::new(&directory).join(format!("{}.svg", dashboard.name)), text).unwrap();
         }
     } else {
         let text = picture::draw(dashboards::ALL[0], &prometheus.api, 5).unwrap();

@@ -16,7 +16,7 @@ const REMOVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A group of processes with a memory limit.
 #[derive(Debug)]
 pub struct ControlGroup {
-    folder: PathBuf,
+    directory: PathBuf,
     is_v2: bool,
 }
 
@@ -31,9 +31,9 @@ impl ControlGroup {
         if is_v2 {
             fs::write(root.join("cgroup.subtree_control"), "+memory")?;
         }
-        let folder = root.join(format!("{name}-{}", std::process::id()));
-        fs::create_dir(&folder)?;
-        let group = Self { folder, is_v2 };
+        let directory = root.join(format!("{name}-{}", std::process::id()));
+        fs::create_dir(&directory)?;
+        let group = Self { directory, is_v2 };
         if let Some(bytes) = limit_bytes {
             group.write(if is_v2 { "memory.max" } else { "memory.limit_in_bytes" }, &bytes.to_string())?;
             if is_v2 {
@@ -47,7 +47,7 @@ impl ControlGroup {
     /// The file into which a process writes its pid, or `0`, to join the group.
     #[must_use]
     pub fn door(&self) -> PathBuf {
-        self.folder.join("cgroup.procs")
+        self.directory.join("cgroup.procs")
     }
 
     /// The current anonymous memory of the group in bytes, including pages that a fork has copied.
@@ -72,18 +72,18 @@ impl ControlGroup {
     /// If the kernel does not report it.
     pub fn highest_bytes(&self) -> io::Result<u64> {
         let name = if self.is_v2 { "memory.peak" } else { "memory.max_usage_in_bytes" };
-        let text = fs::read_to_string(self.folder.join(name))?;
+        let text = fs::read_to_string(self.directory.join(name))?;
         text.trim().parse().map_err(|_| io::Error::new(io::ErrorKind::InvalidData, text))
     }
 
     fn number(&self, file: &str, name: &str) -> io::Result<u64> {
-        let text = fs::read_to_string(self.folder.join(file))?;
+        let text = fs::read_to_string(self.directory.join(file))?;
         let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.trim().parse().ok());
         value.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, format!("no {name} in {file}: {text}")))
     }
 
     fn write(&self, file: &str, text: &str) -> io::Result<()> {
-        fs::write(self.folder.join(file), text)
+        fs::write(self.directory.join(file), text)
     }
 }
 
@@ -91,7 +91,7 @@ impl Drop for ControlGroup {
     fn drop(&mut self) {
         let began = Instant::now();
         // The group stays busy for a moment after its process was killed.
-        while fs::remove_dir(&self.folder).is_err() && self.folder.exists() && began.elapsed() < REMOVE_TIMEOUT {
+        while fs::remove_dir(&self.directory).is_err() && self.directory.exists() && began.elapsed() < REMOVE_TIMEOUT {
             std::thread::sleep(Duration::from_millis(10));
         }
     }

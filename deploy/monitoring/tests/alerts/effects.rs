@@ -118,8 +118,8 @@ impl Drop for Filling {
 }
 
 /// Finds these bytes in the files of a directory, and flips a bit in them.
-pub fn flip_a_bit(folder: &Path, bytes: &[u8]) {
-    for entry in fs::read_dir(folder).unwrap() {
+pub fn flip_a_bit(directory: &Path, bytes: &[u8]) {
+    for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         if !path.is_file() {
             continue;
@@ -131,11 +131,11 @@ pub fn flip_a_bit(folder: &Path, bytes: &[u8]) {
             return file.sync_all().unwrap();
         }
     }
-    panic!("no file in {} contains the bytes", folder.display());
+    panic!("no file in {} contains the bytes", directory.display());
 }
 
 /// Creates a certificate and its key. The certificate expires at midnight of a day in the notation of `date`.
-pub fn certificate(folder: &Path, until: &str) -> (PathBuf, PathBuf) {
+pub fn certificate(directory: &Path, until: &str) -> (PathBuf, PathBuf) {
     let output = Command::new("date").args(["-u", "-d", until, "+%Y %m %d"]).output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
     let numbers: Vec<i32> = text.split_whitespace().map(|word| word.parse().unwrap()).collect();
@@ -145,7 +145,7 @@ pub fn certificate(folder: &Path, until: &str) -> (PathBuf, PathBuf) {
     let key = rcgen::KeyPair::generate().unwrap();
     let certificate = params.self_signed(&key).unwrap();
     let name = until.replace(' ', "-");
-    let (cert, key_file) = (folder.join(format!("{name}.pem")), folder.join(format!("{name}-key.pem")));
+    let (cert, key_file) = (directory.join(format!("{name}.pem")), directory.join(format!("{name}-key.pem")));
     fs::write(&cert, certificate.pem()).unwrap();
     fs::write(&key_file, key.serialize_pem()).unwrap();
     (cert, key_file)

@@ -41,7 +41,7 @@ pub struct Scene {
     pub full: Option<LoopMount>,
     /// Another file system that is filled up slowly.
     pub filling: Option<LoopMount>,
-    pub folder: PathBuf,
+    pub directory: PathBuf,
 }
 
 pub fn plain(scene: &Scene, name: &'static str, arguments: &[&str]) -> Server {
@@ -50,15 +50,15 @@ pub fn plain(scene: &Scene, name: &'static str, arguments: &[&str]) -> Server {
 
 /// A server with TLS. Its certificate expires at midnight of a day in the notation of `date`.
 pub fn with_certificate(scene: &Scene, name: &'static str, until: &str) -> Server {
-    let (cert, key) = certificate(&scene.folder, until);
+    let (cert, key) = certificate(&scene.directory, until);
     let (cert, key) = (cert.display().to_string(), key.display().to_string());
     plain(scene, name, &["--tls-cert", &cert, "--tls-key", &key])
 }
 
 /// A server that requires a token.
 pub fn with_token(scene: &Scene, name: &'static str) -> Server {
-    let server = plain(scene, name, &["--auth-tokens", "{folder}/tokens"]);
-    fs::write(server.folder().join("tokens"), "0123456789abcdef0123456789abcdef\n").unwrap();
+    let server = plain(scene, name, &["--auth-tokens", "{directory}/tokens"]);
+    fs::write(server.directory().join("tokens"), "0123456789abcdef0123456789abcdef\n").unwrap();
     server
 }
 
@@ -160,10 +160,10 @@ const SERVERS: &[Fault] = &[
             // A clean shutdown writes a checkpoint, so that the next start does not read the record.
             server.signal(Signal::TERM);
             server.wait();
-            flip_a_bit(&server.folder().join("data"), b"<7>vvvv");
+            flip_a_bit(&server.directory().join("data"), b"<7>vvvv");
             server.run();
-            let answer = server.ask("{\"get\":{\"key\":\"k7\"}}\n").unwrap();
-            assert!(answer.contains("corruption"), "{answer}");
+            let response = server.ask("{\"get\":{\"key\":\"k7\"}}\n").unwrap();
+            assert!(response.contains("corruption"), "{response}");
             Box::new(())
         },
     },
@@ -212,8 +212,8 @@ const SERVERS: &[Fault] = &[
             true
         },
         server: |scene| {
-            let folder = scene.filling.as_ref().unwrap().folder().join("data");
-            Server::start("filling-disk", Some(&folder), None, &[])
+            let directory = scene.filling.as_ref().unwrap().folder().join("data");
+            Server::start("filling-disk", Some(&directory), None, &[])
         },
         // A file of another program on the same volume grows.
         begin: |server| Box::new(Filling::start(server.data().join("../elsewhere"), 130, 500_000)),
@@ -234,8 +234,8 @@ const SERVERS: &[Fault] = &[
         end: heal,
         server: |_| panicking::server("panicking"),
         begin: |server| {
-            let answer = server.ask("{\"set\":{\"key\":\"panic\",\"value\":\"v\"}}\n").unwrap();
-            assert!(answer.contains("internal"), "{answer}");
+            let response = server.ask("{\"set\":{\"key\":\"panic\",\"value\":\"v\"}}\n").unwrap();
+            assert!(response.contains("internal"), "{response}");
             Box::new(())
         },
     },
@@ -268,17 +268,17 @@ const SERVERS: &[Fault] = &[
         name: "bad-config",
         alerts: &["KvsConfigReloadFailed"],
         end: |server| {
-            fs::write(server.folder().join("kvs.yaml"), "limits: {queueJobs: 100}\n").unwrap();
+            fs::write(server.directory().join("kvs.yaml"), "limits: {queueJobs: 100}\n").unwrap();
             server.signal(Signal::HUP);
             true
         },
         server: |scene| {
-            let server = plain(scene, "bad-config", &["--config", "{folder}/kvs.yaml"]);
-            fs::write(server.folder().join("kvs.yaml"), "limits: {queueJobs: 100}\n").unwrap();
+            let server = plain(scene, "bad-config", &["--config", "{directory}/kvs.yaml"]);
+            fs::write(server.directory().join("kvs.yaml"), "limits: {queueJobs: 100}\n").unwrap();
             server
         },
         begin: |server| {
-            fs::write(server.folder().join("kvs.yaml"), "limits: {queueJbos: 100}\n").unwrap();
+            fs::write(server.directory().join("kvs.yaml"), "limits: {queueJbos: 100}\n").unwrap();
             server.signal(Signal::HUP);
             Box::new(())
         },
@@ -291,8 +291,8 @@ const SERVERS: &[Fault] = &[
             true
         },
         server: |scene| {
-            let folder = scene.full.as_ref().unwrap().folder().join("data");
-            Server::start("full-disk", Some(&folder), None, &["--compaction-threshold-bytes", "1073741824"])
+            let directory = scene.full.as_ref().unwrap().folder().join("data");
+            Server::start("full-disk", Some(&directory), None, &["--compaction-threshold-bytes", "1073741824"])
         },
         begin: |server| {
             // A file of another program takes all space except the store's ballast. The store itself does not fill the
@@ -316,8 +316,8 @@ const SERVERS: &[Fault] = &[
         server: |scene| plain(scene, "failed-sync", &[]),
         begin: |server| {
             server.fault("fail");
-            let answer = server.ask("{\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n").unwrap_or_default();
-            assert!(answer.is_empty() || answer.contains("poisoned"), "{answer}");
+            let response = server.ask("{\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n").unwrap_or_default();
+            assert!(response.is_empty() || response.contains("poisoned"), "{response}");
             server.wait();
             // The server is started again, as by a supervisor.
             server.fault("");

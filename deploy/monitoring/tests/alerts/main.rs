@@ -1,5 +1,5 @@
 //! Tests the alerts with real faults. A real Prometheus scrapes real servers and evaluates the shipped rules, with all
-//! times divided by sixty. Each fault must raise its alerts, and no other alert of severity page may fire unless these
+//! times divided by sixty. Each fault must raise its alerts, and no other critical alert may fire unless these
 //! alerts name it. The alerts must resolve after the fault.
 //!
 //! The short version runs three faults, `KVS_TORTURE=full` (make torture-alerts) runs all of them.
@@ -29,19 +29,19 @@ use kvs_monitoring::rules::{ALERTS, Severity, company, milliseconds, rule_file};
 use kvs_monitoring::{dashboards, picture};
 use kvs_torture::{FileSystem, LoopMount, is_full};
 use support::kubernetes::{Kubernetes, OperatorProcess};
-use support::{Operator, PATIENCE, Server, disk_library, say, until};
+use support::{Operator, Server, WAIT_LIMIT, disk_library, say, until};
 use tempfile::tempdir;
 
 /// The divisor for all times in the rules.
 const SCALE: u32 = 60;
 /// The time without faults at the start of a run.
-const CALM: Duration = Duration::from_secs(4);
+const WARM_UP: Duration = Duration::from_secs(4);
 /// The time for which a fault continues after its last alert, so that late alerts also fire.
-const AFTERWARDS: Duration = Duration::from_secs(20);
+const EXTRA_FAULT_TIME: Duration = Duration::from_secs(20);
 /// Alerts with ranges of hours or days. They resolve only minutes after their fault, even with scaled times.
-const LOOK_FAR_BACK: [&str; 3] = ["KvsErrorBudgetSlowBurn", "KvsLatencyBudgetSlowBurn", "KvsRestartsOften"];
+const LONG_RANGE_ALERTS: [&str; 3] = ["KvsErrorBudgetSlowBurn", "KvsLatencyBudgetSlowBurn", "KvsRestartsOften"];
 /// Alerts that are not about a single server. Separate tests cover them.
-const OF_NO_SERVER: [&str; 13] = [
+const NON_SERVER_ALERTS: [&str; 13] = [
     "KvsMetricsAbsent",
     "KvsStoreUnwatched",
     "KvsOperatorDown",
@@ -57,9 +57,9 @@ const OF_NO_SERVER: [&str; 13] = [
     "KvsBackupLate",
 ];
 /// Alerts of replicated stores. members.rs tests them.
-const OF_GROUPS: [&str; 3] = ["KvsNoLeader", "KvsQuorumAtRisk", "KvsMemberBehind"];
+const REPLICATION_ALERTS: [&str; 3] = ["KvsNoLeader", "KvsQuorumAtRisk", "KvsMemberBehind"];
 /// Alerts that fire correctly if the disk of the test machine is nearly full.
-const OF_THE_MACHINE: [&str; 2] = ["KvsDiskSpaceLow", "KvsDiskWillFill"];
+const HOST_DISK_ALERTS: [&str; 2] = ["KvsDiskSpaceLow", "KvsDiskWillFill"];
 /// Servers whose data is on a separate volume.
 const OWN_VOLUME: [&str; 2] = ["full-disk", "filling-disk"];
 /// Alerts that fire if scrapes fail, which also happens if the test machine is overloaded.
@@ -94,7 +94,7 @@ fn machine_is_too_slow(prometheus: &Prometheus) -> bool {
 /// The faults of the short version. None needs root, and each is of a different kind.
 const SHORT: [&str; 3] = ["slow-disk", "bad-config", "flood"];
 /// Faults whose clients use all CPU time of the machine, so that other servers would be slow.
-const HUNGRY: [&str; 3] = ["saturated", "rejecting", "guessing"];
+const CPU_HEAVY: [&str; 3] = ["saturated", "rejecting", "guessing"];
 
 /// A run: several faults at the same time, and their monitoring.
 struct Run<'a> {
@@ -105,12 +105,12 @@ struct Run<'a> {
     raised: BTreeMap<(&'static str, &'static str), Duration>,
     /// All alerts that fired, with their server.
     seen: BTreeSet<(String, String)>,
-    /// Alerts of severity ticket that fired although they are unrelated to the fault of their server.
+    /// Warnings that fired although they are unrelated to the fault of their server.
     strangers: BTreeSet<(String, String)>,
 }
 
 impl Run<'_> {
-    /// Checks the firing alerts once. Fails if an alert belongs to no fault, or if an alert of severity page is
+    /// Checks the firing alerts once. Fails if an alert belongs to no fault, or if a critical alert is
     /// unrelated to the fault of its server.
     fn watch(&mut self) {
         for alert in self.prometheus.api.firing().unwrap() {
@@ -136,7 +136,7 @@ impl Run<'_> {
                     "{name} pages for {store}, but is unrelated to {:?}: {alert:?}",
                     fault.alerts
                 );
-                // On small servers with little load, many faults raise additional tickets. Tickets do not page an
+                // On small servers with little load, many faults raise additional warnings. Warnings do not page an
                 // administrator, so they are only printed.
                 if !is_known {
                     self.strangers.insert((fault.name.to_owned(), name.clone()));
@@ -161,7 +161,7 @@ impl Run<'_> {
 
     /// Whether the test machine may have caused an alert.
     fn is_the_machine(&self, name: &str, store: &str) -> bool {
-        OF_THE_MACHINE.contains(&name) && !OWN_VOLUME.contains(&store)
+        HOST_DISK_ALERTS.contains(&name) && !OWN_VOLUME.contains(&store)
             || SLOW.contains(&name) && machine_is_overloaded()
             || UNREACHABLE.contains(&name) && machine_is_too_slow(&self.prometheus)
     }
@@ -193,32 +193,32 @@ impl Run<'_> {
 }
 
 /// Starts several faults, waits for their alerts, ends the faults, and waits until the alerts have resolved.
-fn prove(faults: &[&Fault]) {
-    let folder = tempdir().unwrap();
+fn run_faults(faults: &[&Fault]) {
+    let directory = tempdir().unwrap();
     let needs = |name: &str| faults.iter().any(|fault| fault.name == name);
     let mount = |megabytes| LoopMount::new(FileSystem::Ext4Ordered, megabytes).unwrap();
     let scene = Scene {
-        library: disk_library(folder.path()),
+        library: disk_library(directory.path()),
         full: needs("full-disk").then(|| mount(64)),
         filling: needs("filling-disk").then(|| mount(260)),
-        folder: folder.path().to_owned(),
+        directory: directory.path().to_owned(),
     };
     let operator = Operator::start();
     let mut servers: Vec<Server> = faults.iter().map(|fault| (fault.server)(&scene)).collect();
     servers.iter_mut().for_each(Server::run);
     let mut targets: Vec<_> = servers.iter().map(Server::target).collect();
     targets.push(operator.target());
-    let prometheus = Prometheus::start(folder.path(), &targets, &rule_file(SCALE)).unwrap();
+    let prometheus = Prometheus::start(directory.path(), &targets, &rule_file(SCALE)).unwrap();
 
     // Certificate alerts fire from the start. All other alerts must resolve first, such as those about missing targets
     // before the first scrapes.
     let is_usual = |alert: &Series| {
         alert.label("kvsstore").ends_with("-certificate")
-            || OF_THE_MACHINE.contains(&alert.label("alertname"))
+            || HOST_DISK_ALERTS.contains(&alert.label("alertname"))
             || UNREACHABLE.contains(&alert.label("alertname")) && machine_is_too_slow(&prometheus)
     };
     until("no alert fires", || prometheus.api.firing().unwrap().iter().all(is_usual).then_some(()));
-    let calm_until = Instant::now() + CALM;
+    let calm_until = Instant::now() + WARM_UP;
     while Instant::now() < calm_until {
         for alert in prometheus.api.firing().unwrap() {
             assert!(is_usual(&alert), "{alert:?} fires without a fault");
@@ -246,10 +246,10 @@ fn prove(faults: &[&Fault]) {
     while !run.missing().is_empty() {
         run.watch();
         let missing = run.missing();
-        assert!(last.elapsed() < PATIENCE, "these alerts did not fire: {missing:?}; these did: {:?}", run.seen);
+        assert!(last.elapsed() < WAIT_LIMIT, "these alerts did not fire: {missing:?}; these did: {:?}", run.seen);
         std::thread::sleep(Duration::from_millis(100));
     }
-    let until_then = Instant::now() + if is_full() { AFTERWARDS } else { Duration::from_secs(2) };
+    let until_then = Instant::now() + if is_full() { EXTRA_FAULT_TIME } else { Duration::from_secs(2) };
     while Instant::now() < until_then {
         run.watch();
         std::thread::sleep(Duration::from_millis(100));
@@ -263,7 +263,7 @@ fn prove(faults: &[&Fault]) {
             ended.extend(fault.alerts.iter().map(|alert| (fault.name, *alert)));
         }
     }
-    ended.retain(|(_, alert)| !LOOK_FAR_BACK.contains(alert));
+    ended.retain(|(_, alert)| !LONG_RANGE_ALERTS.contains(alert));
     let last = Instant::now();
     until("the alerts resolve after their faults", || {
         let firing = run.prometheus.api.firing().unwrap();
@@ -273,7 +273,7 @@ fn prove(faults: &[&Fault]) {
             firing.iter().any(|found| found.label("alertname") == *alert && is_of(found))
         };
         let left: Vec<_> = ended.iter().filter(|one| fires(one)).collect();
-        assert!(last.elapsed() + Duration::from_secs(1) < PATIENCE, "still firing: {left:?}");
+        assert!(last.elapsed() + Duration::from_secs(1) < WAIT_LIMIT, "still firing: {left:?}");
         left.is_empty().then_some(())
     });
     say(&format!(
@@ -288,10 +288,10 @@ fn each_fault_raises_its_alerts_and_no_other() {
     let named = std::env::var("KVS_FAULTS").ok();
     let wanted = |fault: &&Fault| match &named {
         Some(names) => names.split(',').any(|name| name == fault.name),
-        None if is_full() => !HUNGRY.contains(&fault.name),
+        None if is_full() => !CPU_HEAVY.contains(&fault.name),
         None => SHORT.contains(&fault.name),
     };
-    prove(&faults::all().filter(wanted).collect::<Vec<_>>());
+    run_faults(&faults::all().filter(wanted).collect::<Vec<_>>());
 }
 
 /// These faults run apart from the others, because they use all CPU time. That takes long, so only the long version
@@ -299,18 +299,18 @@ fn each_fault_raises_its_alerts_and_no_other() {
 #[test]
 #[ignore = "slow; make torture-alerts runs it"]
 fn overloading_clients_raise_their_alerts_and_no_other() {
-    prove(&faults::all().filter(|fault| HUNGRY.contains(&fault.name)).collect::<Vec<_>>());
+    run_faults(&faults::all().filter(|fault| CPU_HEAVY.contains(&fault.name)).collect::<Vec<_>>());
 }
 
 #[test]
 fn every_alert_has_a_fault() {
-    let others = OF_NO_SERVER.iter().chain(&OF_GROUPS);
+    let others = NON_SERVER_ALERTS.iter().chain(&REPLICATION_ALERTS);
     let known: BTreeSet<&str> = faults::all().flat_map(|fault| fault.alerts).chain(others).copied().collect();
     let all: BTreeSet<&str> = ALERTS.iter().map(|alert| alert.name).collect();
     assert_eq!(known, all);
     let names: BTreeSet<&str> = faults::all().map(|fault| fault.name).collect();
     assert_eq!(names.len(), faults::all().count(), "two faults have the same name");
-    for name in SHORT.iter().chain(&HUNGRY) {
+    for name in SHORT.iter().chain(&CPU_HEAVY) {
         assert!(names.contains(name), "there is no fault {name}");
     }
 }
@@ -321,20 +321,20 @@ const DRAWN_S: u32 = 150;
 /// Tests the operator's alerts with real operators and a failing fake API server. tests/e2e tests the same faults on a
 /// real Kubernetes.
 ///
-/// With `KVS_PICTURES=FOLDER`, the long version draws the operator's dashboard into this directory.
+/// With `KVS_PICTURES=DIRECTORY`, the long version draws the operator's dashboard into this directory.
 #[test]
 fn operators_in_trouble_raise_their_alerts_and_no_other() {
-    let folder = tempdir().unwrap();
+    let directory = tempdir().unwrap();
     let [kubernetes, elsewhere] = [(); 2].map(|()| Kubernetes::start());
     // This operator stands by until its own API server gives it a Lease. This simulates a network partition in which
     // two operators hold a Lease.
     elsewhere.gives_leases(false);
-    let mut leader = OperatorProcess::start("leader", &kubernetes, folder.path());
-    let mut other = OperatorProcess::start("other", &elsewhere, folder.path());
+    let mut leader = OperatorProcess::start("leader", &kubernetes, directory.path());
+    let mut other = OperatorProcess::start("other", &elsewhere, directory.path());
     let mut server = Server::start("beside", None, None, &[]);
     server.run();
     let targets = [leader.target(), other.target(), server.target()];
-    let prometheus = Prometheus::start(folder.path(), &targets, &rule_file(SCALE)).unwrap();
+    let prometheus = Prometheus::start(directory.path(), &targets, &rule_file(SCALE)).unwrap();
     let expect = |wanted: &[&str]| {
         let began = Instant::now();
         let what = if wanted.is_empty() { "no alert fires".to_owned() } else { format!("{wanted:?} fire") };
@@ -354,8 +354,8 @@ fn operators_in_trouble_raise_their_alerts_and_no_other() {
                     "{name} pages, but is unrelated to {wanted:?}: {alert:?}"
                 );
             }
-            let is_well = names.iter().all(|name| OF_THE_MACHINE.contains(name));
-            (if wanted.is_empty() { is_well } else { wanted.iter().all(|name| names.contains(name)) }).then_some(())
+            let is_healthy = names.iter().all(|name| HOST_DISK_ALERTS.contains(name));
+            (if wanted.is_empty() { is_healthy } else { wanted.iter().all(|name| names.contains(name)) }).then_some(())
         });
         say(&format!("{what} after {:.1} s", began.elapsed().as_secs_f64()));
     };
@@ -400,10 +400,10 @@ fn operators_in_trouble_raise_their_alerts_and_no_other() {
         kubernetes.lets_watch(true);
         expect(&[]);
 
-        if let Some(folder) = std::env::var_os("KVS_PICTURES") {
+        if let Some(directory) = std::env::var_os("KVS_PICTURES") {
             for dashboard in dashboards::ALL.iter().filter(|dashboard| dashboard.job == "kvs-operator") {
                 let text = picture::draw(dashboard, &prometheus.api, DRAWN_S).unwrap();
-                fs::write(Path::new(&folder).join(format!("{}.svg", dashboard.name)), text).unwrap();
+                fs::write(Path::new(&directory).join(format!("{}.svg", dashboard.name)), text).unwrap();
             }
         }
     }

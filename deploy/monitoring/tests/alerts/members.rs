@@ -10,14 +10,14 @@ use tempfile::tempdir;
 
 use crate::effects::Insisting;
 use crate::support::{Background, Server, until};
-use crate::{OF_GROUPS, SCALE};
+use crate::{REPLICATION_ALERTS, SCALE};
 
 #[test]
 fn failed_members_raise_the_replication_alerts() {
-    let folder = tempdir().unwrap();
+    let directory = tempdir().unwrap();
     let mut group = Server::group(["member-0", "member-1", "member-2"]);
     let prometheus =
-        Prometheus::start(folder.path(), &group.each_ref().map(Server::target), &rule_file(SCALE)).unwrap();
+        Prometheus::start(directory.path(), &group.each_ref().map(Server::target), &rule_file(SCALE)).unwrap();
     let is_firing = |name: &str| prometheus.api.firing().unwrap().iter().any(|alert| alert.label("alertname") == name);
 
     // Moves the leader to the front of the group.
@@ -25,7 +25,7 @@ fn failed_members_raise_the_replication_alerts() {
         until("a leader is elected", || group.iter().position(|one| one.metric("kvs_replication_leader ") == 1.0));
     group.swap(0, leader);
     let [leader, paused, killed] = &mut group;
-    assert!(!OF_GROUPS.into_iter().any(is_firing));
+    assert!(!REPLICATION_ALERTS.into_iter().any(is_firing));
 
     let writes = Background::start(leader.addr, Wire::JsonLines, vec![Group::sets(4, 1, 1_000)]);
     paused.signal(Signal::STOP);
@@ -44,6 +44,6 @@ fn failed_members_raise_the_replication_alerts() {
 
     paused.signal(Signal::CONT);
     killed.run();
-    until("the replication alerts resolve", || (!OF_GROUPS.into_iter().any(is_firing)).then_some(()));
+    until("the replication alerts resolve", || (!REPLICATION_ALERTS.into_iter().any(is_firing)).then_some(()));
     drop(reads);
 }

@@ -14,11 +14,11 @@ use crate::support::{Operator, Server, until};
 
 #[test]
 fn missing_server_targets_raise_metrics_absent() {
-    let folder = tempdir().unwrap();
+    let directory = tempdir().unwrap();
     let operator = Operator::start();
     // The operator reports one ready store, so Prometheus should have a server target.
     operator.metrics.count_stores_of(ready_stores(1));
-    let prometheus = Prometheus::start(folder.path(), &[operator.target()], &rule_file(SCALE)).unwrap();
+    let prometheus = Prometheus::start(directory.path(), &[operator.target()], &rule_file(SCALE)).unwrap();
     until_it_fires(&prometheus, "KvsMetricsAbsent");
 }
 
@@ -26,17 +26,17 @@ fn missing_server_targets_raise_metrics_absent() {
 #[test]
 #[ignore = "slow; make torture-alerts runs it"]
 fn missing_operator_targets_raise_metrics_absent() {
-    let folder = tempdir().unwrap();
+    let directory = tempdir().unwrap();
     let mut server = Server::start("alone", None, None, &[]);
     server.run();
-    let prometheus = Prometheus::start(folder.path(), &[server.target()], &rule_file(SCALE)).unwrap();
+    let prometheus = Prometheus::start(directory.path(), &[server.target()], &rule_file(SCALE)).unwrap();
     assert_eq!(until_it_fires(&prometheus, "KvsMetricsAbsent").label("job"), "kvs-operator");
 }
 
 #[test]
 #[ignore = "slow; make torture-alerts runs it"]
 fn a_store_that_loses_its_target_raises_store_unwatched() {
-    let folder = tempdir().unwrap();
+    let directory = tempdir().unwrap();
     let operator = Operator::start();
     operator.metrics.count_stores_of(ready_stores(2));
     let servers = ["watched", "forgotten"].map(|name| {
@@ -53,11 +53,11 @@ fn a_store_that_loses_its_target_raises_store_unwatched() {
             })
             .collect();
         // Replace the file in one step: a partially written file would contain no targets.
-        fs::write(folder.path().join("servers.new"), Value::from(targets).to_string()).unwrap();
-        fs::rename(folder.path().join("servers.new"), folder.path().join("servers.json")).unwrap();
+        fs::write(directory.path().join("servers.new"), Value::from(targets).to_string()).unwrap();
+        fs::rename(directory.path().join("servers.new"), directory.path().join("servers.json")).unwrap();
     };
     watch(&servers);
-    fs::write(folder.path().join("rules.yaml"), rule_file(SCALE)).unwrap();
+    fs::write(directory.path().join("rules.yaml"), rule_file(SCALE)).unwrap();
     let configuration = format!(
         "global: {{scrape_interval: 500ms, scrape_timeout: 500ms, evaluation_interval: 500ms}}\n\
          rule_files: [rules.yaml]\n\
@@ -66,7 +66,7 @@ fn a_store_that_loses_its_target_raises_store_unwatched() {
          - job_name: kvs-operator\n  static_configs: [{{targets: ['{}'], labels: {{namespace: shop, pod: operator}}}}]\n",
         operator.addr
     );
-    let prometheus = Prometheus::start_with(folder.path(), &configuration).unwrap();
+    let prometheus = Prometheus::start_with(directory.path(), &configuration).unwrap();
     until("both servers are scraped", || {
         (prometheus.api.query("up{job=\"kvs-server\"} == 1").unwrap().len() == 2).then_some(())
     });

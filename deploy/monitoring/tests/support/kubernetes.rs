@@ -51,7 +51,7 @@ impl Kubernetes {
                 let state = Arc::clone(&shared);
                 // Handle each connection in its own thread, so that an idle one does not block the others. Ignore
                 // errors of clients that disconnect early.
-                std::thread::spawn(move || drop(answer(stream, &state)));
+                std::thread::spawn(move || drop(respond(stream, &state)));
             }
         });
         Self { addr, state }
@@ -176,7 +176,7 @@ fn event(change: &str, object: &Value, version: u64) -> String {
 }
 
 /// Responds to one request. The connection is then closed, or kept open as a watch.
-fn answer(mut stream: TcpStream, state: &Mutex<State>) -> std::io::Result<()> {
+fn respond(mut stream: TcpStream, state: &Mutex<State>) -> std::io::Result<()> {
     let mut reader = BufReader::new(stream.try_clone()?);
     let mut line = String::new();
     reader.read_line(&mut line)?;
@@ -208,7 +208,7 @@ fn answer(mut stream: TcpStream, state: &Mutex<State>) -> std::io::Result<()> {
         state.watches.push((kind, stream));
         return Ok(());
     }
-    let (code, answer) = if is_watch {
+    let (code, body) = if is_watch {
         refusal(500, "InternalError")
     } else if path.contains("/leases") {
         state.lease(&method, &serde_json::from_slice(&body).unwrap_or_default())
@@ -216,7 +216,7 @@ fn answer(mut stream: TcpStream, state: &Mutex<State>) -> std::io::Result<()> {
         state.other(&method, path)
     };
     drop(state);
-    let text = answer.to_string();
+    let text = body.to_string();
     let bytes = text.len();
     write!(
         stream,
@@ -285,9 +285,9 @@ pub struct OperatorProcess {
 }
 
 impl OperatorProcess {
-    /// Starts the operator with this API server and waits until it responds. `folder` is the directory for its files.
-    pub fn start(name: &'static str, kubernetes: &Kubernetes, folder: &Path) -> Self {
-        let kubeconfig = folder.join(format!("{name}.kubeconfig"));
+    /// Starts the operator with this API server and waits until it responds. `directory` is the directory for its files.
+    pub fn start(name: &'static str, kubernetes: &Kubernetes, directory: &Path) -> Self {
+        let kubeconfig = directory.join(format!("{name}.kubeconfig"));
         let config = json!({
             "apiVersion": "v1", "kind": "Config", "current-context": "test",
             "clusters": [{ "name": "test", "cluster": { "server": format!("http://{}", kubernetes.addr) } }],
@@ -295,7 +295,7 @@ impl OperatorProcess {
             "contexts": [{ "name": "test", "context": { "cluster": "test", "user": "test", "namespace": NAMESPACE } }],
         });
         fs::write(&kubeconfig, config.to_string()).unwrap();
-        let log = folder.join(format!("{name}.log"));
+        let log = directory.join(format!("{name}.log"));
         let mut operator = Self { name, addr: own_address(), kubeconfig, log, child: None };
         operator.run();
         operator

@@ -27,21 +27,21 @@ use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
 use tempfile::TempDir;
 
 /// The time limit for events that normally happen soon, with a margin for a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(120);
+pub const WAIT_LIMIT: Duration = Duration::from_secs(120);
 
 /// Prints a line to the terminal, even if the test passes.
 pub fn say(line: &str) {
     let _ = writeln!(std::io::stderr(), "    {line}");
 }
 
-/// Polls until `look` returns a value. Fails the test after [`PATIENCE`].
+/// Polls until `look` returns a value. Fails the test after [`WAIT_LIMIT`].
 pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_LIMIT;
     loop {
         if let Some(found) = look() {
             return found;
         }
-        assert!(Instant::now() < deadline, "timed out after {PATIENCE:?}: {what}");
+        assert!(Instant::now() < deadline, "timed out after {WAIT_LIMIT:?}: {what}");
         std::thread::sleep(Duration::from_millis(50));
     }
 }
@@ -64,8 +64,8 @@ fn own_address() -> SocketAddr {
 }
 
 /// Builds the library that simulates disk faults.
-pub fn disk_library(folder: &Path) -> PathBuf {
-    let library = folder.join("disk.so");
+pub fn disk_library(directory: &Path) -> PathBuf {
+    let library = directory.join("disk.so");
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/disk.c");
     let built =
         Command::new("cc").args(["-shared", "-fPIC", "-O1", "-o"]).arg(&library).args([source, "-ldl"]).output();
@@ -83,7 +83,7 @@ pub struct Server {
     program: PathBuf,
     arguments: Vec<String>,
     library: Option<PathBuf>,
-    folder: PathBuf,
+    directory: PathBuf,
     data: PathBuf,
     child: Option<Child>,
     /// Replaces the process for a server that runs inside the test.
@@ -95,13 +95,13 @@ impl Server {
     /// Starts a server with this name. Without `data_dir`, it gets its own data directory.
     pub fn start(name: &'static str, data_dir: Option<&Path>, library: Option<&Path>, arguments: &[&str]) -> Self {
         let scratch = TempDir::new().unwrap();
-        let folder = scratch.path().to_owned();
+        let directory = scratch.path().to_owned();
         // A restarted server must use the same addresses, because clients and Prometheus keep them.
         let [addr, admin_addr] = [(); 2].map(|()| own_address());
-        let data_dir = data_dir.map_or_else(|| folder.join("data"), Path::to_owned);
+        let data_dir = data_dir.map_or_else(|| directory.join("data"), Path::to_owned);
         let mut all = vec!["--addr".to_owned(), addr.to_string(), "--admin-addr".to_owned(), admin_addr.to_string()];
         all.extend(["--data-dir".to_owned(), data_dir.display().to_string()]);
-        all.extend(arguments.iter().map(|argument| argument.replace("{folder}", &folder.display().to_string())));
+        all.extend(arguments.iter().map(|argument| argument.replace("{directory}", &directory.display().to_string())));
         let mut server = Self {
             name,
             addr,
@@ -109,7 +109,7 @@ impl Server {
             program: program("kvs-server"),
             arguments: all,
             library: library.map(Path::to_owned),
-            folder,
+            directory,
             data: data_dir,
             child: None,
             inside: None,
@@ -151,7 +151,7 @@ impl Server {
         let own = env!("CARGO_PKG_VERSION");
         let (rest, last) = own.split_at(own.len() - 1);
         let other = format!("{rest}{}", if last == "9" { "8" } else { "9" });
-        let program = self.folder.join("kvs-server");
+        let program = self.directory.join("kvs-server");
         let change = format!("s/{}/{other}/g", own.replace('.', "\\."));
         let mut sed = Command::new("sed");
         sed.env("LC_ALL", "C").arg(change).arg(&self.program).stdout(File::create(&program).unwrap());
@@ -170,13 +170,13 @@ impl Server {
         if self.inside.is_some() {
             return;
         }
-        let log = File::options().create(true).append(true).open(self.folder.join("log")).unwrap();
+        let log = File::options().create(true).append(true).open(self.directory.join("log")).unwrap();
         let mut command = Command::new(&self.program);
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("KVS_")) {
             command.env_remove(name);
         }
         if let Some(library) = &self.library {
-            command.env("LD_PRELOAD", library).env("DISK_FAULT", self.folder.join("fault"));
+            command.env("LD_PRELOAD", library).env("DISK_FAULT", self.directory.join("fault"));
         }
         command.args(&self.arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
         self.child = Some(command.spawn().unwrap());
@@ -188,11 +188,11 @@ impl Server {
     }
 
     pub fn log(&self) -> String {
-        fs::read_to_string(self.folder.join("log")).unwrap_or_default()
+        fs::read_to_string(self.directory.join("log")).unwrap_or_default()
     }
 
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    pub fn directory(&self) -> &Path {
+        &self.directory
     }
 
     /// The data directory.
@@ -222,8 +222,8 @@ impl Server {
     /// Sets the fault of the disk; see disk.c.
     pub fn fault(&mut self, text: &str) {
         // Replace the file in one step, so that an fsync never reads a partial one.
-        fs::write(self.folder.join("fault.new"), text).unwrap();
-        fs::rename(self.folder.join("fault.new"), self.folder.join("fault")).unwrap();
+        fs::write(self.directory.join("fault.new"), text).unwrap();
+        fs::rename(self.directory.join("fault.new"), self.directory.join("fault")).unwrap();
     }
 
     /// The id of the current process.
@@ -326,22 +326,22 @@ impl Drop for Background {
 pub struct Operator {
     pub metrics: Arc<Metrics>,
     pub addr: SocketAddr,
-    answers: Arc<AtomicBool>,
+    is_responding: Arc<AtomicBool>,
 }
 
 impl Operator {
     pub fn start() -> Self {
         let metrics = Arc::new(Metrics::new().unwrap());
         metrics.leader.set(1);
-        let answers = Arc::new(AtomicBool::new(true));
+        let is_responding = Arc::new(AtomicBool::new(true));
         let shared = Arc::clone(&metrics);
-        let addr = serve_text(Arc::clone(&answers), move || String::from_utf8(shared.text().unwrap()).unwrap());
-        Self { metrics, addr, answers }
+        let addr = serve_text(Arc::clone(&is_responding), move || String::from_utf8(shared.text().unwrap()).unwrap());
+        Self { metrics, addr, is_responding }
     }
 
     /// Closes all later connections without a response.
     pub fn goes_away(&self) {
-        self.answers.store(false, Ordering::SeqCst);
+        self.is_responding.store(false, Ordering::SeqCst);
     }
 
     pub fn target(&self) -> Target {
@@ -349,14 +349,14 @@ impl Operator {
     }
 }
 
-/// Responds to every request with a text while `answers` is true. Returns the address.
-fn serve_text(answers: Arc<AtomicBool>, text: impl Fn() -> String + Send + 'static) -> SocketAddr {
+/// Responds to every request with a text while `is_responding` is true. Returns the address.
+fn serve_text(is_responding: Arc<AtomicBool>, text: impl Fn() -> String + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();
     std::thread::spawn(move || {
         for stream in listener.incoming() {
             let Ok(mut stream) = stream else { return };
-            if !answers.load(Ordering::SeqCst) {
+            if !is_responding.load(Ordering::SeqCst) {
                 continue;
             }
             let body = text();
