@@ -7,6 +7,7 @@
 //! ```text
 //! cluster -> namespace -> store -> forward -> (kvs-protocol, admin)
 //! proxy -> operator_process: an operator with a faulty API server (tests/faults)
+//! page -> terminal: runs the commands of a document
 //! runner: runs tests one by one or in parallel, with diagnostics after a failure
 //! ```
 
@@ -19,12 +20,14 @@ pub mod forward;
 pub mod kubelet;
 pub mod namespace;
 pub mod operator_process;
+pub mod page;
 pub mod process;
 pub mod proxy;
 pub mod runner;
 pub mod server_process;
 mod settings;
 pub mod store;
+pub mod terminal;
 pub mod unicode;
 mod waiting;
 

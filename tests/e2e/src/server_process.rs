@@ -33,6 +33,12 @@ impl ServerProcess {
         find(&container.ok_or_else(|| Failure::Unexpected("the pod has no running container".into()))?)
     }
 
+    /// Its process id on this machine.
+    #[must_use]
+    pub const fn pid(&self) -> u32 {
+        self.pid
+    }
+
     /// Kills it with SIGKILL.
     ///
     /// # Errors

@@ -67,7 +67,7 @@ mod tests {
 
     #[tokio::test]
     async fn hanging_poll_fails_at_the_deadline() {
-        let hangs = until("an answer", Duration::from_millis(50), std::future::pending::<Result<(), NotYet>>);
+        let hangs = until("a response", Duration::from_millis(50), std::future::pending::<Result<(), NotYet>>);
         assert!(matches!(hangs.await, Err(Failure::Deadline { .. })));
     }
 }

@@ -82,7 +82,11 @@ async fn add_foreign_fields(fixture: &Fixture) -> TestResult {
     until("the condition has the API server's error about duplicate entries", LIMIT, async || {
         let accepted = condition(&fixture.store.read().await?, "SpecAccepted");
         let is_reported = accepted["message"].as_str().is_some_and(|message| message.contains("duplicate entries"));
-        if accepted["status"] == "False" && is_reported { Ok(()) } else { Err(NotYet(accepted.to_string())) }
+        if accepted["reason"] == "RefusedByApiServer" && is_reported {
+            Ok(())
+        } else {
+            Err(NotYet(accepted.to_string()))
+        }
     })
     .await
 }

@@ -47,7 +47,8 @@ const TORTURE_LIMIT: Duration = Duration::from_secs(6 * 3600);
 fn parallel_tests() -> Vec<Test> {
     if is_scale() {
         return vec![
-            Test::new("a_thousand_stores_cost_one_operator_little", scale::thousand_stores).with_limit(TORTURE_LIMIT),
+            Test::new("one_operator_manages_a_thousand_stores_within_its_limits", scale::thousand_stores)
+                .with_limit(TORTURE_LIMIT),
         ];
     }
     let mut tests = vec![
@@ -64,7 +65,8 @@ fn parallel_tests() -> Vec<Test> {
         Test::new("a_field_that_conflicts_with_ours_is_removed", foreign_fields::are_removed).long(),
         Test::new("the_lease_is_handed_over_and_never_held_twice", handover::handed_over),
         Test::new("a_disconnected_operator_stops_before_its_lease_is_taken", handover::cut_off),
-        Test::new("generated_specs_end_in_a_store_or_a_reason", fuzzed::validation_agrees_and_stores_converge).long(),
+        Test::new("generated_specs_create_a_store_or_report_a_reason", fuzzed::validation_agrees_and_stores_converge)
+            .long(),
     ];
     if upgrade::previous().is_some() {
         tests.push(Test::new("the_previous_operator_this_one_and_back_restart_no_pod", upgrade::upgrade_and_downgrade));

@@ -18,7 +18,7 @@ pub(super) async fn scaling_survives_crashes(namespace: Namespace) -> TestResult
     let fixture = Fixture::new(&namespace, "members").await?;
     fixture.allow_pods().await?;
     let on_start = kill_at(&fixture, 1, Verdict::KillAfter);
-    // Does not use `ground.store`, because its volume can't be mounted.
+    // Does not use `fixture.store`, because its volume can't be mounted.
     let orders = &fixture.store.namespace.store("real");
     let steps = async {
         orders.apply("{}").await?;

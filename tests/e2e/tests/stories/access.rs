@@ -33,7 +33,7 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> TestResult {
     let sets = namespace.kubectl(["get", "statefulsets", "--output", "name"]).succeed().await?;
     assert_eq!(sets, "", "no StatefulSet is created while a Secret is missing");
 
-    secret(&namespace, "orders-token", &[("token", "first-token-of-this-story")]).await?;
+    secret(&namespace, "orders-token", &[("token", "first-token-of-this-test")]).await?;
     certificate(&namespace, "orders").await?;
     let ready = store.ready().await?;
     let expiry = ready.data["status"]["tls"]["notAfter"].clone();
@@ -44,7 +44,7 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> TestResult {
     check_unauthenticated_access_fails(&store).await?;
 
     let pod = store.pod().await?.uid().unwrap_or_default();
-    secret(&namespace, "orders-token", &[("token", "second-token-of-this-story")]).await?;
+    secret(&namespace, "orders-token", &[("token", "second-token-of-this-test")]).await?;
     certificate(&namespace, "orders").await?;
     store.apply(&SECURED.replacen('{', "{logging: {level: debug}, ", 1)).await?;
     until("the server has reloaded the Secrets and the log level", RELOAD_LIMIT, async || {
@@ -55,7 +55,8 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> TestResult {
             .await?;
         let output = store.client(["--timeout", "3", "get", "order/1"]).run().await?;
         let log = namespace.kubectl(["logs", "orders-0"]).succeed().await?;
-        let has_level = log.contains("reloaded: log.level from info to debug");
+        let has_level =
+            log.lines().any(|line| line.contains("\"INFO\"") && line.contains("log.level") && line.contains("debug"));
         if output.stdout == "kept\n" && has_level {
             return Ok(());
         }
@@ -93,8 +94,8 @@ async fn check_unauthenticated_access_fails(store: &Store) -> TestResult {
     std::fs::write(file.path(), decode(&ca.succeed().await?)?).map_err(Failure::io("writing the CA certificate"))?;
     let path = file.path().display().to_string();
     let name = format!("orders.{}.svc", store.namespace.name);
-    let refused = refused(&["--tls-ca", &path, "--tls-server-name", &name, "get", "order/1"]).await?;
-    assert!(refused.stderr.contains("authenticate"), "{}", refused.stderr);
+    let refused = refused(&["--tls-ca", &path, "--tls-server-name", &name, "get", "order/1", "--output=json"]).await?;
+    assert!(refused.stderr.contains("\"code\":\"unauthenticated\""), "{}", refused.stderr);
     Ok(())
 }
 
@@ -134,7 +135,7 @@ fn issue(store: &str, namespace: &str) -> Result<(String, String, String), Failu
     let mut params = CertificateParams::new(Vec::new()).map_err(failed)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     // The CA needs its own name, because OpenSSL treats a certificate that has the name of its issuer as self-signed.
-    params.distinguished_name.push(rcgen::DnType::CommonName, "CA of this story");
+    params.distinguished_name.push(rcgen::DnType::CommonName, "CA of this test");
     let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().map_err(failed)?).map_err(failed)?;
     let key = KeyPair::generate().map_err(failed)?;
     let params = CertificateParams::new(vec![format!("{store}.{namespace}.svc")]).map_err(failed)?;

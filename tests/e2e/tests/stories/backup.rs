@@ -15,7 +15,7 @@ use kvs_e2e::{Failure, NotYet, until};
 use serde_json::json;
 
 use super::access;
-use super::doctor::plugin;
+use super::doctor::{json_of, plugin};
 
 /// The time limit for a backup, including the creation of a volume and the start of a pod from an existing image.
 const BACKUP_LIMIT: Duration = Duration::from_secs(120);
@@ -44,8 +44,8 @@ pub(super) async fn backup_is_restored(namespace: Namespace) -> TestResult {
         orders.set(&format!("order/{number}"), &format!("value <{number}>")).await?;
     }
     let backup = plugin(&orders, "backup", &["orders", "--claim", "backups", "--name", "full"]);
-    let output = backup.limit(BACKUP_LIMIT).succeed().await?;
-    assert!(output.contains("/full is complete: "), "{output}");
+    let result = json_of(&backup.args(["--output=json"]).limit(BACKUP_LIMIT).succeed().await?)?;
+    assert_eq!(result["done"], true, "{result}");
     let full = wait_for_backup_reason(&namespace, "full", "Complete").await?;
     wait_for_backup_reason(&namespace, "early", "Complete").await?;
     let status = &full.data["status"];
@@ -115,7 +115,7 @@ pub(super) async fn secured_store_is_backed_up(namespace: Namespace) -> TestResu
     create_backup_pvc(&namespace).await?;
     let orders = namespace.store("orders");
     let secured = "auth: {mode: Token, tokenSecretRef: {name: orders-token, key: token}}, tls: {mode: Mutual, secretName: orders-tls}";
-    access::secret(&namespace, "orders-token", &[("token", "token-of-this-story")]).await?;
+    access::secret(&namespace, "orders-token", &[("token", "token-of-this-test")]).await?;
     access::certificate(&namespace, "orders").await?;
     let clients = "networkPolicy: {clients: [{podSelector: {matchLabels: {app: shop}}}]}";
     orders.apply(&format!("{{{secured}, {clients}}}")).await?;

@@ -1,21 +1,26 @@
-//! Runs the commands of docs/install.md for Kubernetes, of docs/production.md, and of the charts' READMEs and notes.
+//! Runs the commands that the documents and the charts' notes show for Kubernetes.
 //!
-//! Invariants: the commands run exactly as in the document and in the same order, in the top directory of this
-//! repository, without any others in between. A command is a line in a block that is marked `sh`, or an indented line
-//! of Helm's notes, with its indentation. The only difference is the flag for the registry, which is removed because
-//! the nodes already have the images.
+//! Invariant: the commands run as the document shows them. Each test names the placeholders and values that it
+//! replaces.
 
-use std::time::Duration;
+use std::collections::BTreeSet;
 
+use kube::ResourceExt as _;
 use kvs_e2e::cluster::{Helm, OPERATOR_NAMESPACE};
 use kvs_e2e::namespace::Namespace;
+use kvs_e2e::page::{Page, Step};
 use kvs_e2e::runner::TestResult;
-use kvs_e2e::{Failure, repository};
+use kvs_e2e::server_process::ServerProcess;
+use kvs_e2e::store::READY_LIMIT;
+use kvs_e2e::terminal::{COMMAND_LIMIT, Terminal};
+use kvs_e2e::{Failure, NotYet, until};
 
+use crate::access::{self, wait_for_reason};
+use crate::group::wait_for_voters;
 use crate::helm::uninstall_operator_and_crds;
+use crate::incidents::{self, store_with_one_key};
+use crate::overrides::foreign_crds;
 
-/// The time limit of a command.
-const COMMAND_LIMIT: Duration = Duration::from_secs(180);
 /// Deletes everything that the documents create in their namespaces. Missing objects are not an error.
 const CLEAN_UP: &str = "set +e
     helm uninstall orders --namespace default
@@ -27,16 +32,16 @@ const CLEAN_UP: &str = "set +e
     kubectl delete crd --selector app.kubernetes.io/part-of=aryavarth-kvs
     exit 0";
 /// Creates and installs a parent chart. It is deleted with the namespace of the tests' operator.
-const PARENT: &str = "mkdir FOLDER/charts
-    cp -R charts/kvs-operator charts/kvs-store FOLDER/charts/
+const PARENT: &str = "mkdir DIRECTORY/charts
+    cp -R charts/kvs-operator charts/kvs-store DIRECTORY/charts/
     echo '{apiVersion: v2, name: shop, version: 1.0.0, dependencies: [{name: kvs-operator, version: \"*\"}, \
-        {name: kvs-store, version: \"*\", condition: kvs-store.enabled}]}' >FOLDER/Chart.yaml
-    echo '{kvs-store: {name: orders, storage: {size: 64Mi}}}' >FOLDER/values.yaml
-    helm install shop FOLDER --namespace NAMESPACE --wait --timeout 60s FIRST
-    helm upgrade shop FOLDER --namespace NAMESPACE SECOND
+        {name: kvs-store, version: \"*\", condition: kvs-store.enabled}]}' >DIRECTORY/Chart.yaml
+    echo '{kvs-store: {name: orders, storage: {size: 64Mi}}}' >DIRECTORY/values.yaml
+    helm install shop DIRECTORY --namespace NAMESPACE --wait --timeout 60s FIRST
+    helm upgrade shop DIRECTORY --namespace NAMESPACE SECOND
     kubectl wait --for=condition=Ready kvsstore/orders --namespace NAMESPACE --timeout=90s";
 
-/// The flag in docs/install.md that names the user's registry.
+/// The flag in docs/install.md that names the user's registry. It is removed, because the nodes already have the images.
 const REGISTRY: &str = " --set global.imageRegistry=registry.example";
 
 /// Installs the operator and prepares a store for production, as the documents describe it.
@@ -46,7 +51,7 @@ pub(super) async fn of_documents(namespace: Namespace) -> TestResult {
 }
 
 /// Follows the README and the notes of the operator's chart, then those of the store's chart, and finally installs the
-/// parent chart that both READMEs describe.
+/// parent chart that the operator's README describes.
 pub(super) async fn of_charts(namespace: Namespace) -> TestResult {
     uninstall_operator_and_crds(&namespace, Helm::Four).await?;
     clean_up(&namespace, install_charts(&namespace).await).await?;
@@ -59,35 +64,33 @@ async fn clean_up(namespace: &Namespace, result: TestResult) -> TestResult {
     result.and(cleaned.map(drop))
 }
 
-/// A parent chart with both charts as dependencies installs an operator and a store in the two steps that the READMEs
-/// describe, on a cluster without the CRDs.
+/// A parent chart with both charts as dependencies installs an operator and a store in the two steps that the README
+/// describes, on a cluster without the CRDs.
 async fn install_parent_chart(namespace: &Namespace) -> TestResult {
-    let readme = read("charts/kvs-operator/README.md")?;
-    let advice = readme.split("\n\n").find(|part| part.starts_with("**A parent chart")).unwrap_or_default();
-    let flags: Vec<&str> = advice.split('`').filter(|code| code.starts_with("--set ")).collect();
-    let &[first, second] = flags.as_slice() else {
-        return Err(Failure::Unexpected(format!("the README does not describe two steps: {advice}")));
+    let mut flags = Page::read("charts/kvs-operator/README.md")?.inline_code();
+    flags.retain(|code| code.starts_with("--set kvs-store."));
+    let [first, second] = flags.as_slice() else {
+        return Err(Failure::Unexpected(format!("the README does not describe two steps: {flags:?}")));
     };
     let directory = tempfile::tempdir().map_err(Failure::io("creating a directory for the chart"))?;
     let line =
-        PARENT.replace("FOLDER", &directory.path().display().to_string()).replace("NAMESPACE", OPERATOR_NAMESPACE);
+        PARENT.replace("DIRECTORY", &directory.path().display().to_string()).replace("NAMESPACE", OPERATOR_NAMESPACE);
     let line = line.replace("FIRST", first).replace("SECOND", second);
     namespace.cluster.shell(&line).limit(COMMAND_LIMIT).succeed().await.map(drop)
 }
 
 async fn install_and_prepare(namespace: &Namespace) -> TestResult {
-    let install = section(&read("docs/install.md")?, "## Kubernetes")?;
-    assert!(install.contains(REGISTRY), "{install}");
-    run_all(namespace, &blocks(&install.replace(REGISTRY, ""))).await?;
-    let count = run_all(namespace, &blocks(&read("docs/production.md")?)).await?;
+    let install = Page::read("docs/install.md")?.take_section("Kubernetes")?.with(REGISTRY, "");
+    run_all(namespace, &install.block_commands()).await?;
+    let count = run_all(namespace, &Page::read("docs/production.md")?.block_commands()).await?;
     assert!(count >= 15, "docs/production.md has only {count} commands");
     Ok(())
 }
 
 async fn install_charts(namespace: &Namespace) -> TestResult {
-    let mut count = run_all(namespace, &blocks(&read("charts/kvs-operator/README.md")?)).await?;
+    let mut count = run_all(namespace, &Page::read("charts/kvs-operator/README.md")?.block_commands()).await?;
     count += run_all(namespace, &notes(namespace, "kvs-operator", "kvs-system").await?).await?;
-    count += run_all(namespace, &blocks(&read("charts/kvs-store/README.md")?)).await?;
+    count += run_all(namespace, &Page::read("charts/kvs-store/README.md")?.block_commands()).await?;
     count += run_all(namespace, &notes(namespace, "orders", "default").await?).await?;
     assert!(count >= 14, "the charts have only {count} commands");
     Ok(())
@@ -102,25 +105,177 @@ async fn run_all(namespace: &Namespace, commands: &[String]) -> Result<usize, Fa
     Ok(commands.len())
 }
 
-fn read(path: &str) -> Result<String, Failure> {
-    std::fs::read_to_string(repository().join(path)).map_err(Failure::io(format!("reading {path}")))
-}
-
-/// The section of a document below a heading, up to the next heading of the same level.
-fn section(text: &str, heading: &str) -> Result<String, Failure> {
-    let after = text.split_once(&format!("\n{heading}\n"));
-    let (_, after) = after.ok_or_else(|| Failure::Unexpected(format!("no document has a section '{heading}'")))?;
-    Ok(after.split("\n## ").next().unwrap_or_default().to_owned())
-}
-
-/// The commands in blocks that are marked as shell.
-fn blocks(text: &str) -> Vec<String> {
-    let blocks = text.split("```sh\n").skip(1).map(|rest| rest.split("```").next().unwrap_or_default());
-    blocks.flat_map(str::lines).filter(|line| !line.trim().is_empty()).map(str::to_owned).collect()
-}
-
 /// The commands in a release's notes.
 async fn notes(namespace: &Namespace, release: &str, release_namespace: &str) -> Result<Vec<String>, Failure> {
     let text = namespace.cluster.helm(Helm::Four, release_namespace).args(["get", "notes", release]).succeed().await?;
     Ok(text.lines().filter(|line| line.starts_with("  ")).map(str::to_owned).collect())
+}
+
+/// Follows docs/backup.md. The nodes have no image with `ls`, so the pod that lists the backups runs the server's image.
+pub(super) async fn of_backups(namespace: Namespace) -> TestResult {
+    let orders = store_with_one_key(&namespace).await?;
+    let terminal = Terminal::open(&orders).await?;
+    let pvc = "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: orders-backups}, \
+        spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 128Mi}}}}";
+    namespace.apply(pvc).await?;
+    let mut page = Page::read("docs/backup.md")?;
+    let restores = page.take_section("Start a store from a backup")?;
+    let lost_cluster = page.take_section("Restore a lost cluster")?;
+
+    terminal.follow(&page).await?;
+    let path = terminal.run("kubectl get kvsbackup before-the-move --output jsonpath={.status.path}").await?;
+    terminal.follow(&restores.with("orders/before-the-move-1a2b3c4d", &path)).await?;
+    for name in ["orders-copy", "orders-restored", "orders-from-volume"] {
+        assert_eq!(namespace.store(name).get("order/1").await?, "kept", "{name}");
+    }
+
+    // Keep only what the user of a lost cluster has: the volume with the backups, and manifests.
+    let image = terminal.run("kubectl get kvsstore orders --output jsonpath={.status.image}").await?;
+    terminal.run("kubectl delete kvsbackupschedules,kvsbackups,kvsstores --all --cascade=foreground").await?;
+    terminal.run("kubectl delete pvc data-orders-0").await?;
+    let spec = format!("{{bootstrap: {{persistentVolumeClaim: {{claimName: orders-backups, path: {path}}}}}}}");
+    terminal.command("cat >orders.yaml").input(orders.manifest(&spec)?).succeed().await?;
+    terminal
+        .run("kubectl create secret generic orders-token --dry-run=client --output yaml >orders-secrets.yaml")
+        .await?;
+    let lost_cluster =
+        lost_cluster.with("busybox", &image).with("[ls, -l, /backups/orders]", "[/kvs-server, --version]");
+    terminal.follow(&lost_cluster).await?;
+    assert_eq!(orders.get("order/1").await?, "kept");
+    Ok(())
+}
+
+/// Follows docs/operator.md.
+pub(super) async fn of_operations(namespace: Namespace) -> TestResult {
+    let orders = store_with_one_key(&namespace).await?;
+    let mut page = Page::read("docs/operator.md")?;
+    // `incidents::pvc_deleted` follows this section.
+    page.take_section(incidents::RESCUE)?;
+    Terminal::open(&orders).await?.follow(&page).await?;
+    wait_for_voters(&orders, 3).await?;
+    assert_eq!(orders.get("order/1").await?, "kept");
+    Ok(())
+}
+
+/// Follows the sections of docs/high-availability.md about Kubernetes. The tests of kvs-server follow the others.
+pub(super) async fn of_high_availability(namespace: Namespace) -> TestResult {
+    let orders = namespace.store("orders");
+    let terminal = Terminal::open(&orders).await?;
+    let mut page = Page::read("docs/high-availability.md")?;
+    terminal.follow(&page.take_section("On Kubernetes")?).await?;
+    wait_for_voters(&orders, 3).await?;
+    orders.set("order/1", "kept").await?;
+
+    terminal.follow(&page.take_section("Replace a member, or change their number")?).await?;
+    wait_for_voters(&orders, 3).await?;
+
+    let pod = orders.pod().await?.uid().unwrap_or_default();
+    terminal.follow(&page.take_section("Rotate the secret of the members")?).await?;
+    orders.replacement_pod(&pod).await?;
+    wait_for_voters(&orders, 3).await?;
+
+    terminal.run("kubectl delete pvc data-orders-1 data-orders-2 --wait=false").await?;
+    terminal.run("kubectl delete pod orders-1 orders-2").await?;
+    wait_for_reason(&orders, "Available", "NotServing").await?;
+    terminal.follow(&page.take_section("When most members have lost their data")?).await?;
+    wait_for_voters(&orders, 3).await?;
+    assert_eq!(orders.get("order/1").await?, "kept");
+
+    page.take_section("On your own machines")?;
+    assert_eq!(page.steps(), [], "no test runs these commands");
+    Ok(())
+}
+
+/// A node without a kubelet, for the commands about lost nodes.
+const LOST_NODE: &str = "lost-node";
+
+/// Runs each command of docs/troubleshooting.md, docs/runbooks.md and docs/connect.md about Kubernetes once, on a store
+/// with a Certificate, a PodMonitor and backups. The tests of the monitoring run the queries of these pages.
+pub(super) async fn of_troubleshooting(namespace: Namespace) -> TestResult {
+    foreign_crds(&namespace, &["create"]).succeed().await?;
+    namespace.apply(format!("{{apiVersion: v1, kind: Node, metadata: {{name: {LOST_NODE}}}}}")).await?;
+    let result = troubleshoot(&namespace).await;
+    namespace.kubectl(["delete", "node", LOST_NODE]).succeed().await?;
+    foreign_crds(&namespace, &["delete"]).succeed().await?;
+    result
+}
+
+async fn troubleshoot(namespace: &Namespace) -> TestResult {
+    let orders = namespace.store("orders");
+    let terminal = Terminal::open(&orders).await?;
+    // Create the certificates in place of cert-manager.
+    access::certificate(namespace, "orders").await?;
+    access::certificate(namespace, "copy").await?;
+    orders.apply("{tls: {mode: Server, issuerRef: {name: ca}}, monitoring: {podMonitor: Enabled}}").await?;
+    wait_for_reason(&orders, "TLSReady", "CertificateValid").await?;
+    wait_for_reason(&orders, "ConfigurationWarning", "NoWarning").await?;
+    orders.ready().await?;
+    for line in [
+        "kubectl apply --filename deploy/examples/backup.yaml",
+        "kubectl wait --for=condition=Complete kvsbackup/orders-before-the-move --timeout=150s",
+        "kubectl get secret orders-tls --output 'jsonpath={.data.tls\\.crt}' | base64 --decode >tls.crt",
+        "kvs-client backup first && kvs-server restore --from first --data-dir stopped",
+        "echo 'maxValueBytes: 65536' >kvs.yaml",
+    ] {
+        terminal.run(line).await?;
+    }
+
+    let server = ServerProcess::of(&orders.pod().await?)?;
+    let volume = orders.pvc().await?.spec.and_then(|spec| spec.volume_name).unwrap_or_default();
+    // A placeholder must precede the shorter ones that it contains.
+    let mut commands = troubleshooting_commands(&[
+        ("kvs-system", OPERATOR_NAMESPACE),
+        ("NAMESPACE", &namespace.name),
+        ("NEWSTORE", "copy"),
+        ("STORE", "orders"),
+        ("POD", "orders-0"),
+        ("PID", &server.pid().to_string()),
+        ("SECRET", "orders-tls"),
+        ("SCHEDULE", "orders-nightly"),
+        ("BACKUP_DIR", "second"),
+        ("BACKUP", "orders-before-the-move"),
+        ("DATA_DIR", "stopped"),
+        ("CONFIG_FILE", "kvs.yaml"),
+        ("FILE", "export-$$.jsonl"),
+        ("VOLUME", &volume),
+        ("NODE", LOST_NODE),
+    ])?;
+    let mut take = |word: &str| commands.extract_if(.., |line| line.contains(word)).collect::<Vec<_>>();
+    let forwards = take(" port-forward ");
+    let after_a_crash = take(" --previous");
+    let disruptive = [take(" delete "), take(" hibernate ")].concat();
+
+    assert!(commands.len() >= 40, "the pages have only these commands: {commands:?}");
+    for line in commands {
+        terminal.run(&line).await?;
+    }
+    for line in forwards {
+        // Let kubectl choose a free local port. It prints a line when it listens, and runs until it is killed.
+        terminal.command(&format!("exec {}", line.replace(" 4000", " :4000"))).start()?.next_line().await?;
+    }
+    server.kill()?;
+    for line in after_a_crash {
+        until("the log of the previous run exists", READY_LIMIT, async || {
+            terminal.run(&line).await.map_err(NotYet::from)
+        })
+        .await?;
+    }
+    for line in disruptive {
+        terminal.run(&line).await?;
+    }
+    incidents::delete_with_namespace(namespace, &volume).await
+}
+
+/// The different commands of the pages, with values for their placeholders.
+fn troubleshooting_commands(values: &[(&str, &str)]) -> Result<BTreeSet<String>, Failure> {
+    let mut steps = Page::read("docs/troubleshooting.md")?.steps();
+    steps.extend(Page::read("docs/runbooks.md")?.steps());
+    steps.extend(Page::read("docs/connect.md")?.steps());
+    let lines = steps.into_iter().filter_map(|step| match step {
+        // tests/bin/documents runs the examples of redis-cli.
+        Step::Command(line) if !line.starts_with("redis-cli ") => Some(line),
+        _ => None,
+    });
+    let fill_in = |line: String| values.iter().fold(line, |line, (name, value)| line.replace(name, value));
+    Ok(lines.map(fill_in).collect())
 }

@@ -74,18 +74,19 @@ pub(super) async fn reports_volume_faults(namespace: Namespace) -> TestResult {
     report_without_secrets(&store).await?;
 
     let refused = plugin(&store, "repair", &["orders"]).fail().await?;
-    assert!(refused.stderr.contains("is not hibernated"), "{}", refused.stderr);
+    assert!(refused.status.code() == Some(8) && refused.stderr.contains("kubectl kvs hibernate orders"), "{refused:?}");
     plugin(&store, "hibernate", &["orders"]).limit(READY_LIMIT).succeed().await?;
-    let plan = plugin(&store, "repair", &["orders"]).limit(READY_LIMIT).fail().await?;
+    let plan = plugin(&store, "repair", &["orders", "--output=json"]).limit(READY_LIMIT).fail().await?;
     assert_eq!(plan.status.code(), Some(7), "{}", plan.stderr);
-    assert!(plan.stdout.contains("order/3") && plan.stdout.contains("nothing was changed"), "{}", plan.stdout);
-    let done = plugin(&store, "repair", &["orders", "--yes"]).limit(READY_LIMIT).succeed().await?;
-    assert!(done.contains("saved "), "{done}");
+    let plan = json_of(&plan.stdout)?;
+    assert!(plan["changed"] == false && plan["plan"]["losses"].to_string().contains("order/3"), "{plan}");
+    let done = plugin(&store, "repair", &["orders", "--yes", "--output=json"]).limit(READY_LIMIT).succeed().await?;
+    assert!(json_of(&done)?["repaired"]["keys"].as_u64() >= Some(19), "{done}");
     plugin(&store, "resume", &["orders"]).limit(READY_LIMIT).succeed().await?;
     assert_eq!(store.get("order/4").await?, "value <4>");
     assert_eq!(store.get("order/3").await?, "Key not found", "only the damaged value is lost");
-    let status = plugin(&store, "status", &["orders"]).succeed().await?;
-    assert!(status.contains("orders: Ready") && status.ends_with("next: nothing\n"), "{status}");
+    let status = json_of(&plugin(&store, "status", &["orders", "--output=json"]).succeed().await?)?;
+    assert!(status["ready"] == true && status["next"] == "nothing", "{status}");
     Ok(())
 }
 
@@ -159,6 +160,12 @@ async fn doctor(store: &Store) -> Result<Value, Failure> {
     let expected = if report["ok"] == true { 0 } else { 8 };
     assert_eq!(output.status.code(), Some(expected), "{report}");
     Ok(report)
+}
+
+/// Parses the output of a command with `--output=json`.
+pub(super) fn json_of(output: &str) -> Result<Value, Failure> {
+    serde_json::from_str(output)
+        .map_err(|error| Failure::Unexpected(format!("the output is not JSON: {error}: {output}")))
 }
 
 /// A command of `kubectl kvs`.

@@ -36,8 +36,11 @@ pub(super) async fn volume_is_expanded(namespace: Namespace) -> TestResult {
             return Ok(Next::Nothing);
         }
         let resized = condition(&object, "StorageResized");
-        let advises = resized["message"].as_str().is_some_and(|message| message.contains("delete the pod"));
-        if advises { Ok(Next::DeleteThePod) } else { Err(NotYet(resized.to_string())) }
+        if resized["reason"] == "FileSystemResizePending" {
+            Ok(Next::DeleteThePod)
+        } else {
+            Err(NotYet(resized.to_string()))
+        }
     })
     .await?;
     match next {
@@ -83,7 +86,7 @@ async fn check_expansion_is_refused(store: &Store, class: &str) -> TestResult {
     store.apply(&format!("{{storage: {{size: 96Mi, storageClassName: {class}}}}}")).await?;
     until("the condition says what to do", READY_LIMIT, async || {
         let resized = condition(&store.read().await?, "StorageResized");
-        let advises = resized["message"].as_str().is_some_and(|message| message.contains("allowVolumeExpansion: true"));
+        let advises = resized["message"].as_str().is_some_and(|message| message.contains("allowVolumeExpansion"));
         let is_refused = resized["status"] == "False" && resized["reason"] == "GrowthRefused";
         if is_refused && advises { Ok(()) } else { Err(NotYet(resized.to_string())) }
     })

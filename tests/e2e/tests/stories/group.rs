@@ -19,7 +19,7 @@ use super::incidents::wait_until_degraded;
 /// at the end.
 pub(super) async fn scales_without_failed_writes(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
-    secret(&namespace, "orders-token", &[("token", "token-of-this-story")]).await?;
+    secret(&namespace, "orders-token", &[("token", "token-of-this-test")]).await?;
     certificate(&namespace, "orders").await?;
     let apply = async |more: &str| store.apply(&SECURED.replacen('{', more, 1)).await;
     apply("{").await?;
@@ -78,7 +78,7 @@ pub(super) async fn rotates_secrets_and_expands(namespace: Namespace) -> TestRes
     let store = with_three_members(&namespace).await?;
     let name = namespace.kubectl(["get", "secret", "--output=name"]).succeed().await?.trim().to_owned();
     let old = decode(&namespace.kubectl(["get", &name, "--output=jsonpath={.data.key}"]).succeed().await?)?;
-    let (old, new) = (String::from_utf8_lossy(&old), "another secret of the members of this story");
+    let (old, new) = (String::from_utf8_lossy(&old), "another secret of the members of this test");
     store.apply("{replicas: 3, storage: {size: 96Mi}}").await?;
     let is_finished = Cell::new(false);
     let writes = async {
@@ -117,7 +117,7 @@ pub(super) async fn loses_all_volumes(namespace: Namespace) -> TestResult {
     namespace.kubectl(["delete", "pvc", "--all", "--wait=false"]).succeed().await?;
     namespace.kubectl(["delete", "pod", "--all"]).succeed().await?;
     let message = wait_until_degraded(&store, "ServerFailed").await?;
-    assert!(message.contains("lost their data"), "{message}");
+    assert!(message.contains("replication.founded"), "{message}");
     store.client(["--timeout", "3", "get", "order"]).fail().await.map(drop)
 }
 
@@ -130,7 +130,7 @@ async fn with_three_members(namespace: &Namespace) -> Result<Store, Failure> {
 }
 
 /// Waits until the store is ready with this number of members, and all of them vote.
-async fn wait_for_voters(store: &Store, count: usize) -> TestResult {
+pub(super) async fn wait_for_voters(store: &Store, count: usize) -> TestResult {
     until(format!("{count} members vote"), 2 * READY_LIMIT, async || {
         store.ready().await?;
         let members = members(store).await?;

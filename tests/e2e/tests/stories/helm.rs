@@ -27,18 +27,18 @@ const NEW_FIELDS: [&str; 3] = ["tls", "auth", "podTemplate"];
 
 /// With Helm 3.
 pub(super) async fn with_helm_3(namespace: Namespace) -> TestResult {
-    upgraded_rolled_back_and_taken_over(&namespace, Helm::Three).await
+    upgrade_roll_back_and_adopt(&namespace, Helm::Three).await
 }
 
 /// With Helm 4.
 pub(super) async fn with_helm_4(namespace: Namespace) -> TestResult {
-    upgraded_rolled_back_and_taken_over(&namespace, Helm::Four).await
+    upgrade_roll_back_and_adopt(&namespace, Helm::Four).await
 }
 
 /// Upgrades the previous chart to this one, which changes the CRDs, rolls it back and upgrades it again. Then
 /// uninstalls it, which keeps the CRDs, the store, its pod and its volume. Finally installs it over the remaining CRDs,
 /// and over CRDs that kubectl applied.
-async fn upgraded_rolled_back_and_taken_over(namespace: &Namespace, helm_version: Helm) -> TestResult {
+async fn upgrade_roll_back_and_adopt(namespace: &Namespace, helm_version: Helm) -> TestResult {
     let cluster = &namespace.cluster;
     let helm = |arguments: &[&str]| cluster.helm(helm_version, OPERATOR_NAMESPACE).args(arguments).limit(HELM_LIMIT);
     uninstall_operator_and_crds(namespace, helm_version).await?;

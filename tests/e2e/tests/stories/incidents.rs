@@ -11,17 +11,19 @@ use k8s_openapi::api::events::v1::Event;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt as _};
 use kvs_e2e::namespace::Namespace;
+use kvs_e2e::page::Page;
 use kvs_e2e::runner::TestResult;
 use kvs_e2e::server_process::ServerProcess;
 use kvs_e2e::store::{READY_LIMIT, Store, condition};
-use kvs_e2e::{Failure, NotYet, repository, until};
+use kvs_e2e::terminal::Terminal;
+use kvs_e2e::{Failure, NotYet, until};
 use serde_json::json;
 
 use super::access::{self, wait_for_reason};
 use super::doctor;
 
 /// The section of docs/operator.md with the commands that rescue the data of a deleted PVC.
-const RESCUE: &str = "## Rescue the data of a deleted PVC";
+pub(super) const RESCUE: &str = "Rescue the data of a deleted PVC";
 
 /// If a user deletes a PVC, its data can be rescued by following the condition's message and the document.
 pub(super) async fn pvc_deleted(namespace: Namespace) -> TestResult {
@@ -37,30 +39,23 @@ pub(super) async fn pvc_deleted(namespace: Namespace) -> TestResult {
     assert_eq!(condition(&object, "Available")["status"], "True", "the store keeps serving");
     assert_eq!(store.get("order/1").await?, "kept");
 
-    let document = fs::read_to_string(repository().join("docs/operator.md"));
-    let document = document.map_err(Failure::io("reading docs/operator.md"))?;
-    let part = document.split_once(RESCUE).map_or("", |(_, rest)| rest.split("\n## ").next().unwrap_or_default());
-    let commands =
-        part.split_once("```sh\n").and_then(|(_, rest)| rest.split_once("```")).map_or("", |(block, _)| block);
-    assert!(commands.contains("claimRef"), "the document has the rescue commands: {part}");
-    let first = commands.lines().next().unwrap_or_default().replace("VOLUME", &volume);
+    let rescue = Page::read("docs/operator.md")?.take_section(RESCUE)?.with("VOLUME", &volume);
+    let first = rescue.block_commands().swap_remove(0);
     assert!(message.contains(&first), "message and document agree: {first}");
-    // Run the commands like a user who has kubectl-kvs installed and this namespace selected.
-    let line = format!(
-        "kubectl() {{ if [ \"$1\" = kvs ]; then shift; kvs-client kubectl \"$@\" --namespace {0}; else command kubectl --namespace {0} \"$@\"; fi; }}\n{1}",
-        namespace.name,
-        commands.replace("VOLUME", &volume)
-    );
-    namespace.cluster.shell(&line).limit(READY_LIMIT * 2).succeed().await?;
+    Terminal::open(&store).await?.follow(&rescue).await?;
     store.ready().await?;
     let now = store.pvc().await?;
     assert!(now.uid() != pvc.uid() && now.metadata.deletion_timestamp.is_none(), "the PVC was recreated");
     assert_eq!(store.get("order/1").await?, "kept");
     wait_until_healthy(&store).await?;
-    // Restore the policy, so that the volume is deleted with this namespace.
+    delete_with_namespace(&namespace, &volume).await
+}
+
+/// Restores the reclaim policy of a retained volume, so that the volume is deleted with the test's namespace.
+pub(super) async fn delete_with_namespace(namespace: &Namespace, volume: &str) -> TestResult {
     let policy = Patch::Merge(json!({"spec": {"persistentVolumeReclaimPolicy": "Delete"}}));
     let volumes = Api::<PersistentVolume>::all(namespace.cluster.client.clone());
-    let patched = volumes.patch(&volume, &PatchParams::default(), &policy).await;
+    let patched = volumes.patch(volume, &PatchParams::default(), &policy).await;
     patched.map(drop).map_err(Failure::kubernetes("restoring the policy of the volume"))
 }
 
@@ -173,7 +168,7 @@ pub(super) async fn configuration_broken(namespace: Namespace) -> TestResult {
 /// A full volume is reported while the server is running, regardless of authentication and network policies. After the
 /// expansion that the message recommends, no data is lost.
 pub(super) async fn volume_full(namespace: Namespace) -> TestResult {
-    access::secret(&namespace, "orders-token", &[("token", "token-of-this-story")]).await?;
+    access::secret(&namespace, "orders-token", &[("token", "token-of-this-test")]).await?;
     access::certificate(&namespace, "orders").await?;
     let store = namespace.store("orders");
     let spec = |size: &str, policy: &str| {
@@ -204,7 +199,7 @@ pub(super) async fn volume_full(namespace: Namespace) -> TestResult {
         let object = store.read().await?;
         let (degraded, resized) = (condition(&object, "Degraded"), condition(&object, "StorageResized"));
         // If this machine's kernel can't expand a mounted file system, the KvsStore says what to do.
-        if !is_deleted && resized["message"].as_str().is_some_and(|message| message.contains("delete the pod")) {
+        if !is_deleted && resized["reason"] == "FileSystemResizePending" {
             namespace.kubectl(["delete", "pod", &store.pod_name()]).succeed().await?;
             is_deleted = true;
         }

@@ -43,6 +43,7 @@ mod validation;
 
 use std::process::ExitCode;
 use std::rc::Rc;
+use std::time::Duration;
 
 use kvs_e2e::cluster::{Cluster, OPERATOR_NAMESPACE};
 use kvs_e2e::runner::{self, Summary, Test};
@@ -51,6 +52,8 @@ use kvs_e2e::{Failure, Settings, is_torture};
 /// The maximum number of parallel tests. They mostly wait for pods, and two cores can start about this many at the same
 /// time.
 const PARALLELISM: usize = 7;
+/// The time limit of a test that follows a long page, and starts about ten pods one after the other.
+const PAGE_LIMIT: Duration = Duration::from_secs(600);
 
 /// The test that installs the operator, and runs before all others.
 fn installation() -> Vec<Test> {
@@ -109,6 +112,10 @@ fn more_parallel_tests() -> Vec<Test> {
         Test::new("a_volume_that_is_deleted_with_its_store_can_expand", lifecycle::volume_with_delete_policy_expands),
         Test::new("a_hibernated_store_can_retain_its_volume", retention::hibernated_store_keeps_its_volume),
         Test::new("the_prometheus_of_make_up_answers_the_printed_queries", monitoring::printed_queries_have_data),
+        Test::new("the_commands_of_the_backup_page_work", commands::of_backups).with_limit(PAGE_LIMIT),
+        Test::new("the_commands_of_the_operations_page_work", commands::of_operations),
+        Test::new("the_commands_of_the_high_availability_page_work", commands::of_high_availability)
+            .with_limit(PAGE_LIMIT),
     ];
     tests.map(Test::long).into()
 }
@@ -131,17 +138,20 @@ fn node_tests() -> Vec<Test> {
 /// The tests that need the results of all others, and those that uninstall the operator. They run one by one.
 fn final_tests() -> Vec<Test> {
     vec![
-        Test::new("kinds_of_other_projects_are_discovered", overrides::kinds_are_discovered).long(),
+        Test::new("crds_of_other_projects_are_discovered", overrides::kinds_are_discovered).long(),
         Test::new("no_request_of_the_operator_was_forbidden", permissions::are_sufficient),
         Test::new("every_permission_of_the_operator_was_used", permissions::are_all_used).long(),
         Test::new("the_doctor_reports_faults_without_an_operator", doctor::reports_operator_faults).long(),
+        Test::new("the_commands_of_the_troubleshooting_pages_work", commands::of_troubleshooting)
+            .with_limit(PAGE_LIMIT)
+            .long(),
         Test::new("stores_outlive_helm_uninstall_and_are_adopted_again", retention::stores_outlive_the_operator).long(),
         Test::new("the_manifests_work_without_helm", retention::manifests_serve_without_helm).long(),
-        Test::new("helm_4_upgrades_rolls_back_and_takes_over", helm::with_helm_4).long(),
+        Test::new("helm_4_upgrades_rolls_back_and_adopts_the_crds", helm::with_helm_4).long(),
         Test::new("an_operator_for_one_namespace_needs_only_its_role", namespaced::serves_with_a_role).long(),
         Test::new("the_commands_of_the_documents_work_word_for_word", commands::of_documents).long(),
         Test::new("the_commands_of_the_charts_work_word_for_word", commands::of_charts).long(),
-        Test::new("helm_3_upgrades_rolls_back_and_takes_over", helm::with_helm_3).long(),
+        Test::new("helm_3_upgrades_rolls_back_and_adopts_the_crds", helm::with_helm_3).long(),
     ]
 }
 

@@ -14,7 +14,7 @@ use kvs_e2e::{Failure, NotYet, until};
 use super::access::{SECURED, certificate, decode, secret};
 use super::group::{first, members};
 
-const TOKEN: &str = "token-of-this-story";
+const TOKEN: &str = "token-of-this-test";
 
 /// A rolling update and a drain of each node fail no operation of kvs-client or of a Redis client behind the Service.
 pub(super) async fn no_request_fails(namespace: Namespace) -> TestResult {

@@ -3,7 +3,7 @@
 //! service discovery, so it reads the pods from a file with the same labels. `make up MONITORING=1` starts the same
 //! setup.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
@@ -17,11 +17,13 @@ use kube::ResourceExt as _;
 use kube::api::{ListParams, Patch, PatchParams};
 use kvs_e2e::cluster::OPERATOR_NAMESPACE;
 use kvs_e2e::namespace::Namespace;
+use kvs_e2e::page::Page;
 use kvs_e2e::process::Program;
 use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::Store;
 use kvs_e2e::{Failure, NotYet, repository, until};
 use kvs_monitoring::ask::{self, Asked};
+use kvs_monitoring::metrics;
 use kvs_monitoring::prometheus::{Api, Error, Prometheus, Series};
 use kvs_monitoring::rules::rule_file;
 use kvs_protocol::{Request, Verb};
@@ -52,8 +54,8 @@ const CLUSTER_WIDE_ALERTS: [&str; 4] =
 /// The number of members. Some queries have a result only for a replicated store.
 const SERVERS: usize = 3;
 
-/// Under load, every query of the dashboards and every series of the alerts has a result, and the targets have the
-/// labels that the alerts need.
+/// Under load, every query of the dashboards and documents and every series of the alerts has a result, and the targets
+/// have the labels that the alerts need.
 pub(super) async fn every_query_has_data(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     let pool = "threadPool: {strategy: sharedQueue, size: 2}";
@@ -81,6 +83,14 @@ pub(super) async fn every_query_has_data(namespace: Namespace) -> TestResult {
     })
     .await?;
     assert!(results.questions > 100, "{results:?}");
+    for query in documented_queries()? {
+        until(format!("the documented query {query} has a result"), RESULT_LIMIT, async || {
+            let owned_query = query.clone();
+            let result = blocking(move || api.query(&owned_query)).await?;
+            if result.is_empty() { Err(NotYet("no series".to_owned())) } else { Ok(()) }
+        })
+        .await?;
+    }
 
     // A late scrape briefly removes a target, and may raise an alert.
     let labels = |series: &Series| ["job", "namespace", "kvsstore", "pod"].map(|name| series.label(name).to_owned());
@@ -105,6 +115,16 @@ pub(super) async fn every_query_has_data(namespace: Namespace) -> TestResult {
         if firing.is_empty() { Ok(()) } else { Err(NotYet(format!("{firing:?}"))) }
     })
     .await
+}
+
+/// The code in the documents that names a metric.
+fn documented_queries() -> Result<BTreeSet<String>, Failure> {
+    let mut queries = BTreeSet::new();
+    for path in ["docs/production.md", "docs/runbooks.md", "docs/troubleshooting.md"] {
+        queries.extend(Page::read(path)?.inline_code().into_iter().filter(|code| !metrics::named_in(code).is_empty()));
+    }
+    assert!(queries.len() >= 30, "the documents have only these queries: {queries:?}");
+    Ok(queries)
 }
 
 /// The time limit of the script that `make up` runs. It waits up to a minute for the first scrape of a server.
@@ -310,7 +330,7 @@ async fn generate_load(store: &Store, round: usize) -> TestResult {
     let responses = responses.map_err(|error| Failure::Unexpected(format!("sending requests: {error}")))?;
     let failed = responses.iter().find(|response| response.body.is_err());
     assert!(failed.is_none(), "{failed:?}");
-    let patch = json!({ "metadata": { "annotations": { "kvs.aryavarth.io/turn-of-a-story": round.to_string() } } });
+    let patch = json!({ "metadata": { "annotations": { "kvs.aryavarth.io/test-round": round.to_string() } } });
     let stores = store.namespace.cluster.stores(&store.namespace.name);
     let patched = stores.patch(&store.name, &PatchParams::default(), &Patch::Merge(patch)).await;
     let patched = patched.map_err(Failure::kubernetes("annotating the store"))?;

@@ -4,6 +4,7 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::{Api, ResourceExt as _};
 use kvs_e2e::cluster::{Helm, chart};
 use kvs_e2e::namespace::Namespace;
+use kvs_e2e::process::Program;
 use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::{READY_LIMIT, Store, condition};
 use kvs_e2e::{Failure, NotYet, until};
@@ -52,7 +53,7 @@ pub(super) async fn are_applied_or_rejected(namespace: Namespace) -> TestResult 
     store.apply(&format!("{{{OVERRIDES}, threadPool: {{strategy: naive}}, update: {{strategy: OnDelete}}}}")).await?;
     wait_for_reason(&store, "Ready", "WaitingForDeletion").await?;
     let message = condition(&store.read().await?, "Progressing")["message"].to_string();
-    assert!(message.contains("delete the other pods"), "{message}");
+    assert!(message.contains("spec.update.strategy"), "{message}");
     assert_eq!(store.pod().await?.uid().as_deref(), Some(uid.as_str()), "with OnDelete, the operator keeps the pod");
     namespace.kubectl(["delete", "pod", &store.pod_name()]).succeed().await?;
     store.ready().await?;
@@ -80,10 +81,7 @@ pub(super) async fn are_applied_or_rejected(namespace: Namespace) -> TestResult 
 /// created and deleted as the spec requires. A store that names an issuer requests its certificate, and starts when the
 /// certificate exists.
 pub(super) async fn kinds_are_discovered(namespace: Namespace) -> TestResult {
-    let directory = namespace.cluster.settings.tools.join("definitions");
-    let crds = |arguments: &[&str]| {
-        namespace.cluster.kubectl("default").args(arguments).args(["--filename"]).args([&directory])
-    };
+    let crds = |arguments: &[&str]| foreign_crds(&namespace, arguments);
     let monitored = namespace.store("monitored");
     let issued = namespace.store("issued");
     monitored.apply("{monitoring: {podMonitor: Enabled, labels: {release: prometheus}}}").await?;
@@ -123,6 +121,12 @@ pub(super) async fn kinds_are_discovered(namespace: Namespace) -> TestResult {
     })
     .await?;
     crds(&["delete", "--wait=false"]).succeed().await.map(drop)
+}
+
+/// A command of kubectl for the CRDs of Prometheus Operator and cert-manager.
+pub(super) fn foreign_crds(namespace: &Namespace, arguments: &[&str]) -> Program {
+    let directory = namespace.cluster.settings.tools.join("definitions");
+    namespace.cluster.kubectl("default").args(arguments).args(["--filename"]).args([directory])
 }
 
 /// Checks with a dry run that the installed CRDs accept the monitoring objects of the operator's chart.

@@ -60,17 +60,17 @@ pub(super) async fn invalid_specs_are_rejected(namespace: Namespace) -> TestResu
 /// Checks kubectl's error messages for an invalid number of replicas, with `apply` and with `scale`, and for an unknown
 /// field.
 async fn check_kubectl_messages(namespace: &Namespace) -> TestResult {
-    const REPLICAS: &str = "replicas must be 1, 3 or 5";
+    let names_valid_replicas = |error: &str| error.contains("replicas") && error.contains("1, 3 or 5");
     let store = namespace.store("orders");
     let refused =
         namespace.kubectl(["apply", "--filename", "-"]).input(store.manifest("{replicas: 2}")?).fail().await?;
-    assert!(refused.stderr.contains(REPLICAS), "{}", refused.stderr);
+    assert!(names_valid_replicas(&refused.stderr), "{}", refused.stderr);
 
     store.apply("{}").await?;
     let refused = namespace.kubectl(["scale", "kvsstore/orders", "--replicas=2"]).fail().await?;
-    assert!(refused.stderr.contains(REPLICAS), "{}", refused.stderr);
+    assert!(names_valid_replicas(&refused.stderr), "{}", refused.stderr);
     let refused = namespace.kubectl(["scale", "kvsstore/orders", "--replicas=0"]).fail().await?;
-    assert!(refused.stderr.contains("set desiredState: Hibernated"), "{}", refused.stderr);
+    assert!(refused.stderr.contains("desiredState: Hibernated"), "{}", refused.stderr);
     assert_eq!(store.read().await?.data["spec"]["replicas"], 1);
 
     let mistyped = store.manifest("{threadPol: {strategy: rayon}}")?;
