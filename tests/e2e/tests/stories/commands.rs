@@ -31,7 +31,7 @@ const CLEAN_UP: &str = "set +e
     kubectl delete namespace kvs-system
     kubectl delete crd --selector app.kubernetes.io/part-of=aryavarth-kvs
     exit 0";
-/// Creates and installs a parent chart. It is deleted with the namespace of the tests' operator.
+/// Creates and installs a parent chart.
 const PARENT: &str = "mkdir DIRECTORY/charts
     cp -R charts/kvs-operator charts/kvs-store DIRECTORY/charts/
     echo '{apiVersion: v2, name: shop, version: 1.0.0, dependencies: [{name: kvs-operator, version: \"*\"}, \
@@ -76,7 +76,11 @@ async fn install_parent_chart(namespace: &Namespace) -> TestResult {
     let line =
         PARENT.replace("DIRECTORY", &directory.path().display().to_string()).replace("NAMESPACE", OPERATOR_NAMESPACE);
     let line = line.replace("FIRST", first).replace("SECOND", second);
-    namespace.cluster.shell(&line).limit(COMMAND_LIMIT).succeed().await.map(drop)
+    let installed = namespace.cluster.shell(&line).limit(COMMAND_LIMIT).succeed().await;
+    // This operator has its own Lease, so it would also manage the stores of later tests.
+    let helm = namespace.cluster.helm(Helm::Four, OPERATOR_NAMESPACE).limit(COMMAND_LIMIT);
+    let uninstalled = helm.args(["uninstall", "shop", "--ignore-not-found", "--wait"]).succeed().await;
+    installed.and(uninstalled).map(drop)
 }
 
 async fn install_and_prepare(namespace: &Namespace) -> TestResult {
