@@ -535,7 +535,7 @@ fn repair_saves_more_keys_than_fit_in_one_batch() {
     assert_eq!(repaired.keys, MAX_BATCH_OPERATIONS as u64 + 1);
 }
 
-/// The directory of a repair in progress must be reported as locked, not as one that a user should delete.
+/// During a repair, the error must not advise the user to delete the directory.
 #[test]
 fn directory_of_a_running_repair_is_reported_as_locked() {
     let target = MemoryStorage::new();

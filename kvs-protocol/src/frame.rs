@@ -8,7 +8,7 @@ use std::io;
 
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-/// Initial size of a buffer, in bytes. Many requests fit, and 10,000 idle connections need little memory.
+/// Initial size of a buffer, in bytes: large enough for many requests, and small enough for 10,000 idle connections.
 pub const INITIAL_BUFFER_BYTES: usize = 4 * 1024;
 /// Maximum size that a buffer keeps between lines, in bytes. A buffer that grew larger for a long line shrinks
 /// afterwards.

@@ -1,4 +1,5 @@
 //! Queues client operations for the Raft thread, and groups them into batches. Each batch becomes one log entry.
+//! The queue also times out batches that were sent, and holds reads until the leader has confirmed its role.
 //!
 //! Invariant: operations leave the queue in the order of their arrival.
 

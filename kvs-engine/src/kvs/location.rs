@@ -90,7 +90,7 @@ impl Location {
         self.charge() == 0
     }
 
-    /// How many bytes the record counts for in the totals of live and dead bytes: its size, rounded up.
+    /// The record's size, rounded up, as used in the totals of live and reclaimable bytes.
     pub(crate) fn charge_bytes(self) -> u64 {
         let charge = self.charge();
         (charge & MAX_MANTISSA) << (STEP_BITS * u32::try_from(charge >> MANTISSA_BITS).expect("3 bits"))

@@ -100,7 +100,7 @@ fn deltas_of_an_old_checkpoint_shorten_log_replay() {
         store.stats().replayed_bytes
     };
     let (with, without) = (replayed_bytes(usize::MAX), replayed_bytes(1));
-    assert!(with < without, "{with} bytes were read with all parts, {without} with the first");
+    assert!(with < without, "replayed {with} bytes with all checkpoint parts, and {without} with only the first");
 }
 
 #[test]

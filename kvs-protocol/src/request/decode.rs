@@ -153,8 +153,8 @@ struct Envelope {
 
 /// Reads a request, or a change of a batch, which has the same format.
 struct EnvelopeVisitor {
-    /// Whether this is a change of a batch. A nested batch is refused before it is read, because every nested batch
-    /// could contain the maximum number of changes.
+    /// Whether this request is an element of a batch. A nested batch is refused before it is read, because every nested
+    /// batch could contain the maximum number of changes.
     is_change: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Writes the elements of a response: words, numbers, arrays, maps, sets and bytes.
+//! Writes the elements of a RESP response: simple strings, numbers, arrays, maps, sets and bytes.
 
 use std::fmt::Display;
 use std::io::Write as _;

@@ -12,7 +12,7 @@ use std::path::Path;
 use crate::Result;
 use crate::data::Data;
 
-/// The cache size for stores that have their own cache. It exceeds the data of a figure with two million keys.
+/// The cache size for stores that have their own cache. All data of two million keys fits into it.
 pub const CACHE_BYTES: u64 = 2 << 30;
 /// Changes in one batch.
 pub const BATCH: usize = 1_000;

@@ -199,8 +199,8 @@ const SERVERS: &[Fault] = &[
         begin: |server| {
             server.fault("create");
             overwrite(server, 20);
-            // After a failure, a compaction is retried when there is more space to reclaim, at growing intervals. An
-            // interval of a minute would be short for the alert but long for a test.
+            // After a failure, a compaction is retried when there is more space to reclaim, at growing intervals. The
+            // interval can grow to a minute, which would slow down this test.
             Box::new(Background::with_values(server.addr, Wire::JsonLines, 50_000, vec![paced_sets(20.0)]))
         },
     },

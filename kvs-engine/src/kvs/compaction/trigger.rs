@@ -63,7 +63,6 @@ pub(in crate::kvs) fn bytes_per_second(
 mod tests {
     use super::*;
 
-    /// A large log is not rewritten for a few bytes, and a small log is not rewritten for its percentage alone.
     #[test]
     fn a_compaction_is_due_when_bytes_and_percentage_are_both_reached() {
         let options = Options { compaction_dead_percent: 12, compaction_threshold_bytes: 1_000, ..Options::default() };
