@@ -97,8 +97,10 @@ impl DataFolder {
         let name = match (wanted, holding.as_slice()) {
             (Some(wanted), _) if holding.contains(&wanted) => wanted,
             (_, []) => wanted.unwrap_or_default(),
-            // `named` refuses this directory if another engine is configured.
-            (_, [found]) => *found,
+            (None, [found]) => *found,
+            (Some(wanted), &[found]) => {
+                return Err(ServerError::WrongEngine { folder: parent.join(found.as_str()), found, wanted });
+            }
             _ => {
                 return Err(ServerError::Configuration(
                     "./kvs and ./sled contain data; choose one with --engine".into(),
