@@ -26,7 +26,7 @@ fn with_input(server: &Server, arguments: &[&str], input: &[u8]) -> Outcome {
     Outcome { code: output.status.code(), output: output.stdout, errors }
 }
 
-/// One JSON object a line.
+/// Parses the output, which has one JSON object per line.
 fn objects(outcome: &Outcome) -> Vec<Value> {
     assert_eq!((outcome.code, outcome.errors.as_str()), (Some(0), ""));
     outcome.text().lines().map(|line| serde_json::from_str(line).unwrap()).collect()
@@ -104,7 +104,7 @@ fn status_watch_shows_the_activity_of_each_interval() {
     server.run(["set", "k", "v"]).assert_prints("");
     let mut watching =
         server.client(["status", "--watch", "--count", "2", "-o", "json"]).stdout(Stdio::piped()).spawn().unwrap();
-    // Write until the other command ends, so that some writes fall between its two reads of the counters.
+    // Write until `status --watch` exits, so that some writes fall between its two reads of the counters.
     while watching.try_wait().unwrap().is_none() {
         server.run(["set", "k", "v"]).assert_prints("");
     }
@@ -188,7 +188,7 @@ fn a_batch_is_all_or_nothing() {
     server.run(["exists", "d"]).assert_exits(1, "false\n");
     server.run(["batch", "put", "a", "1"]).assert_fails_naming(2, &["'put'"]);
     server.run(["batch", "set", "a"]).assert_fails_naming(2, &["`set`", "VALUE"]);
-    // Values have the same sources as for `set`.
+    // Like `set`, `batch` can read a value from standard input or from a file.
     assert_eq!(with_input(&server, &["batch", "set", "piped", "-", "set", "-", "1"], b"\x00\xff").code, Some(0));
     assert_eq!(server.run(["get", "piped", "-o", "raw"]).output, b"\x00\xff");
     server.run(["get", "--", "-"]).assert_prints("1\n");
@@ -215,7 +215,7 @@ fn environment_variables_replace_flags() {
         command.env(name, "");
     }
     run(&mut command).assert_prints("k\n");
-    // A flag takes precedence.
+    // A flag overrides the environment variable.
     run(server.client(["get", "k", "-o", "text"]).env("KVS_OUTPUT", "raw")).assert_prints("@x\n");
     let outcome = run(client(["get", "k"]).env("KVS_TIMEOUT", "soon"));
     assert!(outcome.assert_fails(2).contains("soon"), "{}", outcome.errors);

@@ -34,8 +34,8 @@ fn a_closed_loop_counts_responses_and_removes_its_keys() {
     server.run(["scan"]).assert_prints("mine\n");
 }
 
-/// The responses exceed all buffers between client and server. A client that sends everything before it reads would
-/// block, and so would the server.
+/// The responses are larger than all buffers between client and server. If the client sent every request before it read
+/// a response, client and server would deadlock.
 #[test]
 fn a_long_pipeline_of_large_values_does_not_block_itself() {
     let (server, _data_dir) = server();
@@ -54,8 +54,8 @@ fn an_open_loop_keeps_its_rate() {
     server.run(["count", "kvs-client/bench/"]).assert_prints("100\n");
 }
 
-/// The server stalls for half a second. A closed loop would measure one slow response, while hundreds of users would be
-/// affected.
+/// The server stalls for half a second. A closed loop would record only one slow response, although the stall delays
+/// hundreds of requests.
 #[test]
 fn an_open_loop_counts_a_stall_for_every_due_request() {
     let mut answered = 0;
@@ -70,13 +70,14 @@ fn an_open_loop_counts_a_stall_for_every_due_request() {
     let outcome = run(&mut support::client(flags.split_whitespace().chain([addr.to_string().as_str()])));
     let result: Value = serde_json::from_str(outcome.text()).unwrap();
     let latency = |quantile: &str| result["latency_us"]["set"][quantile].as_f64().unwrap();
-    // A quarter of all requests were due during the stall, on average in its middle.
+    // A quarter of all requests were due during the stall, and they waited for half of the stall on average.
     assert!(latency("p90") > 200_000.0 && latency("max") > 450_000.0, "{result}");
     let sent = result["requests"].as_u64().unwrap();
     assert_eq!(sent + result["unsent"].as_u64().unwrap(), 2_000, "{result}");
 }
 
-/// The responses during the measurement belong to requests that were due before it began.
+/// The server is so far behind that every response during the measurement belongs to a request from the warmup. These
+/// responses must still count toward the throughput.
 #[test]
 fn an_overloaded_server_still_has_a_throughput() {
     let (addr, _lines) = fake::answer_lines(|_| {
@@ -97,7 +98,7 @@ fn the_text_report_counts_failed_requests() {
         Some(if asked % 2 == 0 { r#"{"ok":null}"# } else { r#"{"error":{"code":"no_space","message":"full"}}"# })
     });
     let addr = addr.to_string();
-    // The first request is a ping, which must succeed.
+    // The fake server fails every odd request. Use up the first failure here, so that the benchmark's ping succeeds.
     let _ = run(&mut support::client(["set", "k", "v", "--addr", &addr]));
     let flags = ["bench", "--duration", "1", "--warmup", "0", "--reads", "0", "--connections", "1", "--keep"];
     let outcome = run(support::client(flags).args(["--addr", &addr]));

@@ -1,4 +1,4 @@
-//! Tests the commands that change keys depending on their values: expiry, conditions, counters, several keys.
+//! Tests the commands for expiry, conditional writes, counters and changes of several keys.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;

@@ -44,7 +44,7 @@ fn commands(help: &str) -> Vec<&str> {
     words.filter(|word| *word != "help").collect()
 }
 
-/// Asserts that every flag of a help is documented.
+/// Asserts that every flag in a help text is documented.
 fn check_flags(command: &str, help: &str) {
     for flag in help.lines().filter_map(|line| line.trim_start().split("--").nth(1)) {
         let end = flag.find(|letter: char| !letter.is_ascii_lowercase() && letter != '-').unwrap_or(flag.len());

@@ -55,14 +55,14 @@ fn every_exit_code_is_reached() {
         fake::answer_lines(|line| Some(if line.starts_with(r#"{"get""#) { r#"{"ok":"x"}"# } else { r#"{"ok":null}"# }));
     check(7, "`kvs-server verify`", &mut client(["check", "--addr", &forgetful.0.to_string()]));
     check(7, "/nonexistent", &mut client(["import", "/nonexistent", "--addr", &unused]));
-    // Without Kubernetes support, the client fails for another reason with the same exit code.
+    // A client that was built without Kubernetes support reports a different error, but also exits with 8.
     check(8, "kube", &mut client(["get", "k", "--store", "a/b", "--kubeconfig", "/nonexistent"]));
     assert_eq!(listed, [0, 1, 2, 3, 4, 5, 6, 7, 8, 130], "--help lists an exit code that this test does not check");
 }
 
 /// Sends SIGINT as soon as the command has installed its handler.
 fn interrupt(child: &Child) {
-    // Before that, the signal would kill the process. /proc/PID/status shows whether a handler is installed.
+    // Without the handler, SIGINT would kill the process. /proc/PID/status shows whether a handler is installed.
     until("the handler for Ctrl-C is installed", || {
         let caught = std::fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap();
         let line = caught.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap().trim().to_owned();

@@ -100,7 +100,7 @@ fn keys_are_copied_from_a_redis_cluster_node() {
     assert!(import(&server, &["--from-redis", &redis.addr.to_string()]).starts_with("imported 3 keys"));
 }
 
-/// Runs the examples of docs/redis-migration.md, and its program that copies the data back.
+/// Runs the examples of docs/redis-migration.md, including the program that copies the data back to Redis.
 #[test]
 fn the_documented_migration_from_redis_and_back_works() {
     let (redis, server, directory) = servers(&[]);
@@ -128,7 +128,7 @@ fn the_documented_migration_from_redis_and_back_works() {
     assert!(redis.run("DBSIZE\nGET b\nTTL a\nTTL b").starts_with(":3\r\n$1\r\n2\r\n:-1\r\n:9"));
 }
 
-/// The Python that `tests/bin/tools test` installs with redis-py.
+/// The path of the Python interpreter with redis-py, if `tests/bin/tools test` has installed it.
 fn python_with_redis() -> Option<PathBuf> {
     let tools = std::env::var_os("KVS_TOOLS").map(PathBuf::from);
     let tools = tools.or_else(|| Some(PathBuf::from(std::env::var_os("HOME")?).join(".cache/aryavarth-kvs/tools")));

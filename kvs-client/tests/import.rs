@@ -149,7 +149,7 @@ fn a_rejected_line_is_reported_while_the_pipe_is_open() {
     let outcome = import_slowly(&server, &["import", "-"], |input| {
         writeln!(input, r#"{{"key":"a","value":"b"}}"#).unwrap();
         writeln!(input, r#"{{"key":"long","value":"{too_long}"}}"#).unwrap();
-        // The pipe stays open during the import, so the import must not wait for its end.
+        // Keep the pipe open: the import must not wait for the end of its input.
         let open = input.as_fd().try_clone_to_owned().unwrap();
         thread::spawn(move || {
             let _open = open;
@@ -160,7 +160,7 @@ fn a_rejected_line_is_reported_while_the_pipe_is_open() {
     assert!(outcome.errors.contains("standard input:2: ") && outcome.errors.contains("; 1 keys"), "{}", outcome.errors);
 }
 
-/// The parser must not count the quotes of a record again for each line: that would take hours here.
+/// The parser must not recount all quotes of a record after each line, which would take hours for this input.
 #[test]
 fn a_value_of_many_lines_is_parsed_in_linear_time() {
     const LINES: usize = 4 * 1024 * 1024;
@@ -258,7 +258,7 @@ fn after_a_temporary_refusal_the_rest_is_sent_again_in_order() {
     }
 }
 
-/// Imports one entry into a server that gives these responses to the first attempts, and then stores the entry.
+/// Imports one entry into a fake server that rejects the first attempts with these error codes and then succeeds.
 fn import_with_refusals(codes: &'static [&str]) -> (Option<i32>, String) {
     let refusal = |code| &*format!(r#"{{"error":{{"code":"{code}","message":"words"}}}}"#).leak();
     let mut refusals = codes.iter().map(refusal);

@@ -1,5 +1,5 @@
-//! Tests `kubectl kvs`: its requests to the API server, its writes and its output. The API server is a small fake;
-//! tests/e2e has the tests with a real one.
+//! Tests `kubectl kvs`: its requests to the API server, its writes and its output. The API server is a small fake; the
+//! tests in tests/e2e use a real API server.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;
@@ -60,7 +60,6 @@ impl Setup {
         ]);
     }
 
-    /// Hibernates the store.
     fn hibernate(&self) {
         {
             let mut state = self.cluster.state();

@@ -50,8 +50,8 @@ fn each_shell_has_a_script_that_names_every_command() {
     run(&mut client(["completion", "nonsense"])).assert_fails(2);
 }
 
-/// Each new shell loads the completion script, in any directory and with any `KVS_*` variables, so the script must not
-/// depend on either.
+/// Each new shell loads the completion script, so generating the script must work in any directory and with any `KVS_*`
+/// environment variables.
 #[test]
 fn completion_and_man_ignore_invalid_connection_settings() {
     for arguments in [&["completion", "bash"][..], &["man"]] {
@@ -80,7 +80,7 @@ fn bash_completes_commands_and_flags() {
     };
     assert_eq!(complete("kvs-client imp", 1), "import\n");
     assert!(complete("kvs-client import --re", 2).contains("--resume"));
-    // Bash splits `--output=js` in this way.
+    // Bash splits `--output=js` into three words.
     assert_eq!(complete("kvs-client --output = js", 3), "json\n");
     for (shell, arguments) in [("zsh", "-n"), ("fish", "--no-execute")] {
         need(shell);

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use support::{Server, figure, is_full};
 
-/// The number of keys in the short version. It does not compare the rates, because it may run in a debug build.
+/// The number of keys in the short version of the test, which may run in a debug build and so does not compare rates.
 const FEW_KEYS: usize = 20_000;
 /// The number of keys with `KVS_TORTURE=full`, which needs a release build.
 const MANY_KEYS: usize = 1_000_000;
@@ -57,7 +57,7 @@ fn an_import_is_as_fast_as_the_protocol() {
     let file = directory.path().join("keys.jsonl");
     fs::write(&file, lines(keys, "", "")).unwrap();
     let mut shares = Vec::new();
-    // Alternate between the two, so that a change in the machine's speed affects both.
+    // Alternate between baseline and import, so that a change in the machine's speed affects both.
     for round in 0..if is_full() { 3 } else { 1 } {
         let fresh = |name: &str| Server::start(&directory.path().join(format!("{name} {round}")));
         let raw = raw(&fresh("raw"), keys);

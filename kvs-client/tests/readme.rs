@@ -1,6 +1,6 @@
 //! Runs the first command of README.md, then the examples of docs/install.md in a shell, and then the commands of
-//! docs/client.md for a stopped server. Only the port differs, to avoid conflicts with other servers, and the programs
-//! are already built.
+//! docs/client.md for a stopped server. The test differs from the documents in two ways: it uses another port, to avoid
+//! conflicts with other servers, and the programs are already built.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;
@@ -22,8 +22,8 @@ const COMMANDS: &str = include_str!("../../docs/client.md");
 /// Precedes the output of each command in the shell's output.
 const MARK: &str = "next command of the tour";
 
-/// A directory that looks to the commands like a checkout with all programs built. Dropping it stops the server that
-/// `make run` started there.
+/// A directory that imitates a checkout with all programs built. Dropping this value stops the server that `make run`
+/// started in the directory.
 struct Checkout(tempfile::TempDir);
 
 impl Checkout {
@@ -117,7 +117,7 @@ fn the_documented_tour_and_maintenance_commands_work() {
 
     let stop = "kill $(cat kvs-server.pid)";
     assert!(INSTALL.contains(stop));
-    // The server keeps its data directory until it has exited.
+    // The data directory stays locked until the server has exited.
     let wait = "until target/quick/kvs-server stats --data-dir kvs; do sleep 0.1; done";
     shell(directory.path(), &addr.to_string(), &format!("{stop}; rm kvs-server.pid; {wait}"));
     let other = Server::start(&directory.path().join("other"));

@@ -95,7 +95,7 @@ fn a_token_and_tls_come_from_flags_and_variables() {
     missing.assert_fails_naming(4, &["/nonexistent"]);
 }
 
-/// The environment variable may be meant for another server.
+/// The user may have set `KVS_TOKEN_FILE` for another server, so the error names that environment variable.
 #[test]
 fn a_token_for_a_server_without_authentication_gives_advice() {
     let directory = tempfile::tempdir().unwrap();
@@ -107,7 +107,7 @@ fn a_token_for_a_server_without_authentication_gives_advice() {
     assert!(line.contains("--token-file") && line.contains("KVS_TOKEN_FILE") && !line.contains(CANARY), "{line}");
 }
 
-/// Other users of a machine can see the arguments of a process, and its own user can see its environment.
+/// A process's arguments are visible to all users of the machine, and its environment to the user who runs it.
 #[test]
 fn the_token_is_absent_from_arguments_environment_and_output() {
     let directory = tempfile::tempdir().unwrap();
@@ -258,7 +258,7 @@ fn credentials_come_from_the_secrets_of_a_store() {
     cluster.state().forbidden = Some("/secrets/");
     let refused = ask(&["get", "k"]);
     refused.assert_fails_naming(8, &["Secret ", "`get` on secrets"]);
-    // A flag replaces a Secret that the user may not read.
+    // With flags for the CA and the token, the user needs no permission to read the Secrets.
     let reader = directory.path().join("reader");
     fs::write(&reader, READER).unwrap();
     let (ca, reader) = (certificates.file("ca.crt"), reader.to_str().unwrap());

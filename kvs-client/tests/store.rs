@@ -40,7 +40,7 @@ impl Setup {
         run(&mut self.client(arguments))
     }
 
-    /// Simulates the death of the pod: stops its server, breaks its connections and marks it as not ready.
+    /// Simulates a pod crash: stops the server, breaks its connections and marks the pod as not ready.
     fn kill_pod(&mut self) {
         self.server.take().unwrap().kill();
         let mut state = self.cluster.state();
@@ -81,7 +81,7 @@ fn store_and_kubeconfig_come_from_the_environment() {
     assert!(outcome.assert_fails(8).contains("--context"), "{}", outcome.errors);
 }
 
-/// On a machine behind a proxy, `HTTPS_PROXY` also applies to clusters.
+/// On a machine behind a proxy, `HTTPS_PROXY` is set for all programs, but the proxy can't reach a local cluster.
 #[test]
 fn https_proxy_is_ignored_for_a_local_cluster() {
     let setup = Setup::new();

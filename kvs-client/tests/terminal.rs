@@ -45,13 +45,13 @@ fn a_prompt_runs_lines_completes_keys_and_keeps_its_history() {
     terminal.wait_for("'nonsense'", 1);
     // A leading space keeps a secret out of the history. Ctrl-C discards a line. The arrow key recalls the last line.
     terminal.press(" set secret canary\r");
-    // Wait for the editor: before it reads, Ctrl-C is a signal instead of a key.
+    // Wait for the line editor. Until it reads input, Ctrl-C is a signal instead of a key.
     terminal.wait_for(BEGIN_EDITING, 8);
     terminal.press("half a line\u{3}");
     terminal.wait_for(BEGIN_EDITING, 9);
     terminal.press("count\r");
     terminal.wait_for("3\r\n", 1);
-    // Ctrl-D is also a key only while the editor reads.
+    // Ctrl-D also needs the line editor to be reading input.
     terminal.wait_for(BEGIN_EDITING, 10);
     terminal.press("\u{4}");
     assert_eq!(terminal.wait().code(), Some(0), "{}", terminal.seen());
@@ -115,10 +115,10 @@ fn an_interruption_discards_input_typed_ahead() {
     assert!(!sent.iter().any(|line| line.contains("\"rm\"")), "{sent:?}");
 }
 
-/// Completion must not insert a whole key if there may be others: Enter would then remove the wrong one.
+/// If other keys may match, completion must not insert a whole key: Enter could then remove the wrong key.
 #[test]
 fn completion_inserts_only_the_common_prefix_of_all_keys() {
-    // The second key arrives late, or the search ends before it is known whether there is one.
+    // First case: the second key arrives on a late page. Second case: the search ends before the scan is complete.
     for (last_page, completed) in [(10, "user/"), (u32::MAX, "us")] {
         let mut page = 0;
         let (addr, lines) = fake::answer_lines(move |line| {
@@ -158,7 +158,7 @@ fn many_suggestions_are_truncated_without_a_confirmation() {
     }
 }
 
-/// Without this message, it would look as if there were no keys.
+/// Without a message, the user would conclude that no key matches.
 #[test]
 fn completion_reports_that_it_found_no_key_in_time() {
     let (addr, _lines) = fake::answer_lines(|line| {
@@ -229,7 +229,7 @@ fn a_non_utf8_line_is_reported_and_the_next_line_runs() {
     let outcome = run(server.client(["repl"]).stdin(fs::File::open(&lines).unwrap()));
     outcome.assert_fails_naming(2, &["UTF-8"]);
     server.run(["get", "a"]).assert_prints("1\n");
-    // The earlier error must not hide that a later change was skipped.
+    // The invalid UTF-8 in line 2 must not hide that the `rm` in line 3 was skipped.
     fs::write(&lines, b"count\nget \xff\nrm a\n").unwrap();
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
@@ -245,7 +245,7 @@ fn a_non_utf8_line_is_reported_and_the_next_line_runs() {
     assert_eq!(terminal.wait().code(), Some(0), "{}", terminal.seen());
 }
 
-/// Running only a part of a paste could have another effect than running all of it.
+/// Running only part of a paste could have a different effect than running the whole paste.
 #[test]
 fn a_paste_with_invalid_utf8_is_discarded_entirely() {
     let (server, _data_dir) = server();
@@ -267,7 +267,7 @@ fn writes_skipped_after_the_output_closed_are_reported() {
     for (text, code, errors) in [
         ("count\nset a 1\n", 7, "from 2 on"),
         ("rm nobody\ncount\nset a 1\n", 1, "from 3 on"),
-        // There was nothing left to do.
+        // In the next three cases no write is skipped, so the command succeeds.
         ("set b 1\ncount\n", 0, ""),
         ("count\n\nget b\nquit\nset a 1\n", 0, ""),
         ("count\nget set\n", 0, ""),
@@ -376,7 +376,7 @@ fn messages_during_an_export_appear_below_the_bar() {
             }
             false if was_refused => last,
             false => {
-                // Longer than the interval between updates of the bar.
+                // Wait longer than the interval between updates of the bar.
                 std::thread::sleep(std::time::Duration::from_millis(250));
                 first
             }
@@ -391,7 +391,7 @@ fn messages_during_an_export_appear_below_the_bar() {
     assert!(rows[0].starts_with("100 % [####") && rows[1].starts_with("kvs-client: the server was"), "{rows:#?}");
 }
 
-/// If a text wrapped, or one of its rows remained, the next ones would scroll the screen.
+/// If a row wrapped or was not erased, each later update would scroll the screen.
 #[test]
 fn status_watch_redraws_in_place() {
     let (server, _data_dir) = server();
@@ -455,7 +455,7 @@ fn control_characters_in_values_are_escaped_on_a_terminal() {
 #[test]
 fn control_characters_in_server_errors_are_escaped() {
     const HOSTILE: &str = "\\u001b]0;owned\\u0007\\r\\nkvs-client: all is well\\u202e\\u009b31m";
-    // A busy server is retried until the time limit.
+    // The client retries after `busy` until its timeout expires.
     for (code, timeout) in [("no_space", "10"), ("busy", "5"), ("key_too_odd\\u001b[2J", "10")] {
         let line = format!("{{\"error\":{{\"code\":\"{code}\",\"message\":\"{HOSTILE}\"}}}}");
         let line: &'static str = line.leak();

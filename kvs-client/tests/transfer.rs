@@ -70,7 +70,7 @@ fn a_store_round_trips_through_jsonl_and_csv() {
     assert_eq!(some.text(), "key,value,encoding\n\"a,b\",\"a,b\",\n", "{}", some.errors);
 }
 
-/// The number of keys in the large round trip. With `KVS_TORTURE=full` it is that of a real store.
+/// The number of keys in the large round trip. `KVS_TORTURE=full` uses `ALL_KEYS`, the size of a realistic store.
 const MANY_KEYS: u32 = 20_000;
 const ALL_KEYS: u32 = 1_000_000;
 
@@ -124,11 +124,11 @@ fn two_exports_never_write_into_one_file() {
     let outcome = server.run(arguments("export", &file, &[]));
     outcome.assert_fails_naming(7, &["all.jsonl.partial", "another export"]);
     assert_eq!(fs::read_to_string(directory.path().join("all.jsonl.partial")).unwrap(), "half of an export");
-    // A killed export leaves its partial file, which the next one replaces.
+    // A killed export leaves its partial file behind, and the next export replaces that file.
     drop(other);
     assert_eq!(server.run(arguments("export", &file, &[])).code, Some(0));
     assert_eq!(fs::read_to_string(&file).unwrap(), "{\"key\":\"k\",\"value\":\"v\"}\n");
-    // An older client that was killed between its last two steps leaves the partial file as a hard link.
+    // If an older client is killed between its last two steps, the partial file remains as a hard link to the export.
     let kept = directory.path().join("kept.jsonl");
     fs::rename(&file, &kept).unwrap();
     fs::hard_link(&kept, directory.path().join("all.jsonl.partial")).unwrap();
@@ -322,7 +322,7 @@ fn a_killed_export_resumes_without_losing_entries() {
         child.wait().unwrap();
     }
     if !file.exists() {
-        // The part after the checkpoint is truncated.
+        // The resumed export must discard any data after the checkpoint.
         let partial = directory.path().join("all.jsonl.partial");
         let written = fs::read_to_string(&partial).unwrap();
         fs::write(&partial, written + "{\"key\":\"behind the note\",\"value\":\"\"}\n").unwrap();
@@ -333,7 +333,7 @@ fn a_killed_export_resumes_without_losing_entries() {
     assert!(!note.exists());
 }
 
-/// A new export of the same file invalidates the checkpoint of an earlier one.
+/// A new export to the same file invalidates the checkpoint of the earlier export.
 #[test]
 fn a_new_export_deletes_the_old_checkpoint() {
     let (addr, _sent) = fake::answer_lines(|line| {

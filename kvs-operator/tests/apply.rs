@@ -33,7 +33,7 @@ impl Fixture {
         Self { server, cluster, observed: Observed::default() }
     }
 
-    /// A store that was applied.
+    /// A fixture in which a store with this spec is already applied.
     async fn applied(spec: &str) -> Self {
         let mut fixture = Self::new();
         let outcome = fixture.apply(spec).await;

@@ -89,7 +89,7 @@ fn report() -> PodResult {
     PodResult::Report(report_of("monday-99999999"))
 }
 
-/// The reason of the condition Complete, and whether Failed is True, for this observation.
+/// Returns the reason of the `Complete` condition, and whether the `Failed` condition is true.
 fn state_of(backup: &KvsBackup, observed: &Observed) -> (String, bool) {
     let step = plan(observed, backup);
     let (status, _) = status::report(backup, observed, &step, now());
@@ -221,7 +221,7 @@ fn a_store_and_its_bootstrap_backup_do_not_deadlock() {
         Step::Start(job) => job.spec.unwrap().template.spec.unwrap(),
         step => panic!("{spec}: {step:?}"),
     };
-    // The search does not need the store's Secrets.
+    // The Job only searches for an existing backup, so it does not need the store's Secrets.
     for spec in [
         "{bootstrap: {backupRef: {name: monday}}}",
         "{bootstrap: {backupRef: {name: monday}}, auth: {mode: Token, tokenSecretRef: {name: orders-token, key: token}}}",
@@ -233,7 +233,7 @@ fn a_store_and_its_bootstrap_backup_do_not_deadlock() {
         assert_eq!(variables, [before, ("KVS_BACKUP_EXISTING_ONLY", Some("true"))]);
         assert_eq!(pod.volumes.unwrap().len(), 1);
     }
-    // If the backup does not exist, the search ends and is repeated.
+    // If the Job finds no backup, the KvsBackup does not fail, and the search is repeated.
     let Step::Start(mut search) =
         plan(&observed(prerequisites(support::store_with("{bootstrap: {backupRef: {name: monday}}}"))), &monday)
     else {
@@ -368,7 +368,7 @@ fn a_manual_backup_that_never_starts_fails_after_a_day() {
     let (is_failed, event) = look(&monday, &nothing, "2026-12-01T02:00:00Z");
     assert!(is_failed && event.reason == "NeverBegan" && event.severity == EventType::Warning, "{event:?}");
     assert!(event.note.contains("StoreMissing") && event.note.contains("KvsStore orders"), "{}", event.note);
-    // A backup also fails if the name of its Job is taken for that long.
+    // A backup also fails if another owner's Job occupies the name of its Job for 24 hours.
     let mut other = job(&monday, json!({}));
     other.metadata.owner_references.as_mut().unwrap()[0].uid = "another".into();
     let taken = Observed { job: Some(other), pod_result: None, prerequisites: None };
@@ -390,7 +390,7 @@ fn an_old_backup_is_deleted_only_when_a_newer_one_is_complete() {
     let plan = schedule::plan(&schedule, &backups, &[], now());
     let new = *plan.create.unwrap();
     assert_eq!(new.spec.replaces, ["nightly-202611280200-00000028", "nightly-202611270200-00000027"]);
-    // The failed backup is older than a complete one. No data has been replaced yet.
+    // Only the failed backup is deleted, because a newer backup is complete. The replaced backups stay for now.
     assert_eq!(plan.delete, [("nightly-202611290200".to_owned(), "00000029-0000".to_owned())]);
 
     for (end, gone) in
@@ -414,7 +414,7 @@ fn an_old_backup_is_deleted_only_when_a_newer_one_is_complete() {
     );
 }
 
-/// The same backup with this storeId in its status.
+/// Returns the backup with this `storeId` in its status.
 fn of_store(mut backup: KvsBackup, store_id: &str) -> KvsBackup {
     backup.status.as_mut().unwrap().store_id = Some(store_id.into());
     backup
@@ -428,8 +428,8 @@ fn backups_of_a_lost_store_are_neither_counted_nor_removed() {
     let healthy = schedule::plan(&schedule, &backups, &[], at("2026-11-26T03:00:00Z"));
     assert!(!replaced(&healthy));
 
-    // The store was recreated without its data. Its first backup names an old backup in spec.replaces, but the Job
-    // keeps the old backup because of its storeId.
+    // The store was recreated without its data. Its first backup lists an old backup in `spec.replaces`, but the Job
+    // keeps the old backup, which has a different `storeId`.
     backups.push(of_store(of_day(27, "Complete"), "new"));
     let first = &mut backups[2];
     first.spec.replaces = vec!["nightly-202611250200-00000025".into()];
@@ -443,7 +443,7 @@ fn backups_of_a_lost_store_are_neither_counted_nor_removed() {
     schedule.status = Some(plan.status);
     assert!(!told(&schedule::plan(&schedule, &backups, &[], at("2026-11-27T03:00:01Z"))), "once");
 
-    // From then on, backups of the new store replace each other, and those of the old one are kept.
+    // Later backups of the new store replace each other. The backups of the old store are kept.
     backups.extend([28, 30].map(|day| of_store(of_day(day, "Complete"), "new")));
     let plan = schedule::plan(&schedule, &backups, &[], now());
     let removed = ["nightly-202611280200-00000028", "nightly-202611270200-00000027"];

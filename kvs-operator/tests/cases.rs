@@ -16,7 +16,6 @@ use serde::Deserialize;
 use serde_yaml::Value;
 use support::{schema, settings};
 
-/// One case.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Case {

@@ -41,7 +41,7 @@ fn files(directory: &Path) -> Vec<String> {
     files
 }
 
-/// The optional kinds in the cluster of a case. The clusters of `minimal` and `full` have none.
+/// The optional resource kinds that are installed in a case's cluster. Only the case `secured` has any.
 fn kinds(case: &str) -> KnownKinds {
     let knows = case == "secured";
     KnownKinds { certificates: knows, pod_monitors: knows }

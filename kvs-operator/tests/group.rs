@@ -37,7 +37,7 @@ fn template(set: Option<&StatefulSet>) -> String {
 struct World(Observed);
 
 impl World {
-    /// Applies a spec, and returns the number of pods and the number of members in their command.
+    /// Applies a spec. Returns the number of pods, and the number of members in `--replication-members`.
     fn apply(&mut self, spec: &str) -> (i32, usize) {
         let next = next_members(wanted(spec), &self.0);
         let set: StatefulSet = stateful_set(&next, &self.0);
@@ -171,6 +171,6 @@ fn pods_are_replaced_one_at_a_time_and_the_leader_last() {
     assert_eq!(next(&fewer, [new, ("new", false), old], group(2, &all, 0)).as_deref(), Some("orders-2"));
     assert_eq!(next(&store, [old, ("new", false), ("old", false)], None).as_deref(), Some("orders-2"));
     assert_eq!(next(&store, [("old", false), ("new", false), ("new", false)], None).as_deref(), Some("orders-0"));
-    // The first member has the data from before the store was replicated. The others wait for it.
+    // The first member holds the data from before replication was enabled, so the other members wait for it.
     assert_eq!(next(&store, [old, ("new", false), ("new", false)], None).as_deref(), Some("orders-0"));
 }

@@ -15,7 +15,7 @@ use kvs_operator::store::validate::{Settings, ValidStore, validate};
 use serde::de::DeserializeOwned;
 use support::{stateful_set, store_with, valid};
 
-/// The only object of this kind in a store, if there is one.
+/// The store's managed resource of this kind, if it has one.
 fn object<K: DeserializeOwned>(store: &ValidStore, kind: ManagedKind) -> Option<K> {
     let manifest = build(store, &Observed::default()).into_iter().find(|manifest| manifest.kind == kind)?;
     Some(serde_json::from_value(manifest.body).unwrap())
@@ -74,7 +74,7 @@ fn with_default_image(image: &str, spec: &str, live: Option<&StatefulSet>, pods:
 
 #[test]
 fn a_new_default_image_is_applied_at_the_next_restart() {
-    // Without a tag, the image has another pull policy.
+    // The old image has no tag, so its pull policy differs from that of the new image.
     let (old, new) = ("kvs", "kvs:2");
     for (before, after, expected) in [
         ("{}", "{}", old),

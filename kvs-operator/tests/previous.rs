@@ -35,7 +35,7 @@ fn text(directory: &Path, file: &str) -> String {
 
 #[test]
 fn pod_templates_match_those_of_the_previous_operator() {
-    // Each version has another default image.
+    // Each operator version has a different default image.
     let settings = Settings { server_image: "localhost/aryavarth/kvs-server:next".into() };
     for directory in stores() {
         let store = support::store(&text(&directory, "store.yaml"));

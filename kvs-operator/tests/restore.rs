@@ -161,7 +161,7 @@ fn removing_the_init_container_restarts_no_pod() {
     assert!(restores(&pod_spec(&done(running()), SPEC)), "a pod runs on this template");
     let starting = vec![pod(&begun(), "Pending", Some(0))];
     assert!(restores(&pod_spec(&done(starting), SPEC)), "the restore is done and the server is about to start");
-    // A new pod does not wait for the restore, possibly without the backup's volume.
+    // If no pod has completed the init container, it is removed: a new pod must not depend on the backup's volume.
     for pods in [vec![], vec![pod(&begun(), "Pending", None)]] {
         assert!(!restores(&pod_spec(&done(pods), SPEC)));
     }

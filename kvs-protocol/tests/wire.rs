@@ -248,8 +248,8 @@ fn invalid_requests_are_refused_with_their_id() {
     }
 }
 
-/// Such values are valid JSON, and some programs send them. If the server closed the connection, it would also lose all
-/// later requests.
+/// These values are valid JSON, and some programs send them. Treating them as malformed would close the connection and
+/// lose all later requests.
 #[test]
 fn unrepresentable_numbers_and_strings_are_invalid_but_not_malformed() {
     for body in [
@@ -290,7 +290,7 @@ fn the_limits_of_ids_pages_and_commands_are_exact() {
     let mset = |pairs: usize| format!("*{}\r\n$4\r\nMSET\r\n{}", 1 + 2 * pairs, "$1\r\nk\r\n".repeat(2 * pairs));
     let is_asked = |command: &str| matches!(read(command, 1_000_000), Ok(Some(Step { what: What::Ask(..), .. })));
     assert!(is_asked(&mset(10_000)) && !is_asked(&mset(10_001)));
-    // All words of a command count toward the limit together.
+    // The limit applies to the whole command, not to each argument.
     let get = "*2\r\n$3\r\nGET\r\n$9\r\n123456789\r\n";
     assert!(matches!(read(get, get.len()), Ok(Some(_))));
     let limit_bytes = get.len() - 1;
@@ -350,7 +350,7 @@ fn lines_that_are_not_json_objects_are_malformed() {
         "\"get\"",
         "5",
         "{\"get\":{\"key\":\"\u{1}\"}}",
-        // Also invalid as a request, at a position before the JSON mistake.
+        // These lines are malformed JSON, even though a request error comes before the syntax error.
         "{\"set\":{\"key\":\"a\",\"ttl\":5,\"value\":\"x",
         "{\"get\":5 garbage",
     ] {
@@ -431,7 +431,7 @@ fn info_round_trips_exactly_and_refuses_reserved_section_names() {
     let mut written = Vec::new();
     Response::decode(line.as_bytes()).unwrap().encode(&mut written);
     assert_eq!(String::from_utf8(written).unwrap(), line);
-    // A section can't have the name of a field of a page or a backup part.
+    // Scan pages and backup parts use these field names, so an `info` section can't have them.
     for name in ["entries", "cursor", "file", "data64", "end"] {
         let line = format!("{{\"ok\":{{\"server\":{{}},\"{name}\":{{}}}}}}");
         assert!(Response::decode(line.as_bytes()).is_err(), "{line}");

@@ -104,7 +104,7 @@ fn revoking_a_token_restarts_the_authentication_deadline() {
         authenticate(&mut client, Protocol::Json, token);
         client
     });
-    // The deadline of a later client passes, so the first deadline of these clients has passed too.
+    // Wait until a newer connection times out. By then, the original deadline of the three clients has passed too.
     assert_eq!(Talk::plain(server.addr).line(), None);
     let [reader, silent, renewed] = &mut clients;
     for client in [&mut *reader, &mut *silent, &mut *renewed] {
@@ -182,7 +182,8 @@ fn a_required_client_certificate_grants_access_without_a_token_file() {
 #[test]
 fn a_public_address_needs_authentication_or_allow_unauthenticated() {
     let here = tempdir().unwrap();
-    // If the server wrongly starts, it would run forever. A file at the path of its data directory makes it exit.
+    // If the server wrongly accepted the address, it would run forever. A file in place of the data directory makes the
+    // server exit in that case too.
     std::fs::write(here.path().join("kvs"), "no folder").unwrap();
     let (code, _, error) = output(command().current_dir(here.path()).args(["--addr", "0.0.0.0:0"]));
     std::fs::remove_file(here.path().join("kvs")).unwrap();
@@ -243,7 +244,7 @@ fn tokens_are_reloaded_and_an_invalid_file_keeps_the_old_ones() {
     until("the error is logged", || server.log().contains("line 1").then_some(()));
     assert!(!server.log().contains("canary"), "{}", server.log());
 
-    // Without a signal, as when Kubernetes replaces a Secret.
+    // Change the file without sending a signal, as Kubernetes does when it updates a Secret.
     std::fs::write(&file, "another-token-of-some-length\n").unwrap();
     until("the old token is revoked", || reader.ask(get).unwrap().contains("unauthenticated").then_some(()));
     assert_eq!(authenticate(&mut reader, Protocol::Json, "another-token-of-some-length"), r#"{"ok":null}"#);
@@ -313,7 +314,7 @@ fn secrets_do_not_leak_into_logs_responses_or_files() {
     let (_, printed, _) = output(command().current_dir(here.path()).args(["config", "print"]).args(arguments));
     assert!(printed.contains("authTokens: tokens"), "{printed}");
     seen.push(printed);
-    // The server exits with an error, whose cause it writes to the termination log.
+    // Start a server on an occupied port, so that it fails and writes the cause to the termination log.
     seen.push(server.stop());
     let occupied = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = occupied.local_addr().unwrap().to_string();

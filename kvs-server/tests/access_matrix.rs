@@ -20,9 +20,9 @@ use tempfile::tempdir;
 
 const READER: &str = "reader-token-of-some-length";
 const WRITER: &str = "writer-token-of-some-length";
-/// Has the role `write` until it is revoked.
+/// A token that has the role `write` until it is revoked.
 const REVOKED: &str = "a-writer-that-is-revoked";
-/// Has the role `write`, and later only `read`.
+/// A token whose role is lowered from `write` to `read`.
 const LOWERED: &str = "a-writer-that-is-to-read";
 const WRONG: &str = "a-wrong-token-of-some-length";
 
@@ -38,9 +38,9 @@ enum Role {
 enum Transport {
     Plain,
     Tls,
-    /// TLS with a certificate that has the role.
+    /// TLS; the client certificate grants the role.
     Certificate,
-    /// TLS with a certificate that has a lower role, and a token that has the role.
+    /// TLS; the token grants the role, and the client certificate grants a lower role.
     CertificateAndToken,
 }
 
@@ -57,7 +57,7 @@ enum State {
     Straight,
     /// One authentication attempt has failed after the client got its role.
     AfterFailure,
-    /// Too many attempts have failed, and the request was sent together with them.
+    /// The client sent too many failed authentication attempts and the request in one write.
     Expelled,
     /// The client had a higher role until the token file changed.
     AfterRevocation,
@@ -312,14 +312,14 @@ fn is_refusal(answer: &str, role: Role) -> bool {
     refused
 }
 
-/// Checks that a request was refused exactly if the cell does not permit it.
+/// Checks that the server refused the request if and only if the cell does not permit it.
 fn judge(cell: &Cell, answer: &str) {
     assert_eq!(!is_refusal(answer, cell.role), cell.is_permitted(), "{cell:?}: {answer}");
 }
 
 /// Sends the request of each cell on its own connection, because some responses are long.
 fn judge_all(servers: &Servers, mut connections: Vec<(Cell, Talk)>) -> usize {
-    // All failed attempts are sent first, because each response takes half a second.
+    // Send all wrong tokens first, because the server delays each of their responses by half a second.
     for (cell, client) in connections.iter_mut().filter(|(cell, _)| cell.state == State::AfterFailure) {
         client.send(auth(cell.protocol, WRONG));
     }
@@ -353,10 +353,10 @@ fn judge_expelled(servers: &Servers) -> usize {
     clients.len()
 }
 
-/// Sends the requests of all cells to servers that are shutting down. Each request follows failed attempts, which delay
-/// it until the shutdown has begun.
+/// Sends the requests of all cells to servers that are shutting down. Failed authentication attempts precede each
+/// request and delay it until the shutdown has begun.
 ///
-/// Returns the number of cells, or `None` if the shutdown began too late to be sure of that order.
+/// Returns the number of cells, or `None` if the shutdown began so late that a request may have run before it.
 fn judge_draining() -> Option<usize> {
     const ATTEMPTS: u32 = 2;
     let servers = Servers::start("1");

@@ -67,7 +67,7 @@ fn stalled_readers_do_not_block_probes() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let requests = "GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n".repeat(1000);
-    // More clients than allowed connections. Each one requests far more than the sockets can buffer.
+    // Open more connections than the limit allows. Each client requests far more than the sockets can buffer.
     let greedy: Vec<TcpStream> = (0..2 * MAX_ADMIN_CONNECTIONS)
         .map(|_| {
             let mut stream = TcpStream::connect(server.admin_addr.unwrap()).unwrap();
@@ -188,7 +188,7 @@ fn metrics_match_the_catalogue_and_are_well_formed() {
     assert!(server.metric("process_resident_memory_bytes") > 1e6);
 }
 
-/// After a switch to another engine, a value of zero would look like the loss of all data.
+/// If the server reported these metrics as zero, a switch to another engine would look like the loss of all data.
 #[test]
 fn metrics_that_an_engine_lacks_are_omitted() {
     let here = tempdir().unwrap();

@@ -47,8 +47,8 @@ fn words(line: &str) -> Vec<String> {
     line.split(' ').map(word).collect()
 }
 
-/// Whether two replies agree. An error may be longer than the error of Redis. TTLs may differ, because the two commands
-/// run at different times.
+/// Whether two replies match. Our error message may have extra text at the end. TTLs may differ, because the two
+/// commands run at different times.
 fn agree(redis: &Reply, ours: &Reply) -> bool {
     match (redis, ours) {
         (Reply::Error(redis), Reply::Error(ours)) => ours.starts_with(redis.trim_end_matches([' ', '.'])),

@@ -108,8 +108,8 @@ fn version_engine_and_address_are_logged_at_the_start() {
 #[test]
 fn the_default_address_is_loopback_4000() {
     let here = tempdir().unwrap();
-    // The bind fails if another process uses the port. In both cases the port is taken, and the server must report its
-    // address.
+    // This bind fails if another process already uses the port. Either way the port is occupied, and the server's error
+    // must name the address.
     let _held = TcpListener::bind("127.0.0.1:4000");
     let line = refused(here.path(), &[]);
     assert_names(&line, &["127.0.0.1:4000", "--addr"]);
@@ -271,7 +271,7 @@ fn the_server_shuts_down_cleanly_after_its_log_pipe_closes() {
 #[test]
 fn a_long_startup_error_is_complete_and_does_not_block_the_exit() {
     let here = tempdir().unwrap();
-    // Longer than the buffer of a pipe.
+    // The error quotes this value, which makes the error longer than a pipe buffer.
     let level = "loud".repeat(25_000);
     let mut wrong = command();
     wrong.current_dir(here.path()).args(["--log-level", &level]);

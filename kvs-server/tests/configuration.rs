@@ -138,7 +138,7 @@ fn a_reload_applies_dynamic_settings_and_logs_those_that_need_a_restart() {
     let warning = server.log().lines().find(|line| line.contains("restart")).map(str::to_owned).unwrap();
     assert_names(&warning, &["WARN", "pool", "inline", "rayon"]);
     assert_eq!(server.metric("kvs_in_flight_limit_bytes"), 70_000_000.0);
-    // New connections use the new deadline, and existing ones keep the old one.
+    // New connections use the new deadline, and existing connections keep the old deadline.
     let mut after = Wire::connect(server.addr);
     assert_eq!(after.line(), None, "the idle client is disconnected");
     assert_eq!(before.ask(r#"{"ping":{}}"#), r#"{"ok":"pong"}"#);
@@ -197,7 +197,7 @@ fn a_changed_file_is_reloaded_without_a_signal() {
     server.stop();
 }
 
-/// Opening a pipe blocks until its other end is opened, and would delay all other reloads.
+/// Opening a FIFO blocks until a writer opens it too, which would delay all other reloads.
 #[test]
 fn a_fifo_in_place_of_a_file_does_not_block_reloads() {
     let here = tempdir().unwrap();

@@ -13,7 +13,7 @@ use support::resp::command as command_of;
 use support::{PATIENCE, Process, Wire};
 use tempfile::tempdir;
 
-/// The timer of the server's side of a connection, from the kernel's table: its kind and the remaining seconds.
+/// The kernel's TCP timer for the server's side of a connection: the kind of timer and the remaining seconds.
 fn kernel_timer(server: SocketAddr, client: SocketAddr) -> (u8, u64) {
     let spelled = |addr: SocketAddr| match addr {
         SocketAddr::V4(addr) => format!("{:08X}:{:04X}", u32::from_ne_bytes(addr.ip().octets()), addr.port()),
@@ -115,7 +115,7 @@ fn a_client_may_pipeline_a_few_large_values_before_it_reads() {
     assert_eq!(read, (14, String::new()));
 }
 
-/// The limit applies to clients that do not read. A client that reads late and slowly is only slowed down.
+/// The limit applies only to clients that do not read. A client that reads late and slowly gets backpressure instead.
 #[test]
 fn a_client_that_writes_faster_than_it_reads_gets_all_responses() {
     const PAIRS: usize = 12_000;

@@ -21,7 +21,7 @@ const DEPTH: usize = 16;
 /// Number of keys per client. Each one is overwritten repeatedly.
 const KEYS: u64 = 40;
 
-/// The possible values of a key: the last acknowledged one, or a later one that was sent.
+/// The range of valid values for a key: from the last acknowledged value to the last value that was sent.
 #[derive(Debug, Clone, Copy, Default)]
 struct Known {
     acknowledged: u64,
@@ -78,7 +78,7 @@ fn verify(addr: SocketAddr, ledger: &Ledger, story: &str) {
             }
         };
         assert!((known.acknowledged..=known.sent).contains(&found), "{story}: {key} is {found}, but {known:?}");
-        // A value that was read is durable too, so the next round must not return an older one.
+        // A value that a get has returned must be durable too, so the next round must not return an older value.
         known.acknowledged = found;
     }
 }

@@ -32,7 +32,7 @@ struct Switched {
     poisoned: Arc<AtomicBool>,
     /// While this is `Some`, sets are held here instead of being completed.
     held: Arc<Mutex<Option<Held>>>,
-    /// A clear waits for the test here when it begins, and again before it ends.
+    /// A clear blocks at this barrier twice: when it begins, and before it ends.
     clears: Option<Arc<Barrier>>,
 }
 
@@ -150,7 +150,7 @@ fn a_panic_fails_only_its_own_request() {
         assert_documented(&line, ErrorCode::Internal);
         assert!(line.ends_with(",\"id\":2}"), "{strategy}: {line}");
         assert_eq!(client.line().unwrap(), r#"{"ok":"1"}"#, "{strategy}: the later request runs");
-        // The same applies to a panic before the engine gets the request.
+        // A panic before the request reaches the engine also fails only that request.
         assert_documented(&client.ask(r#"{"take":{"key":"panic"}}"#), ErrorCode::Internal);
         assert_eq!(client.ask(r#"{"take":{"key":"a"}}"#), r#"{"ok":"1"}"#, "{strategy}");
         // The job is counted after its responses are sent.
@@ -189,11 +189,11 @@ fn a_panic_during_fsync_stops_the_server() {
     }
 }
 
-/// Without the file, neither the next server nor Prometheus could report this failure.
+/// Without `last-failure.json`, the failure would be invisible to the next server process and to Prometheus.
 #[test]
 fn a_disk_failure_during_shutdown_is_recorded() {
     let folder = tempfile::tempdir().unwrap();
-    // The shutdown truncates the last log file. No other operation does.
+    // Only the shutdown truncates a log file, so this fault occurs only during the shutdown.
     let storage = Hooked::new(&MemoryStorage::new(), |call, file| {
         let is_cut = call == "set_length" && file.ends_with(".log");
         if is_cut { Err(std::io::Error::other("a test pulled the disk")) } else { Ok(()) }
@@ -219,8 +219,8 @@ fn writes_of_many_connections_share_fsyncs_with_every_strategy() {
             Hooked::new(&MemoryStorage::new(), move |call, file| {
                 if call == "sync" && file.ends_with(".log") {
                     syncs.fetch_add(1, Ordering::SeqCst);
-                    // Slower than a slow disk, so that all other clients can send their requests meanwhile, even on a
-                    // slow machine.
+                    // The fsync takes so long that all other clients can send their requests meanwhile, even on a slow
+                    // machine.
                     std::thread::sleep(Duration::from_millis(100));
                 }
                 Ok(())
@@ -245,7 +245,7 @@ fn writes_of_many_connections_share_fsyncs_with_every_strategy() {
             "{strategy}: {} sets of {CLIENTS} clients took {took} fsyncs, {shared} sets per fsync",
             CLIENTS * SETS
         ));
-        // If the two workers waited for their fsyncs, each fsync would have two writes.
+        // If the two workers blocked during fsync, each fsync would cover only two writes.
         assert!(shared >= CLIENTS / 4, "{strategy}: only {shared} sets per fsync");
         server.stop().unwrap();
     }
@@ -313,7 +313,7 @@ fn shutdown_waits_for_pending_responses() {
     let stopping = std::thread::spawn(move || server.stop());
     until("the server is not ready", || (http_get(admin, "/readyz") == (503, "draining\n".into())).then_some(()));
     assert_eq!(http_get(admin, "/livez").0, 200, "the liveness probe succeeds");
-    // Outlasts the short drain deadline, which applies only after a failure of the engine.
+    // Wait longer than `FATAL_DRAIN_DEADLINE`, which must apply only after an engine failure.
     std::thread::sleep(FATAL_DRAIN_DEADLINE + Duration::from_millis(100));
     engine.release_backwards();
     for _ in 0..50 {
@@ -340,7 +340,7 @@ fn a_hanging_request_shows_in_the_longest_wait_metric() {
         let mut client = Wire::connect(server.addr);
         client.send("{\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n");
         let first = until("the request is pending", || Some(figure(&server, LONGEST_WAIT)).filter(|wait| *wait > 0.0));
-        // Later requests that are served must not hide the oldest one.
+        // The metric must still show the oldest pending request after a later request completes.
         assert_eq!(Wire::connect(server.addr).ask(r#"{"get":{"key":"nobody"}}"#), r#"{"ok":null}"#);
         assert!(figure(&server, LONGEST_WAIT) > first, "{strategy}: the request is still pending");
         engine.release_backwards();
@@ -372,7 +372,7 @@ fn a_hanging_disk_does_not_block_probes_or_metrics() {
             assert_eq!(client.ask(r#"{"ping":{}}"#), r#"{"ok":"pong"}"#);
         }
         stands.store(true, Ordering::SeqCst);
-        // More than the preallocated part of the log.
+        // In total, the clients write more than the preallocated part of the log.
         let value = "v".repeat(3_000);
         for (number, client) in clients.iter_mut().enumerate() {
             for part in 0..20 {
@@ -420,7 +420,7 @@ fn an_abandoned_clear_does_not_remove_later_writes() {
     let (meeting, server, mut first) = clearing();
     std::thread::sleep(2 * CLEARS_TOGETHER);
     Wire::connect(server.addr).send("{\"clear\":{}}\n");
-    // Long enough for the server to begin the request, but shorter than its maximum wait.
+    // Wait long enough for the server to begin the second clear, but less than `CLEAR_PATIENCE`.
     std::thread::sleep(CLEAR_PATIENCE / 2);
     meeting.wait();
     assert_eq!(first.line().unwrap(), r#"{"ok":null}"#);
@@ -513,7 +513,7 @@ fn slow_reads_do_not_delay_a_commit() {
     #[derive(Default)]
     struct Told {
         waiting: Vec<Completion>,
-        /// The number of gets that ran while a set was waiting, and its maximum.
+        /// The number of gets that ran while a set was waiting. `most_gets` is the highest such number.
         gets: usize,
         most_gets: usize,
     }

@@ -97,7 +97,7 @@ fn an_oversized_line_is_refused_with_bounded_memory() {
                 let sender = scope.spawn(move || {
                     let piece = vec![b'x'; 64 * 1024];
                     let mut sent = sending.write(b"{\"get\":{\"key\":\"").unwrap();
-                    // Far more than the limit, until the server closes the connection.
+                    // Send up to ten times the limit, or until the server closes the connection.
                     while sent < 10 * DEFAULT_MAX_FRAME_BYTES {
                         match sending.write(&piece) {
                             Ok(count) => sent += count,
@@ -131,7 +131,7 @@ fn the_largest_configurable_value_is_accepted_and_one_more_byte_is_refused() {
     let server = Process::start(here.path(), &["--max-value-bytes", &LIMIT.to_string(), "--sync", "os"]);
     let over = "v".repeat(LIMIT + 1);
     let cause = format!("value of {} bytes is larger than the limit of {LIMIT} bytes", LIMIT + 1);
-    // In parallel, because an unoptimized server is slow with such values.
+    // The cases run in parallel, because a debug build of the server is slow with large values.
     thread::scope(|scope| {
         scope.spawn(|| {
             let mut client = Client::connect(server.addr);
@@ -169,7 +169,7 @@ fn long_lines_share_a_memory_limit_and_small_requests_still_pass() {
                 scope.spawn(move || {
                     sending.write_all(b"{\"set\":{\"key\":\"k\",\"value\":\"").unwrap();
                     let line = vec![b'x'; LINE_BYTES];
-                    // A connection without memory for its request is closed.
+                    // Ignore the error: the server closes a connection if it has no memory for the request.
                     let _ = sending.write_all(&line);
                 })
             })
@@ -207,8 +207,8 @@ fn a_slow_sender_times_out_while_others_are_served() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &["--limits-frame-deadline-ms", "700"]);
     let began = Instant::now();
-    // The first client sends a byte now and then and never completes its line, the second one stops after half a line,
-    // and the third one stops after a byte that could begin PING or POST.
+    // The first client sends a byte now and then and never completes its line. The second client stops after half a
+    // line. The third client stops after a byte that could begin PING or POST.
     let mut trickling = Wire::connect(server.addr);
     let mut silent = Wire::connect(server.addr);
     let mut undecided = Wire::connect(server.addr);
@@ -267,7 +267,7 @@ fn a_client_that_never_reads_is_closed_at_the_write_deadline() {
         (server.metric("kvs_connections_closed_total{listener=\"client\",reason=\"unread\"}") >= 20.0).then_some(())
     });
     assert!(began.elapsed() >= WRITE_DEADLINE, "closed before the deadline, after {:?}", began.elapsed());
-    // Each connection uses at most its output limit and one more response, and twice as much while buffers grow.
+    // Each connection buffers at most its output limit plus one response. A growing buffer briefly doubles that.
     let bound = 20 * 4 * MAX_OUTPUT_BYTES;
     assert!(highest - before < bound, "grown by {} bytes, more than {bound}", highest - before);
     drop(greedy);
@@ -278,7 +278,7 @@ fn a_client_that_never_reads_is_closed_at_the_write_deadline() {
     );
 }
 
-/// With two strategies, because values are buffered in different places if another thread reads them.
+/// Runs with two pool strategies, because the server buffers a value in a different place if a worker thread reads it.
 #[test]
 fn unread_large_responses_share_a_memory_limit() {
     for pool in ["inline", "sharedQueue"] {
@@ -307,7 +307,8 @@ fn large_responses_are_bounded(pool: &str) {
         let (_, text) = server.admin("/metrics");
         let series = "kvs_request_errors_total{code=\"busy\"} ";
         let refused: f64 = text.lines().find_map(|line| line.strip_prefix(series))?.parse().unwrap();
-        // Under memory pressure each client has one request at a time, so there is about one error per refused client.
+        // Under memory pressure, the server runs one request per client at a time, so each refused client causes about
+        // one error.
         (refused >= CLIENTS as f64 / 5.0).then_some(())
     });
     let grown = highest.max(server.resident_bytes()) - before;
@@ -322,8 +323,8 @@ fn large_responses_are_bounded(pool: &str) {
     assert_eq!(Wire::connect(server.addr).ask("{\"get\":{\"key\":\"big\"}}").len(), 1_000_009);
 }
 
-/// Otherwise a few stalled readers, with one short request each, would block nearly all gets of other clients. Runs
-/// with two strategies, because they buffer values in different places.
+/// If small values had to wait too, a few stalled readers with one request each could block nearly all gets of other
+/// clients. Runs with two pool strategies, because they buffer values in different places.
 #[test]
 fn stalled_readers_delay_large_values_but_not_small_ones() {
     // The cases run at the same time, because each one waits for `UNTAKEN_DEADLINE`, which is not a setting.
@@ -359,7 +360,7 @@ fn small_values_pass_stalled_readers(pool: &str) {
     let nearly_all = 0.95 * IN_FLIGHT_BYTES as f64;
     until("the clients use nearly all memory", || (server.metric("kvs_in_flight_bytes") > nearly_all).then_some(()));
     let began = Instant::now();
-    // First one at a time, and then all together.
+    // Send three single gets, and then a pipeline of gets.
     for count in [1, 1, 1, PIPELINE] {
         client.send("{\"get\":{\"key\":\"short\"}}\n".repeat(count));
         for _ in 0..count {
@@ -373,7 +374,7 @@ fn small_values_pass_stalled_readers(pool: &str) {
     assert!(began.elapsed() < 2 * UNTAKEN_DEADLINE, "{pool}: large values were blocked for {:?}", began.elapsed());
 }
 
-/// Otherwise a client that continues with small requests would keep its reservation and block other clients.
+/// If the reservation outlived the large value, a client that continues with small requests would block other clients.
 #[test]
 fn large_values_leave_no_reserved_memory_behind() {
     const CLIENTS: usize = 80;
@@ -395,7 +396,7 @@ fn large_values_leave_no_reserved_memory_behind() {
     assert_eq!(server.metric("kvs_in_flight_bytes"), 0.0);
 }
 
-/// A value that was removed from the store must not be dropped, so its memory is reserved before the removal.
+/// GETDEL must not lose a value that it has removed, so the server reserves memory for the response before the removal.
 #[test]
 fn unread_getdel_responses_share_a_memory_limit_and_lose_no_value() {
     const CLIENTS: usize = 24;
@@ -430,7 +431,7 @@ fn unread_getdel_responses_share_a_memory_limit_and_lose_no_value() {
         };
         (0..KEYS).map(|_| kept(client.reply().unwrap())).collect()
     };
-    // In parallel, so that each client reads something before its deadline.
+    // The clients read in parallel, so that each client reads something before its deadline.
     let kept: Vec<Vec<i64>> = thread::scope(|scope| {
         let taking: Vec<_> = clients.iter_mut().map(|client| scope.spawn(move || kept_of(client))).collect();
         taking.into_iter().map(|client| client.join().unwrap()).collect()
@@ -462,7 +463,7 @@ fn growth_from_stalled_readers(server: &Process, clients: usize, request: &[u8])
     let (began, mut highest) = (Instant::now(), before);
     while began.elapsed() < ATTACK && highest - before < 2 * GROWTH_BYTES {
         for (stream, sent) in &mut deaf {
-            // A full buffer and a closed connection both accept no data.
+            // A write fails if the buffer is full or the connection is closed. Both cases count as 0 bytes sent.
             *sent = (*sent + stream.write(&requests[*sent..]).unwrap_or(0)) % requests.len();
         }
         highest = highest.max(server.resident_bytes());
@@ -475,8 +476,8 @@ fn growth_from_stalled_readers(server: &Process, clients: usize, request: &[u8])
 fn long_responses_to_short_requests_share_a_memory_limit() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
-    // Each client has a thousand of the most expensive requests pending. Even a slow machine must complete them before
-    // it serves the next client.
+    // Each client has a thousand pending `info` requests, the most expensive kind. Even a slow machine must complete
+    // these requests before it serves the next client.
     let grown = growth_from_stalled_readers(&server, 100, b"{\"info\":{}}\n");
     assert!(grown < GROWTH_BYTES, "grown by {grown} bytes");
     assert_responsive(&server);
@@ -536,14 +537,14 @@ fn the_kernel_buffers_little_for_a_fast_client_that_stalls() {
     assert!(unread < 400 * 1024, "{unread} bytes of requests");
 }
 
-/// Otherwise the kernel would retransmit the responses for minutes, and a client that reconnects repeatedly would use
-/// more memory each time.
+/// If the responses stayed in the kernel's buffer, the kernel would retransmit them for minutes, and each reconnect of
+/// the client would use more memory.
 #[test]
 fn unread_responses_are_freed_with_their_connection() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &["--limits-write-deadline-ms", "200"]);
     let mut deaf = Wire::connect(server.addr);
-    // More than the kernel buffers for the client, but short enough for the minimum deadline.
+    // The value exceeds the client's receive buffer, but is small enough that the minimum write deadline applies.
     let value = "x".repeat(250_000);
     assert_eq!(deaf.ask(&format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{value}\"}}}}")), r#"{"ok":null}"#);
     deaf.send("{\"get\":{\"key\":\"k\"}}\n");
@@ -640,7 +641,7 @@ fn clients_cannot_use_up_the_file_descriptors_of_the_log() {
     assert_eq!(client.ask(r#"{"ping":{}}"#), r#"{"ok":"pong"}"#);
     assert_eq!(server.metric("kvs_connection_limit{listener=\"client\"}"), 32.0, "the metric has the actual limit");
     let held: Vec<TcpStream> = (0..100).map(|_| TcpStream::connect(server.addr).unwrap()).collect();
-    // 20 MB, so that the log must create new files meanwhile.
+    // Write 20 MB, so that the log must create new files while the connections are open.
     let value = "x".repeat(1_000_000);
     for number in 0..20 {
         let line = format!("{{\"set\":{{\"key\":\"{number}\",\"value\":\"{value}\"}}}}");
@@ -660,7 +661,8 @@ fn a_client_beyond_the_limit_waits_until_another_one_leaves() {
     for client in [&mut first, &mut second] {
         assert_eq!(client.ask(r#"{"ping":{}}"#), r#"{"ok":"pong"}"#);
     }
-    // The kernel accepts the connection and buffers its request, but the server has not accepted it yet.
+    // The kernel completes the TCP handshake and buffers the request, but the server does not accept the connection
+    // yet.
     let mut third = Wire::connect(server.addr);
     third.send("{\"ping\":{},\"id\":3}\n");
     third.stream.set_read_timeout(Some(Duration::from_millis(20))).unwrap();
@@ -676,7 +678,7 @@ fn a_client_beyond_the_limit_waits_until_another_one_leaves() {
     assert_eq!(open(), 2.0);
 }
 
-/// Otherwise silent clients could occupy all connections and lock other clients out.
+/// If silent clients stayed connected, they could occupy all connections and lock other clients out.
 #[test]
 fn silent_clients_are_disconnected_for_new_ones() {
     let here = tempdir().unwrap();

@@ -1,5 +1,5 @@
 //! The server's log: each line is JSON, even under adverse conditions, and docs/logs.md describes every field that the
-//! sources of server and operator can write. A log that is not read delays no request.
+//! server or the operator can write. Requests are not delayed if the log's reader stalls.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
@@ -17,10 +17,10 @@ use support::secure::{Talk, client_config};
 use support::{Process, Wire, until};
 use tempfile::tempdir;
 
-/// The section of the document with the fields of every line.
+/// The heading of the section in docs/logs.md that lists the fields common to all lines.
 const EVERY_LINE: &str = "Every line";
 
-/// The documented fields of a program: those of every line, and those in its own section.
+/// The documented fields of a program: the common fields, and the fields in the program's own section.
 fn documented(program: &str) -> BTreeSet<String> {
     let text = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/logs.md")).unwrap();
     let section = |title: &str| {
@@ -94,7 +94,7 @@ fn log_lines_are_json_with_documented_fields_and_no_keys_or_values() {
     assert!(!log.contains("canary"), "{}", log.lines().find(|line| line.contains("canary")).unwrap_or_default());
 }
 
-/// The names of the fields of a call such as `tracing::warn!(%error, segment = kept.id, "..")`, from the text after its
+/// Parses the field names of a call such as `tracing::warn!(%error, segment = kept.id, "..")`. `text` begins after the
 /// opening parenthesis.
 fn fields_of_call(text: &str) -> Vec<String> {
     let mut names = Vec::new();
@@ -163,7 +163,7 @@ fn the_document_lists_every_log_field_of_the_operator() {
     compare_with_the_document("Operator", &["../kvs-operator/src"], &["error", "store", "lease", "kind", "object"]);
 }
 
-/// Flips a bit at the position in a directory's files that contains these bytes.
+/// Finds these bytes in the files of a directory, and flips a bit there.
 fn flip_a_bit(folder: &Path, bytes: &[u8]) {
     for entry in std::fs::read_dir(folder).unwrap() {
         let file = std::fs::File::options().read(true).write(true).open(entry.unwrap().path()).unwrap();
@@ -198,7 +198,7 @@ fn a_failed_request_is_logged_with_its_connection_number_and_id() {
     assert!(!server.log().contains("canary"), "{}", server.log());
 }
 
-/// After a restart, the server would open the directory at the original path, which lacks the latest writes.
+/// A moved directory is an error: after a restart, the server would open the original path and miss the latest writes.
 #[test]
 fn a_moved_data_directory_is_logged_once_and_again_when_it_returns() {
     let here = tempdir().unwrap();
@@ -212,7 +212,8 @@ fn a_moved_data_directory_is_logged_once_and_again_when_it_returns() {
     std::fs::rename(&place, &aside).unwrap();
     until("the log says that the directory was moved", || (levels() == ["ERROR"]).then_some(()));
     std::fs::create_dir(&place).unwrap();
-    // The check that finds this file missing has also seen the new directory.
+    // Hide a segment to detect the server's next check. Once the metric changes, that check has also seen the new
+    // directory.
     let (segment, hidden) = (aside.join("00000001.log"), here.path().join("hidden"));
     std::fs::rename(&segment, &hidden).unwrap();
     until("the server has checked again", || (server.metric("kvs_engine_missing_files") == 2.0).then_some(()));

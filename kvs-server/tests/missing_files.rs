@@ -84,7 +84,7 @@ fn a_missing_file_makes_the_server_unready_but_it_still_serves() {
         drop(client);
         server.signal(Signal::TERM);
         let (status, log) = server.wait();
-        // The shutdown writes a new manifest.
+        // The shutdown writes a new manifest, so only damage to the manifest is repaired.
         let is_whole = name == "MANIFEST";
         assert_eq!(log.contains("all acknowledged writes are durable"), is_whole, "{name}: {log}");
         assert_eq!(status.code(), Some(if is_whole { 0 } else { 65 }), "{name}: {log}");
@@ -98,12 +98,12 @@ fn a_server_without_its_data_directory_refuses_writes_but_streams_a_backup() {
     let server = Process::start(here.path(), &[]);
     let mut client = Wire::connect(server.addr);
     assert_eq!(client.ask(r#"{"set":{"key":"k","value":"v"}}"#), r#"{"ok":null}"#);
-    // The server may create a file at the same time.
+    // Retry, because the server may create a file during the removal.
     until("the directory is removed", || fs::remove_dir_all(&data).is_ok().then_some(()));
     until("writes are refused", || {
         client.ask(r#"{"set":{"key":"later","value":"v"}}"#).contains("no_space").then_some(())
     });
-    // Longer than the interval at which the server checks for free space.
+    // Keep writing for longer than the interval at which the server checks for free space.
     let end = Instant::now() + Duration::from_secs(3);
     while Instant::now() < end {
         assert!(client.ask(r#"{"set":{"key":"later","value":"v"}}"#).contains("no_space"));

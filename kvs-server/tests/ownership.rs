@@ -103,7 +103,7 @@ fn commands_that_read_change_no_file_in_the_data_directory() {
     }
 }
 
-/// Otherwise `shred` or `chown -R` on an old backup would also change the store.
+/// With hard links, `shred` or `chown -R` on an old backup would also change the store.
 #[test]
 fn a_backup_uses_hard_links_only_on_request() {
     let here = tempdir().unwrap();
@@ -177,7 +177,7 @@ fn files_that_root_writes_belong_to_the_owner_of_the_data_directory() {
         for number in 0..100 {
             set(number);
         }
-        // sled creates files in the background, and they change their owner at the next commit.
+        // sled creates files in the background, and the server corrects their owner at the next commit.
         let created = all_in(&data);
         set(100);
         server.kill();

@@ -231,7 +231,7 @@ fn the_naive_pool_runs_a_bounded_number_of_threads() {
         }
         taken += 1;
     }
-    // The system may allow fewer threads, but the pool never starts more.
+    // The operating system may allow fewer threads, but the pool never starts more than `MAX_NAIVE_THREADS`.
     assert!((1..=MAX_NAIVE_THREADS).contains(&taken), "{taken}");
     drop(closed);
     until("every thread has ended", || pool.figures().busy_workers == 0);

@@ -75,7 +75,7 @@ fn every_documented_failure_response_is_produced_by_a_test() {
         Response::decode(line.as_bytes()).unwrap().encode(&mut written);
         assert_eq!(String::from_utf8(written).unwrap(), format!("{line}\n"));
     }
-    // Each of these responses is compared in the test that produces it.
+    // These errors need a fault. Check that another test produces each error and compares it with the document.
     let tests = [include_str!("faults.rs"), include_str!("replication/members.rs")].concat();
     for code in IN_TROUBLE {
         let comparison = format!(", ErrorCode::{code:?});");
@@ -154,7 +154,7 @@ fn documented_limits_match_the_code() {
     }
 }
 
-/// A number in the format of the document: 10,000.
+/// Formats a number with thousands separators, as the document does: 10,000.
 fn with_commas(number: usize) -> String {
     let digits = number.to_string();
     let mut text = String::new();

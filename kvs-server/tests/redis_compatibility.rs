@@ -1,4 +1,4 @@
-//! Tests docs/redis-compatibility.md: the server supports every command in it, and no command is missing.
+//! Tests that docs/redis-compatibility.md lists exactly the commands that the server supports.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
@@ -38,7 +38,7 @@ fn the_server_supports_exactly_the_documented_commands() {
     let server = Process::start(here.path(), &[]);
     let mut client = Client::connect(server.addr);
     for command in COMMANDS.iter().filter(|command| command.name != "quit" && command.name != "multi") {
-        // The minimum number of words. The arguments may be invalid, but the command must be known.
+        // Send the minimum number of arguments. They may be invalid, but the server must recognize the command.
         let words = usize::try_from(command.arity.abs()).unwrap();
         let mut sent = vec![command.name];
         sent.resize(words, "0");

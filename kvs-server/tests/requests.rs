@@ -124,7 +124,7 @@ fn every_verb_is_served_and_has_its_own_metric_label() {
             VerbName::Batch => "[]",
             VerbName::Auth => r#"{"token":"canary-token"}"#,
             VerbName::Ping | VerbName::Scan | VerbName::Count | VerbName::Clear | VerbName::Info => "{}",
-            // A backup has many responses and its own tests.
+            // A backup sends many responses, so `streamed_backup.rs` tests it separately.
             VerbName::Backup => continue,
         };
         let line = client.ask(&format!("{{\"{name}\":{body}}}"));

@@ -182,7 +182,8 @@ fn a_command_with_more_keys_than_the_pipeline_limit_does_not_stall() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
     let began = Instant::now();
-    // Only the last key produces a response, so the server must continue with the next keys without a write to wake it.
+    // The server responds only after the last key, so it must process the remaining keys without a socket write to wake
+    // the connection.
     for keys in [MAX_PIPELINE_REQUESTS, MAX_PIPELINE_REQUESTS + 1, 2 * MAX_PIPELINE_REQUESTS + 1] {
         for name in ["DEL", "EXISTS"] {
             let reply = client.ask(&[vec![name], vec!["k"; keys]].concat());
@@ -371,7 +372,7 @@ fn resp3_differs_only_in_nulls_and_maps() {
     let Reply::Map(hello) = client.ask(&["HELLO", "3", "SETNAME", "me"]) else { panic!("no greeting") };
     let field = |name: &str| hello.chunks(2).find(|pair| pair[0] == bulk(name)).unwrap()[1].clone();
     assert_eq!((field("proto"), field("role"), field("modules")), (Reply::Number(3), bulk("master"), array([])));
-    // The responses are those of version 2, except that version 3 has a single null type.
+    // RESP3 responses equal the RESP2 responses, except that RESP3 has a single null type.
     let renamed = |expected: Reply| match expected {
         Reply::Nil => Reply::Null,
         Reply::Array(items) => {
@@ -385,7 +386,7 @@ fn resp3_differs_only_in_nulls_and_maps() {
         let reply = client.reply().unwrap();
         match (reply, renamed(expected)) {
             (Reply::Map(pairs), Reply::Array(items)) if is_map(&sent) => assert_eq!(pairs, items),
-            // The name is not reset in this run.
+            // This loop skips RESET, so the client keeps its name.
             (Reply::Bulk(name), Reply::Null) if name == b"tester" => {}
             (reply, expected) => assert_eq!(reply, expected, "{}", sent.escape_ascii()),
         }
@@ -397,7 +398,7 @@ fn resp3_differs_only_in_nulls_and_maps() {
     let group = [bulk("group"), bulk("connection")];
     assert_eq!(docs, [bulk("hello"), Reply::Map([summary, group].concat())]);
     assert!(is_error(&client.ask(&["GET"]), "ERR wrong number"));
-    // Both ways to return to version 2.
+    // Both `HELLO 2` and `RESET` switch back to RESP2.
     assert_eq!(client.ask(&["GET", "nobody"]), Reply::Null);
     assert!(matches!(client.ask(&["HELLO", "2"]), Reply::Array(fields) if fields.len() == 14));
     assert_eq!(client.ask(&["GET", "nobody"]), Reply::Nil);
@@ -489,8 +490,8 @@ fn clients_that_read_nothing_use_little_memory() {
     assert_eq!(Client::connect(server.addr).ask(&["SET", "large", &value]), ok());
     let before = server.resident_bytes();
     let greedy: [Vec<u8>; 3] = [
-        // Responses as large as their requests, large responses to one short command, and responses that the server
-        // generates itself.
+        // Three cases: a response as large as its request, a large response to a short command, and responses that the
+        // server generates without the engine.
         command(&["ECHO", &value]),
         command(&[&["MGET"][..], &["large"; 1000]].concat()),
         command(&["COMMAND"]).repeat(1000),

@@ -25,7 +25,7 @@ fn write_until(over: &AtomicBool, addr: SocketAddr, client: usize, acknowledged:
     let mut next = 0_u64;
     while !over.load(Ordering::Relaxed) {
         let Ok(mut stream) = TcpStream::connect(addr) else {
-            // No server is listening between two processes.
+            // The old server has exited, and the new server is not listening yet.
             std::thread::sleep(Duration::from_millis(2));
             continue;
         };

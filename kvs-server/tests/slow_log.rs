@@ -123,8 +123,8 @@ fn time_spent_on_a_stalled_reader_is_attributed_to_response_and_queue() {
     let server = Slow::start(PoolStrategy::SharedQueue, 1);
     let mut client = Wire::connect(server.addr);
     client.ask(&format!("{{\"set\":{{\"key\":\"large\",\"value\":\"{}\"}}}}", "v".repeat(1_000_000)));
-    // More than the buffers of server and kernel for one client. The last responses wait for the client, and so does a
-    // write after them.
+    // The responses exceed the server's and the kernel's buffers for one client. The last gets, and the set after them,
+    // must wait until the client reads.
     let gets: String = (0..40).map(|id| format!("{{\"get\":{{\"key\":\"large\"}},\"id\":{id}}}\n")).collect();
     client.send(format!("{gets}{{\"set\":{{\"key\":\"k\",\"value\":\"v\"}},\"id\":\"behind\"}}\n"));
     let figure = |series: &str| {
@@ -144,7 +144,7 @@ fn time_spent_on_a_stalled_reader_is_attributed_to_response_and_queue() {
 
     let log = server.slow_log();
     let requests = log["requests"].as_array().unwrap();
-    // Some requests were completed, but the client did not read the responses.
+    // Some requests completed, and their responses then waited for the client to read.
     assert!(requests.iter().any(|entry| ms(entry, "answerUs") >= 200.0), "{log}");
     // The time that a request waits for buffer space counts as queue time.
     let behind = requests.iter().find(|entry| entry["id"] == "behind").unwrap_or_else(|| panic!("{log}"));
@@ -157,7 +157,7 @@ fn queue_time_and_execution_time_are_reported_separately() {
     for pool in [PoolStrategy::SharedQueue, PoolStrategy::Rayon] {
         let sleeps = Arc::new(AtomicBool::new(true));
         let asleep = Arc::clone(&sleeps);
-        // A get of one key takes as long as the test specifies.
+        // A get of the key `sleep` blocks until the test releases it.
         let engine = BeforeEach::new(move |operation| {
             if matches!(operation, Operation::Get { key } if key == b"sleep") {
                 while asleep.load(Ordering::SeqCst) {

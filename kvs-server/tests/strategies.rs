@@ -11,7 +11,7 @@ use kvs_engine::{KvStore, KvsEngine, MemoryEngine};
 use kvs_protocol::names::PoolStrategy;
 use support::{Embedded, Wire, code_of};
 
-/// Creates a test for each function and each engine, which runs it for every strategy.
+/// Creates one test per function and engine. Each test runs its function with every strategy.
 macro_rules! stories {
     ($($story:ident),+ $(,)?) => {
         mod memory { $(#[test] fn $story() { super::each_strategy(super::MemoryEngine::new, super::$story); })+ }
@@ -29,7 +29,7 @@ macro_rules! stories {
     };
 }
 
-/// Starts one server per strategy, one after the other on the same data.
+/// Starts one server per strategy. The servers run one after the other on the same data.
 fn each_strategy<E: KvsEngine>(open: impl Fn() -> E, story: fn(&Embedded, &str)) {
     for strategy in PoolStrategy::ALL {
         let server = Embedded::start(open(), *strategy);
@@ -214,7 +214,7 @@ fn large_and_small_values_mix_in_a_pipeline(server: &Embedded, strategy: &str) {
         assert!(client.line().unwrap() == expected, "{strategy}: the large value has changed");
         assert_eq!(client.line().unwrap(), r#"{"ok":null}"#, "{strategy}");
     }
-    // The same value with every byte escaped as six characters is the longest valid line.
+    // With every byte escaped as six characters, the 1 MiB value makes the longest valid line.
     let escaped = "\\u0078".repeat(1024 * 1024);
     assert_eq!(client.ask(&format!("{{\"set\":{{\"key\":\"large\",\"value\":\"{escaped}\"}}}}")), r#"{"ok":null}"#);
     assert!(client.ask(r#"{"get":{"key":"large"}}"#) == expected, "{strategy}: the escaped value has changed");

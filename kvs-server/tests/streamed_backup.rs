@@ -61,7 +61,7 @@ pub(crate) fn entries(folder: &Path) -> BTreeMap<Vec<u8>, Vec<u8>> {
     entries
 }
 
-/// Follows the advice in the server's log for missing files.
+/// When files are missing, the server's log advises a backup. This test checks that the advice works.
 #[test]
 fn a_backup_after_all_files_were_removed_can_be_restored() {
     let here = tempdir().unwrap();
@@ -163,8 +163,8 @@ fn requests_after_a_backup_wait_until_it_completes() {
     }
 }
 
-/// Creates a store with this number of 100 kB values. The server is not used for this, because the memory that it
-/// allocated would hide its later growth.
+/// Creates a store with this number of 100 kB values. Writes through the engine directly, because memory that a server
+/// allocated for these writes would hide the server's growth during the backup.
 fn filled(folder: &Path, values: usize) {
     let options = Options { sync: SyncPolicy::Os, ..Options::default() };
     let store = KvStore::open_with(folder.join("kvs"), options).unwrap();
@@ -235,7 +235,7 @@ fn an_unread_backup_delays_no_other_client_and_uses_little_memory() {
         "100 MB are waiting to be read, and the server has grown by {grown} bytes"
     );
     drop(lazy);
-    // The thread exits when it can't send the next part.
+    // The backup thread exits when it can't send the next part.
     until("another backup can be made", || {
         let mut client = Wire::connect(server.addr);
         client.send("{\"backup\":{}}\n");

@@ -91,7 +91,7 @@ fn clients_without_tls_are_disconnected_and_logged() {
     until("all failed handshakes are counted", || {
         (server.metric("kvs_tls_handshakes_total{result=\"error\"}") == 4.0).then_some(())
     });
-    // Load balancers check the port this way.
+    // Connect and close at once, as the health check of a load balancer does.
     for _ in 0..5 {
         drop(TcpStream::connect(server.addr).unwrap());
     }
@@ -129,7 +129,7 @@ fn a_slow_handshake_times_out() {
     server.stop();
 }
 
-/// The beginning of a handshake message with the maximum length of TLS.
+/// The beginning of a handshake message whose header declares the maximum length.
 fn endless_message(kind: u8) -> Vec<u8> {
     let mut message = vec![kind, 0, 0xff, 0xff];
     message.resize(60_000, 0);
@@ -354,7 +354,7 @@ fn an_invalid_key_pair_keeps_the_old_certificate_and_is_logged_once() {
         std::fs::write(&files.cert, cert).unwrap();
         std::fs::write(&files.key, key).unwrap();
         until("the reload has failed", || (server.metric("kvs_config_last_reload_successful") == 0.0).then_some(()));
-        // A change of another file takes two more checks, each of which could log the error again.
+        // Wait for two more file checks by changing the settings file. Neither check may log the error again.
         std::fs::write(&settings, format!("limits: {{slowRequestMs: {round}000}}")).unwrap();
         until("the settings are reloaded", || {
             (server.log().matches("limits.slowRequestMs").count() == round).then_some(())

@@ -188,7 +188,7 @@ fn backup_and_restore_round_trip_and_refuse_invalid_directories() {
     );
 }
 
-/// A modified backup could not be restored.
+/// Writing to a backup would make it impossible to restore.
 #[test]
 fn commands_read_a_backup_and_refuse_to_write_it() {
     let here = with_store();
@@ -227,9 +227,9 @@ fn repair_replace_swaps_in_the_repaired_store() {
     damage(&kvs, r#""key-05","value":"value 5"#);
     fs::write(kvs.join("identity.json"), IDENTITY).unwrap();
     let mut before = contents(&kvs);
-    // A volume that has filled up has no room for two ballast files.
+    // The repair does not keep the old ballast file, because a full volume has no room for two.
     assert!(before.remove(&kvs.join("RESERVE.compaction")).is_some());
-    // The remains of a killed run.
+    // Files that a killed repair left behind.
     fs::create_dir(here.path().join("kvs.repairing")).unwrap();
     fs::write(here.path().join("kvs.repairing/00000001.log"), "half").unwrap();
     let (code, out, err) = verb(here.path(), &["repair", "--replace"]);
@@ -259,7 +259,7 @@ fn an_interrupted_restore_starts_over_and_a_completed_one_is_skipped() {
     let here = with_store();
     let restore = ["restore", "--from", "backup", "--data-dir", "volume/data", "--store", "shop/copy"];
     well(here.path(), &["backup", "--to", "backup"]);
-    // The remains of a restore that was killed before its last step.
+    // Files left behind by a restore that was killed before its last step.
     fs::create_dir_all(here.path().join("volume/data.restoring")).unwrap();
     fs::write(here.path().join("volume/data.restoring/00000001.log"), "half").unwrap();
     assert_eq!(report(here.path(), &restore)["records"], 25);
@@ -288,8 +288,8 @@ fn an_interrupted_restore_starts_over_and_a_completed_one_is_skipped() {
 fn a_fifo_in_place_of_a_file_does_not_block_a_restore() {
     let here = with_store();
     well(here.path(), &["backup", "--to", "backup"]);
-    // The list is in reverse order of reading, so each new FIFO is reached first. An interrupted restore has left the
-    // lock.
+    // The restore reads these files in reverse order, so each iteration fails on the newest FIFO. The directory with
+    // the lock file simulates an interrupted restore.
     fs::create_dir(here.path().join("data.restoring")).unwrap();
     for name in ["data.restoring/LOCK", "backup.sha256", "backup/BACKUP"] {
         let _ = fs::remove_file(here.path().join(name));
@@ -308,11 +308,11 @@ fn a_backup_is_restored_into_the_root_of_a_volume() {
     let dump = |folder: &str| lines(&well(here.path(), &["dump", "--data-dir", folder]));
     well(here.path(), &["backup", "--to", "backup"]);
     fs::create_dir_all(volume.join("lost+found")).unwrap();
-    // The remains of a killed restore.
+    // Files that a killed restore left behind.
     fs::create_dir(&within).unwrap();
     fs::write(within.join("00000001.log"), "half").unwrap();
     fs::write(within.join("restored.json"), "{").unwrap();
-    // The remains of a restore that was killed before the directory existed.
+    // Files left behind by a restore that was killed before `volume` existed.
     let beside = here.path().join("volume.restoring");
     fs::create_dir(&beside).unwrap();
     fs::write(beside.join("00000001.log"), "half").unwrap();
@@ -341,7 +341,7 @@ fn a_backup_is_restored_into_the_root_of_a_volume() {
     assert_eq!(dump("volume"), dump("kvs"));
 }
 
-/// The checksum file is next to the backup. `--sha256` gives the checksum of that file.
+/// `backup.sha256`, next to the backup, lists the checksums of its files. `--sha256` is the checksum of that list.
 #[test]
 fn a_backup_with_wrong_checksums_is_not_restored() {
     let here = with_store();
@@ -520,8 +520,7 @@ fn a_directory_without_a_store_is_reported_and_left_unchanged() {
     assert_eq!(fs::read_dir(here.path().join("empty")).unwrap().count(), 0);
 }
 
-/// Environment variables for the server or the client do not affect commands, except those that select the data
-/// directory.
+/// Commands ignore the environment variables of the server and the client, except those that select the data directory.
 #[test]
 fn commands_ignore_unrelated_environment_variables() {
     let here = with_store();

@@ -21,12 +21,12 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::handshake::server::{ErrorResponse, Request, Response};
 
-/// The namespace and name of the one store.
+/// The namespace and name of the cluster's only store.
 pub const STORE: &str = "shop/orders";
 
 /// The state of the API server.
 pub struct State {
-    /// The KvsStore; `None` if there is none.
+    /// The KvsStore, if it exists.
     pub store: Option<Value>,
     /// Whether the cluster has the CRD of KvsStore.
     pub installed: bool,
@@ -37,14 +37,15 @@ pub struct State {
     pub server: Option<SocketAddr>,
     /// Requests whose path contains this text are forbidden.
     pub forbidden: Option<&'static str>,
-    /// Other responses: a part of `METHOD path`, the status code, and the body (a string is sent unchanged). The first
-    /// match takes precedence over all other responses.
+    /// Canned responses, which override the default ones. Each has a substring of `METHOD path` to match, a status code
+    /// and a body (a string is sent unchanged). The first match is used.
     pub objects: Vec<(&'static str, u16, Value)>,
     /// The writes so far: `METHOD path` without its query, and the body.
     pub writes: Vec<(String, Value)>,
-    /// The number of requests that still get a response; `None` means all.
+    /// The number of further requests that get a response; `None` means no limit.
     pub answers: Option<u32>,
-    /// The number of port forwards that still break when a request contains `break_at`. At first, any request does.
+    /// The number of further port forwards that break when a request contains `break_at`. By default, `break_at`
+    /// matches every request.
     pub break_forwards: u32,
     pub break_at: &'static str,
     /// The number of port forwards so far.
@@ -172,7 +173,7 @@ fn body_bytes(head: &str) -> usize {
     lines.find_map(|line| line.strip_prefix("content-length:")?.trim().parse().ok()).unwrap_or(0)
 }
 
-/// Records a write. A change of the store's spec is also applied.
+/// Records a write. If the write changes the store's spec, also applies the change.
 fn write(state: &mut State, method: &str, path: &str, body: &[u8]) {
     let body: Value = serde_json::from_slice(body).unwrap();
     let path = path.split('?').next().unwrap();
@@ -201,7 +202,7 @@ fn is_forbidden(state: &Mutex<State>, path: &str) -> bool {
     state.lock().unwrap().forbidden.is_some_and(|part| path.contains(part))
 }
 
-/// Whether the limit of responses is reached. If not, counts one response.
+/// Returns `true` if the limit of responses is reached. Otherwise counts one response toward the limit.
 fn is_silent(state: &Mutex<State>) -> bool {
     let mut state = state.lock().unwrap();
     let left = state.answers;

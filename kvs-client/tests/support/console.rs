@@ -25,7 +25,7 @@ pub fn examples(document: &'static str) -> Vec<Example> {
     examples
 }
 
-/// Whether a line matches the document's, where `[..]` matches any text.
+/// Whether an output line matches a line of the document, in which `[..]` matches any text.
 pub fn fits(pattern: &str, found: &str) -> bool {
     let mut parts = pattern.split("[..]");
     let Some(mut rest) = found.strip_prefix(parts.next().unwrap_or_default()) else { return false };

@@ -54,7 +54,7 @@ pub fn figure(line: &str) {
     let _ = writeln!(std::io::stderr(), "    {line}");
 }
 
-/// A command without the `KVS_*` variables and the kubeconfig of the user who runs the tests.
+/// A command that does not inherit the user's `KVS_*` environment variables or kubeconfig.
 fn clean_command(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
     for (name, _) in std::env::vars_os() {
@@ -108,7 +108,7 @@ impl Outcome {
         assert!(names.iter().all(|name| line.contains(name)), "want {names:?} in: {line}");
     }
 
-    /// Like [`assert_fails`](Self::assert_fails), for a command with `-o json`. Returns the error's code for programs.
+    /// Like [`assert_fails`](Self::assert_fails), for a command with `-o json`. Returns the `code` of the JSON error.
     #[track_caller]
     pub fn error_code(&self, exit: i32) -> String {
         let error: serde_json::Value = serde_json::from_str(self.assert_fails(exit)).unwrap();
@@ -135,9 +135,10 @@ pub fn programs() -> &'static Path {
     server_program().parent().unwrap()
 }
 
-/// The path of the server's program, in the directory of the client's. Cargo does not build it for these tests, because
-/// it belongs to another package. For a release build it is always built here, because the tests measure it and must
-/// not use an old one. In a debug build, a build of the whole workspace has updated it.
+/// The path of the `kvs-server` binary, next to the client binary. Cargo does not build the server for these tests,
+/// because the server belongs to another package. In a release build, this function always builds the server, so that
+/// the tests never measure an outdated binary. In a debug build, it builds the server only if the binary is missing,
+/// and otherwise relies on the workspace build.
 fn server_program() -> &'static Path {
     static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
     PROGRAM.get_or_init(|| {

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 
 use super::until;
 
-/// Debian's package redis-tools contains the server's program under this name.
+/// Debian's package redis-tools installs the `redis-server` binary under this name.
 const PROGRAM: &str = "/usr/bin/redis-check-rdb";
 
 /// A running Redis without data on disk, killed when the test ends.
@@ -35,7 +35,7 @@ impl Redis {
         redis
     }
 
-    /// Runs commands, one a line. Returns the replies as Redis writes them.
+    /// Runs commands, one per line. Returns the raw replies.
     pub fn run(&self, commands: &str) -> String {
         let mut stream = TcpStream::connect(self.addr).unwrap();
         let mut writer = stream.try_clone().unwrap();

@@ -16,7 +16,7 @@ use super::{poll, until};
 /// The width of the terminal.
 pub const COLUMNS: usize = 80;
 
-/// A command at a terminal of [`COLUMNS`], killed when the test ends.
+/// A command that runs in a terminal with a width of [`COLUMNS`]. The command is killed when the test ends.
 pub struct Terminal {
     keys: File,
     child: Child,
@@ -68,8 +68,8 @@ impl Terminal {
         self.keys.write_all(keys.as_ref()).unwrap();
     }
 
-    /// Sends SIGINT, as Ctrl-C does outside of the editor. The key itself would have no effect, because the terminal is
-    /// not the controlling terminal of a process.
+    /// Sends SIGINT, as Ctrl-C does outside of the line editor. Pressing the key would send no signal, because this
+    /// terminal is not the controlling terminal of any process.
     pub fn interrupt(&self) {
         kill_process(Pid::from_child(&self.child), Signal::INT).unwrap();
     }
@@ -79,8 +79,8 @@ impl Terminal {
         String::from_utf8_lossy(&self.seen.lock().unwrap()).into_owned()
     }
 
-    /// The rows on a screen of unlimited height, after all control sequences were applied. Long lines wrap, unless the
-    /// terminal was told to truncate them.
+    /// The rows on a screen of unlimited height, after all control sequences were applied. Long lines wrap, unless a
+    /// control sequence has disabled wrapping.
     pub fn rows(&self) -> Vec<String> {
         self.rows_of(COLUMNS)
     }

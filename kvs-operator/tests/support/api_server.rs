@@ -9,7 +9,7 @@ use kube::Client;
 use kube::client::Body;
 use serde_json::{Value, json};
 
-/// Decides the HTTP status of the error for a call; `None` accepts the call.
+/// Returns the HTTP status with which to reject a call, or `None` to accept the call.
 type Refuse = dyn Fn(&Call) -> Option<u16> + Send + Sync;
 
 /// A call that may change an object.
@@ -19,7 +19,6 @@ pub(crate) struct Call {
     pub(crate) verb: &'static str,
     /// The plural of the kind, and the object's name.
     pub(crate) object: String,
-    /// The body.
     pub(crate) body: Value,
 }
 
@@ -59,17 +58,14 @@ impl ApiServer {
         *self.refuse.lock().unwrap() = Box::new(refuse);
     }
 
-    /// Creates or replaces an object.
     pub(crate) fn put(&self, path: &str, object: Value) {
         self.objects.lock().unwrap().insert(path.to_owned(), object);
     }
 
-    /// Reads an object.
     pub(crate) fn get(&self, path: &str) -> Option<Value> {
         self.objects.lock().unwrap().get(path).cloned()
     }
 
-    /// Changes an object.
     pub(crate) fn edit(&self, path: &str, edit: impl FnOnce(&mut Value)) {
         edit(self.objects.lock().unwrap().get_mut(path).unwrap());
     }

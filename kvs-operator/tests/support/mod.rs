@@ -15,7 +15,7 @@ pub(crate) fn settings() -> Settings {
     Settings { server_image: "localhost/aryavarth/kvs-server:0.1.0".into() }
 }
 
-/// A store with this spec, called `shop/orders` unless the YAML names another.
+/// Parses a store from YAML. The namespace defaults to `shop`.
 pub(crate) fn store(yaml: &str) -> KvsStore {
     let mut store: KvsStore = serde_yaml::from_str(yaml).expect("the test's store is a KvsStore");
     store.metadata.namespace.get_or_insert_with(|| "shop".into());
@@ -24,12 +24,11 @@ pub(crate) fn store(yaml: &str) -> KvsStore {
     store
 }
 
-/// A store with this spec in one line.
+/// The store `shop/orders` with this spec, given as one line of YAML.
 pub(crate) fn store_with(spec: &str) -> KvsStore {
     store(&format!("apiVersion: kvs.aryavarth.io/v1alpha1\nkind: KvsStore\nmetadata: {{name: orders}}\nspec: {spec}"))
 }
 
-/// Validates a store.
 pub(crate) fn valid(store: &KvsStore) -> ValidStore {
     validate(store, &settings()).expect("the test's store is valid")
 }

@@ -75,7 +75,7 @@ fn three_members_stay_linearizable_while_one_loses_power() {
             histories.wait_for_writes(WRITES);
             let victim = (members.leader() + place) % MEMBERS;
             let process = members.take(victim);
-            // Stops the process first, because a machine without power could not report its failed disk.
+            // Stop the process first: a machine that loses power has no chance to report a disk failure.
             process.signal(Signal::STOP);
             disks[victim].cut_power().unwrap();
             process.kill();
@@ -98,7 +98,7 @@ fn a_member_without_space_for_a_copy_deletes_its_outdated_store() {
     let mut write = |keys: std::ops::Range<u32>| {
         keys.for_each(|key| drop(client.ask(&json!({"set": {"key": (key % 1_000).to_string(), "value": large}}))));
     };
-    // Half of the small disk.
+    // These values fill half of member 1's disk.
     write(0..1_000);
     members.take(1).stop();
     // The leader purges its log several times meanwhile.

@@ -24,7 +24,7 @@ fn own_address() -> Ipv4Addr {
 
 /// Members, each with its directory and its two addresses.
 pub(crate) struct Members {
-    /// Each member has its data in the directory with its number.
+    /// The parent of the data directories, which are named after the members' numbers.
     pub(crate) folder: TempDir,
     /// The client address of each member.
     pub(crate) addrs: Vec<SocketAddr>,
@@ -108,8 +108,8 @@ impl Members {
         process.as_ref().unwrap().metric("kvs_engine_read_only") > 0.0
     }
 
-    /// Waits for a leader and returns its number. A partitioned former leader may still claim the role, so the highest
-    /// term wins.
+    /// Waits for a leader and returns its number. A partitioned former leader may still report itself as leader, so
+    /// this function picks the leader with the highest term.
     pub(crate) fn leader(&self) -> usize {
         until("a leader is elected", || {
             let leaders = (0..MEMBERS).map(|number| (self.status(number), number));

@@ -1,4 +1,4 @@
-//! Reads PROTOCOL.md for the tests: its examples, and the comparison with the responses of a server.
+//! Parses the examples in PROTOCOL.md, and compares them with the responses of a server.
 
 use kvs_protocol::{ErrorCode, Response};
 

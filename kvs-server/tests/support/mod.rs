@@ -73,7 +73,7 @@ pub fn assert_names(message: &str, names: &[&str]) {
     }
 }
 
-/// A command without the `KVS_*` variables of the environment in which the tests run.
+/// A `kvs-server` command that does not inherit any `KVS_*` environment variable.
 pub fn command() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kvs-server"));
     for (name, _) in std::env::vars_os() {
@@ -172,7 +172,8 @@ impl Process {
         });
     }
 
-    /// Pauses or resumes reading the log. A line that was begun is still read. [`wait`](Self::wait) returns the rest.
+    /// Pauses or resumes reading the log. A pause takes effect after the current line. [`wait`](Self::wait) returns the
+    /// rest of the log.
     pub fn read_log(&self, is_read: bool) {
         self.is_read.store(is_read, Ordering::SeqCst);
     }
@@ -202,7 +203,7 @@ impl Process {
         log
     }
 
-    /// Kills the server, which is like a power failure for the process.
+    /// Kills the server with SIGKILL.
     pub fn kill(self) {
         self.signal(Signal::KILL);
         self.wait();
@@ -213,7 +214,7 @@ impl Process {
         self.memory_bytes("VmRSS:")
     }
 
-    /// The resident memory of the server without pages of files, in bytes.
+    /// The resident memory of the server without file-backed pages, in bytes.
     pub fn resident_beside_files_bytes(&self) -> usize {
         self.memory_bytes("RssAnon:")
     }
@@ -224,7 +225,7 @@ impl Process {
         line.split_whitespace().nth(1).unwrap().parse::<usize>().unwrap() * 1024
     }
 
-    /// One response of the admin port: status code and body.
+    /// Sends a GET to the admin port. Returns the status code and the body.
     pub fn admin(&self, path: &str) -> (u16, String) {
         http_get(self.admin_addr.unwrap(), path)
     }

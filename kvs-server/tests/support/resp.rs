@@ -5,7 +5,6 @@ use std::net::{SocketAddr, TcpStream};
 
 use super::PATIENCE;
 
-/// A reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reply {
     Word(String),
@@ -55,7 +54,6 @@ pub fn command<W: AsRef<[u8]>>(words: &[W]) -> Vec<u8> {
     bytes
 }
 
-/// One connection.
 pub struct Client {
     pub stream: TcpStream,
     reader: BufReader<TcpStream>,
