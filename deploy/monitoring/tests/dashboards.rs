@@ -2,8 +2,8 @@
 //! server under load and an operator's metrics. A query without a result fails the test unless the result may be empty.
 //! The test also checks the metrics with promtool, counts the series and measures the duration of scrapes.
 //!
-//! With `KVS_PICTURES=DIRECTORY`, it draws the servers' dashboards into this directory after half a minute of load. The
-//! tests of the alerts draw the operator's dashboard, because they run a real operator.
+//! With `KVS_PICTURES=DIRECTORY`, the test draws the servers' dashboards into that directory after 30 s of load. The
+//! alert tests draw the operator's dashboard, because they run a real operator.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 mod support;
@@ -90,7 +90,7 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
     ];
     let mut server = Server::start("orders", None, None, &arguments);
     server.run();
-    // For the pictures: a server that had data to replay at its start, and one that refuses clients with wrong tokens.
+    // The pictures need a server that replayed data at startup, and a server that refuses clients with wrong tokens.
     let carts = drawn.is_some().then(|| {
         let load = Background::start(server.addr, Wire::JsonLines, vec![Group::sets(4, 8, 2_000)]);
         std::thread::sleep(Duration::from_secs(2));
@@ -102,7 +102,7 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
         carts.run();
         carts
     });
-    // For the metrics of replicated stores.
+    // A group of three members provides the replication metrics.
     let group = Server::group(["users-0", "users-1", "users-2"]);
     let operator = Operator::start();
     operator.metrics.count_stores_of(stores());

@@ -1,5 +1,5 @@
 //! Tests that the operator's PodMonitor and deploy/monitoring/prometheus.yaml skip the same pods and set the same
-//! labels. These must include all labels by which alerts group; otherwise an alert could not name its store.
+//! labels. Every label that an alert groups by must be set; otherwise the alert could not name its store.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,8 +18,8 @@ fn yaml(path: &str) -> Value {
     serde_yaml::from_str(&fs::read_to_string(path).unwrap()).unwrap()
 }
 
-/// The labels that the relabelling rules set, with their source label or constant. The two formats have different field
-/// names.
+/// The labels that the relabelling rules set, each with its source label or constant. The caller passes the field
+/// names, because they differ between a PodMonitor and prometheus.yaml.
 fn labels(rules: &Value, [source, target]: [&str; 2]) -> BTreeMap<String, String> {
     let label = |rule: &Value| {
         let from = rule[source][0].as_str().or(rule["replacement"].as_str())?;
@@ -50,8 +50,8 @@ fn rules_of_plain_prometheus(job: &str) -> Value {
 /// The labels that a job of prometheus.yaml sets.
 fn of_plain_prometheus(job: &str) -> BTreeMap<String, String> {
     let mut labels = labels(&rules_of_plain_prometheus(job), ["source_labels", "target_label"]);
-    // Labels with this prefix configure the scrape and are dropped. Every target has an instance, whose value can be
-    // chosen freely.
+    // Labels that start with `__` only configure the scrape, and Prometheus drops them. Ignore `instance` too: every
+    // target has that label, and any value works.
     labels.retain(|name, _| !name.starts_with("__") && name != "instance");
     labels.insert("job".to_owned(), job.to_owned());
     labels
@@ -59,7 +59,7 @@ fn of_plain_prometheus(job: &str) -> BTreeMap<String, String> {
 
 fn assert_has(labels: &BTreeMap<String, String>, by: By) {
     let names: BTreeSet<&str> = labels.keys().map(String::as_str).collect();
-    // Every target has an instance. A Prometheus for several clusters adds the name of the cluster.
+    // Every target has an `instance` label. A Prometheus that monitors several clusters adds `cluster`.
     let given = |label: &&&str| names.contains(*label) || matches!(**label, "instance" | "cluster");
     let missing: Vec<_> = by.labels().iter().filter(|label| !given(label)).collect();
     assert!(missing.is_empty(), "alerts group by {missing:?}, which no target has: {names:?}");

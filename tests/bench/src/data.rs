@@ -1,6 +1,6 @@
 //! Generates the same keys and values, in the same order, for every peer.
 //!
-//! Invariants: a key depends only on its index, so that one child process can read the keys that another one stored.
+//! Invariants: a key depends only on its index, so that a child process can read keys that another child stored.
 //! Keys are in random byte order. Values are incompressible.
 
 use serde::{Deserialize, Serialize};

@@ -16,7 +16,7 @@ use crate::row::{Measured, Row};
 use crate::scale::Scale;
 use crate::{Result, machine};
 
-/// State shared by all figures: the directory, the scale, and the stores that several figures use.
+/// State shared by all figures (benchmarks): the directory, the scale, and the stores that several figures use.
 pub struct Bench {
     /// The directory that contains the stores.
     pub folder: PathBuf,
@@ -24,7 +24,7 @@ pub struct Bench {
     pub scale: Scale,
     /// Stores that were loaded and closed cleanly, kept for later figures.
     loaded: BTreeMap<(Name, Kind), PathBuf>,
-    /// Stores that were loaded and then killed during writes. Figures open only copies of them.
+    /// Stores whose process was killed during writes, after the load. Figures open only copies of these stores.
     killed: BTreeMap<Name, PathBuf>,
 }
 
@@ -63,7 +63,7 @@ impl Bench {
         }
     }
 
-    /// Loads the store of [`loaded`](Self::loaded) again. Returns its directory and the metrics of the load.
+    /// Rebuilds the store that [`loaded`](Self::loaded) returns. Returns its directory and the metrics of the load.
     pub fn load(&mut self, peer: Name, kind: Kind) -> Result<(PathBuf, Metrics)> {
         self.loaded.remove(&(peer, kind));
         let folder = self.fresh(peer, if kind == Kind::Text { "text" } else { "binary" })?;

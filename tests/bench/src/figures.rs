@@ -1,5 +1,5 @@
-//! The figures, one per file, in the order of a full run. Figures that need unchanged loaded stores run before figures
-//! that change them.
+//! The figures (benchmarks), one per file, in the order of a full run. Figures that need unchanged loaded stores run
+//! before figures that modify those stores.
 
 pub mod bulk_load;
 pub mod compaction;

@@ -158,7 +158,7 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // Kill a child that did not report. Errors only mean that it has already exited.
+        // Kill the child if it still runs. An error only means that the child has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

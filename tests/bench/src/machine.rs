@@ -14,7 +14,7 @@ use nix::sys::resource::{UsageWho, getrusage};
 
 use crate::Result;
 
-/// Bytes that the probe writes before each sync.
+/// Bytes that the probe writes before each fsync.
 const PROBE_BYTES: usize = 200;
 /// The size of the probe's file, which is filled with zeros in advance.
 const PROBE_FILE_BYTES: usize = 4 << 20;
@@ -131,7 +131,7 @@ impl Probe {
         let folder = store.parent().unwrap_or(store);
         let path = folder.join("sync-probe");
         let mut file = File::create(&path)?;
-        // Avoid a large buffer: freeing one changes how the C library allocates memory, which would affect the store.
+        // Avoid a large buffer: freeing it would change how the C library allocates memory, and so affect the store.
         io::copy(&mut io::repeat(0).take(PROBE_FILE_BYTES as u64), &mut file)?;
         file.sync_all()?;
         // Unlink the file now, so that it is deleted when its descriptor is closed.

@@ -13,7 +13,8 @@ pub type Metrics = BTreeMap<String, f64>;
 /// Number of fsync probes that a [`Meter`] runs before a measurement, and again after it.
 const PROBES: usize = 100;
 
-/// Prefixes the metric names of one of several measurements in a round, for [`Row::of_part`](crate::row::Row::of_part).
+/// Adds a prefix to metric names, so that a round can hold several measurements. See
+/// [`Row::of_part`](crate::row::Row::of_part).
 pub fn of_part(prefix: &str, metrics: Metrics) -> Metrics {
     metrics.into_iter().map(|(name, value)| (format!("{prefix}{name}"), value)).collect()
 }

@@ -4,7 +4,7 @@
 //! - `set_durable`, `batch_durable` and `remove_durable` return when the change would survive a power loss, if the
 //!   store supports that ([`Name::is_durable`]).
 //! - Configurable caches have [`CACHE_BYTES`], and compression is off. Other settings are the defaults, unless the
-//!   peer's module names a faster one.
+//!   peer's module documents a faster setting.
 
 use std::ops::Range;
 use std::path::Path;
@@ -31,8 +31,8 @@ pub trait Peer: Send + Sync {
     /// Stores a range of indexes with the store's fastest method; durable on return, but not necessarily earlier.
     fn bulk_load(&self, data: &Data, indexes: Range<u64>) -> Result<()>;
 
-    /// Creates a reader for one thread. If the store has read transactions, the reader keeps one open for all its
-    /// reads, which is fastest.
+    /// Creates a reader for one thread. If the store has read transactions, the reader uses a single transaction for
+    /// all its reads, which is fastest.
     fn reader(&self) -> Result<Box<dyn Reader + '_>>;
 
     /// Runs a full compaction while other threads read and write. Returns false if the store does not support that.

@@ -67,8 +67,8 @@ impl Row {
         }
     }
 
-    /// Restricts the row to one of several measurements in a round. Its value and its costs come from the metrics with
-    /// this prefix.
+    /// Restricts the row to one of several measurements in a round. The row then takes its value and costs from the
+    /// metrics whose names have this prefix.
     #[must_use]
     pub fn of_part(mut self, prefix: &str) -> Self {
         self.metric = format!("{prefix}{}", self.metric);
@@ -192,11 +192,11 @@ pub struct RowResult {
     pub beside: BTreeMap<String, Beside>,
     /// The required goals.
     pub reach: String,
-    /// Whether the required goals are met; `None` if one of their peers was not measured.
+    /// Whether the required goals are met; `None` if a goal refers to a peer that was not measured.
     pub reach_met: Option<bool>,
     /// The stretch goals.
     pub aim: String,
-    /// Whether the stretch goals are met; `None` if one of their peers was not measured.
+    /// Whether the stretch goals are met; `None` if a goal refers to a peer that was not measured.
     pub aim_met: Option<bool>,
 }
 

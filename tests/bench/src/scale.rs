@@ -20,7 +20,7 @@ impl Scale {
         (count / self.divisor).max(1)
     }
 
-    /// Scales a time in seconds. A quick run takes a quarter of it.
+    /// Scales a duration in seconds. A quick run divides the duration by four.
     pub fn seconds(self, seconds: f64) -> f64 {
         if self.divisor > 1 { seconds / 4.0 } else { seconds }
     }

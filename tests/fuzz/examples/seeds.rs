@@ -107,7 +107,7 @@ fn open(storage: &MemoryStorage) -> KvStore {
     KvStore::open_storage(Arc::new(storage.clone()), options).expect("the directory is intact")
 }
 
-/// A few records of every kind.
+/// Writes a few records of every kind.
 fn fill(store: &KvStore) {
     let set = |key: &[u8], value: &[u8]| Mutation::Set { key: key.to_vec(), value: value.to_vec() };
     let done = [

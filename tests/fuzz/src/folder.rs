@@ -27,7 +27,7 @@ pub fn header(id: u64) -> Vec<u8> {
     fuzzing::line(0, 0, format!(r#"{{"segment":{{"version":3,"log":"{LOG}","id":{id}}}}}"#).as_bytes())
 }
 
-/// The sequence in a line's prefix.
+/// The sequence number in a line's prefix.
 pub fn sequence_of(line: &[u8]) -> Option<u64> {
     let digits = std::str::from_utf8(line.get(18..34)?).ok()?;
     digits.bytes().all(|digit| digit.is_ascii_hexdigit()).then(|| u64::from_str_radix(digits, 16).ok())?
@@ -35,8 +35,8 @@ pub fn sequence_of(line: &[u8]) -> Option<u64> {
 
 /// Builds log lines with valid lengths and checksums from text.
 ///
-/// A line with a prefix keeps its sequence and, if possible, its lag. Any other line becomes a payload with the next
-/// sequence. `rewrite` may change each payload.
+/// A line with a prefix keeps its sequence number and, if possible, its `lag` field. Any other line becomes a payload
+/// with the next sequence number. `rewrite` may change each payload.
 pub fn repair_lines(text: &[u8], next: &mut u64, rewrite: impl Fn(&[u8]) -> Vec<u8>) -> Vec<u8> {
     let mut lines = Vec::new();
     for chunk in text.split(|byte| *byte == b'\n').filter(|chunk| !chunk.is_empty()) {

@@ -1,7 +1,7 @@
-//! Shared by the fuzz targets: directories in memory with malicious files, and the checks for a store that opens one.
+//! Code shared by the fuzz targets: in-memory directories with malicious files, and checks for a store opened on them.
 //!
-//! Invariants, whatever a directory contains: opening it succeeds or returns an error, in limited time and memory; a
-//! store that was opened keeps its guarantees.
+//! Invariants, for any directory contents: opening the store succeeds or returns an error, within bounded time and
+//! memory. If the store opens, it keeps its guarantees.
 
 pub mod folder;
 pub mod store;

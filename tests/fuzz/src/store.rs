@@ -16,7 +16,7 @@ fn open(storage: &MemoryStorage) -> Result<KvStore, Error> {
     KvStore::open_storage(Arc::new(storage.clone()), options)
 }
 
-/// All contents of a store. This may fail if there are records with valid checksums that the engine would never write.
+/// Reads all contents of a store. May fail on records that have valid checksums but that the engine would never write.
 fn content(store: &KvStore) -> Result<Content, Error> {
     let mut content = Content::new();
     let mut scan = Scan::default();

@@ -1,13 +1,14 @@
-//! The checkpoint of the index, for a store with two segments.
+//! Fuzzes the index checkpoint of a store with two segments. The input has this layout:
 //!
 //! | byte | meaning |
 //! |---|---|
-//! | 0 | 0: the rest is the file; else the file is built from the rest, with valid checksums, in version 3 or 4 |
+//! | 0 | 0: the rest is the raw file; otherwise the rest describes a version 3 or 4 file with valid checksums |
 //! | 1 | the checkpoint's sequence |
-//! | 2… | up to a newline: the segments in its last line, as JSON |
-//! | then | 13 bytes for each entry: shard (up to 15: shard and hash of this key), hash, location; all little-endian |
+//! | 2… | up to a newline: the segment list for the checkpoint's last line, as JSON |
+//! | then | 13 bytes for each entry: shard, hash and location, all little-endian |
 //!
-//! In version 4, each entry is in a separate part.
+//! If an entry's shard byte is 15 or less, that number is used as a key, and the entry gets that key's real shard and
+//! hash. In version 4, each entry is in a separate part of the file.
 #![no_main]
 
 use kvs_engine::fuzzing;

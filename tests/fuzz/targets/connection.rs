@@ -1,5 +1,5 @@
-//! A whole connection, from the first byte to the close: it must end, and its responses must not depend on how the
-//! bytes are split.
+//! Fuzzes a whole connection, from the first byte to the close. The connection must terminate, and the responses must
+//! not depend on how the input is split.
 //!
 //! The first byte determines whether the server requires a token, and how many bytes arrive at a time.
 #![no_main]
@@ -16,7 +16,7 @@ fuzz_target!(|input: &[u8]| {
     let (guard, piece) = (if first < 128 { Guard::Open } else { Guard::Token }, usize::from(first % 128).max(1));
     let answered = fuzzing::converse(guard, bytes, piece);
     assert!(answered.len() <= MAX_ANSWER_BYTES);
-    // Responses with times, other connections or the store's random numbers differ from run to run.
+    // Responses that contain times, details of other connections or random numbers differ from run to run.
     let differs = [&b"info"[..], b"client", b"hello", b"scan", b"backup"];
     let lower = bytes.to_ascii_lowercase();
     let count = |word: &[u8]| lower.windows(word.len()).filter(|window| *window == word).count();

@@ -1,5 +1,5 @@
-//! A line of JSON, as a request and as a response: decoding and encoding it again must give the same result, and error
-//! messages must be short.
+//! Fuzzes a JSON line, both as a request and as a response. A decoded message must survive a round trip through the
+//! encoder and decoder, and error messages must be short.
 #![no_main]
 
 use kvs_protocol::{Request, Response};

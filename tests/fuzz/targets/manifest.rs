@@ -9,7 +9,7 @@ use kvs_fuzz::folder::{header, put, segment_name};
 use kvs_fuzz::store;
 use libfuzzer_sys::fuzz_target;
 
-/// Segment files are created for the numbers 1 to `FILES`, so that a manifest that lists them can open.
+/// Segment files 1 to `FILES` exist, so that the store can open with a manifest that lists them.
 const FILES: u64 = 8;
 /// The size of these files, in bytes.
 const FILE_BYTES: usize = 1024;
@@ -32,7 +32,7 @@ fuzz_target!(|input: &[u8]| {
     store::check(&storage);
 });
 
-/// The generation in a payload. The sequence of the manifest's line must equal it.
+/// The generation in a manifest payload. A valid manifest line uses the generation as its sequence number.
 fn generation(payload: &[u8]) -> Option<u64> {
     let name = br#""generation":"#;
     let start = payload.windows(name.len()).position(|window| window == name)? + name.len();

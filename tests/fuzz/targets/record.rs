@@ -1,6 +1,6 @@
-//! A line of the log, and the record in it.
+//! Fuzzes a log line and the record in that line.
 //!
-//! The first byte is the length of a key, which follows; the rest is a line, or the payload of one.
+//! The input is one byte with the key length, then the key, then either a whole line or a line's payload.
 #![no_main]
 
 use kvs_engine::fuzzing;

@@ -1,4 +1,4 @@
-//! RESP2 input: the result must not depend on how the bytes are split, and every response can be encoded.
+//! Fuzzes RESP2 input. The result must not depend on how the bytes are split, and every response must be encodable.
 //!
 //! The first byte determines how many bytes arrive at a time.
 #![no_main]
@@ -30,7 +30,7 @@ fn read(bytes: &[u8], piece_bytes: usize) -> (Vec<What>, Option<ProtocolError>) 
     (found, None)
 }
 
-/// Encodes each kind of answer as the response to one request.
+/// Encodes each `Answer` variant as the response to one request.
 fn encode_answers(reply: &Reply, replies: &mut Replies, out: &mut Vec<u8>) {
     let answers = [Answer::Null, Answer::Bytes(b"v".to_vec()), Answer::Bool(true), Answer::Number(7)];
     for answer in answers {

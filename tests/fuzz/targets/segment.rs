@@ -1,11 +1,11 @@
-//! A whole store with segments of arbitrary bytes.
+//! Fuzzes a whole store whose segments contain arbitrary bytes. The input has this layout:
 //!
 //! | byte | meaning |
 //! |---|---|
 //! | 0 | bit 0: the first segment is sealed; 1: it is compacted; 2: lengths and checksums are corrected; |
 //! |   | 3: records have the engine's format; 4: the first segment gets no header; |
 //! |   | 5: the process crashes between two openings; 6: the manifest says that all lines are durable |
-//! | 1 | the share of the first segment in the rest, in 1/256; 0: all of it, without a second segment |
+//! | 1 | the first segment's share of the remaining input, in 1/256; 0: all input, and no second segment |
 //! | 2… | the segments' lines |
 #![no_main]
 
@@ -34,7 +34,8 @@ fuzz_target!(|input: &[u8]| {
         false => text.to_vec(),
         true => repair_lines(text, &mut next, |payload| {
             let written = if canonical { fuzzing::canonical(payload) } else { None };
-            // Group headers are not records, but the engine writes them, so they do not count as foreign.
+            // `foreign` flags lines that the engine would never write. Group headers are not records, but the engine
+            // does write them.
             foreign.set(foreign.get() || written.is_none() && !payload.starts_with(br#"{"group":{"lines":"#));
             written.unwrap_or(payload.to_vec())
         }),
@@ -71,7 +72,7 @@ fuzz_target!(|input: &[u8]| {
     if repaired && !foreign.get() { store::check_canonical(&storage, kill) } else { store::check(&storage) }
 });
 
-/// The sequences in the prefixes of lines.
+/// The sequence numbers in the line prefixes.
 fn sequences(body: &[u8]) -> impl Iterator<Item = u64> {
     body.split(|byte| *byte == b'\n').filter(|line| line.len() >= PREFIX_BYTES).filter_map(sequence_of)
 }

@@ -1,11 +1,11 @@
 //! `Histogram`: counts numbers in buckets whose size grows with the number (after HdrHistogram by Gil Tene).
 //!
-//! Invariants: a quantile is never below the exact one and at most 1/256 above it; the maximum is exact.
+//! Invariants: a reported quantile is never below the exact value and at most 1/256 above it. The maximum is exact.
 
 /// The base-2 logarithm of the number of buckets per doubling.
 const STEP_BITS: u32 = 8;
 const STEPS: u64 = 1 << STEP_BITS;
-/// Buckets for all doublings of a 64-bit number, including the first range, in which each number has its own bucket.
+/// The number of buckets: `STEPS` for each power of two, plus `STEPS` for the smallest numbers, which are exact.
 const BUCKETS: usize = (64 - STEP_BITS as usize + 1) << STEP_BITS;
 
 /// Counts of numbers.
@@ -74,7 +74,7 @@ impl Histogram {
 
 fn bucket_of(number: u64) -> usize {
     let doubling = (64 - STEP_BITS).saturating_sub(number.leading_zeros());
-    // Within a doubling, the bits after the first one select the bucket.
+    // Within a power of two, the bits after the leading 1 select the bucket.
     let step = (number >> doubling.saturating_sub(1)) & (STEPS - 1);
     ((doubling as usize) << STEP_BITS) | usize::try_from(step).expect("the step is below the number of steps")
 }

@@ -1,5 +1,5 @@
-//! Keys and values of the load. The keys match those of redis-benchmark, so that it finds the stored values. The values
-//! are incompressible.
+//! Keys and values of the load. The keys have redis-benchmark's format, so that redis-benchmark finds the stored
+//! values. The values are incompressible.
 
 /// Bytes of a key.
 pub const KEY_BYTES: usize = 16;

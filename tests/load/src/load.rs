@@ -1,8 +1,8 @@
-//! `Load`: groups of connections to one server, which one thread runs for a limited time.
+//! `Load`: groups of connections to one server, driven by one thread for a limited time.
 //!
-//! Invariants: a closed loop sends the next request as soon as it has the response; an open loop sends a request when
-//! it is due, regardless of the server, and counts latency from then on. After the end, no request is sent, and pending
-//! requests have some seconds to complete.
+//! Invariants: a closed loop sends the next request as soon as the previous response arrives. An open loop sends each
+//! request when it is due, regardless of the server's progress, and measures latency from the due time. When the time
+//! is up, no more requests are sent, and pending requests get `GRACE` to complete.
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,7 +15,7 @@ use crate::outcome::Outcome;
 use crate::player::Player;
 use crate::wire::Wire;
 
-/// How long the load waits for responses after its end.
+/// How long to wait for pending responses after the load's time is up.
 const GRACE: Duration = Duration::from_secs(10);
 /// The longest sleep, so that the load ends in time.
 const LONGEST_SLEEP: Duration = Duration::from_millis(20);
@@ -46,7 +46,7 @@ pub struct Group {
     pub set_percent: u64,
     /// Number of keys. Each request selects one of them.
     pub keys: u64,
-    /// If set, the group sets every key from this index on once, in order, and then stops.
+    /// If `Some`, the group writes each key once, in order, starting at this index, and then stops.
     pub once_from: Option<u64>,
 }
 

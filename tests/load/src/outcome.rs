@@ -10,9 +10,9 @@ pub const SLOT: Duration = Duration::from_millis(100);
 /// The results of the requests of one group of connections.
 #[derive(Debug, Clone, Default)]
 pub struct Outcome {
-    /// Successful requests whose response arrived before the end.
+    /// Successful requests whose response arrived before the load's time was up.
     pub done: u64,
-    /// Successful requests whose response arrived after the end.
+    /// Successful requests whose response arrived after the load's time was up.
     pub late: u64,
     /// Gets of missing keys; they also count as successful.
     pub missing: u64,
@@ -22,7 +22,7 @@ pub struct Outcome {
     pub errors: u64,
     /// The first error response.
     pub refusal: Option<String>,
-    /// Requests that still had no response when the grace period after the end expired.
+    /// Requests that still had no response at the end of the grace period.
     pub unanswered: u64,
     /// Requests that were due but not sent, because every connection had its maximum of pending requests.
     pub unsent: u64,
@@ -32,8 +32,8 @@ pub struct Outcome {
     pub seconds: f64,
     /// Latencies of successful requests in nanoseconds, from the time when each one was due.
     pub latency: Histogram,
-    /// How late the requests of an open loop were sent, in nanoseconds. This part of the latency is caused by the
-    /// generator, unless every connection had its maximum of pending requests.
+    /// How late the requests of an open loop were sent, in nanoseconds. The generator causes this part of the latency,
+    /// unless every connection was at its limit of pending requests.
     pub asked_late: Histogram,
     /// The maximum latency of the requests that were due in each [`SLOT`], in nanoseconds.
     pub worst_ns: Vec<u64>,
@@ -70,7 +70,7 @@ impl Outcome {
         longest_us(self.worst_ns.iter().take(slot_of(moment)))
     }
 
-    /// Describes failed, unanswered and missing requests; `None` if every request succeeded.
+    /// Describes failed requests, missing responses and closed connections; `None` if every request succeeded.
     #[must_use]
     pub fn trouble(&self) -> Option<String> {
         let Self { busy, errors, unanswered, closed, .. } = self;

@@ -23,7 +23,7 @@ pub(crate) struct Player<'a> {
     wire: Wire,
     epoll: &'a OwnedFd,
     sockets: Vec<Socket>,
-    /// The index of the first socket among those of all groups.
+    /// The index of this group's first socket among the sockets of all groups.
     first: usize,
     numbers: Numbers,
     values: Values,
@@ -96,7 +96,7 @@ impl<'a> Player<'a> {
         is_open.then_some(due_ns)
     }
 
-    /// Whether all requests are sent and answered.
+    /// Whether all requests have been sent and all responses received.
     pub(crate) fn is_done(&self) -> bool {
         let has_asked_all = self.is_over || self.has_set_all();
         has_asked_all && self.sockets.iter().all(|socket| socket.asked.is_empty() || socket.is_closed)

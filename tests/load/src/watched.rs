@@ -21,7 +21,7 @@ impl Watched {
     /// If the process has exited.
     pub fn processor_time(self) -> io::Result<Duration> {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.pid))?;
-        // The name can contain any characters, including a parenthesis. After it, there are only numbers.
+        // The process name can contain any character, including `)`, so split at the last `)`.
         let (_, fields) = stat.rsplit_once(')').ok_or_else(|| unexpected(&stat))?;
         let field = |place: usize| fields.split_whitespace().nth(place).and_then(|field| field.parse::<u64>().ok());
         // utime and stime are fields 14 and 15 of the line. Here, index 0 is field 3, which follows the name.

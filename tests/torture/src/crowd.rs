@@ -14,12 +14,12 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// The interval between the actions of the crowd. A single thread does the work of all clients, a few at a time. If it
-/// did everything at once, it would take CPU time from the measured clients for milliseconds.
+/// The interval between steps. One thread drives all clients, a few in each step. Driving all clients at once would
+/// take the CPU away from the measured clients for milliseconds.
 const STEP: Duration = Duration::from_millis(5);
-/// A client that never reads sends requests every this many steps: ten times a second.
+/// The number of steps between two sends of a client that never reads (100 ms).
 const NON_READER_STEPS: usize = 20;
-/// A slow client sends one byte every this many steps: once a second.
+/// The number of steps between two bytes of a slow client (1 s).
 const SLOW_STEPS: usize = 200;
 /// The timeout for a connection or a response.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -74,7 +74,7 @@ impl Crowd {
             let mut closed = Closed::default();
             let (mut step, mut next) = (0, Instant::now());
             while !stop.load(Ordering::Relaxed) {
-                // Use absolute times: if a late step delayed all following ones, the load would be lower on a busy
+                // Use absolute times: if a late step delayed all later steps, the load would be lower on a busy
                 // machine.
                 next += STEP;
                 std::thread::sleep(next.saturating_duration_since(Instant::now()));

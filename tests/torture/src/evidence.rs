@@ -1,7 +1,8 @@
 //! Determines what a process was doing when it was killed, from the files that it left.
 //!
-//! Invariant: nothing is derived from timing. A file that the manifest does not list was being created or deleted: a
-//! prepared segment ends with zeros, the output or input of a compaction with a record. FORMAT.md describes this.
+//! Invariant: nothing is derived from timing. A segment file that is missing from the manifest was being created or
+//! deleted. If the file ends with zeros, it is a newly prepared segment. If it ends with a record, it is the input or
+//! output of a compaction. FORMAT.md describes these files.
 
 use std::io;
 use std::path::Path;
@@ -16,7 +17,7 @@ const PREFIX_BYTES: usize = 40;
 pub struct Evidence {
     /// A compaction was in progress: its output is not listed yet, or its inputs are not deleted yet.
     pub compaction: bool,
-    /// A segment was being prepared, or a full one was not sealed yet.
+    /// A segment was being prepared, or a full segment was not sealed yet.
     pub rotation: bool,
     /// A manifest was being written.
     pub manifest: bool,

@@ -34,7 +34,7 @@ pub struct Scratch {
 pub struct Heard {
     /// The result of the run.
     pub run: Run,
-    /// The reports, each with the offset after its line in the output.
+    /// The reports, each with the output offset at which its line ends.
     pub reports: Vec<(u64, Report)>,
     /// The standard error of the workload.
     pub errors: String,
@@ -59,14 +59,14 @@ impl Scratch {
     }
 
     fn below(parent: &Path) -> io::Result<Self> {
-        // With the process ID, a later process can tell whether this directory is still in use.
+        // The process ID in the name lets a later test process detect whether the directory is still in use.
         let prefix = format!("{PREFIX}{}-", std::process::id());
         static SWEPT: Once = Once::new();
         SWEPT.call_once(|| [&std::env::temp_dir(), Path::new(MEMORY_FOLDER)].into_iter().for_each(sweep));
         Ok(Self { folder: TempDir::with_prefix_in(prefix, parent)? })
     }
 
-    /// The data directory, two levels down, so that the calls that create it are counted as well.
+    /// The data directory. It is nested two levels deep, so that the tracer also counts the calls that create it.
     #[must_use]
     pub fn data(&self) -> PathBuf {
         self.folder.path().join("watched").join("data")
@@ -153,8 +153,9 @@ pub fn probe(program: &Path, task: &Task, oracle: &mut Oracle) -> Result<u64, St
     }
 }
 
-/// Checks the backup that a workload started. A completed backup must restore all data of that time. An incomplete one
-/// must either do the same or be refused. The check is skipped if the workload wrote after the backup.
+/// Checks the backup that a workload started. A completed backup must restore all data that the store held at backup
+/// time. An incomplete backup must either restore that data too, or fail to restore. The check is skipped if the
+/// workload wrote after the backup.
 ///
 /// # Errors
 /// A description of the violated guarantee.

@@ -1,12 +1,12 @@
 //! Runs real processes with the `kvs` engine, kills them at any moment, cuts their power or lets their disk fail, and
 //! checks the results from outside. Also runs a real server with misbehaving clients.
 //!
-//! The program `workload` opens a directory, reports its contents, and reports each operation before it begins and
-//! after it was acknowledged. The test that started it passes the reports to the [`Oracle`], so the killed process
-//! never checks its own results.
+//! The `workload` program opens a store and reports its contents. It then reports each operation twice: before the
+//! operation begins, and after the store acknowledges it. The test passes these reports to the [`Oracle`], so the
+//! killed process never checks its own results.
 //!
-//! Invariant: coverage ("this many kills during a compaction") is counted from the files that the killed process left,
-//! and a test fails if it does not reach the required number.
+//! Invariant: coverage, such as the number of kills during a compaction, is counted from the files that the killed
+//! process left. A test fails if its coverage is below the required count.
 
 pub mod crowd;
 pub mod evidence;

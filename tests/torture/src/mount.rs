@@ -1,8 +1,8 @@
 //! A separate file system on a loop device, which a test can fill, or shut down under a running process.
 //!
-//! Invariant: the mount and the device are always removed, whatever happens to the test. They belong to the mount
-//! namespace of a shell, which exits when its standard input closes. The namespace ends with the shell, the mount with
-//! the namespace, and the device with the mount.
+//! Invariant: the mount and the device are always removed, whatever happens to the test. The mount lives in the mount
+//! namespace of a shell, which exits when its standard input closes. The kernel then removes the namespace, the mount
+//! and the loop device.
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Write as _};
@@ -11,7 +11,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 use tempfile::TempDir;
 
-/// The end marker for a command's output in the output of the shell.
+/// The marker that the shell prints after the output of each command.
 const END_MARK: &str = "::ended ";
 
 /// A type of file system, with its mount options.
@@ -86,7 +86,7 @@ impl LoopMount {
     /// If the test does not run as root, or a required program is missing; the message says what to do.
     ///
     /// # Errors
-    /// The output of the shell's commands.
+    /// If a shell command fails; the error contains the command's output.
     pub fn new(kind: FileSystem, mib: u64) -> io::Result<Self> {
         check_requirements(kind);
         let scratch = TempDir::new()?;
@@ -195,7 +195,7 @@ fn check_requirements(kind: FileSystem) {
     }
 }
 
-/// `PATH` extended by the directories with the file system tools, which it may lack.
+/// `PATH` plus the directories that contain the file system tools, which a user's `PATH` may lack.
 fn path_with_sbin() -> String {
     format!("{}:/usr/sbin:/sbin:/usr/bin:/bin", std::env::var("PATH").unwrap_or_default())
 }

@@ -25,7 +25,7 @@ struct Entry {
 /// The allowed states of all keys, derived from the reports of all workloads.
 #[derive(Debug, Clone)]
 pub struct Oracle {
-    /// A logical clock that counts reports, for the times at which operations begin and are acknowledged.
+    /// A logical clock that ticks once per report. It timestamps the start and acknowledgement of each operation.
     clock: u64,
     run: u64,
     keys: Vec<Vec<Entry>>,

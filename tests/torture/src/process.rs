@@ -1,6 +1,6 @@
 //! A running workload and its reports.
 //!
-//! Invariants: the process is killed when it is dropped; no report from before its death is lost.
+//! Invariants: dropping a `Process` kills the workload. Every report written before the kill can still be read.
 
 use std::io::{self, BufRead as _, BufReader, Read as _};
 use std::path::Path;
@@ -43,7 +43,7 @@ impl Process {
         let reader = std::thread::spawn(move || {
             let Some(output) = output else { return };
             for line in BufReader::with_capacity(64 * 1024, output).lines().map_while(Result::ok) {
-                // The last line may be incomplete, and then it does not count as reported.
+                // A kill can leave the last line incomplete. An incomplete line does not count as a report.
                 let Some(report) = Report::parse(&line) else { continue };
                 if sender.send(report).is_err() {
                     return;

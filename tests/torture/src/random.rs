@@ -10,7 +10,8 @@ impl Random {
     /// Creates a generator; every seed is valid.
     #[must_use]
     pub const fn new(seed: u64) -> Self {
-        // Similar seeds give very different states. The state must not be zero, because the generator would stay there.
+        // Multiply so that similar seeds give very different states. Set the lowest bit, because a zero state would
+        // stay zero forever.
         Self { state: seed.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1 }
     }
 

@@ -33,7 +33,7 @@ pub enum Report {
     Value(usize, Option<String>),
     /// The values of all keys were reported.
     Dumped,
-    /// An operation begins. Several changes are a batch.
+    /// An operation begins. An operation with several changes is a batch.
     Intent(u64, Vec<Change>),
     /// An operation was acknowledged.
     Done(u64),
@@ -110,7 +110,8 @@ fn parse_change(word: &str) -> Option<Change> {
     }
 }
 
-/// The value of an operation in a run: unique, and long enough that lines cross sector boundaries and segments fill up.
+/// The value that an operation writes. It is unique, and long enough that lines cross sector boundaries and segments
+/// fill up.
 #[must_use]
 pub fn value_of(run: u64, number: u64) -> String {
     let filler = usize::try_from((run.wrapping_mul(31) + number).wrapping_mul(2_654_435_761) % 240).unwrap_or(0);
@@ -131,7 +132,7 @@ pub fn unstored(text: &str, bytes: usize) -> &str {
     if text.len() == value.len().max(bytes) { value } else { text }
 }
 
-/// The padding, which no value contains.
+/// The padding character. Values never contain it.
 const FILLER: &str = "=";
 
 /// The bytes of a key.

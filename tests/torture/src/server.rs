@@ -27,11 +27,11 @@ impl Server {
     /// that runs first, such as `ulimit -n 128`; it may be empty.
     ///
     /// # Errors
-    /// If it does not listen in time; the error has its log.
+    /// If the server does not listen in time; the error contains the server's log.
     pub fn start(program: &Path, folder: &Path, limits: &str, arguments: &[&str]) -> io::Result<Self> {
         if !program.exists() {
             let profile = program.parent().and_then(Path::file_name).unwrap_or_default();
-            // The directory of the profile `dev` has another name.
+            // Cargo builds the `dev` profile into the directory `debug`.
             let profile = if profile == "debug" { "dev".as_ref() } else { profile };
             let build = format!("cargo build --profile {} -p kvs-server", profile.display());
             let message = format!("{} is missing; build it first: {build}", program.display());

@@ -10,11 +10,11 @@ use kvs_engine::Options;
 pub enum Script {
     /// Opens the store, writes once to check that this works, and closes it.
     Probe,
-    /// One operation of every kind, in a fixed order on one thread: for faults in a chosen system call.
+    /// One operation of every kind, in a fixed order on one thread. Used to inject a fault into a chosen system call.
     Story,
     /// As [`Script::Story`], with fewer steps, for large values.
     Short,
-    /// Random operations on shared keys by many threads, until the process is killed or all are done.
+    /// Many threads run random operations on shared keys, until the process is killed or all operations are done.
     Mixed,
     /// Reads all keys in turn, until the process is killed.
     Read,
@@ -35,7 +35,7 @@ pub struct Task {
     pub folder: PathBuf,
     /// The operations to run.
     pub script: Script,
-    /// Distinguishes the values of this run from those of all others.
+    /// The run number, which distinguishes this run's values from the values of other runs.
     pub run: u64,
     /// Determines keys and operations.
     pub seed: u64,
@@ -74,7 +74,7 @@ impl Task {
         }
     }
 
-    /// The same directory and keys in another run that only opens and probes the store.
+    /// A task with this task's directory and keys that only opens and probes the store, under a new run number.
     #[must_use]
     pub fn probe(&self, run: u64) -> Self {
         Self { script: Script::Probe, run, ..self.clone() }

@@ -43,11 +43,11 @@ pub enum Fault {
     KillHalfway,
     /// The call fails with this error number, once.
     Once(Errno),
-    /// This call and all later ones with the same name fail.
+    /// This call fails, and so does every later call with the same name.
     ForEver(Errno),
-    /// A write transfers half of its bytes, but at least one; any other call works.
+    /// A write transfers half of its bytes, but at least one byte. Other calls succeed.
     ShortWrite,
-    /// This write and all later ones transfer half of their bytes, but at least one; any other call works.
+    /// This write and all later writes transfer half of their bytes, but at least one byte. Other calls succeed.
     ShortWrites,
 }
 

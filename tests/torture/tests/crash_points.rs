@@ -1,5 +1,5 @@
-//! Kills the process at the entry of every system call that changes or syncs a file, one after another, until the
-//! workload is complete. Then does the same for the recovery after such a crash.
+//! Kills the workload at the entry of each system call that changes or fsyncs a file, one call per run, until the
+//! workload completes. Also kills the recovery after such a crash at each of its system calls.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,8 +23,8 @@ const LARGE_BYTES: usize = 256 * 1024;
 const KINDS: [&str; 9] = ["open", "set", "remove", "batch", "rotate", "compact", "checkpoint", "backup", "close"];
 /// Calls that a crash must hit, by name and file. An empty file name stands for the parent of the data directory.
 ///
-/// Fsyncs are listed because a missing fsync loses nothing in memory, and rarely anything on a real file system.
-/// Directory operations are listed to prove that the tracer intercepts them.
+/// The list includes fsyncs, because other checks would miss an omitted fsync: it loses no data on an in-memory file
+/// system, and rarely any on a real disk. It includes directory operations to prove that the tracer intercepts them.
 const CALLS: [(&str, &str); 8] = [
     ("fsync", ""),
     ("fsync", "data"),
@@ -49,7 +49,7 @@ struct Coverage {
     failures: Vec<String>,
 }
 
-/// The phase in which the process was killed. Each background thread does only one kind of work, so its name suffices.
+/// The phase in which the process was killed. For a background thread, the thread name identifies the phase.
 fn kind_of(heard: &Heard, call: &Call) -> String {
     let phase = heard.reports.iter().rev().find_map(|(_, report)| match report {
         Report::Phase(name) => Some(name.clone()),
@@ -78,7 +78,7 @@ impl Scenario {
 
     fn task(self, scratch: &Scratch) -> Task {
         let Self { seed, large } = self;
-        // Every other workload also compacts automatically, as soon as anything is reclaimable.
+        // Workloads with an even seed also compact automatically, as soon as any space is reclaimable.
         let threshold_bytes = if seed.is_multiple_of(2) { 1024 } else { u64::MAX };
         let task = Task { seed, keys: self.keys(), threshold_bytes, ..Task::new(&scratch.data(), Script::Story) };
         if !large {
@@ -159,8 +159,8 @@ fn crash_at(
     Ok(Some(hit))
 }
 
-/// Crashes at every `step`-th call of a workload, beginning with `first`. For some of them, also crashes at every call
-/// of the recovery.
+/// Crashes at every `step`-th call of a workload, beginning with `first`. If the call's number is a multiple of
+/// `double_every`, also crashes at every call of the recovery.
 fn crash_everywhere(scenario: Scenario, first: u64, step: u64, double_every: u64, coverage: &Mutex<Coverage>) {
     let (next, ended) = (AtomicU64::new(first), AtomicBool::new(false));
     std::thread::scope(|scope| {
@@ -199,7 +199,7 @@ fn crash_with_fallocated_segments_loses_nothing() {
     let coverage = Mutex::new(Coverage::default());
     let reservations = |coverage: &Coverage| coverage.calls.iter().filter(|call| call.name == "fallocate").count();
     for seed in 1..=seeds {
-        // If the short version has not hit an `fallocate` call, it tests other calls in another round.
+        // If the short version has not hit an `fallocate` call yet, run another round with different calls.
         for first in 1..=step {
             if first == 1 || reservations(&coverage.lock().unwrap()) == 0 {
                 crash_everywhere(Scenario { seed, large: true }, first, step, 60 + first, &coverage);

@@ -2,8 +2,9 @@
 //! requests are refused with a typed error instead of being delayed. The server recovers after running out of file
 //! descriptors.
 //!
-//! Invariants: well-behaved clients send the same load with and without the misbehaving ones. The kernel enforces the
-//! memory limits. Durations are always printed, but checked only in the long versions, which run alone on the machine.
+//! Invariants: well-behaved clients send the same load with and without the misbehaving clients. The kernel enforces
+//! the memory limits. Durations are always printed, but checked only in the long versions, which run alone on the
+//! machine.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -50,7 +51,7 @@ fn alone() -> MutexGuard<'static, ()> {
     TURN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The server program: the release build in the long versions, because those check durations.
+/// The server binary. The long versions check durations, so they use the release build.
 fn program() -> PathBuf {
     let built = Path::new(env!("CARGO_BIN_EXE_workload"));
     let folder = built.parent().unwrap();
@@ -110,7 +111,7 @@ fn fill(addr: SocketAddr) {
 /// a set.
 fn well_behaved(addr: SocketAddr, clients: usize, time: Duration) -> Outcome {
     let pace = Pace::PerSecond(10.0 * clients as f64);
-    // Keep few requests pending: more would compete with the unread large responses for memory.
+    // Keep few requests pending, because pending requests compete for memory with the unread large responses.
     let group = Group { set_percent: 20, ..Group::gets(clients, 4, KEYS) }.at(pace);
     let outcome = Load::new(addr, Wire::JsonLines, time, vec![group]).run().unwrap().remove(0);
     assert_eq!(outcome.trouble(), None);
@@ -150,7 +151,7 @@ fn with_peak_memory<T>(watched: Watched, work: impl FnOnce() -> T) -> (T, u64) {
 #[ignore = "slow; make test-long runs it"]
 fn misbehaving_clients_do_not_slow_down_other_clients() {
     let _turn = alone();
-    // The speed of the disk varies over time, so each round measures both cases.
+    // The speed of the disk varies over time, so each round measures both with and without the crowd.
     let (crowd, clients, rounds, seconds) = if is_full() {
         (Crowd { idle: 9_000, slow: 500, deaf: 200 }, 200, 5, 12)
     } else {

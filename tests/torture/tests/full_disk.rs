@@ -1,5 +1,5 @@
-//! The disk fills up: reads continue, writes are refused with a typed error, removals and compaction use the ballast,
-//! the directory can be opened after a crash, and the store resumes by itself once there is space.
+//! Tests a full disk. Reads continue, and writes fail with a typed error. Removals and compaction use the space of the
+//! ballast file. The store opens after a crash, and resumes writes automatically once space is available.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::path::Path;
@@ -102,7 +102,7 @@ fn full_disk_refuses_sets_but_allows_reads_removals_and_compaction() {
         check(&store, 0..full_at, &|_| false);
         assert!(matches!(store.set(key(0), value(1)), Err(Error::NoSpace)), "overwriting needs space as well");
 
-        // Removals are accepted, and compaction frees their space with the help of the ballast.
+        // The store accepts removals, and compaction reclaims their space, using the ballast file as working room.
         let removed = |number: u64| number.is_multiple_of(2);
         for number in (0..full_at).filter(|number| removed(*number)) {
             store.remove(key(number)).unwrap_or_else(|error| panic!("removal {number} on a full disk: {error}"));
@@ -139,8 +139,8 @@ fn full_disk_refuses_sets_but_allows_reads_removals_and_compaction() {
     }
 }
 
-/// The last segment of this store was written by an older version, or copied. On btrfs, overwriting its zeros then
-/// needs new space.
+/// On btrfs, overwriting the zeros of the last segment needs new space if that segment was copied, or written by an
+/// older version.
 #[test]
 fn copied_store_on_a_full_btrfs_refuses_only_sets() {
     let mount = LoopMount::new(FileSystem::Btrfs, IMAGE_MIB).unwrap();
@@ -225,7 +225,7 @@ fn a_backup_on_btrfs_shares_the_blocks_of_its_store() {
     let written = store.backup(&backup, &[]).unwrap();
     let usage = Command::new("btrfs").args(["filesystem", "du", "--summarize", "--raw"]).arg(&backup).output().unwrap();
     let usage = String::from_utf8(usage.stdout).unwrap();
-    // The last segments may be unsealed, and are copied.
+    // The backup copies unsealed segments, so it may have some exclusive bytes.
     let exclusive_bytes: u64 = usage.lines().last().unwrap().split_whitespace().nth(1).unwrap().parse().unwrap();
     assert!(exclusive_bytes < written.bytes / 2, "{} bytes: {usage}", written.bytes);
     drop(store);

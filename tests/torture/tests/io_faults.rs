@@ -1,4 +1,5 @@
-//! Fails every system call that changes or fsyncs a file: with each error, once and permanently, and with short writes.
+//! Injects faults into every system call that changes or fsyncs a file: one-time errors, permanent errors and short
+//! writes.
 //!
 //! Invariants: after a failed fsync, no write is acknowledged, the engine reports that it is poisoned, and a server
 //! exits. All previously acknowledged writes survive. If a page of a mapped file can't be read, the process dies, and
@@ -27,16 +28,16 @@ const KEYS: usize = 8;
 const LARGE_KEYS: usize = 4;
 /// The size of a large value, in bytes: two of them do not fit into a segment.
 const LARGE_BYTES: usize = 256 * 1024;
-/// The length to which a segment is truncated, so that its other pages can't be read, in bytes. Works for any page
-/// size.
+/// The length in bytes to which the test truncates a segment, so that the pages beyond it can't be read. Works for any
+/// page size.
 const LEFT_BYTES: u64 = 64 * 1024;
-/// How soon a server must exit after a failed sync. Only checked in the long version, which has the machine to itself.
+/// How soon a server must exit after a failed fsync. Checked only in the long version, which runs alone on the machine.
 const SERVER_ENDS_WITHIN: Duration = Duration::from_secs(1);
 /// The timeout for a server that does not exit by itself, on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// Number of writes that a client sends to a server, one after another.
 const SERVER_SETS: u64 = 30;
-/// A permanent EINTR is left out: such calls are always repeated, and no kernel interrupts a call forever.
+/// The list omits a permanent EINTR: interrupted calls are always retried, and no kernel interrupts a call forever.
 const FAULTS: [Fault; 7] = [
     Fault::Once(Errno::EIO),
     Fault::ForEver(Errno::EIO),
@@ -57,7 +58,7 @@ struct Outcomes {
     failures: Vec<String>,
 }
 
-/// Whether a fault is a failed sync. An interrupted sync does not count, because it can simply be repeated.
+/// Whether a fault is a failed fsync. An interrupted fsync does not count, because it can be retried.
 fn is_failed_sync(fault: Fault, hit: &Hit) -> bool {
     let fails = match fault {
         Fault::Once(errno) | Fault::ForEver(errno) => errno != Errno::EINTR,
@@ -75,8 +76,8 @@ fn judge(heard: &Heard, fault: Fault) -> Result<(), String> {
     if heard.run.code.is_none() || heard.errors.contains("panicked") {
         return Err(format!("the workload was killed or panicked: {}", heard.errors));
     }
-    // Find the phase of the failed call. Its thread matters too, because background threads prepare and seal segments
-    // while the main thread writes.
+    // Find the phase of the failed call. The calling thread matters too, because background threads prepare and seal
+    // segments while the main thread writes.
     let mut poisoned = false;
     let mut phase = "";
     let mut phase_of_hit = "";
@@ -97,7 +98,7 @@ fn judge(heard: &Heard, fault: Fault) -> Result<(), String> {
     let Some(hit) = hit.filter(|hit| is_failed_sync(fault, hit) && hit.call.thread == "workload" && writes) else {
         return Ok(());
     };
-    // The only writer committed this group itself, so its next report is the result of the failed fsync.
+    // The workload's only writer made the failed fsync itself, so the next report must show that failure.
     let mut after = heard.reports.iter().filter(|(end, _)| *end > hit.output_bytes).map(|(_, report)| report);
     let answer = after.next();
     match answer {
@@ -107,7 +108,7 @@ fn judge(heard: &Heard, fault: Fault) -> Result<(), String> {
     }
 }
 
-/// Segments of the smallest size, and a compaction as soon as anything is reclaimable.
+/// A workload with the smallest segments, which compacts as soon as any space is reclaimable.
 fn story(folder: &Path) -> Task {
     Task { keys: KEYS, threshold_bytes: 1024, ..Task::new(folder, Script::Story) }
 }
@@ -148,8 +149,8 @@ fn fail_once(
     Ok(true)
 }
 
-/// Repeats a workload with a fault in every `step`th call, beginning with `first`. Each call gets `faults_each` of the
-/// faults in turn.
+/// Repeats a workload with a fault in every `step`th call, beginning with `first`. Each call is tested with
+/// `faults_each` faults, which rotate through `FAULTS`.
 fn fail_everywhere(
     story: fn(&Path) -> Task,
     seeds: u64,
@@ -186,7 +187,7 @@ fn fail_everywhere(
 #[ignore = "slow; make test-long runs it"]
 fn failed_system_calls_are_reported_and_lose_nothing() {
     let began = Instant::now();
-    // The short version tests two of the faults for each call, in turn; the long one tests all of them.
+    // The short version tests two faults per call, rotating through `FAULTS`. The long version tests every fault.
     let (seeds, faults_each) = if is_full() { (3, FAULTS.len() as u64) } else { (1, 2) };
     let least = if is_full() { 5_000 } else { 300 };
     let outcomes = Mutex::new(Outcomes::default());
@@ -210,7 +211,7 @@ fn failed_system_calls_with_fallocated_segments_lose_nothing() {
     let began = Instant::now();
     let (seeds, step, faults_each) = if is_full() { (2, 1, FAULTS.len() as u64) } else { (1, 4, 1) };
     let outcomes = Mutex::new(Outcomes::default());
-    // If the short version has not hit an `fallocate` call, it tests other calls in another round.
+    // If the short version has not hit an `fallocate` call yet, run another round with different calls.
     for first in 1..=step {
         if first == 1 || outcomes.lock().unwrap().reservations == 0 {
             fail_everywhere(large_workload, seeds, (first, step), faults_each, &outcomes);
@@ -264,7 +265,7 @@ fn unreadable_mapped_page_kills_the_process_and_the_next_open_reports_it() {
 }
 
 /// Runs a server with a fault in one system call, and a client that writes keys one after another. The client stops the
-/// server after the last write. A poisoned server must exit by itself; it is stopped only after a timeout.
+/// server after the last write. A poisoned server must exit by itself, so the test stops it only after a timeout.
 fn fail_server(program: &Path, call: u64) -> Result<ServerEnd, String> {
     let scratch = tempfile::TempDir::with_prefix("kvs-torture-").map_err(|error| error.to_string())?;
     let (data, errors) = (scratch.path().join("data"), scratch.path().join("errors"));

@@ -11,9 +11,10 @@ use kvs_torture::{Evidence, Oracle, Process, Random, Report, Script, Task, is_fu
 const WORKLOAD: &str = env!("CARGO_BIN_EXE_workload");
 const WRITERS: u64 = 8;
 const KEYS: usize = 400;
-/// Maximum delay between the target number of acknowledgements and the kill, in microseconds. It spans several fsyncs.
+/// Maximum delay from reaching the target number of acknowledgements to the kill, in microseconds. The delay spans
+/// several fsyncs.
 const LATEST_KILL_US: u64 = 3_000;
-/// Maximum delay between the start of the process and a kill that targets the opening, in microseconds.
+/// Maximum delay before a kill that should hit while the store opens, in microseconds from the process start.
 const LATEST_EARLY_KILL_US: u64 = 12_000;
 
 /// How often the kills hit each kind of work.
@@ -46,8 +47,8 @@ const FULL: Coverage = Coverage {
     checkpoints: 60,
     openings: 100,
 };
-/// Kills hit at random, so the test continues until the coverage goal is reached. It gives up at this multiple of the
-/// planned kills.
+/// Kills land at random, so the test continues until it reaches the coverage goal. The test gives up after this
+/// multiple of the planned number of kills.
 const MAX_KILL_FACTOR: u64 = 10;
 
 impl Coverage {

@@ -1,5 +1,5 @@
-//! The power fails: a file system is shut down under the running process, so that all unsynced data is lost, including
-//! the part of the journal in memory. All acknowledged data must be there when the file system is mounted again.
+//! Simulates a power loss by shutting down the file system under a running process. All data that was not fsynced is
+//! lost, including the in-memory part of the journal. All acknowledged data must be present after the next mount.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::path::Path;
@@ -98,7 +98,7 @@ fn acknowledged_writes_survive_power_loss() {
     let began = Instant::now();
     let mut all = 0;
     for (place, kind) in FileSystem::ALL.into_iter().enumerate() {
-        // The remainder of the division by three goes to the first file systems.
+        // If `cuts` is not divisible by three, the first file systems each get one extra power loss.
         let share = cuts / 3 + u64::from((place as u64) < cuts % 3);
         let (hits, acknowledged) = cut_again_and_again(kind, share, small);
         say(&format!(

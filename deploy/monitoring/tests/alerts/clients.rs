@@ -37,7 +37,7 @@ pub const CLIENTS: &[Fault] = &[
         begin: |server| {
             let half = format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{}", "v".repeat(900_000));
             let mut senders = Vec::new();
-            // Sends the incomplete requests one at a time, because a refused request releases its memory.
+            // Send the incomplete requests one at a time, because a refused request releases its memory.
             support::until("incomplete requests fill the memory", || {
                 let mut stream = TcpStream::connect(server.addr).ok()?;
                 stream.set_write_timeout(Some(Duration::from_secs(1))).ok()?;
@@ -101,7 +101,7 @@ pub const CLIENTS: &[Fault] = &[
                 &["--pool", "sharedQueue", "--threads", "1", "--limits-queue-jobs", "1", "--sync", "os"],
             )
         },
-        // There are so many connections that some are refused at each attempt.
+        // The load opens so many connections that the server refuses some of them in every attempt.
         begin: |server| Box::new(Background::start(server.addr, Wire::Resp, vec![Group::sets(128, 128, 1_000)])),
     },
     Fault {

@@ -24,7 +24,7 @@ pub fn paced_sets(rate: f64) -> Group {
     Group::sets(2, 1, 100).at(Pace::PerSecond(rate))
 }
 
-/// Overwrites a value of 2.5 MB this many times.
+/// Overwrites one key repeatedly, writing `times` rounds of 2.5 MB each.
 pub fn overwrite(server: &Server, times: usize) {
     let line = format!("{{\"set\":{{\"key\":\"same\",\"value\":\"{}\"}}}}\n", "v".repeat(50_000));
     for _ in 0..times {
@@ -134,7 +134,7 @@ pub fn flip_a_bit(directory: &Path, bytes: &[u8]) {
     panic!("no file in {} contains the bytes", directory.display());
 }
 
-/// Creates a certificate and its key. The certificate expires at midnight of a day in the notation of `date`.
+/// Creates a certificate and its key. The certificate expires at midnight on `until`, a day as `date -d` accepts it.
 pub fn certificate(directory: &Path, until: &str) -> (PathBuf, PathBuf) {
     let output = Command::new("date").args(["-u", "-d", until, "+%Y %m %d"]).output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();

@@ -1,4 +1,4 @@
-//! The faults of real servers, with the alerts that they must raise.
+//! Faults to inject into real servers, and the alerts that each fault must raise.
 //!
 //! Invariants: every alert about a server has a fault, here or in clients.rs. Each fault defines how it ends, and
 //! whether its alerts then resolve.
@@ -23,18 +23,18 @@ pub type Effect = Box<dyn std::any::Any + Send>;
 
 /// A fault and the alerts that it must raise.
 pub struct Fault {
-    /// The name of its server.
+    /// The name of the server that gets this fault.
     pub name: &'static str,
     pub alerts: &'static [&'static str],
     /// Starts the server in the required environment.
     pub server: fn(&Scene) -> Server,
     /// Starts the fault.
     pub begin: fn(&mut Server) -> Effect,
-    /// Ends the fault, after its effect was dropped. Returns `false` if its alerts don't resolve.
+    /// Ends the fault. Called after the fault's `Effect` is dropped. Returns `false` if the alerts keep firing.
     pub end: fn(&mut Server) -> bool,
 }
 
-/// The resources for the servers.
+/// The files and volumes that the servers of a run use.
 pub struct Scene {
     pub library: PathBuf,
     /// A small file system that is filled up.
@@ -48,7 +48,7 @@ pub fn plain(scene: &Scene, name: &'static str, arguments: &[&str]) -> Server {
     Server::start(name, None, Some(&scene.library), arguments)
 }
 
-/// A server with TLS. Its certificate expires at midnight of a day in the notation of `date`.
+/// A server with TLS. Its certificate expires at midnight on `until`, a day as `date -d` accepts it.
 pub fn with_certificate(scene: &Scene, name: &'static str, until: &str) -> Server {
     let (cert, key) = certificate(&scene.directory, until);
     let (cert, key) = (cert.display().to_string(), key.display().to_string());
@@ -62,13 +62,13 @@ pub fn with_token(scene: &Scene, name: &'static str) -> Server {
     server
 }
 
-/// Ends a disk fault. Also for faults that end when their effect is dropped.
+/// Ends a disk fault. Also serves as `end` for faults that stop as soon as their `Effect` is dropped.
 pub fn heal(server: &mut Server) -> bool {
     server.fault("");
     true
 }
 
-/// For faults that can't be ended, such as an expired certificate.
+/// The `end` function for permanent faults, such as an expired certificate.
 const fn stays(_: &mut Server) -> bool {
     false
 }
@@ -186,7 +186,7 @@ const SERVERS: &[Fault] = &[
         end: stays,
         server: |scene| plain(scene, "mostly-dead", &["--compaction-threshold-bytes", "1073741824", "--sync", "os"]),
         begin: |server| {
-            // Write 300 MB under one key. This takes long, so faults that end by themselves must start later.
+            // Write 300 MB under one key. This is slow, so short-lived faults must start after this fault.
             overwrite(server, 120);
             Box::new(())
         },
@@ -199,8 +199,8 @@ const SERVERS: &[Fault] = &[
         begin: |server| {
             server.fault("create");
             overwrite(server, 20);
-            // After a failure, a compaction is retried when there is more space to reclaim, at growing intervals. The
-            // interval can grow to a minute, which would slow down this test.
+            // The engine retries a failed compaction when more space is reclaimable, at growing intervals. An interval
+            // can reach a minute, which would slow down this test.
             Box::new(Background::with_values(server.addr, Wire::JsonLines, 50_000, vec![paced_sets(20.0)]))
         },
     },
@@ -295,8 +295,8 @@ const SERVERS: &[Fault] = &[
             Server::start("full-disk", Some(&directory), None, &["--compaction-threshold-bytes", "1073741824"])
         },
         begin: |server| {
-            // A file of another program takes all space except the store's ballast. The store itself does not fill the
-            // volume, because so many writes would also make the disk slow, which is another fault.
+            // Simulate another program whose file takes all space except the store's ballast file. Filling the volume
+            // through the store would also make the disk slow, which is a different fault.
             let mut file = fs::File::create(server.data().join("../elsewhere")).unwrap();
             while file.write_all(&[1; 100_000]).is_ok() {}
             let value = "v".repeat(100_000);
@@ -305,7 +305,7 @@ const SERVERS: &[Fault] = &[
                 server.ask(&line).unwrap().contains("no_space")
             });
             assert!(refused, "the disk is not full");
-            // Clients keep writing and are refused.
+            // Clients keep writing, and the server refuses their writes.
             Box::new(Background::start(server.addr, Wire::JsonLines, vec![paced_sets(20.0)]))
         },
     },
@@ -319,7 +319,7 @@ const SERVERS: &[Fault] = &[
             let response = server.ask("{\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n").unwrap_or_default();
             assert!(response.is_empty() || response.contains("poisoned"), "{response}");
             server.wait();
-            // The server is started again, as by a supervisor.
+            // Restart the server, as a supervisor would.
             server.fault("");
             server.run();
             Box::new(())
@@ -330,7 +330,7 @@ const SERVERS: &[Fault] = &[
         alerts: &["KvsCertificateExpires"],
         end: stays,
         server: |scene| with_certificate(scene, "old-certificate", "tomorrow"),
-        // The certificate is about to expire from the start, so there is nothing to do.
+        // The server starts with a certificate that is about to expire, so no action is needed.
         begin: |_| Box::new(()),
     },
     Fault {
@@ -353,7 +353,7 @@ const SERVERS: &[Fault] = &[
             for _ in 0..7 {
                 server.kill();
                 server.run();
-                // Long enough for several scrapes.
+                // Wait long enough for several scrapes.
                 std::thread::sleep(Duration::from_millis(1100));
             }
             Box::new(())

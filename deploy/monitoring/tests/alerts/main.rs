@@ -1,6 +1,6 @@
 //! Tests the alerts with real faults. A real Prometheus scrapes real servers and evaluates the shipped rules, with all
-//! times divided by sixty. Each fault must raise its alerts, and no other critical alert may fire unless these
-//! alerts name it. The alerts must resolve after the fault.
+//! durations divided by 60. Each fault must raise its expected alerts. Another critical alert may fire only if an
+//! expected alert names it as related. The alerts must resolve after the fault.
 //!
 //! The short version runs three faults, `KVS_TORTURE=full` (make torture-alerts) runs all of them.
 //! `KVS_FAULTS=full-disk,flood` runs only the named faults, for development.
@@ -36,9 +36,9 @@ use tempfile::tempdir;
 const SCALE: u32 = 60;
 /// The time without faults at the start of a run.
 const WARM_UP: Duration = Duration::from_secs(4);
-/// The time for which a fault continues after its last alert, so that late alerts also fire.
+/// How long a fault continues after its last expected alert has fired, so that slower alerts can fire too.
 const EXTRA_FAULT_TIME: Duration = Duration::from_secs(20);
-/// Alerts with ranges of hours or days. They resolve only minutes after their fault, even with scaled times.
+/// Alerts whose rules cover hours or days. Even with scaled durations, they take minutes to resolve.
 const LONG_RANGE_ALERTS: [&str; 3] = ["KvsErrorBudgetSlowBurn", "KvsLatencyBudgetSlowBurn", "KvsRestartsOften"];
 /// Alerts that are not about a single server. Separate tests cover them.
 const NON_SERVER_ALERTS: [&str; 13] = [
@@ -103,15 +103,15 @@ struct Run<'a> {
     began: Instant,
     /// The time at which each alert of a fault first fired.
     raised: BTreeMap<(&'static str, &'static str), Duration>,
-    /// All alerts that fired, with their server.
+    /// The server name and alert name of every alert that fired.
     seen: BTreeSet<(String, String)>,
     /// Warnings that fired although they are unrelated to the fault of their server.
     strangers: BTreeSet<(String, String)>,
 }
 
 impl Run<'_> {
-    /// Checks the firing alerts once. Fails if an alert belongs to no fault, or if a critical alert is
-    /// unrelated to the fault of its server.
+    /// Checks the firing alerts once. Fails if no fault explains an alert, or if a critical alert is unrelated to the
+    /// fault on that alert's server.
     fn watch(&mut self) {
         for alert in self.prometheus.api.firing().unwrap() {
             let (store, name) = (alert.label("kvsstore").to_owned(), alert.label("alertname").to_owned());
@@ -146,7 +146,7 @@ impl Run<'_> {
         }
     }
 
-    /// Records the alerts of the faults during the start of a fault. Other alerts are ignored, because the start can
+    /// Records the expected alerts that fire while a fault is being set up. Ignores other alerts, because the setup can
     /// cause them, for example by stopping a server to damage its data.
     fn note(&mut self) {
         for alert in self.prometheus.api.firing().unwrap() {
@@ -210,8 +210,8 @@ fn run_faults(faults: &[&Fault]) {
     targets.push(operator.target());
     let prometheus = Prometheus::start(directory.path(), &targets, &rule_file(SCALE)).unwrap();
 
-    // Certificate alerts fire from the start. All other alerts must resolve first, such as those about missing targets
-    // before the first scrapes.
+    // Certificate alerts fire from the start. Wait for all other alerts to resolve, such as the alerts about missing
+    // targets that fire before the first scrapes.
     let is_usual = |alert: &Series| {
         alert.label("kvsstore").ends_with("-certificate")
             || HOST_DISK_ALERTS.contains(&alert.label("alertname"))
@@ -294,8 +294,7 @@ fn each_fault_raises_its_alerts_and_no_other() {
     run_faults(&faults::all().filter(wanted).collect::<Vec<_>>());
 }
 
-/// These faults run apart from the others, because they use all CPU time. That takes long, so only the long version
-/// runs them.
+/// These faults use all CPU time, so they need a separate run. That run is slow, so only the long version includes it.
 #[test]
 #[ignore = "slow; make torture-alerts runs it"]
 fn overloading_clients_raise_their_alerts_and_no_other() {
@@ -315,7 +314,7 @@ fn every_alert_has_a_fault() {
     }
 }
 
-/// The time range of the operator's picture, in seconds.
+/// The time range shown in the picture of the operator's dashboard, in seconds.
 const DRAWN_S: u32 = 150;
 
 /// Tests the operator's alerts with real operators and a failing fake API server. tests/e2e tests the same faults on a
@@ -345,7 +344,7 @@ fn operators_in_trouble_raise_their_alerts_and_no_other() {
                 let name = alert.label("alertname");
                 let is_known = wanted.iter().any(|own| *own == name || company(own).contains(name));
                 let is_page = alert.label("severity") == Severity::Page.as_str();
-                // While the test waits for all alerts to resolve, those of the last fault are still firing.
+                // While the test waits for all alerts to resolve, the alerts of the previous fault may still fire.
                 assert!(
                     wanted.is_empty()
                         || is_known
@@ -367,8 +366,8 @@ fn operators_in_trouble_raise_their_alerts_and_no_other() {
     expect(&[]);
 
     if is_full() {
-        // With so many stores, one of them is always being retried. A single store would soon be retried only every few
-        // minutes, which is too rare for a test.
+        // With 60 stores, the operator is always retrying at least one. With a single store, backoff would soon put
+        // minutes between retries, which is too slow for a test.
         let names: Vec<String> = (0..60).map(|number| format!("orders-{number}")).collect();
         kubernetes.has_stores(&names.iter().map(String::as_str).collect::<Vec<_>>());
         expect(&["KvsStoreNotReady", "KvsOperatorReconcileErrors", "KvsOperatorStoresFailing"]);
@@ -420,7 +419,7 @@ fn operators_in_trouble_raise_their_alerts_and_no_other() {
     expect(&["KvsOperatorDown"]);
     leader.run();
     expect(&[]);
-    // A program that can't continue prints its last message as plain text.
+    // Skip fatal errors, which the operator prints as plain text instead of JSON.
     for line in leader.log().lines().filter(|line| !line.starts_with("kvs-operator: ")) {
         let line: serde_json::Value = serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"));
         for name in ["timestamp", "level", "target", "message"] {

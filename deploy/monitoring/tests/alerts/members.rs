@@ -1,4 +1,4 @@
-//! Tests the alerts of replicated stores with three servers, of which one is paused and another one killed.
+//! Tests the alerts of replicated stores with three servers. The test pauses one server and kills another.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ fn failed_members_raise_the_replication_alerts() {
         Prometheus::start(directory.path(), &group.each_ref().map(Server::target), &rule_file(SCALE)).unwrap();
     let is_firing = |name: &str| prometheus.api.firing().unwrap().iter().any(|alert| alert.label("alertname") == name);
 
-    // Moves the leader to the front of the group.
+    // Move the leader to the front of the group.
     let leader =
         until("a leader is elected", || group.iter().position(|one| one.metric("kvs_replication_leader ") == 1.0));
     group.swap(0, leader);
@@ -34,8 +34,8 @@ fn failed_members_raise_the_replication_alerts() {
     drop(writes);
 
     killed.kill();
-    // Without a leader, a response takes 2 s, which is the whole range of the scaled rule. The clients pause for
-    // different times, so that errors occur continuously.
+    // Without a leader, a response takes 2 s, as long as the time window of the scaled rule. Each client pauses for a
+    // different time, so that errors occur continuously.
     let reads = (0..8).map(|number| {
         Insisting::start(leader.addr, "{\"get\":{\"key\":\"k\"}}\n", 1, Duration::from_millis(100 * number))
     });

@@ -1,4 +1,4 @@
-//! A server in the test's process whose engine panics for one key, to simulate a bug.
+//! A server that runs inside the test process. Its engine panics on one key, to simulate a bug.
 
 use std::path::Path;
 

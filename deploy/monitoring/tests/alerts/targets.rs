@@ -22,7 +22,7 @@ fn missing_server_targets_raise_metrics_absent() {
     until_it_fires(&prometheus, "KvsMetricsAbsent");
 }
 
-/// Only in the long version, like the next test, because both take long.
+/// This test and the next are slow, so only the long version runs them.
 #[test]
 #[ignore = "slow; make torture-alerts runs it"]
 fn missing_operator_targets_raise_metrics_absent() {
@@ -52,7 +52,7 @@ fn a_store_that_loses_its_target_raises_store_unwatched() {
                 json!({ "targets": [server.admin_addr.to_string()], "labels": labels })
             })
             .collect();
-        // Replace the file in one step: a partially written file would contain no targets.
+        // Replace the file atomically: a partially written file would contain no targets.
         fs::write(directory.path().join("servers.new"), Value::from(targets).to_string()).unwrap();
         fs::rename(directory.path().join("servers.new"), directory.path().join("servers.json")).unwrap();
     };

@@ -1,8 +1,9 @@
-//! `Kubernetes`: a fake API server with the parts that an operator needs. `OperatorProcess`: a real operator that uses
-//! it.
+//! `Kubernetes` is a fake API server with only the features that the operator needs. `OperatorProcess` is a real
+//! operator that connects to the fake.
 //!
-//! Invariants: it accepts Leases unless the test disables this. The test sets the stores, backups and schedules, and
-//! every watch reports their changes. There are no other objects, and all other writes fail with an internal error.
+//! Invariants: the API server accepts Leases unless the test disables them. The test sets the stores, backups and
+//! schedules, and every watch reports their changes. No other objects exist, and all other writes fail with an internal
+//! error.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -32,7 +33,7 @@ struct State {
     lease: Option<Value>,
     /// The resource version of the last change.
     version: u64,
-    /// The objects by the plural of their kind and by name.
+    /// The objects, keyed by resource type (such as `kvsstores`) and then by name.
     objects: BTreeMap<String, BTreeMap<String, Value>>,
     /// The open watches, each with its kind.
     watches: Vec<(String, TcpStream)>,
@@ -49,8 +50,8 @@ impl Kubernetes {
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 let state = Arc::clone(&shared);
-                // Handle each connection in its own thread, so that an idle one does not block the others. Ignore
-                // errors of clients that disconnect early.
+                // Handle each connection in its own thread, so that an idle connection does not block the others.
+                // Ignore errors from clients that disconnect early.
                 std::thread::spawn(move || drop(respond(stream, &state)));
             }
         });
@@ -62,7 +63,7 @@ impl Kubernetes {
         lock(&self.state).refuses_leases = !gives;
     }
 
-    /// Sets whether watches are accepted. `false` also closes the open ones.
+    /// Sets whether watches are accepted. `false` also closes all open watches.
     pub fn lets_watch(&self, lets: bool) {
         let mut state = lock(&self.state);
         state.refuses_watches = !lets;
@@ -71,12 +72,12 @@ impl Kubernetes {
         }
     }
 
-    /// Replaces all stores by these.
+    /// Replaces all stores with stores of the given names.
     pub fn has_stores(&self, names: &[&str]) {
         self.has("kvsstores", names.iter().map(|name| object("KvsStore", name, &json!({}), &json!({}))));
     }
 
-    /// Replaces all stores by this one, which serves requests although its spec is invalid.
+    /// Replaces all stores with one store that serves requests although its spec is invalid.
     pub fn has_degraded_store(&self, name: &str) {
         let condition = |kind, status, reason| {
             json!({
@@ -89,7 +90,7 @@ impl Kubernetes {
         self.has("kvsstores", [object("KvsStore", name, &json!({}), &status)].into_iter());
     }
 
-    /// Replaces all backups by these, which have failed.
+    /// Replaces all backups with failed backups of the given names.
     pub fn has_failed_backups(&self, names: &[&str]) {
         let condition = json!({
             "type": "Failed", "status": "True", "reason": "BackupFailed", "message": "set by the test",
@@ -99,7 +100,7 @@ impl Kubernetes {
         self.has("kvsbackups", names.iter().map(|name| object("KvsBackup", name, &backup(), &status)));
     }
 
-    /// Replaces all backups by complete ones of a single schedule, with these storeIds in this order.
+    /// Replaces all backups with completed backups of one schedule: one backup per store ID, oldest first.
     pub fn has_backups_of_stores(&self, store_ids: &[&str]) {
         let backups = (1..).zip(store_ids).map(|(day, store_id)| {
             let time = format!("2026-01-0{day}T00:05:00Z");
@@ -116,7 +117,7 @@ impl Kubernetes {
         self.has("kvsbackups", backups);
     }
 
-    /// Replaces all schedules by these, which have never had a backup.
+    /// Replaces all schedules with schedules of the given names that have never created a backup.
     pub fn has_schedules(&self, names: &[&str]) {
         let mut spec = backup();
         spec["schedule"] = "0 2 * * *".into();
@@ -158,7 +159,7 @@ fn object(kind: &str, name: &str, spec: &Value, status: &Value) -> Value {
     })
 }
 
-/// The fields of a backup and of a schedule that name their store and volume.
+/// The spec fields that backups and schedules share: the store and the target volume.
 fn backup() -> Value {
     json!({ "storeRef": { "name": "orders" }, "target": { "persistentVolumeClaim": { "claimName": "backups" } } })
 }
@@ -200,8 +201,8 @@ fn respond(mut stream: TcpStream, state: &Mutex<State>) -> std::io::Result<()> {
         // Without a Content-Length, the body continues until the connection closes.
         stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nConnection: close\r\n\r\n")?;
         let kind = kind_of(path).to_owned();
-        // Report all objects, to include changes between the list and this watch. Objects from the list are reported
-        // twice.
+        // Report all objects, so that the client sees changes made between its list request and this watch. The client
+        // therefore receives the listed objects twice.
         for object in state.objects.get(&kind).iter().flat_map(|objects| objects.values()) {
             stream.write_all(event("ADDED", object, state.version).as_bytes())?;
         }
@@ -224,7 +225,7 @@ fn respond(mut stream: TcpStream, state: &Mutex<State>) -> std::io::Result<()> {
     )
 }
 
-/// The last part of a path. For a request about all objects of a kind, this is its plural.
+/// The last segment of a path. In a list or watch request, this is the resource type, such as `kvsstores`.
 fn kind_of(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or_default()
 }
@@ -260,8 +261,8 @@ impl State {
     /// The response to any other request.
     fn other(&self, method: &str, path: &str) -> (u16, Value) {
         let kind = kind_of(path);
-        // The plural of a kind ends with "s". A path that ends with the version of a group asks for a group that the
-        // cluster does not have.
+        // A path that ends with "s" names a resource type, so the request is a list. A path that ends with an API
+        // version asks for an API group that this cluster lacks, and gets a 404.
         match (method, kind) {
             ("GET", kind) if kind.ends_with('s') => {
                 let objects = self.objects.get(kind).into_iter().flat_map(|objects| objects.values());
@@ -285,7 +286,7 @@ pub struct OperatorProcess {
 }
 
 impl OperatorProcess {
-    /// Starts the operator with this API server and waits until it responds. `directory` is the directory for its files.
+    /// Starts the operator against `kubernetes` and waits until the operator responds. Its files go into `directory`.
     pub fn start(name: &'static str, kubernetes: &Kubernetes, directory: &Path) -> Self {
         let kubeconfig = directory.join(format!("{name}.kubeconfig"));
         let config = json!({

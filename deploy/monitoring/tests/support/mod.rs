@@ -46,7 +46,7 @@ pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// The path of one of our programs, which is in the directory of the test program.
+/// The path of one of the project's binaries, located relative to the test binary.
 fn program(name: &str) -> PathBuf {
     let test = std::env::current_exe().unwrap();
     let program = test.parent().unwrap().with_file_name(name);
@@ -54,8 +54,8 @@ fn program(name: &str) -> PathBuf {
     program
 }
 
-/// An address for a server that is started later and restarted. Its port is below 32768, so that no outgoing connection
-/// can take it in the meantime.
+/// An address that stays free until a server starts or restarts on it. The port is below 32768, outside the ephemeral
+/// range, so that no outgoing connection can take it.
 fn own_address() -> SocketAddr {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let first = 20_000 + (std::process::id() % 1_000) as u16 * 10;
@@ -76,7 +76,7 @@ pub fn disk_library(directory: &Path) -> PathBuf {
 
 /// A server process that can be restarted.
 pub struct Server {
-    /// The name in its labels.
+    /// The server's name in its Prometheus labels.
     pub name: &'static str,
     pub addr: SocketAddr,
     pub admin_addr: SocketAddr,
@@ -86,7 +86,7 @@ pub struct Server {
     directory: PathBuf,
     data: PathBuf,
     child: Option<Child>,
-    /// Replaces the process for a server that runs inside the test.
+    /// Set instead of a child process if the server runs inside the test process.
     inside: Option<Box<dyn Any + Send>>,
     _scratch: TempDir,
 }
@@ -128,7 +128,7 @@ impl Server {
             Self::start(names[number], None, None, &arguments)
         };
         let mut group = [0, 1, 2].map(start);
-        // Starts the members in parallel, because a member is not ready until the others run.
+        // Start the members in parallel, because a member is not ready until the others run.
         std::thread::scope(|scope| group.iter_mut().for_each(|server| drop(scope.spawn(|| server.run()))));
         group
     }
@@ -145,8 +145,8 @@ impl Server {
         server
     }
 
-    /// Makes later starts use a program with another version. It is a copy of the program in which the version number
-    /// was replaced by one of the same length, so that no offsets change.
+    /// Makes later starts use a binary that reports another version. That binary is a copy with a patched version
+    /// string of equal length, so that no offsets change.
     pub fn becomes_another_version(&mut self) {
         let own = env!("CARGO_PKG_VERSION");
         let (rest, last) = own.split_at(own.len() - 1);
@@ -221,7 +221,7 @@ impl Server {
 
     /// Sets the fault of the disk; see disk.c.
     pub fn fault(&mut self, text: &str) {
-        // Replace the file in one step, so that an fsync never reads a partial one.
+        // Replace the file atomically, so that the fault library never reads a partial file during an fsync.
         fs::write(self.directory.join("fault.new"), text).unwrap();
         fs::rename(self.directory.join("fault.new"), self.directory.join("fault")).unwrap();
     }
@@ -360,7 +360,7 @@ fn serve_text(is_responding: Arc<AtomicBool>, text: impl Fn() -> String + Send +
                 continue;
             }
             let body = text();
-            // Use a thread for each connection, so that an idle one does not block the others.
+            // Use a thread for each connection, so that an idle connection does not block the others.
             std::thread::spawn(move || {
                 let mut head = [0; 4096];
                 let _ = stream.read(&mut head);

@@ -59,7 +59,6 @@ impl Work {
     }
 }
 
-/// The figure.
 pub struct BulkLoad {
     /// The kind of data.
     pub kind: Kind,

@@ -1,7 +1,7 @@
 //! Measures the latency of sets and gets during a full compaction, and the compaction's memory use.
 //!
-//! One thread sets values back to back. Another thread gets values at a fixed rate. If it never paused, the figure
-//! would measure how the kernel shares two cores among three threads.
+//! One thread sets values back to back. Another thread gets values at a fixed rate. If the reading thread never paused,
+//! the figure would measure how the kernel shares two cores among three threads.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -17,13 +17,14 @@ use crate::measure::{Meter, Metrics, nanoseconds, quantile, settle};
 use crate::peer::{BATCH, Name, Peer};
 use crate::row::{Better, Goal, Row};
 
-/// One in this many keys is overwritten first. Together with the later sets, that stays below our engine's threshold
-/// for an automatic compaction.
+/// One in this many keys is overwritten before the measurement. Even with the later sets, the reclaimable space stays
+/// below our engine's threshold for an automatic compaction.
 const DEAD_SHARE: u64 = 12;
 const IDLE_SECONDS: f64 = 6.0;
 /// Time between two gets.
 const PACE: Duration = Duration::from_micros(100);
-/// Maximum number of samples in one phase. Their memory is touched in advance, so that it does not count as growth.
+/// Maximum number of samples in one phase. The sample buffers are touched in advance, so that they do not count as
+/// memory growth.
 const SAMPLES: usize = 1 << 20;
 /// The sampling interval for memory use.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -158,7 +159,6 @@ impl Work {
     }
 }
 
-/// The figure.
 pub struct Compaction;
 
 impl Figure for Compaction {

@@ -71,7 +71,6 @@ impl Work {
     }
 }
 
-/// The figure.
 pub struct DurableMany;
 
 impl Figure for DurableMany {

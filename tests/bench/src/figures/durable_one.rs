@@ -16,7 +16,7 @@ use crate::peer::Name;
 use crate::row::{Better, Goal, Row};
 
 const SETS: u64 = 3_000;
-/// Number of sets in one turn. The probe runs half as often.
+/// Number of sets in one turn. Each turn also runs half this number of fsync probes.
 const TURN: u64 = 20;
 
 /// The parameters of the child process.
@@ -72,9 +72,9 @@ impl Work {
     }
 }
 
-/// The figure, for an empty store or for a loaded, reopened one.
+/// The figure, for an empty store or for a store that was loaded and reopened.
 pub struct DurableOne {
-    /// Whether the store is a loaded one.
+    /// Whether the store was loaded and reopened, instead of empty.
     pub is_reopened: bool,
 }
 
@@ -88,7 +88,7 @@ impl Figure for DurableOne {
     }
 
     fn rounds(&self, peer: Name) -> usize {
-        // Our goal is an absolute bound, so our store gets more rounds to reduce the noise.
+        // The goal for our store is an absolute bound, so our store gets more rounds to reduce the noise.
         if peer == Name::Ours { 5 } else { 3 }
     }
 

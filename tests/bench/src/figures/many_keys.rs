@@ -19,7 +19,6 @@ const LONG_KEY_BYTES: usize = 128;
 /// The value size for long keys. It is small, so that the load is fast.
 const SHORT_VALUE_BYTES: usize = 16;
 
-/// The figure.
 pub struct ManyKeys {
     /// Whether keys are long and values short.
     pub is_long: bool,
@@ -31,12 +30,12 @@ impl Figure for ManyKeys {
     }
 
     fn takes(&self, peer: Name) -> bool {
-        // The other peers' memory is a cache of configurable size, and their loads take minutes.
+        // Skip the other peers: their memory use is a configurable cache size, and loading them takes minutes.
         matches!(peer.as_str(), "ours" | "naive") || (!self.is_long && matches!(peer.as_str(), "rocksdb" | "fjall"))
     }
 
     fn rounds(&self, peer: Name) -> usize {
-        // Long keys only measure memory, which does not vary between rounds.
+        // The variant with long keys measures only memory, which does not vary between rounds.
         if peer == Name::Ours && !self.is_long { 3 } else { 1 }
     }
 

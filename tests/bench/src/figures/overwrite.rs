@@ -72,7 +72,6 @@ impl Work {
     }
 }
 
-/// The figure.
 pub struct Overwrite;
 
 impl Figure for Overwrite {

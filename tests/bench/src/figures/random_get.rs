@@ -115,7 +115,6 @@ fn add_all(sum: u64, value: &[u8]) -> u64 {
     rest.iter().fold(sum, |sum, byte| sum.wrapping_add(u64::from(*byte)))
 }
 
-/// The figure.
 pub struct RandomGet {
     /// The kind of data.
     pub kind: Kind,

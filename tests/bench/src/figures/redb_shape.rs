@@ -68,7 +68,6 @@ impl Work {
     }
 }
 
-/// The figure.
 pub struct RedbShape;
 
 impl Figure for RedbShape {

@@ -35,7 +35,7 @@ impl Work {
         let is_there = store.reader()?.get(&key, &mut |_| ())?;
         let seconds = start.elapsed().as_secs_f64();
         let grown = machine::anonymous_bytes()?.saturating_sub(anonymous_bytes);
-        // The whole opening counts as one operation.
+        // Opening the store counts as one operation.
         meter.finish(1, &mut metrics)?;
         let mut missing = u64::from(!is_there);
         let mut random = Random::new(job.keys);
@@ -58,7 +58,6 @@ impl Work {
     }
 }
 
-/// The figure.
 pub struct Reopen {
     /// Whether the store's process was killed.
     pub is_killed: bool,

@@ -23,7 +23,7 @@ pub fn open(folder: &Path) -> Result<Box<dyn Peer>> {
 }
 
 impl Fjall {
-    /// Commits batches of a range without a sync, and syncs once.
+    /// Commits a range of indexes in batches without fsync, then fsyncs once.
     fn in_batches(&self, indexes: Range<u64>, mut put: impl FnMut(&mut OwnedWriteBatch, u64)) -> Result<()> {
         for start in indexes.clone().step_by(BATCH) {
             let mut batch = self.database.batch();

@@ -89,7 +89,7 @@ pub trait Figure {
     /// The name for `--only`.
     fn name(&self) -> String;
 
-    /// The servers to measure. Ours must have the name that rows expect.
+    /// The names of the servers to measure. Our server must be named `OURS`, because rows look it up by that name.
     fn contestants(&self) -> Vec<&'static str>;
 
     /// Number of rounds in a full run.
@@ -121,7 +121,8 @@ pub fn run(figure: &dyn Figure, bench: &mut Bench, peers: &[String]) -> Measured
         let mut turn = contestants.clone();
         turn.rotate_left(round % contestants.len().max(1));
         for name in turn {
-            // Skip a server after its first failure, because its rounds would not match those of the others.
+            // Skip a server after its first failure, because its rounds would no longer line up with the other servers'
+            // rounds.
             if measured.failures.iter().any(|line| line.starts_with(&format!("{name}: "))) {
                 continue;
             }
@@ -151,8 +152,8 @@ pub fn metrics<const COUNT: usize>(named: [(&str, f64); COUNT]) -> Metrics {
     named.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
-/// Runs work that returns a number of operations, and records its cost on the server: `{prefix}cpu_us` per operation,
-/// and `{prefix}resident_mib`.
+/// Runs `work`, which returns its number of operations. Records the server's CPU time per operation as
+/// `{prefix}cpu_us`, and the server's resident memory as `{prefix}resident_mib`.
 pub fn with_cost<T>(
     server: &Running,
     prefix: &str,
@@ -177,7 +178,7 @@ pub fn drive(load: &Load) -> Result<Vec<Outcome>> {
     }
 }
 
-/// A load of some seconds, for a generator that has its own core.
+/// A load that runs for `seconds`. It busy-waits, because the generator has its own core.
 pub fn load_of(server: &Running, seconds: f64, groups: Vec<Group>) -> Load {
     let time = std::time::Duration::from_secs_f64(seconds);
     Load { spin: true, ..Load::new(server.addr, server.wire(), time, groups) }

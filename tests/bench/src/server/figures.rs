@@ -1,5 +1,5 @@
-//! The figures, one per file, in the order of a full run. Figures that need the loaded servers run before figures that
-//! stop them.
+//! The figures (benchmarks), one per file, in the order of a full run. Figures that need the loaded servers run before
+//! figures that stop those servers.
 
 pub mod counter;
 pub mod durable_sets;

@@ -17,11 +17,11 @@ use nix::unistd::Pid;
 use crate::ask;
 use crate::contestant::{Contestant, Programs};
 
-/// The core of the server; the benchmark itself is started on another one.
+/// The core that the server runs on. The benchmark itself is started on a different core.
 const SERVER_CORE: &str = "0";
 /// The timeout for a server to start or to exit.
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// The polling interval during that wait.
+/// The polling interval while waiting for a server to start or to exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Options for starting a server.
@@ -33,7 +33,7 @@ pub struct Options {
     pub preload: Option<PathBuf>,
     /// Whether the server may use all cores, so that background work does not take CPU time from clients.
     pub on_every_core: bool,
-    /// Whether the server runs in a cgroup, so that its memory includes that of its child processes.
+    /// Whether the server runs in a cgroup, so that the measured memory includes its child processes.
     pub in_a_group: bool,
 }
 
@@ -202,7 +202,7 @@ fn launch(
     Ok(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?)
 }
 
-/// All cores of the machine, although this process is pinned to one of them.
+/// The number of cores in the machine, regardless of this process's CPU affinity.
 fn cores() -> usize {
     let text = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     text.lines().filter(|line| line.starts_with("processor")).count().max(1)

@@ -1,5 +1,5 @@
-//! A preloaded library that delays every `fdatasync` of a server, to simulate a network disk. Results that use it say
-//! so.
+//! A preloaded library that delays every `fdatasync` of a server, to simulate a network disk. Results measured with the
+//! library are labelled accordingly.
 
 use std::fs;
 use std::path::{Path, PathBuf};

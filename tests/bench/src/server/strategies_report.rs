@@ -13,7 +13,7 @@ pub fn is_of_strategies(row: &RowResult) -> bool {
     row.bench.starts_with(PREFIX)
 }
 
-/// The rates of a row by strategy, in the order of the strategies; 0 where one was not measured.
+/// A row's rate for each strategy, in the order of `STRATEGIES`; 0 for a strategy that was not measured.
 pub fn rates(row: &RowResult) -> [f64; STRATEGIES.len()] {
     STRATEGIES.map(|(name, _)| if name == OURS { row.ours } else { row.peers.get(name).copied().unwrap_or(0.0) })
 }
@@ -49,7 +49,7 @@ pub fn table(rows: &[RowResult]) -> String {
     text
 }
 
-/// The geometric mean, over all rows of an engine, of each strategy's share of the best one.
+/// Each strategy's rate as a share of the best rate, averaged (geometric mean) over all rows of an engine.
 fn mean_shares(rows: &[RowResult], engine: &str) -> BTreeMap<&'static str, f64> {
     let mut sums: BTreeMap<&'static str, (f64, f64)> = BTreeMap::new();
     for row in rows.iter().filter(|row| names(row)[0] == engine) {

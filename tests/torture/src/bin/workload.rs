@@ -82,7 +82,7 @@ fn others_are_blocked() -> bool {
     let own = own.as_ref().and_then(|path| path.file_name());
     std::fs::read_dir("/proc/self/task").is_ok_and(|tasks| {
         tasks.flatten().filter(|task| Some(task.file_name().as_os_str()) != own).all(|task| {
-            // The state follows the name in brackets.
+            // The state follows the thread name, which is in parentheses.
             let stat = std::fs::read_to_string(task.path().join("stat")).unwrap_or_default();
             stat.rsplit(')').next().is_some_and(|rest| rest.starts_with(" S"))
         })
@@ -268,8 +268,8 @@ impl Workload {
         Ok(())
     }
 
-    /// Sets that rotate segments, a removal, a compaction, a clean shutdown, and a restart: few calls, even with large
-    /// values.
+    /// Runs sets that rotate segments, a removal, a compaction, a clean shutdown and a restart. This script makes few
+    /// system calls, even with large values.
     fn short(&self) -> Result<(), Error> {
         let step = |store: &KvStore, changes: Vec<Change>| {
             self.write(store, changes);

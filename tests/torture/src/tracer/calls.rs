@@ -1,4 +1,4 @@
-//! The system calls of x86-64 that change or sync files, and the registers of their arguments.
+//! The x86-64 system calls that change or fsync files, and the registers that hold their arguments.
 //!
 //! Invariant: every call that can change a file in the directory is in one of the lists, or counts as [`UNSEEN`].
 
@@ -10,12 +10,12 @@ use nix::errno::Errno;
 use nix::libc::{self, c_long, user_regs_struct};
 use nix::unistd::Pid;
 
-/// The name for calls that allow changes of files without further system calls.
+/// The name for a call, such as a shared writable `mmap`, that lets a program change files without further calls.
 pub(super) const UNSEEN: &str = "unseen";
 /// The longest path that is read from a process, in bytes.
 const MAX_PATH_BYTES: usize = 4096;
 
-/// Calls with a file descriptor, and its register.
+/// Calls that take a file descriptor, each with the index of that argument.
 const BY_DESCRIPTOR: [(c_long, &str, usize); 17] = [
     (libc::SYS_write, "write", 0),
     (libc::SYS_writev, "writev", 0),
@@ -36,7 +36,7 @@ const BY_DESCRIPTOR: [(c_long, &str, usize); 17] = [
     (libc::SYS_io_uring_setup, UNSEEN, 0),
 ];
 
-/// Calls with paths, and their registers.
+/// Calls that take paths, each with the indexes of the path arguments.
 const BY_PATH: [(c_long, &str, &[usize]); 9] = [
     (libc::SYS_creat, "creat", &[0]),
     (libc::SYS_truncate, "truncate", &[0]),
@@ -49,7 +49,7 @@ const BY_PATH: [(c_long, &str, &[usize]); 9] = [
     (libc::SYS_chmod, "chmod", &[0]),
 ];
 
-/// Calls with paths relative to an open directory: the register before each path has the file descriptor.
+/// Calls that take paths relative to an open directory. The directory's descriptor is the argument before each path.
 const BY_PATH_IN_FOLDER: [(c_long, &str, &[usize]); 8] = [
     (libc::SYS_renameat, "renameat", &[1, 3]),
     (libc::SYS_renameat2, "renameat2", &[1, 3]),
@@ -69,11 +69,11 @@ const WRITABLE: u64 = libc::PROT_WRITE as u64;
 
 /// Whether a stopped thread is entering a call, not returning from it.
 pub(super) fn is_entry(registers: &user_regs_struct) -> bool {
-    // The kernel sets this value before the call has a result.
+    // At the entry of a system call, the kernel sets `rax` to `-ENOSYS`.
     registers.rax == negative(Errno::ENOSYS)
 }
 
-/// The name of the current call and the affected files, if it can change or sync a file.
+/// The name of the current call and the affected files, if the call can change or fsync a file.
 pub(super) fn changes_files(pid: Pid, registers: &user_regs_struct) -> Option<(&'static str, Vec<PathBuf>)> {
     let number = c_long::try_from(registers.orig_rax).ok()?;
     let arguments = [registers.rdi, registers.rsi, registers.rdx, registers.r10, registers.r8];
@@ -136,7 +136,7 @@ fn opened(pid: Pid, descriptor: u64) -> Option<PathBuf> {
     std::fs::read_link(format!("/proc/{pid}/fd/{descriptor}")).ok()
 }
 
-/// The path at an address in the process, relative to the directory of a file descriptor unless it is absolute.
+/// Reads a path at `address` in the process. Resolves a relative path against the directory descriptor `folder`.
 fn path_in(pid: Pid, folder: u64, address: u64) -> Option<PathBuf> {
     let path = text_at(pid, address)?;
     Some(opened(pid, folder).unwrap_or_default().join(path))
@@ -146,7 +146,7 @@ fn path_in(pid: Pid, folder: u64, address: u64) -> Option<PathBuf> {
 fn text_at(pid: Pid, address: u64) -> Option<PathBuf> {
     let memory = std::fs::File::open(format!("/proc/{pid}/mem")).ok()?;
     let mut bytes = vec![0; MAX_PATH_BYTES];
-    // The memory after the text may not be mapped, and then fewer bytes are returned.
+    // The read may be short, because the memory after the path may be unmapped.
     let count = memory.read_at(&mut bytes, address).ok()?;
     let end = bytes[..count].iter().position(|byte| *byte == 0)?;
     bytes.truncate(end);

@@ -1,4 +1,4 @@
-//! Durable increments per second of one key, by eight clients of redis-benchmark.
+//! Measures durable increments per second on one key, with eight redis-benchmark clients.
 
 use kvs_bench::Result;
 use kvs_bench::measure::Metrics;
@@ -11,7 +11,6 @@ use crate::redis_benchmark::{Shape, rate, run_for};
 const SECONDS: f64 = 3.0;
 const SHAPE: Shape = Shape { test: "incr", clients: 8, pipeline: 1 };
 
-/// The figure.
 pub struct Counter;
 
 impl Figure for Counter {

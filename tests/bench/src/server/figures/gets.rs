@@ -1,4 +1,4 @@
-//! Gets per second of 64 clients by redis-benchmark.
+//! Measures gets per second with 64 redis-benchmark clients.
 
 use kvs_bench::Result;
 use kvs_bench::measure::Metrics;

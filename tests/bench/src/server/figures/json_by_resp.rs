@@ -15,7 +15,6 @@ const CLIENTS: usize = 64;
 const PARTS: [(&str, bool, usize); 4] =
     [("get-64", true, 1), ("get-64-pipeline-16", true, 16), ("set-64", false, 1), ("set-64-pipeline-16", false, 16)];
 
-/// The figure.
 pub struct JsonByResp;
 
 impl Figure for JsonByResp {

@@ -1,4 +1,4 @@
-//! Anonymous memory with one and with ten million keys.
+//! Measures a server's anonymous memory with one million keys and with ten million keys.
 
 use kvs_bench::Result;
 use kvs_bench::measure::Metrics;
@@ -10,7 +10,6 @@ use crate::running::Options;
 
 const STEPS: [(&str, u64); 2] = [("1M.", 1_000_000), ("10M.", 10_000_000)];
 
-/// The figure.
 pub struct Memory;
 
 impl Figure for Memory {

@@ -16,7 +16,6 @@ const CLIENTS: usize = 32;
 /// Maximum number of pending requests per client.
 const DEPTH: usize = 1_024;
 
-/// The figure.
 pub struct OpenLoop;
 
 impl Figure for OpenLoop {

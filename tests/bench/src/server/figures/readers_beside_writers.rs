@@ -1,4 +1,4 @@
-//! Measures 50 reading clients alongside 8 durably writing ones: once on the real disk, and once with 5 ms added to
+//! Measures 50 reading clients while 8 other clients write durably: once on the real disk, and once with 5 ms added to
 //! every fdatasync.
 
 use std::collections::BTreeMap;
@@ -22,7 +22,6 @@ const SECONDS: f64 = 3.0;
 /// The servers with the fdatasync shim, which only this figure uses. Only one thread accesses them.
 static SLOW: Mutex<BTreeMap<Contestant, Running>> = Mutex::new(BTreeMap::new());
 
-/// The figure.
 pub struct ReadersBesideWriters {
     /// Whether the shim delays every fdatasync.
     pub slow_disk: bool,

@@ -14,7 +14,6 @@ use crate::figure::{Bench, Figure, mebibytes, metrics, names};
 /// How long the server receives writes before it is killed.
 const WRITING: Duration = Duration::from_secs(1);
 
-/// The figure.
 pub struct Restart;
 
 impl Figure for Restart {

@@ -1,8 +1,8 @@
 //! Measures latency and memory growth when a server rewrites its log under load: our compaction against BGREWRITEAOF.
 //!
 //! The load has a fixed rate. Every server may use all cores, so that background work does not compete with the serving
-//! core. Our server gets no command: its threshold is set so that a compaction starts under the load, and its metrics
-//! show when.
+//! core. The benchmark sends our server no compaction command. Instead, it sets the threshold so that the load triggers
+//! a compaction, and reads the start time from the server's metrics.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,7 +35,6 @@ const DEAD_BYTES: &str = "kvs_engine_log_bytes{kind=\"dead\"}";
 const RUNS: &str = "kvs_compaction_runs_total{result=\"ok\"}";
 const IN_PROGRESS: &str = "kvs_compaction_in_progress";
 
-/// The figure.
 pub struct Rewrite;
 
 /// When the rewrite began, and how much the memory grew.

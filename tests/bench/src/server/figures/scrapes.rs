@@ -2,7 +2,7 @@
 //! - throughput with one scrape per second, as a share of the throughput without scrapes;
 //! - the p99 latency of a scrape under full load;
 //! - the number of series;
-//! - the CPU share of one scrape per second, which shows the same cost as the throughput, with less noise.
+//! - the CPU share of one scrape per second, which is a less noisy measure of the throughput loss.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,14 +22,14 @@ const CLIENTS: usize = 16;
 const PIPELINE: usize = 4;
 /// The scrape interval, far shorter than in production.
 const EVERY: Duration = Duration::from_secs(1);
-/// The pause between two timed scrapes. It allows many scrapes, while they stay a small part of the load.
+/// The pause between two timed scrapes: short enough to collect many samples, long enough to add little load.
 const PAUSE: Duration = Duration::from_millis(2);
 /// Minimum number of timed scrapes.
 const SCRAPES: usize = 1_000;
-/// Maximum number of loads of [`SECONDS`] for the timed scrapes. If they need more, their p99 is certainly too high.
+/// Maximum number of loads, each [`SECONDS`] long, that run while scrapes are timed. If too few scrapes complete in
+/// that time, their p99 is certainly too high.
 const MOST_LOADS: usize = 20;
 
-/// The figure.
 pub struct Scrapes;
 
 impl Figure for Scrapes {
@@ -107,8 +107,8 @@ impl Figure for Scrapes {
     }
 }
 
-/// Runs work during scrapes that start at least one interval apart. Returns its result and the duration of each scrape
-/// in milliseconds.
+/// Runs `work` while scraping the admin port, with at least `every` between the starts of two scrapes. Returns the
+/// result of `work` and the duration of each scrape in milliseconds.
 fn watched<T>(admin: SocketAddr, every: Duration, work: impl FnOnce() -> Result<T>) -> Result<(T, Vec<f64>)> {
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {

@@ -16,7 +16,7 @@ use crate::running::{Options, Running};
 
 /// The prefix of this figure's row names.
 pub const PREFIX: &str = "strategy";
-/// The strategies. The default one is reported under our name.
+/// The strategies. The results of the default strategy are reported as `OURS`.
 pub const STRATEGIES: [(&str, &str); 4] =
     [(OURS, "inline"), ("naive", "naive"), ("sharedQueue", "sharedQueue"), ("rayon", "rayon")];
 pub const ENGINES: [&str; 2] = ["kvs", "sled"];
@@ -26,7 +26,6 @@ pub const WORKS: [(&str, u64); 3] = [("reads", 0), ("sets", 100), ("mixed", 10)]
 const KEYS: u64 = 100_000;
 const SECONDS: f64 = 0.8;
 
-/// The figure.
 pub struct Strategies {
     /// The server for each combination of strategy and engine, started on first use.
     servers: Mutex<BTreeMap<(String, &'static str), Running>>,
