@@ -90,7 +90,6 @@ fn empty_store_can_be_backed_up_and_restored() {
     assert!(matches!(store.backup_storage(&MemoryStorage::new(), &[]), Err(Error::Closed)));
 }
 
-/// Changing the files of a backup does not affect the source.
 #[test]
 fn a_backup_shares_no_file_with_its_source() {
     let here = tempfile::tempdir().unwrap();
@@ -157,7 +156,7 @@ fn source_never_overwrites_linked_segments() {
 }
 
 /// A store opened from a linked backup shares files with the source. Either store may still read a file after it has
-/// deleted its own link. So the other store must not overwrite the file, even when it holds the last link.
+/// deleted its own link. So a store must never overwrite such a file, even when that store holds the last link.
 #[test]
 fn formerly_shared_file_is_never_overwritten() {
     for source_is_deleted in [true, false] {
@@ -180,7 +179,8 @@ fn formerly_shared_file_is_never_overwritten() {
             store
         };
         for round in 0..4 {
-            // Some records of each segment stay, so that the compaction has an output.
+            // Overwrite only some keys, so that each segment keeps live records and the compaction writes an output
+            // file.
             (0..200)
                 .step_by(2)
                 .for_each(|number| store.set(format!("key-{number}"), format!("round {round}")).unwrap());
@@ -246,7 +246,7 @@ fn segment_that_may_be_appended_to_is_copied_not_linked() {
     for number in 0..5 {
         store.set(format!("key-{number}"), "value").unwrap();
     }
-    // Seals the active segment. All its records are live, so it stays.
+    // This seals the active segment. The compaction keeps the segment, because all its records are live.
     store.compact().unwrap();
     let backup = store.backup_linked(&target, &[]).unwrap();
     assert_eq!((backup.records, backup.linked_files), (5, 0));
@@ -303,8 +303,8 @@ fn backup_is_consistent_during_concurrent_writes() {
     });
 }
 
-/// While a backup copies one segment after another, compactions delete segments and write new files. They must not
-/// overwrite files that are still to be copied.
+/// While a backup copies one segment after another, compactions delete segments and write new files. The compactions
+/// must not overwrite files that are still to be copied.
 #[test]
 fn backup_includes_segments_that_concurrent_compactions_delete() {
     let disk = MemoryStorage::new();
@@ -318,7 +318,8 @@ fn backup_includes_segments_that_concurrent_compactions_delete() {
         let (store, rounds) = (store.clone(), Arc::clone(&rounds));
         Hooked::new(&target, move |call, name| {
             if call == "create" && name.ends_with(".log") {
-                // Some records of each segment stay, so that the compaction has an output.
+                // Overwrite only some keys, so that each segment keeps live records and the compaction writes an output
+                // file.
                 let round = rounds.fetch_add(1, Ordering::SeqCst);
                 (0..200).step_by(5).for_each(|key| store.set(format!("key-{key}"), format!("later {round}")).unwrap());
                 store.compact().unwrap();
@@ -338,7 +339,7 @@ fn every_flipped_bit_of_a_backup_is_detected() {
     let disk = MemoryStorage::new();
     let asked = Options { compaction_threshold_bytes: u64::MAX, ..options() };
     let store = KvStore::open_storage(Arc::new(disk.clone()), asked).unwrap();
-    // Write one compacted segment and, in the long version, several uncompacted ones.
+    // Write one compacted segment and, with `KVS_TORTURE=full`, several uncompacted segments.
     for number in 0..if is_full() { 100 } else { 6 } {
         store.set(format!("key-{}", number % 50), format!("value {number}")).unwrap();
     }
@@ -418,8 +419,9 @@ fn non_empty_target_directory_is_refused() {
     assert!(!folder("new").exists());
 }
 
-/// A backup also contains files that do not belong to the engine. A directory with only such a file would open as an
-/// empty store. So the directory entries of the segments must be durable before such a file is created.
+/// A backup also contains files that do not belong to the engine, such as `identity.json`. If a power loss left only
+/// such a file, the directory would open as an empty store. So the backup must make the directory entries of the
+/// segments durable before it creates that file.
 #[test]
 fn backup_interrupted_by_power_loss_never_opens_as_an_empty_store() {
     const EIO: i32 = 5;
@@ -484,8 +486,8 @@ fn incomplete_backup_never_opens() {
             (target, faulty.calls(), done.is_ok())
         };
         let (mut complete, mut refused) = (0, 0);
-        // Continue until a run ends before the fault. The number of calls varies, because background threads make some
-        // of them.
+        // Continue until a run finishes without reaching the failing call. The number of calls varies, because
+        // background threads make some of them.
         for call in 0.. {
             // The fault is permanent, as after a crash of the process, so that nothing is cleaned up.
             let (target, calls, done) = run(Some(Fault { call, kind: FaultKind::Errno(EIO), for_ever: true }));

@@ -2,11 +2,12 @@
 //! damage must be reported with file, offset and sequence.
 //!
 //! After a clean shutdown, every flip in a record is corruption. It is reported by opening the store, by reading the
-//! record, or by verifying the store, because with a checkpoint an opening skips most records. A damaged checkpoint is
-//! not used, and the log is read instead.
+//! record, or by verifying the store, because recovery skips the records that a checkpoint covers. Recovery ignores a
+//! damaged checkpoint and reads the log instead.
 //!
-//! After kill -9, a damaged complete line is corruption too. A flip in the zeros after the log is cut off, and counted.
-//! `src/log/tests/every_bit.rs` tests the reader of segments alone, with every bit of a log of 1 MiB.
+//! After kill -9, a damaged complete line is corruption too. If a bit flips in the zeros after the last record,
+//! recovery truncates the file and counts the bytes as torn. `src/log/tests/every_bit.rs` tests only the segment
+//! reader, and flips every bit of a 1 MiB log.
 
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
@@ -21,18 +22,19 @@ use kvs_engine::storage::{MemoryStorage, Storage as _};
 use kvs_engine::{Error, KvStore, KvsEngine, Mutation, Options};
 use support::{Model, Random, content_of, data_files, figure, is_full, open_with, tiny, wait_until};
 
-/// Threads that flip bits, each in its own copy.
+/// Number of threads that flip bits. Each thread has its own copy of the store.
 const FLIPPERS: usize = 2;
 /// Bytes of a line before its JSON.
 const PREFIX_BYTES: usize = 40;
 /// Bytes appended to the store that is shut down cleanly. A compaction runs after the first third.
 const BYTES: u64 = 1_000;
 const BYTES_IN_FULL: u64 = 104 * 1024;
-/// Each flip requires reading the whole store. So the long version flips every bit only in every `WHOLE_LINES`th line,
-/// and every `BIT_STEP`th bit in the other lines.
+/// Each flip requires reading the whole store. So the long version (`KVS_TORTURE=full`) flips every bit only in every
+/// `WHOLE_LINES`th line, and every `BIT_STEP`th bit in the other lines.
 const WHOLE_LINES: usize = 8;
 const BIT_STEP: usize = 31;
-/// The short version flips one in this many bits of the zeros after the log; `src/log/tests/every_bit.rs` flips all.
+/// The short version flips every `TAIL_STEP`th bit of the zeros after the log. `src/log/tests/every_bit.rs` flips all
+/// of these bits.
 const TAIL_STEP: usize = 61;
 
 /// Options that keep the set of files constant: compaction only on request, and always a checkpoint.
@@ -40,7 +42,7 @@ fn options() -> Options {
     Options { compaction_threshold_bytes: u64::MAX, checkpoint_bytes: 1, ..tiny() }
 }
 
-/// A store of about this many bytes, with sealed segments, an output of a compaction, and an active segment.
+/// Builds a store of about `bytes` bytes, with sealed segments, a compacted segment and an active segment.
 fn example(bytes: u64) -> (MemoryStorage, KvStore, Model) {
     let disk = MemoryStorage::new();
     let store = open_with(&disk, &options()).unwrap();
@@ -80,7 +82,7 @@ fn example(bytes: u64) -> (MemoryStorage, KvStore, Model) {
 /// The offsets of the lines in a file.
 fn lines_of(name: &str, content: &[u8]) -> Vec<Range<usize>> {
     if name == "CHECKPOINT" {
-        // A binary file.
+        // The checkpoint is binary, so treat the whole file as one line.
         return std::iter::once(0..content.len()).collect();
     }
     let end = content.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
@@ -101,7 +103,7 @@ fn bits_of(number: usize, line: &Range<usize>) -> impl Iterator<Item = usize> {
     (line.start * 8 + number % step..line.end * 8).step_by(step)
 }
 
-/// The sequence in a line.
+/// Parses the sequence number of a log line.
 fn sequence_of(line: &[u8]) -> u64 {
     u64::from_str_radix(std::str::from_utf8(&line[18..34]).unwrap(), 16).unwrap()
 }
@@ -255,7 +257,8 @@ fn recovery_after_kill_truncates_only_an_unterminated_line() {
     assert!(in_lines > 10_000 && behind > 300, "{in_lines} flips in lines, {behind} after them");
 }
 
-/// Nearly all reads use memory-mapped files, which a directory in memory does not support.
+/// Most reads in production use memory-mapped files. `MemoryStorage` does not support them, so this test uses real
+/// files.
 #[test]
 fn every_flipped_bit_of_a_mapped_file_is_detected() {
     const NAME: &str = "00000001.log";
@@ -283,15 +286,15 @@ fn every_flipped_bit_of_a_mapped_file_is_detected() {
     assert_eq!(store.get("key-0").unwrap().as_deref(), Some(value.as_bytes()));
 }
 
-/// The newline distinguishes a torn line from a damaged one: a last line without its newline, and with nothing after
-/// it, was never complete.
+/// The newline distinguishes a torn line from a damaged line. If the last line has no newline and no data follows it,
+/// the line was never completely written.
 #[test]
 fn last_line_after_kill_is_torn_if_truncated_and_corrupt_if_flipped() {
     let disk = MemoryStorage::new();
     let store = open_with(&disk, &options()).unwrap();
     store.set("first", "is durable and said so").unwrap();
-    // The manifest that lists the next segment also records which line is durable. It must be written before the last
-    // line, or it would mark that line as durable.
+    // The manifest that lists the next segment also records the last durable line. Wait for this manifest before the
+    // last set, so that the manifest does not mark that set as durable.
     wait_until("the next segment is prepared", || store.stats().segments > 1);
     let name = "00000001.log";
     let start = lines_of(name, &content_of(&disk.after_kill(), name)).last().unwrap().end;

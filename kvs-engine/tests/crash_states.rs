@@ -26,9 +26,10 @@ const STATES: u64 = 10_000;
 const STATES_IN_FULL: u64 = 100_000;
 /// Maximum number of states after one call.
 const STATES_PER_CALL: u64 = 12;
-/// The short version creates states after one in this many calls, so that it covers several workloads.
+/// The short version creates crash states for only one in `CALLS_PER_SAMPLE` calls, so that it covers several
+/// workloads.
 const CALLS_PER_SAMPLE: u64 = 5;
-/// For one in this many states, the power fails again during recovery.
+/// For one in `SECOND_CRASHES` states, the power fails again during recovery.
 const SECOND_CRASHES: u64 = 8;
 const WRITERS: usize = 3;
 const STEPS: u64 = 30;
@@ -238,7 +239,7 @@ fn check_workload(seed: u64, go_on: impl Fn() -> bool, counted: &Counted<'_>) {
     }
 }
 
-/// The name of a note, without its bytes.
+/// Describes a recorded call, without the data that it wrote.
 fn name_of(note: &Note) -> String {
     match note {
         Note::Write(file, offset, bytes) => format!("write of {} bytes at {offset} of file {file}", bytes.len()),

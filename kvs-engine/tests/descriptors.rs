@@ -12,7 +12,7 @@ use kvs_engine::{Error, KvStore, KvsEngine, Options};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use support::wait_until;
 
-/// Held by the running test.
+/// The running test holds this lock, because the limit applies to the whole process.
 static LIMIT: Mutex<()> = Mutex::new(());
 
 /// A segment has room for a dozen values of this size.
@@ -87,8 +87,8 @@ fn writes_fail_at_the_open_file_limit_and_resume_afterwards() {
     }
 }
 
-/// Records after the checkpoint belong to keys that have older records in every segment. Comparing them must not need a
-/// second file descriptor for each segment.
+/// The records after the checkpoint overwrite keys in every segment. Recovery compares the new records with the old
+/// ones, and must not need a second file descriptor for each segment.
 #[test]
 fn reopening_needs_no_additional_descriptors() {
     const KEYS: u64 = 600;

@@ -41,14 +41,14 @@ fn copy_of(format: &str) -> MemoryStorage {
     disk
 }
 
-/// Older programs can open such a store.
+/// Older releases can open a store that has format version 3.
 #[test]
 fn store_without_expiring_keys_keeps_format_3() {
     let disk = MemoryStorage::new();
     for round in 0..2 {
         let store = open_with(&disk, &options()).unwrap();
         (0..60).for_each(|key| store.set(format!("key-{key}"), format!("{round} {}", "x".repeat(100))).unwrap());
-        // This writes no record with an expiry.
+        // The expiry time is in the past, so the store writes no record with an expiry.
         store.set_until("key-1", "expired already", 0).unwrap();
         store.compact().unwrap();
         store.close().unwrap();
@@ -147,7 +147,7 @@ fn key_overwritten_while_expiring_keeps_its_new_value() {
     }
 }
 
-/// The removal of an expired key needs space as well.
+/// Removing an expired key writes a record, which needs disk space.
 #[test]
 fn expired_keys_are_missing_on_a_full_disk_and_removed_later() {
     const KEYS: u64 = 80;

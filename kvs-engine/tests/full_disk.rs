@@ -21,7 +21,7 @@ fn has_ballast(disk: &MemoryStorage, segment_bytes: u64) -> bool {
 }
 
 /// On a full disk, the log periodically checks for free space. Until a check succeeds, sets must not use the rest of
-/// the active segment, because removals need it.
+/// the active segment, because removals need that space.
 #[test]
 fn sets_are_refused_while_the_log_checks_for_free_space() {
     let disk = MemoryStorage::new();
@@ -147,7 +147,7 @@ fn a_store_on_a_full_disk_can_be_opened() {
     }
 }
 
-/// The ballast file may be too small after a crash or after the segment size was raised. It must grow to fit a
+/// The ballast file may be too small after a crash or after the segment size was raised. The file must grow to fit a
 /// compaction's output: one segment, plus a header and a manifest.
 #[test]
 fn ballast_grows_with_the_segment_size() {
@@ -173,8 +173,8 @@ fn full_store() -> (MemoryStorage, KvStore, usize) {
     (disk, store, count)
 }
 
-/// The error message recommends removing keys. Removals that free one segment must be enough, even if they stay far
-/// below the usual compaction trigger.
+/// The error message for a full disk recommends removing keys. Freeing one segment's worth of data must be enough, even
+/// if that is far below the usual compaction threshold.
 #[test]
 fn writes_resume_after_keys_are_removed() {
     let (_disk, store, count) = full_store();
@@ -192,7 +192,7 @@ fn writes_resume_when_free_and_reclaimable_space_add_up_to_a_segment() {
     // Longer than the interval between two checks for free space.
     std::thread::sleep(Duration::from_millis(1100));
     assert_eq!(store.stats().compactions, 0, "5 kB of reclaimable space must not start a compaction");
-    // The removals take space themselves, so less than a segment is reclaimable after all of them.
+    // The removal records also take space, so the reclaimable space alone stays below one segment.
     (5..50).for_each(remove);
     wait_until("a set is accepted", || set(&store, count).is_ok());
 }
@@ -202,7 +202,7 @@ fn remove_soon(store: &KvStore, key: &str) {
     wait_until("a removal is accepted", || store.remove(key).is_ok());
 }
 
-/// With short values, the removals that fit into the ballast free less than one segment.
+/// The values are short, so the removal records that fit into the ballast free less than one segment.
 #[test]
 fn all_keys_can_be_removed_on_a_full_disk() {
     let disk = MemoryStorage::new();
@@ -240,7 +240,7 @@ fn removals_succeed_in_a_compacted_store_on_a_full_disk() {
     for number in 0..15_000 {
         store.set(format!("key-{number}"), "v").unwrap();
         if number % 100 == 0 {
-            // Make something reclaimable in each segment.
+            // Create reclaimable space in each segment.
             store.set("again", "v").unwrap();
         }
     }
@@ -250,7 +250,8 @@ fn removals_succeed_in_a_compacted_store_on_a_full_disk() {
     (0..5_000).for_each(|number| remove_soon(&store, &format!("key-{number}")));
 }
 
-/// A log that is opened on a full disk has only the ballast, whose part for removals is far smaller than a segment.
+/// After opening on a full disk, the log can write only to the space of the ballast. The ballast's share for removals
+/// is far smaller than a segment.
 #[test]
 fn removals_succeed_after_reopening_on_a_full_disk() {
     let disk = MemoryStorage::new();
@@ -266,7 +267,8 @@ fn removals_succeed_after_reopening_on_a_full_disk() {
     (0..20_000).for_each(|number| remove_soon(&store, &format!("key-{number}")));
 }
 
-/// After scattered removals, every segment still has live records. So a compaction needs its part of the ballast.
+/// After scattered removals, every segment still has live records. So a compaction has to write an output, and removals
+/// must not use the ballast's share for that output.
 #[test]
 fn removals_leave_the_compaction_part_of_an_undersized_ballast() {
     let disk = MemoryStorage::new();
@@ -276,7 +278,7 @@ fn removals_leave_the_compaction_part_of_an_undersized_ballast() {
     (0..900).for_each(|number| store.set(key(number), "v".repeat(500)).unwrap());
     store.close().unwrap();
     drop(store);
-    // An older version made a smaller ballast file.
+    // Simulate the smaller ballast file of an older release.
     disk.open("RESERVE.compaction").unwrap().set_length(128 * 1024).unwrap();
     disk.set_capacity(Some(used_bytes(&disk) + 6 * 1024));
     let store = open_with(&disk, &options).unwrap();
@@ -342,14 +344,14 @@ fn large_value_without_space_does_not_seal_the_active_segment() {
         store.set(format!("small-{round}"), "x").unwrap();
         let outcome = store.set("large", vec![b'x'; 300 * 1024]);
         assert!(matches!(outcome, Err(Error::NoSpace)), "round {round}: {outcome:?}");
-        // Longer than the log waits between two checks for space.
+        // Longer than the interval between two checks for free space.
         std::thread::sleep(Duration::from_millis(1100));
     }
     assert_eq!(store.stats().segments, 2, "one active segment and one prepared");
 }
 
-/// The log tries to prepare its next segment once a second. If it can't list the file in the manifest, it must delete
-/// it.
+/// The log tries to prepare its next segment once a second. If the log can't add the new file to the manifest, it must
+/// delete the file.
 #[test]
 fn segment_is_deleted_if_the_manifest_update_fails() {
     let disk = MemoryStorage::new();
@@ -373,7 +375,7 @@ fn segment_is_deleted_if_the_manifest_update_fails() {
     wait_until("there are two files", || segments() == 2);
 }
 
-/// On a full disk, the active segment can't be sealed. Compacting the other segments frees the space for that.
+/// On a full disk, the active segment can't be sealed. Compacting the other segments frees enough space to seal it.
 #[test]
 fn full_compaction_proceeds_when_the_active_segment_cannot_be_sealed() {
     let disk = MemoryStorage::new();
@@ -402,7 +404,7 @@ fn full_compaction_proceeds_when_the_active_segment_cannot_be_sealed() {
     wait_until("the ballast is restored without further writes", || has_ballast(&disk, 64 * 1024));
 }
 
-/// Concurrent removals share the space that the ballast releases. Sets must not get any of it.
+/// Concurrent removals share the space that the ballast releases. Sets must not get any of that space.
 #[test]
 fn ballast_space_is_shared_by_removals_and_denied_to_sets() {
     let disk = MemoryStorage::new();
@@ -416,7 +418,7 @@ fn ballast_space_is_shared_by_removals_and_denied_to_sets() {
                 // Long enough for both removals to reach the log.
                 std::thread::sleep(Duration::from_millis(200));
             }
-            // The log tries to restore this part of the ballast.
+            // With this call, the log tries to restore the ballast space that the removals used.
             if (call, name) == ("reserve", "RESERVE.compaction") && is_used.load(Ordering::SeqCst) {
                 // Wait with a timeout: on a slow machine, one of the removals may still be waiting for this call.
                 let end = Instant::now() + Duration::from_secs(2);
@@ -475,7 +477,7 @@ fn disk_bytes_include_all_files() {
     let store = open_with(&disk, &options).unwrap();
     wait_until("the ballast is complete", || has_ballast(&disk, options.segment_bytes));
     wait_for_all(&store);
-    // The next segment may be in preparation.
+    // Leave extra space, because the log may still be preparing the next segment.
     disk.set_capacity(Some(used_bytes(&disk) + 2 * options.segment_bytes));
     assert!((20..).any(|number| store.set(key(number), "x").is_err()));
     let mut numbers = 0..20;

@@ -31,7 +31,8 @@ const ENFILE: i32 = 23;
 /// Number of operations in a workload.
 const STEPS: u64 = 24;
 const STEPS_IN_FULL: u64 = 60;
-/// Number of workloads that run in parallel. Some wait for space, for which the log checks once a second.
+/// Number of workloads that run in parallel. Some workloads mostly wait, because the log checks for free space only
+/// once a second.
 const THREADS: usize = 12;
 
 /// The result of a workload.
@@ -52,7 +53,7 @@ struct Run {
 fn lost_sync(failed: &[String], disk: &MemoryStorage) -> bool {
     let names = disk.list().unwrap();
     failed.iter().any(|call| match call.strip_prefix("sync ") {
-        // New files are written before they are in use, and deleted if their sync fails.
+        // A failed fsync of a new file is harmless: the store deletes the file before using it.
         Some(name) => name.ends_with(".log") && names.iter().any(|found| found == name),
         None => call.starts_with("sync_folder"),
     })
@@ -66,7 +67,7 @@ fn run_workload(seed: u64, steps: u64, fault: Option<Fault>) -> Run {
     let mut random = Random(seed);
     for _ in 0..2 {
         if let Ok(store) = KvStore::open_storage(Arc::new(faulty.clone()), options()) {
-            // Ignore faults from before this opening.
+            // Ignore faults that occurred before this store was opened.
             let before = faulty.failed().len();
             for step in 0..steps / 2 {
                 run_step(&store, &faulty, &mut random, &mut run, step);
@@ -116,7 +117,7 @@ fn run_step(store: &KvStore, faulty: &FaultyStorage, random: &mut Random, run: &
             assert!(!run.poisoned, "acknowledged by a poisoned store");
             apply(&mut run.model, &changes);
         }
-        // It is unknown whether the first failed write reached the disk. All later ones were refused.
+        // It is unknown whether the first failed write reached the disk. All later writes were refused.
         Err(Error::Poisoned { .. }) => {
             if !run.poisoned {
                 run.maybe = Some(changes);
@@ -142,7 +143,7 @@ fn run_step(store: &KvStore, faulty: &FaultyStorage, random: &mut Random, run: &
 fn check_reads(store: &KvStore, run: &Run) {
     for key in keys_of(0) {
         match store.get(key.as_str()) {
-            // Changes that may not have taken effect must not be visible.
+            // A write with an unknown outcome must not be visible.
             Ok(value) => assert_eq!(value.as_deref(), run.model.get(&key).map(String::as_bytes), "{key}"),
             Err(Error::Io { .. } | Error::Poisoned { .. }) => {}
             Err(error) => panic!("{key}: {error}"),
@@ -209,8 +210,8 @@ fn io_errors_are_reported_and_lose_no_acknowledged_data() {
     assert!(injected >= least, "only {injected} faults were injected");
 }
 
-/// One fsync fails, and all later ones succeed. Their success proves nothing, because the operating system has dropped
-/// the data that it could not write. So no later write may be acknowledged as durable.
+/// One fsync fails, and all later ones succeed. The later fsyncs prove nothing, because the operating system has
+/// dropped the data that it could not write. So no later write may be acknowledged as durable.
 #[test]
 fn no_write_is_acknowledged_after_a_failed_fsync() {
     let mut sync = 0;
@@ -256,7 +257,8 @@ fn no_write_is_acknowledged_after_a_failed_fsync() {
 }
 
 /// An fsync fails, and the process exits. The next process finds data in the page cache that may be missing on the
-/// disk. It must rewrite and fsync that data before returning it. If this fsync fails too, the opening must fail.
+/// disk. That process must rewrite and fsync that data before returning it. If this fsync fails too, the store must
+/// fail to open.
 #[test]
 fn recovery_makes_data_of_a_failed_fsync_durable_before_serving_it() {
     let disk = MemoryStorage::new();
@@ -309,8 +311,8 @@ fn is_answered(answer: &Answer) -> bool {
     answer.lock().expect("no thread panics while holding the lock").is_some()
 }
 
-/// Replacing a manifest fails and poisons the store while one group is being written and the next one is waiting. The
-/// waiters of both groups must be notified.
+/// Replacing a manifest fails and poisons the store while one commit group is being written and the next group is
+/// queued. The waiters of both groups must be notified.
 #[test]
 fn waiters_fail_when_another_thread_poisons_the_store() {
     let disk = MemoryStorage::new();
@@ -319,7 +321,7 @@ fn waiters_fail_when_another_thread_poisons_the_store() {
     let storage = {
         let (renames, refuse, sync) = (Arc::clone(&renames), Arc::clone(&refuse), Arc::clone(&sync));
         Hooked::new(&disk, move |call, name| {
-            // The opening writes two manifests; the third one lists the prepared segment.
+            // Opening the store writes two manifests. The third manifest lists the prepared segment.
             if call == "rename" && renames.fetch_add(1, Ordering::SeqCst) == 2 {
                 wait_until("the rename may fail", || refuse.load(Ordering::SeqCst));
                 return Err(io::Error::from_raw_os_error(EIO));
@@ -359,8 +361,8 @@ fn with_failing_sync(fail: &Arc<AtomicBool>) -> Arc<Hooked> {
     })
 }
 
-/// After a failed sync, the store is poisoned, and every error must say so. It must not report corruption, because
-/// nothing on the disk is damaged.
+/// After a failed fsync, the store is poisoned, and every error must say so. The store must not report corruption,
+/// because nothing on the disk is damaged.
 #[test]
 fn failed_fsync_is_reported_as_poisoning_not_corruption() {
     let fail = Arc::new(AtomicBool::new(false));
@@ -375,7 +377,7 @@ fn failed_fsync_is_reported_as_poisoning_not_corruption() {
 }
 
 /// A scan waits until the writes that its result depends on are durable, including removals. If they can't become
-/// durable, the scan must return an error. The same holds for `count`.
+/// durable, the scan must return an error. `count` must wait and fail in the same way.
 #[test]
 fn scan_and_count_fail_if_pending_writes_cannot_become_durable() {
     for remove in [false, true] {

@@ -71,7 +71,8 @@ fn batch_torn_at_any_byte_is_discarded() {
 fn batch_with_a_hole_is_discarded_if_unsynced_and_corrupt_if_durable() {
     let storage = MemoryStorage::new();
     let store = open(&storage).unwrap();
-    // Wait for the manifest that lists the next segment. Written later, it would mark the batch as durable.
+    // Wait for the manifest that lists the next segment. If that manifest were written after the batch, it would mark
+    // the batch as durable.
     while store.stats().segments < 2 {
         std::thread::sleep(std::time::Duration::from_millis(1));
     }
@@ -112,7 +113,7 @@ fn batches_survive_restarts_overwrites_and_compactions() {
     assert_eq!(seen(&store, 60, "round 5"), (51, true));
 }
 
-/// If a batch has several mutations of one key, the last one applies, both at once and after a restart.
+/// If a batch has several mutations of one key, the last one applies, both immediately and after a restart.
 #[test]
 fn last_mutation_of_a_key_in_a_batch_wins() {
     let storage = MemoryStorage::new();

@@ -30,7 +30,7 @@ fn open_small(storage: &MemoryStorage, checkpoint_bytes: u64) -> KvStore {
     KvStore::open_storage(Arc::new(storage.clone()), options).expect("the store opens")
 }
 
-/// A store that compacts only on request, and whose checkpoint has room for several parts once the store is filled.
+/// A store that compacts only on request. After `fill`, its checkpoint is large enough for deltas to be appended.
 fn open_large(storage: &MemoryStorage, checkpoint_bytes: u64) -> KvStore {
     open_large_on(Arc::new(storage.clone()), checkpoint_bytes)
 }
@@ -91,7 +91,8 @@ fn wait_for_checkpoint(store: &KvStore) {
     wait_until("a checkpoint is written", || store.stats().checkpoints > 0);
 }
 
-/// The output of a full compaction can make a checkpoint due. That signal is sent only once, so it must not be lost.
+/// The output of a full compaction can trigger a checkpoint. The trigger fires only once, so the store must not miss
+/// it.
 #[test]
 fn checkpoint_triggered_by_a_compaction_is_written() {
     let store = open_small(&MemoryStorage::new(), 64 * 1024);
@@ -111,7 +112,8 @@ fn content_of(storage: &MemoryStorage) -> Vec<u8> {
     bytes
 }
 
-/// The end offsets of the parts of a checkpoint. Each part ends with a `covered` line.
+/// The end offsets of the parts of a checkpoint: the full checkpoint and its deltas. Each part ends with a `covered`
+/// line.
 fn ends_of(checkpoint: &[u8]) -> Vec<usize> {
     let is_last_line = |start: &usize| checkpoint[*start..].starts_with(b"{\"covered\":{");
     let end_of = |start: usize| Some(start + checkpoint[start..].iter().position(|byte| *byte == b'\n')? + 1);
@@ -220,8 +222,8 @@ fn removals_in_a_checkpoint_delta_survive_a_crash() {
     check(&store, &model, "with two parts");
 }
 
-/// The index returns the recorded removals only once. So after a delta has failed, the next part must be a full
-/// checkpoint: another delta would lack these removals.
+/// The index passes each removal to the checkpoint writer only once. So after a delta has failed, the store must write
+/// a full checkpoint, because another delta would lack these removals.
 #[test]
 fn removals_survive_a_failed_checkpoint_delta() {
     let disk = MemoryStorage::new();
@@ -323,8 +325,8 @@ fn a_checkpoint_with_any_flipped_bit_is_not_used() {
     work(&store, &mut model, 1);
     store.close().unwrap();
     let bits = content_of(&disk).len() as u64 * 8;
-    // Opening a store for each bit takes long. So the short version flips every bit of the lines and of some blocks,
-    // and one in 37 of the other bits.
+    // Opening a store for each bit is slow. So the short version flips every bit in the first and last 200 bytes, and
+    // every 37th bit in between.
     let step = |bit: u64| if is_full() || bit < 1600 || bit > bits - 1600 { 1 } else { 37 };
     let mut bit = 0;
     while bit < bits {
@@ -355,7 +357,8 @@ fn the_checkpoint_of_another_store_is_not_used() {
     check(&store, &model, "with another store's checkpoint");
 }
 
-/// A full disk has no space for a checkpoint. It is skipped, and the next opening reads more of the log.
+/// A full disk has no space for a checkpoint. The store skips the checkpoint, and the next recovery reads more of the
+/// log.
 #[test]
 fn full_disk_only_skips_the_checkpoint() {
     let disk = MemoryStorage::new();
@@ -478,14 +481,15 @@ fn segment_numbers_in_a_checkpoint_are_not_reused() {
     assert_eq!(store.stats().keys, 60);
 }
 
-/// After a store is emptied, newer checkpoints omit the old segment numbers, so new segments may reuse them. An older
-/// checkpoint must not mistake a new segment for an old one, even if both have the same length.
+/// After a store is emptied, newer checkpoints omit the old segment numbers, so new segments may reuse them. If an
+/// older checkpoint is restored, recovery must not mistake a new segment for the old segment with that number, even if
+/// both have the same length.
 #[test]
 fn outdated_checkpoint_does_not_hide_data_of_a_refilled_store() {
     let storage = MemoryStorage::new();
     let options = Options { compaction_threshold_bytes: u64::MAX, ..Options::default() };
     let open = || support::open_with(&storage, &options).expect("the store opens");
-    // Enough for a checkpoint at the close.
+    // Write enough that the close writes a checkpoint.
     let fill = |store: &KvStore, name: &str| {
         (0..1_000).for_each(|key| store.set(format!("{name}-{key:04}"), "x".repeat(1_200)).expect("written"));
     };
@@ -508,8 +512,8 @@ fn outdated_checkpoint_does_not_hide_data_of_a_refilled_store() {
     assert_eq!((store.get("old-0000").expect("readable"), store.count().expect("counted")), (None, 1_000));
 }
 
-/// A transient read error makes one opening reject the checkpoint. New segments then reuse the numbers that it lists.
-/// So the checkpoint must not be used later, even if it is readable again.
+/// A transient read error makes recovery reject the checkpoint once. New segments then reuse the numbers that the
+/// checkpoint lists. So the checkpoint must not be used later, even if it is readable again.
 #[test]
 fn rejected_checkpoint_is_never_used_again() {
     let storage = MemoryStorage::new();
@@ -529,7 +533,7 @@ fn rejected_checkpoint_is_never_used_again() {
     drop(store);
 
     storage.flip_bit(NAME, 8 * 1000);
-    // This opening reads the whole log.
+    // This time, recovery reads the whole log.
     let store = open(u64::MAX);
     (100..160).for_each(|number| store.set(key(number), "b".repeat(77)).expect("written"));
     (100..130).for_each(|number| store.set(key(number), "b".repeat(78)).expect("written"));
@@ -548,8 +552,8 @@ fn rejected_checkpoint_is_never_used_again() {
     assert_eq!(store.stats().keys, 60);
 }
 
-/// An opening does not read the records that a checkpoint covers, so it can't detect that two of them were swapped.
-/// Reads must then report corruption instead of a missing key, and compactions must not drop the records as dead.
+/// Recovery does not read the records that a checkpoint covers, so it can't detect that two of them were swapped. Reads
+/// must then report corruption instead of a missing key, and compactions must not drop the records as dead.
 #[test]
 fn swapped_records_are_reported_as_corruption() {
     for compacted in [false, true] {
@@ -558,7 +562,7 @@ fn swapped_records_are_reported_as_corruption() {
         let open = || support::open_with(&storage, &options).expect("the store opens");
         let store = open();
         ["aaa", "bbb"].into_iter().for_each(|key| store.set(key, key).expect("written"));
-        // Enough for a checkpoint at the close, and for a compaction.
+        // Write enough for a compaction, and for a checkpoint at the close.
         let fill = |count| (0..count).for_each(|_| store.set("filler", "x".repeat(600 * 1024)).expect("written"));
         fill(3);
         if compacted {

@@ -18,7 +18,7 @@ use kvs_engine::{Error, KvStore, KvsEngine as _, Mutation, Observer, Options, Sy
 use support::{content_of, open_with, used_bytes, wait_until, wait_within};
 
 const EIO: i32 = 5;
-/// How long a real disk may take to rewrite some hundred small segments, each with its syncs.
+/// Timeout for a real disk to rewrite and fsync a few hundred small segments.
 const DISK_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Small segments, so that a short workload fills and compacts several.
@@ -76,8 +76,8 @@ impl Observer for OpenDeletedFiles {
     }
 }
 
-/// To drop removals, the whole log is rewritten. The old segments must be deleted step by step, or the log would be on
-/// the disk twice.
+/// To drop removal records, a compaction rewrites the whole log. It must delete the old segments step by step, or the
+/// log would be on the disk twice.
 #[test]
 fn dropping_removals_does_not_double_the_disk_usage() {
     let folder = tempfile::tempdir().unwrap();
@@ -93,7 +93,8 @@ fn dropping_removals_does_not_double_the_disk_usage() {
         store.set(format!("goes-{number}"), "y").unwrap();
         store.remove(format!("goes-{number}")).unwrap();
     }
-    // Overwritten records start a compaction when they reach this percentage of the log, and so do removals.
+    // Overwritten records and removal records each trigger a compaction at this percentage of the log, so allow twice
+    // the percentage.
     let most_percent = 2 * u64::from(Options::default().compaction_dead_percent);
     wait_within(DISK_TIMEOUT, "most removals are gone", || {
         let stats = store.stats();
@@ -122,8 +123,8 @@ impl Observer for Neighbour {
     }
 }
 
-/// From its second step on, a compaction reuses a file that the previous step has made obsolete, and renames it to the
-/// next segment.
+/// A compaction recycles files: each step after the first renames an obsolete file of the previous step to the name of
+/// the next segment.
 #[test]
 fn compaction_never_renames_over_a_foreign_file() {
     let disk = MemoryStorage::new();
@@ -133,7 +134,7 @@ fn compaction_never_renames_over_a_foreign_file() {
     let store = KvStore::open_storage(Arc::new(disk.clone()), by_hand).unwrap();
     let set = |number| store.set(format!("key-{number}"), "x".repeat(500)).unwrap();
     (0..80).for_each(set);
-    // Make some space reclaimable in each segment, but so little that no two fit into one.
+    // Make a little space reclaimable in each segment. The live records of two segments must not fit into one segment.
     (0..80).step_by(5).for_each(set);
     store.compact().unwrap();
     let put = neighbour.files.load(Ordering::SeqCst);
@@ -169,8 +170,8 @@ fn requested_compaction_drops_removals_once_they_are_obsolete() {
     assert!(!holds_removal());
 }
 
-/// A compaction writes the removals that it must keep into one file. The length of that file must be limited, because a
-/// store with an oversized segment does not open.
+/// A compaction writes the removal records that are still needed into one file. The length of that file must be
+/// limited, because a store with an oversized segment does not open.
 #[test]
 fn retained_removals_do_not_create_an_oversized_segment() {
     const SEGMENT_BYTES: u64 = 4 * 1024;
@@ -196,7 +197,7 @@ fn retained_removals_do_not_create_an_oversized_segment() {
 }
 
 /// In a batch with one element, most bytes are framing. Framing is not reclaimable, so it must not trigger compactions.
-/// The same holds for the remains of larger batches after a compaction, and after a restart.
+/// The test also checks this after a compaction has dropped most elements of larger batches, and after a restart.
 #[test]
 fn framing_of_live_batches_is_not_counted_as_reclaimable() {
     let manual = Options { compaction_threshold_bytes: u64::MAX, ..options() };
@@ -232,15 +233,16 @@ fn framing_of_live_batches_is_not_counted_as_reclaimable() {
 /// stay bounded.
 ///
 /// The writer writes only while the rate limiter pauses the compaction. Otherwise, the test could not distinguish a
-/// compaction that gets no CPU time from one whose rate is too low.
+/// compaction that gets no CPU time from a compaction whose rate is too low.
 #[test]
 fn disk_usage_is_bounded_during_a_full_compaction_of_a_busy_store() {
     const MIB: u64 = 1024 * 1024;
     /// The writer writes one 2 KB value for each `PAUSED_US` microseconds of pause, which is 8 MB/s.
     const PAUSED_US: u64 = 250;
-    // Space that is reclaimable at the start does not raise the compaction rate. A segment takes several steps, and the
-    // compaction pauses for a second at each step until the rate rises, normally after the first pause. If the rate
-    // never rose, there would be a dozen pauses; three are enough to exceed the limit.
+    // Space that is reclaimable at the start does not raise the compaction rate. Compacting a segment takes several
+    // steps. At the initial rate, the compaction pauses for a second at each step. The rate normally rises after the
+    // first pause. If it never rose, there would be a dozen pauses, and the writes during three pauses already exceed
+    // the disk usage limit.
     let options = Options {
         segment_bytes: MIB,
         compaction_threshold_bytes: 6 * MIB,
@@ -280,8 +282,8 @@ fn disk_usage_is_bounded_during_a_full_compaction_of_a_busy_store() {
     assert!(store.stats().compaction_throttled_us > 0, "the compaction never paused, so nothing was written during it");
 }
 
-/// The live records of one large segment need more space than there is, including the ballast. This must not prevent
-/// compactions of the others, which free space.
+/// The live records of one large segment need more space than there is, including the ballast. The store must still
+/// compact the other segments to free space.
 #[test]
 fn segment_larger_than_the_ballast_does_not_block_other_compactions() {
     const LARGE: usize = 16;
@@ -309,8 +311,8 @@ fn segment_larger_than_the_ballast_does_not_block_other_compactions() {
     }
 }
 
-/// A compaction fails for lack of space, and no more writes follow. The store must retry it automatically, because only
-/// a compaction frees space.
+/// A compaction fails for lack of space, and no more writes follow. The store must retry the compaction automatically,
+/// because only a compaction frees space.
 #[test]
 fn compaction_without_space_is_retried_without_a_write() {
     let full = Arc::new(AtomicBool::new(false));
@@ -332,8 +334,8 @@ fn compaction_without_space_is_retried_without_a_write() {
     assert_eq!(store.get("key").unwrap(), Some("x".repeat(300).into_bytes()));
 }
 
-/// A compaction fails with an I/O error, and no more writes follow. The store must retry it automatically, as its log
-/// message promises.
+/// A compaction fails with an I/O error, and no more writes follow. The store must retry the compaction automatically,
+/// as its log message promises.
 #[test]
 fn failed_compaction_is_retried_without_a_write() {
     let (began, written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
@@ -344,7 +346,7 @@ fn failed_compaction_is_retried_without_a_write() {
             if call != "create" || !by_compaction || began.swap(true, Ordering::SeqCst) {
                 return Ok(());
             }
-            // The first compaction fails after the last write, so no later write can request another one.
+            // The first compaction fails after the last write, so no later write can request another compaction.
             wait_until("writing ended", || written.load(Ordering::SeqCst));
             Err(io::Error::other("injected error"))
         })
@@ -362,8 +364,8 @@ fn failed_compaction_is_retried_without_a_write() {
     assert_eq!(store.get("key").unwrap(), Some("x".repeat(300).into_bytes()));
 }
 
-/// The sync of the directory fails after a compaction's manifest was renamed. Whether the old or the new manifest is in
-/// force afterwards, the files that it lists must exist.
+/// The fsync of the directory fails after a compaction's manifest was renamed. Either the old or the new manifest may
+/// survive, so the files of both manifests must be kept.
 #[test]
 fn failed_compaction_keeps_the_files_of_both_manifests() {
     let disk = MemoryStorage::new();

@@ -1,5 +1,5 @@
-//! A segment number is never reused, whatever crashes happen in between: a checkpoint refers to segments by number, and
-//! the records that it covers are not read again.
+//! Tests that a segment number is never reused, even after crashes. A checkpoint refers to segments by number, and
+//! recovery does not reread the records that the checkpoint covers.
 
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
@@ -51,7 +51,7 @@ fn number_of_a_checkpointed_segment_is_never_reused() {
         checkpoint_lists_an_empty_segment(&killed)
     });
     let mut disk = killed;
-    // Without its ballast, the log prepares no segment, so the number of the dropped segment is free.
+    // Without its ballast, the log prepares no new segment, so no file takes the number of the dropped segment.
     let opened = |disk: &MemoryStorage| {
         for name in disk.list().unwrap().iter().filter(|name| name.starts_with("RESERVE")) {
             disk.remove(name).unwrap();

@@ -1,5 +1,5 @@
 //! The thread that runs a completion may drop the last handle of the store, for example when a server closes a
-//! connection. The store must close cleanly, whatever its own threads are doing.
+//! connection. The store must close cleanly, whatever its background threads are doing.
 
 use crate::support;
 
@@ -15,8 +15,8 @@ use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{Completion, Error, KvStore, KvsEngine as _, Operation, Options};
 use support::wait_until;
 
-/// How long a test waits for a result. It exceeds the timeout of `wait_until`, so that the more specific message of
-/// `wait_until` comes first.
+/// How long a test waits for a result. This is longer than the timeout of `wait_until`, so that `wait_until` fails
+/// first, with its more specific message.
 const TIMEOUT: Duration = Duration::from_secs(60);
 const EIO: i32 = 5;
 /// One value of this size fills more than half of a segment.
@@ -92,7 +92,7 @@ fn last_handle_can_be_dropped_during_a_directory_change() {
         let store = KvStore::open_storage(storage, options()).unwrap();
         wait_until("the next segment is prepared", || store.stats().segments == 2);
         armed.store(true, Ordering::SeqCst);
-        // The second value goes into the next segment, and makes the first one dead.
+        // The second value goes into the next segment, and makes the first value reclaimable.
         let large = |byte| vec![byte; LARGE_BYTES];
         store.set("large", large(b'1')).unwrap();
         store.set("large", large(b'2')).unwrap();

@@ -1,9 +1,9 @@
-//! Histories of many threads on few keys, across power losses: one order of atomic operations must explain all results.
+//! Tests linearizability across power losses, with many threads on few keys.
 //!
-//! Every operation that returned before a crash took effect, including reads: a value that was read must be there
-//! afterwards. An operation in progress took effect before the crash or never. A batch is one operation on all its
-//! keys; a scan and a clear are separate operations on each key, in any order. The checker is in `contract/history.rs`,
-//! where the same engine is tested without crashes.
+//! Every operation that returned before a crash took effect, including reads: a value that was read must survive the
+//! crash. An operation in progress took effect before the crash or never. A batch is one operation on all its keys; a
+//! scan and a clear are separate operations on each key, in any order. The checker is in `contract/history.rs`. The
+//! contract tests use it without crashes.
 
 use crate::support;
 
@@ -22,13 +22,13 @@ use support::{Random, figure, is_full, tiny, wait_until};
 /// Number of histories to check.
 const HISTORIES: u64 = 120;
 const HISTORIES_IN_FULL: u64 = 3_000;
-/// The number of histories with batches is the number without batches divided by this.
+/// The test with batches checks `BATCHED_SHARE` times fewer histories than the test without batches.
 const BATCHED_SHARE: u64 = 3;
 /// Number of crashes in each history.
 const CRASHES: u64 = 3;
 const WORKERS: u64 = 5;
-/// With batches, all keys are one object. Fewer threads keep a history below the checker's limit of 128 events, and the
-/// search fast.
+/// With batches, the checker treats all keys as one object. Fewer threads keep a history below the checker's limit of
+/// 128 events, and keep the search fast.
 const BATCHING_WORKERS: u64 = 3;
 const ACTIONS: u64 = 6;
 const KEYS: [&str; 2] = ["even", "odd"];
@@ -48,7 +48,7 @@ enum Request {
     Add(&'static str, i64),
     /// Compare-and-swap: reads a key, then sets or removes it if its value is unchanged.
     Compare(&'static str, Option<Vec<u8>>),
-    /// Sets and removals, with a filler of this many bytes after the first of them.
+    /// A batch of sets and removals, and the size in bytes of a filler value that follows the first mutation.
     Batch(Step, usize),
     Scan,
     Clear,
@@ -75,7 +75,7 @@ impl Request {
         }
     }
 
-    /// With a probability of 50%, an operation on all keys.
+    /// Chooses an operation on all keys with a probability of 50%, and otherwise an operation on one key.
     fn any(random: &mut Random, value: Vec<u8>) -> Self {
         match random.below(12) {
             0 => Self::Scan,

@@ -1,4 +1,5 @@
-//! Files of an open store that another program deletes are reported, and files that the store itself deletes are not.
+//! Tests that an open store reports files that another program has deleted, but not files that the store itself has
+//! deleted.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::io;
@@ -76,7 +77,7 @@ fn fill(store: &KvStore) {
     (0..50).for_each(|number| store.set(format!("key-{}", number % 30), vec![b'v'; 500]).unwrap());
 }
 
-/// The check already has its list of segments when a compaction deletes, renames and rewrites their files.
+/// A compaction deletes, renames and rewrites segment files after the check for missing files has listed the segments.
 #[test]
 fn files_deleted_by_a_concurrent_compaction_are_not_reported_missing() {
     let folder = tempfile::tempdir().unwrap();
@@ -97,7 +98,7 @@ fn files_deleted_by_a_concurrent_compaction_are_not_reported_missing() {
     }
 }
 
-/// `rm -r` on the data directory can delete the new manifest before it replaces the old one.
+/// `rm -r` on the data directory can delete the new manifest before the store renames it over the old manifest.
 #[test]
 fn store_recovers_after_another_program_deletes_its_new_manifest() {
     let folder = tempfile::tempdir().unwrap();

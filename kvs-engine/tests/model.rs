@@ -199,7 +199,7 @@ impl Pair {
         self.open(disk)
     }
 
-    /// Opens the directory after a run, and checks that it is in one of the possible states.
+    /// Reopens the store, and checks that it is in one of the possible states.
     fn open(&mut self, disk: MemoryStorage) -> Result<(), TestCaseError> {
         let left = disk.after_kill();
         self.store = open_with(&disk, &self.options).map_err(|error| {

@@ -1,4 +1,4 @@
-//! Opening for reading: returns the same data as opening for writing, and changes no file.
+//! Tests that opening a store read-only returns the same data as opening it for writing, and changes no file.
 
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 

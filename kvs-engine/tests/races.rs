@@ -1,5 +1,6 @@
-//! Tests races between writes and compactions. A write arrives after the old value was copied but before the index
-//! refers to the copy. Or a compaction starts while the record that triggered it is still being written.
+//! Tests races between writes and compactions. In one race, a write arrives after the compaction has copied the old
+//! value but before the index refers to the copy. In another race, a compaction starts while the record that triggered
+//! it is still being written.
 
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
@@ -23,7 +24,7 @@ fn key(number: u32) -> String {
 }
 
 /// Whether a file is a complete compaction output that is not committed yet: no manifest lists it, it has more than a
-/// header, and it ends with a line instead of zeros.
+/// header, and it ends with a complete line instead of zeros.
 fn is_output(disk: &MemoryStorage, name: &str) -> bool {
     let id: u64 = name.trim_end_matches(".log").parse().unwrap();
     let manifest = String::from_utf8(content_of(disk, "MANIFEST")).unwrap();
@@ -78,7 +79,8 @@ fn a_write_during_a_compaction_wins() {
             store.set(key(number), format!("{round} {}", "x".repeat(100))).unwrap();
         }
     }
-    // The first compaction seals the segment and leaves one with all keys; the next one copies them again.
+    // The first compaction seals the active segment and writes all keys to one output. The second compaction copies
+    // them again.
     store.compact().unwrap();
     store.set(key(0), "makes something dead").unwrap();
     wait_until("the next segment is prepared", || store.stats().segments > 2);
@@ -108,7 +110,8 @@ fn a_write_during_a_compaction_wins() {
     check(&open_with(&disk.after_kill(), &options).unwrap(), "opened again");
 }
 
-/// During a full compaction, wake-ups for new reclaimable space are ignored.
+/// During a full compaction, the store ignores wake-ups for new reclaimable space. It must reclaim that space
+/// afterwards, without another write.
 #[test]
 fn records_overwritten_during_a_full_compaction_are_reclaimed_when_idle() {
     let (storage, hold) = holding(&MemoryStorage::new());
@@ -122,14 +125,14 @@ fn records_overwritten_during_a_full_compaction_are_reclaimed_when_idle() {
     wait_until("the reclaimable space is freed", || store.stats().dead_bytes == 0);
 }
 
-/// A compaction that only copies retained removals frees almost nothing. So no further compaction step follows that
-/// would notice the new reclaimable space.
+/// A compaction that only copies retained removal records frees almost nothing, so it stops after that step. The store
+/// must still reclaim the records that were overwritten during the compaction.
 #[test]
 fn records_overwritten_during_a_futile_compaction_are_reclaimed_when_idle() {
     let write_all = |store: &KvStore| {
         (0..KEYS).for_each(|number| store.set(key(number), "x".repeat(3_000)).unwrap());
     };
-    // These changes hardly make the log larger.
+    // Removal records are small, so the log barely grows.
     let remove_all = |store: &KvStore| (0..KEYS).for_each(|number| store.remove(key(number)).unwrap());
     for (how, change) in [("overwritten", write_all as fn(&KvStore)), ("removed", remove_all)] {
         let (storage, hold) = holding(&MemoryStorage::new());
@@ -172,7 +175,8 @@ fn set_twice(delayed: (&'static str, &'static str), delay: Duration) -> KvStore 
     store
 }
 
-/// The background thread checks for work before the second record, which makes the first one dead, is written.
+/// The second record overwrites the first, but its write is slow. The background thread checks for work before that
+/// write completes.
 #[test]
 fn record_overwritten_by_a_slow_write_is_reclaimed_when_idle() {
     let store = set_twice(("write", "00000002.log"), Duration::from_millis(300));

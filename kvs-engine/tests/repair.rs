@@ -1,5 +1,5 @@
-//! Repair: every intact record is saved, the newest one of each key applies, losses are reported, and the source is not
-//! changed.
+//! Tests that a repair saves every intact record, uses the newest record of each key, reports losses, and leaves the
+//! source unchanged.
 
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
@@ -103,7 +103,7 @@ fn repair_of_an_undamaged_store_loses_nothing() {
     assert_eq!(plan.saved_keys, contents.len() as u64);
     drop(plan);
     assert!(saved(&disk) == contents);
-    // The same holds after a process crash.
+    // A repair after a process crash must also lose nothing.
     let store = open(&disk).unwrap();
     store.set("later", "value").unwrap();
     let locked = plan_storage(Arc::new(disk.clone())).unwrap_err();
@@ -116,7 +116,7 @@ fn repair_of_an_undamaged_store_loses_nothing() {
     assert!(saved(&disk.after_kill()) == newest);
 }
 
-/// The effect of each kind of damage on a key. The damaged directory must not be changed.
+/// Also checks that the repair leaves the damaged directory unchanged.
 #[test]
 fn each_loss_is_reported_with_its_effect_on_the_key() {
     for (text, key, was_removal, then) in [
@@ -195,17 +195,17 @@ fn loss_reports_that_further_keys_are_unreadable() {
     }
 }
 
-/// The output of a compaction has gaps, so the sequences do not show how many records were damaged.
+/// The output of a compaction has gaps in its sequences, so a repair can't count how many records were damaged.
 #[test]
 fn loss_in_a_compacted_file_reports_that_further_keys_are_unreadable() {
     for filler in [0xff, b'x'] {
         let disk = MemoryStorage::new();
         let store = open(&disk).unwrap();
-        // The second value of one key makes a compaction worthwhile.
+        // Set one key twice, so that the compaction has space to reclaim.
         (0..10).chain([0]).for_each(|key| store.set(format!("k{key:02}"), "x".repeat(100)).unwrap());
         store.compact().unwrap();
         store.close().unwrap();
-        // Overwrite from one value up to the value of the third key after it.
+        // Overwrite the bytes from the value of `k02` to the value of `k05`.
         let (name, offset) = offset_after(&disk, r#"["k02",""#);
         disk.open(&name).unwrap().write_at(&[filler; 512], offset).unwrap();
         let plan = plan_storage(Arc::new(disk)).unwrap();
@@ -220,7 +220,7 @@ fn loss_in_a_compacted_file_reports_that_further_keys_are_unreadable() {
 fn damaged_overwritten_value_in_a_compacted_file_is_not_a_loss() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
-    // The second value of another key makes a compaction worthwhile.
+    // Set another key twice, so that the compaction has space to reclaim.
     [("key", "v1"), ("other", "1"), ("other", "2")].into_iter().for_each(|(key, value)| store.set(key, value).unwrap());
     store.compact().unwrap();
     store.set("key", "v2").unwrap();
@@ -232,8 +232,8 @@ fn damaged_overwritten_value_in_a_compacted_file_is_not_a_loss() {
     assert_eq!(reported, [("key", Then::NothingIsLost)], "{plan:?}");
 }
 
-/// After a crash, an opening reads the active segment only up to the first damage. Repair must continue past it,
-/// although the later records have no expected sequence.
+/// After a crash, recovery reads the active segment only up to the first damage. A repair must continue past the
+/// damage, although it can't predict the sequences of the later records.
 #[test]
 fn every_damaged_record_is_reported_after_a_kill() {
     let disk = MemoryStorage::new();
@@ -243,7 +243,7 @@ fn every_damaged_record_is_reported_after_a_kill() {
     // Write more records than fit into one file.
     (0..30).for_each(|number| store.set(format!("k{number:02}"), "x".repeat(100)).unwrap());
     let killed = disk.after_kill();
-    // The manifest from before the first file was sealed.
+    // Restore the manifest from before the first file was sealed.
     replace(&killed, "MANIFEST", &manifest);
     let keys = ["k02", "k04", "k25"];
     keys.iter().for_each(|key| damage(&killed, &format!(r#""{key}","value":""#)));
@@ -322,8 +322,8 @@ fn truncated_extended_and_swapped_files_are_repaired() {
     assert!(saved(&copy) == contents, "the names of two files are swapped");
 }
 
-/// The highest sequence of a compacted file may be in the middle of the file. So its presence does not prove that the
-/// file is complete.
+/// The highest sequence of a compacted file may be in the middle of the file. So finding that sequence does not prove
+/// that the file is complete.
 #[test]
 fn truncated_compacted_file_is_a_loss_even_if_its_highest_sequence_remains() {
     let disk = MemoryStorage::new();
@@ -380,7 +380,7 @@ fn non_regular_file_is_treated_as_missing() {
     }
 }
 
-/// A file of another store has the name of one of this store's files. None of its records belongs to this store.
+/// A file of this store is replaced with the file of the same name from another store.
 #[test]
 fn records_of_another_store_are_not_saved() {
     let (disk, contents) = written();
@@ -400,8 +400,8 @@ fn records_of_another_store_are_not_saved() {
     assert!(found.len() > 10 && found.keys().all(|key| contents.contains_key(key)), "{:?}", found.keys());
 }
 
-/// Without a manifest, repair can't tell which store is the right one. The newest record of a key could be from the
-/// other store.
+/// Without a manifest, repair can't determine which of the two stores to save. The newest record of a key could be from
+/// the other store.
 #[test]
 fn files_of_two_stores_without_a_manifest_are_not_merged() {
     let (disk, contents) = written();
@@ -454,7 +454,8 @@ fn damaged_checkpoint_is_not_a_loss() {
     assert_eq!((plan.saved_keys, plan.losses.len()), (60, 0), "{plan:?}");
 }
 
-/// The new directory is on the same volume as the damaged one, and the volume may be hardly larger than the store.
+/// The new directory is on the same volume as the damaged one, and the volume may be only slightly larger than the
+/// store.
 #[test]
 fn a_small_store_is_repaired_in_little_space() {
     let disk = MemoryStorage::new();
@@ -481,7 +482,7 @@ fn read_only_directory_is_repaired_into_another_directory() {
     assert_eq!(self::contents(&open(&target).unwrap()).len(), contents.len() - 1);
 }
 
-/// An interrupted repair must leave a directory that can't be opened, instead of one with half of the keys.
+/// An interrupted repair must leave a directory that can't be opened, instead of a store with half of the keys.
 #[test]
 fn incomplete_repair_does_not_open() {
     const EIO: i32 = 5;
@@ -494,7 +495,7 @@ fn incomplete_repair_does_not_open() {
     drop(store);
     let plan = plan_storage(Arc::new(disk)).unwrap();
     let mut refused = 0;
-    // Fail every third storage call in turn, until a repair ends before the fault.
+    // Fail every third storage call in turn, until a repair finishes without reaching the failing call.
     for call in (2..).step_by(3) {
         let target = MemoryStorage::new();
         let fault = Fault { call, kind: FaultKind::Errno(EIO), for_ever: true };

@@ -1,7 +1,7 @@
-//! What each sync policy guarantees after a crash of the process and after a power loss, for a store and for a
+//! Tests the guarantees of each sync policy after a process crash and after a power loss, for a store and for a
 //! standalone log.
 //!
-//! With every policy, the recovered data is a prefix of the acknowledged writes: without gaps, and with nothing else.
+//! With every policy, the recovered data is a prefix of the acknowledged writes, without gaps or additional data.
 
 use crate::hooked;
 use crate::support;
@@ -17,9 +17,9 @@ use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{Complete, Completion, KvStore, KvsEngine, Observer, Operation, Options, Outcome, SyncPolicy};
 use support::{Random, wait_until};
 
-/// Longer than any test takes, so that no sync is caused by the interval.
+/// Longer than any test takes, so that no fsync is caused by the interval.
 const NEVER: Duration = Duration::from_secs(3_600);
-/// So short that the sync happens during a test.
+/// Short enough that the periodic fsync runs during a test.
 const SOON: Duration = Duration::from_millis(20);
 
 fn store(disk: &MemoryStorage, sync: SyncPolicy) -> KvStore {
@@ -60,8 +60,8 @@ fn found(disk: &MemoryStorage) -> u64 {
     count
 }
 
-/// The number of keys after a power loss, for many possible states: all unsynced data lost, all of it kept, and parts
-/// of it.
+/// The number of keys in each of several states after a power loss: with none, all or random parts of the unsynced
+/// data.
 fn losses(disk: &MemoryStorage) -> Vec<u64> {
     let mut random = Random(3);
     let mut left = vec![found(&disk.after_power_loss(|| false)), found(&disk.after_power_loss(|| true))];
@@ -103,7 +103,7 @@ fn policy_interval_makes_writes_durable_after_the_interval() {
 fn policy_interval_fsyncs_during_continuous_writes() {
     const INTERVAL: Duration = Duration::from_millis(100);
     let disk = MemoryStorage::new();
-    // Everything fits into one segment, because sealing one would make everything durable.
+    // Everything fits into one segment, because sealing a segment would make everything durable.
     let options = Options { sync: SyncPolicy::Interval(INTERVAL), segment_bytes: 64 * 1024, ..Options::default() };
     let store = KvStore::open_storage(Arc::new(disk.clone()), options).unwrap();
     let began = Instant::now();
@@ -111,7 +111,7 @@ fn policy_interval_fsyncs_during_continuous_writes() {
         store.set(key(0), "v").unwrap();
         std::thread::sleep(Duration::from_millis(1));
     }
-    // A write after the interval: if nothing was synced so far, this causes the sync.
+    // The interval has elapsed. If no fsync has run yet, this write triggers the fsync.
     store.set(key(0), "v").unwrap();
     assert_eq!(found(&disk.after_power_loss(|| false)), 1);
 }
@@ -161,7 +161,7 @@ fn recovered_writes_survive_a_later_power_loss() {
     }
 }
 
-/// The standalone log reports an entry as durable according to its policy, with the same guarantees.
+/// The standalone log reports an entry as durable according to its sync policy, with the same guarantees as a store.
 #[test]
 fn standalone_log_follows_the_same_policies() {
     let left = |disk: &MemoryStorage| {
@@ -199,7 +199,7 @@ fn standalone_log_follows_the_same_policies() {
     wait_until("the periodic fsync has run", || left(&disk.after_power_loss(|| false)) == 1);
 }
 
-/// Counts the records and bytes that syncs have made durable.
+/// Counts the records and bytes that fsyncs have made durable.
 #[derive(Default)]
 struct Durable {
     records: AtomicU64,
@@ -251,7 +251,7 @@ fn enqueued_writes_share_an_fsync_and_a_long_queue_commits_without_a_kick() {
     store.kick();
     wait_until("all writes have completed", || answered.0.load(Ordering::SeqCst) == 10);
     assert_eq!(store.stats().syncs - before, 1);
-    // No `kick` follows: the log must start writing by itself.
+    // The test does not request a commit with `kick`, so the log must start writing by itself.
     (10..1_000).for_each(enqueue);
     wait_until("nearly all writes have completed", || answered.0.load(Ordering::SeqCst) >= 900);
 }

@@ -1,4 +1,4 @@
-//! Tests that verification reports all damage, and agrees with an opening about which states are corrupt.
+//! Tests that verification reports all damage, and that verification and recovery classify the same states as corrupt.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use crate::support;
@@ -20,7 +20,7 @@ fn open(disk: &MemoryStorage) -> kvs_engine::Result<KvStore> {
     KvStore::open_storage(Arc::new(disk.clone()), options())
 }
 
-/// A store with an output of a compaction, a sealed segment and an active one.
+/// A store with a compacted segment, a sealed segment and an active segment.
 fn written(disk: &MemoryStorage) -> KvStore {
     let store = open(disk).unwrap();
     for number in 0..40 {
@@ -77,7 +77,8 @@ fn undamaged_store_verifies_when_open_killed_or_closed() {
     assert_eq!(closed.bytes, total, "every byte of every file was read");
 }
 
-/// Flips every bit of every file: each flip must be reported, and as damage exactly if the store can't be opened.
+/// Flips every bit of every file. Verification must report each flip, and must classify it as damage if and only if the
+/// store can't be opened.
 #[test]
 fn verification_and_opening_agree_about_every_flipped_bit() {
     for killed in [false, true] {
@@ -128,7 +129,7 @@ fn verification_and_opening_agree_about_every_flipped_bit() {
     }
 }
 
-/// A faulty disk or a file system repair may replace a record with a copy of another one, or the last records with
+/// A faulty disk or a file system repair may replace a record with a copy of another record, or the last records with
 /// zeros. Every remaining line then has a valid checksum.
 #[test]
 fn missing_records_are_damage_even_if_all_lines_are_valid() {
@@ -139,7 +140,7 @@ fn missing_records_are_damage_even_if_all_lines_are_valid() {
         store.set(format!("key-{number}"), "value").unwrap();
     }
     let killed = disk.after_kill();
-    // This opening writes a manifest that marks all recovered records as durable.
+    // Opening the store writes a manifest that marks all recovered records as durable.
     let _opened = open(&killed).unwrap();
     store.close().unwrap();
 
@@ -162,20 +163,20 @@ fn missing_records_are_damage_even_if_all_lines_are_valid() {
     }
 }
 
-/// The output of a compaction has gaps in its sequences. So a record that replaces another one can only be detected as
-/// a duplicate.
+/// The output of a compaction has gaps in its sequences. So if a copy of one record overwrites another record, only the
+/// duplicate sequence reveals the damage.
 #[test]
 fn duplicate_record_in_a_compacted_file_is_damage() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
-    // The second value of one key makes a compaction worthwhile.
+    // Set one key twice, so that the compaction has space to reclaim.
     (0..10).chain([0]).for_each(|key| store.set(format!("k{key:02}"), "x".repeat(100)).unwrap());
     store.compact().unwrap();
     store.close().unwrap();
     let name = disk.list().unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
     let content = content_of(&disk, &name);
     let mut lines: Vec<&[u8]> = content.split_inclusive(|byte| *byte == b'\n').collect();
-    // The first record after the header is that of k01.
+    // The first record after the header belongs to `k01`.
     lines[5] = lines[2];
     replace(&disk, &name, &lines.concat());
     let report = verify_storage(&disk).unwrap();
@@ -183,8 +184,8 @@ fn duplicate_record_in_a_compacted_file_is_damage() {
     assert_eq!(opening(&disk), Err(()));
 }
 
-/// With `SyncPolicy::Os`, no line marks an earlier one as durable. The first unsealed segment must still start with the
-/// sequence that follows the sealed ones, because a torn write can't explain that gap.
+/// With `SyncPolicy::Os`, no log line marks an earlier line as durable. The first unsealed segment must still start
+/// with the sequence that follows the sealed segments, because a torn write can't cause a gap at the start.
 #[test]
 fn wrong_first_sequence_after_a_kill_is_damage() {
     const NAME: &str = "00000001.log";
@@ -207,7 +208,7 @@ fn wrong_first_sequence_after_a_kill_is_damage() {
     }
 }
 
-/// The process wrote only a part of a batch with several lines. Both a verification and an opening must treat the whole
+/// The process wrote only a part of a batch with several lines. Both verification and recovery must treat the whole
 /// batch as torn.
 #[test]
 fn verification_and_opening_agree_about_a_torn_batch() {
@@ -262,13 +263,13 @@ fn shortened_file_after_a_kill_is_damage() {
     }
 }
 
-/// A line in the log's frame, with a valid checksum.
+/// Builds a log line with a valid prefix and checksum.
 fn line(sequence: u64, payload: &str) -> Vec<u8> {
     let rest = format!(" {:08x} {sequence:016x} ffff {payload}", payload.len());
     format!("{:08x}{rest}\n", crc32c::crc32c(rest.as_bytes())).into_bytes()
 }
 
-/// A valid checksum proves neither that a line contains a record nor that it has the next sequence.
+/// A line with a valid checksum can still have an invalid record or the wrong sequence.
 #[test]
 fn invalid_record_with_a_valid_checksum_is_damage() {
     let disk = MemoryStorage::new();
@@ -311,7 +312,7 @@ fn all_damage_is_reported_in_one_run() {
     drop(store);
     let names: Vec<String> = disk.list().unwrap().into_iter().filter(|name| name.ends_with(".log")).collect();
     assert!(names.len() >= 3, "{names:?}");
-    // Damage two records of one segment and the header of a second one, and delete a third one.
+    // Damage two records of one segment and the header of a second segment, and delete a third segment.
     disk.flip_bit(&names[0], 400 * 8);
     disk.flip_bit(&names[0], 1500 * 8);
     disk.flip_bit(&names[1], 10 * 8);
@@ -358,8 +359,8 @@ fn orphan_files_and_a_missing_manifest_are_distinguished() {
     assert!(!report.is_sound() && report.records > 50, "the records must be read without a manifest: {report:?}");
 }
 
-/// A user has restored an older manifest, or copied one from another store. The files that it does not list must not be
-/// deleted.
+/// A user has restored an older manifest, or copied one from another store. The store must not delete the files that
+/// this manifest omits.
 #[test]
 fn mismatched_manifest_loses_no_data() {
     let disk = MemoryStorage::new();
@@ -409,7 +410,7 @@ fn segment_of_another_store_is_not_deleted() {
     assert_eq!(content_of(&disk, "00000099.log"), content_of(&other, "00000001.log"));
 }
 
-/// Foreign files have names like segments: one is a date, the other the highest possible segment number.
+/// Foreign files have names like segments: one name is a date, and the other is the highest possible segment number.
 #[test]
 fn foreign_files_are_kept_and_do_not_advance_segment_numbers() {
     let disk = MemoryStorage::new();
@@ -449,7 +450,8 @@ fn damage_is_found_while_the_store_serves() {
     assert!(matches!(store.verify(), Err(Error::Closed)));
 }
 
-/// An open store is verified again and again during writes, rotation and compaction: there must never be a false alarm.
+/// Verifies an open store repeatedly during writes, rotation and compaction. Verification must never report a false
+/// positive.
 #[test]
 fn verification_during_writes_and_compactions_reports_nothing() {
     let disk = MemoryStorage::new();
@@ -495,8 +497,7 @@ fn verification_refuses_a_missing_empty_or_locked_directory() {
     assert!(verify(&folder).unwrap().is_sound());
 }
 
-/// The checkpoint has no data that is missing in the log: an opening ignores a damaged one, but a verification reports
-/// it.
+/// The log contains all data of the checkpoint. So recovery ignores a damaged checkpoint, but verification reports it.
 #[test]
 fn damaged_checkpoint_is_reported_and_loses_no_data() {
     let disk = MemoryStorage::new();
@@ -521,9 +522,9 @@ fn damaged_checkpoint_is_reported_and_loses_no_data() {
     assert_eq!(store.entries("").filter(|entry| entry.is_ok()).count(), 40);
 }
 
-/// With `SyncPolicy::Os`, no line marks an earlier one as durable. A checkpoint does, because the log is fsynced before
-/// it. So opening, verification and repair must all treat missing records before the checkpoint as damage, not as a
-/// torn tail.
+/// With `SyncPolicy::Os`, no log line marks an earlier line as durable. But a checkpoint proves that the records it
+/// covers were durable, because the store fsyncs the log first. So recovery, verification and repair must all treat
+/// missing records before the checkpoint as damage, not as a torn tail.
 #[test]
 fn damage_before_a_checkpoint_is_not_a_torn_tail() {
     let disk = MemoryStorage::new();

@@ -98,8 +98,8 @@ impl History {
         history
     }
 
-    /// Sends random operations to random members. Every second key is a counter, which reveals a write that is applied
-    /// twice.
+    /// Sends random operations to random members. Half of the keys are counters, so that a write that is applied twice
+    /// changes the result.
     async fn work(&self, servers: &Servers) {
         while !self.is_over.get() {
             let number = self.operations.replace(self.operations.get() + 1);
@@ -159,8 +159,8 @@ impl History {
                 servers.start(machine).await;
             }
             if below(2) == 0 {
-                // Inject at most one of these faults per round, because two of them could destroy a majority. The other
-                // faults follow while the group is still recovering.
+                // Inject at most one of these three faults per round, because two of them could destroy a majority. The
+                // faults in `FAULTS` are then injected while the group is still recovering.
                 servers.settle().await;
                 let faults = [Fault::OtherList, Fault::LostDisk, Fault::Damage];
                 self.cause(servers, faults[below(if servers.listed.get() > 1 { 3 } else { 1 })]).await;
@@ -208,7 +208,7 @@ impl History {
             Fault::OtherList => {
                 let others: Vec<usize> = [1, 3, 5].into_iter().filter(|size| *size != servers.listed.get()).collect();
                 servers.listed.set(others[below(2)]);
-                // In half of the cases, one server keeps the old list for a while.
+                // In half of the cases, one server keeps the old member list for a while.
                 let outdated = below(2 * MACHINES);
                 for machine in (0..MACHINES).filter(|machine| *machine != outdated) {
                     servers.stop(machine).await;
@@ -268,7 +268,7 @@ fn no_operation_fails_during_a_rolling_restart() {
         simulate(seed.0, async {
             let servers = Servers::new(3);
             let (stopping, is_over, sum) = (Cell::new(None), Cell::new(false), Cell::new(0));
-            // A server completes the requests of its own clients before it stops its member.
+            // Count the requests in progress, because a real server completes them before it stops its Raft member.
             let in_progress = [0; 3].map(Cell::new);
             let add = Operation::Update { key: b"sum".into(), condition: Expected::Anything, action: ADD_ONE };
             let work = async || {
@@ -322,7 +322,8 @@ fn a_new_group_survives_the_loss_of_its_leader_as_soon_as_its_members_are_ready(
     }
 }
 
-/// With this seed, a member builds a snapshot right after it has installed one whose data is newer than its metadata.
+/// With this seed, a member installs a snapshot whose data is newer than its metadata, and then immediately builds its
+/// own snapshot.
 #[test]
 fn a_snapshot_is_never_ahead_of_the_applied_entries() {
     History::of(456);

@@ -1,4 +1,4 @@
-//! `Members`: the members of a store in one process, each with its own directory.
+//! `Members` runs all members of a replicated store in one process, each with its own directory.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -25,7 +25,7 @@ pub(crate) struct Members {
     pub(crate) is_founded: bool,
     /// The time of each member's machine, in milliseconds.
     pub(crate) times: Vec<Arc<AtomicU64>>,
-    /// The clock of each member's present process.
+    /// The clock of each member's current process.
     pub(crate) clocks: Vec<Clock>,
     stores: Vec<Option<ReplicatedStore>>,
 }
@@ -83,7 +83,7 @@ impl Members {
         Ok(())
     }
 
-    /// The running member that leads.
+    /// The number of the running member that is the leader.
     pub(crate) fn leader(&self) -> usize {
         let leads =
             |store: &Option<ReplicatedStore>| store.as_ref().is_some_and(|store| store.status().role == Role::Leader);
@@ -95,14 +95,14 @@ impl Members {
         }
     }
 
-    /// Restarts leaders until this member leads.
+    /// Restarts the current leader until member `number` becomes the leader.
     pub(crate) fn let_lead(&mut self, number: usize) {
         for _ in 0..100 {
             self.wait_until_complete();
             if self.leader() == number {
                 return;
             }
-            // The member with the longest log takes over.
+            // The member with the longest log wins the election, so make the third member miss a write.
             let leader = self.leader();
             let other = (0..3).find(|other| ![leader, number].contains(other)).unwrap_or(leader);
             if other != leader && leader != number {
@@ -144,7 +144,7 @@ pub(crate) fn wait_for(what: &str, is_done: impl Fn() -> bool) {
     }
 }
 
-/// Repeats an operation while the members have no leader. On a busy machine, the leader can change at any time.
+/// Retries an operation while the members have no leader. On a busy machine, the leader can change at any time.
 pub(crate) fn with_leader<T>(mut act: impl FnMut() -> Result<T>) -> T {
     let begin = Instant::now();
     loop {

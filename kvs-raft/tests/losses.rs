@@ -11,7 +11,7 @@ use crate::group::{Members, wait_for, with_leader};
 
 const VALUE: &[u8] = b"the value that is damaged";
 
-/// Three members with one key. The first one has its store in the data directory.
+/// Three members with one key. The first member's store is directly in its data directory.
 fn with_a_key() -> Members {
     let members = Members::over(|store| store.set("key", VALUE).unwrap());
     members.wait_until_complete();
@@ -31,8 +31,9 @@ fn damage(directory: &Path) -> PathBuf {
     file
 }
 
-/// Restarts the first member until it has deleted the damaged file, as a supervisor would. On a busy machine, a start
-/// can time out before it finds the majority. Then checks that the member has the value in its own store.
+/// Restarts the first member, as a supervisor would, until the member has deleted the damaged file. Then checks that
+/// the member has the value in its own store. On a busy machine, several restarts may be needed, because the member can
+/// time out before it reaches a majority.
 fn is_rebuilt(members: &mut Members, damaged: &Path) {
     let own = members.addresses[0].clone();
     for attempt in 0.. {
@@ -57,7 +58,7 @@ fn a_member_that_finds_damage_refuses_to_serve_and_is_rebuilt_at_its_next_start(
     wait_for("the member reads the record", || {
         let read = members.store(0).get("key");
         assert!(read.is_err() || read.unwrap().as_deref() == Some(VALUE));
-        // Only the leader reads its own store for a get.
+        // Scan as well, because a get reads the local store only on the leader.
         let _ = members.store(0).scan(&Default::default());
         members.store(0).fatal().is_some()
     });
@@ -74,7 +75,7 @@ fn damaged_data_is_deleted_only_while_the_other_members_have_a_majority() {
     let mut members = with_a_key();
     (0..2).for_each(|number| members.stop(number));
     let file = damage(&members.data(0));
-    // Without a checkpoint, the start reads every record.
+    // Without a checkpoint, the member reads every record at startup.
     let _ = fs::remove_file(members.data(0).join("CHECKPOINT"));
     let own = members.addresses[0].clone();
     assert!(matches!(members.try_open_at(0, &own), Err(Error::Corruption { .. })));
@@ -92,7 +93,7 @@ fn a_damaged_leader_sends_no_snapshot_to_a_new_member() {
     damage(&members.data(0));
     fs::remove_dir_all(members.data(1)).unwrap();
     members.open(1);
-    // On a busy machine, the third member may take over before the copy begins.
+    // On a busy machine, the third member may become the leader before the snapshot transfer begins.
     wait_for("the leader reads its store", || members.store(0).fatal().is_some() || members.store(1).is_ready());
     if members.store(1).stats().keys > 0 {
         assert_eq!(with_leader(|| members.store(1).scan(&Default::default())).entries[0].value.as_deref(), Some(VALUE));
@@ -125,7 +126,7 @@ fn recover_founds_a_new_group_and_returning_former_members_do_not_serve() {
     wait_for("a former member ends", || (0..2).any(|number| members.store(number).fatal().is_some()));
     let ended = usize::from(members.store(0).fatal().is_none());
     assert_eq!(members.store(ended).set("key", "lost"), Err(Error::NoLeader));
-    // Its process exits.
+    // Simulate the exit of the failed member's process.
     members.stop(ended);
     assert!(members.store(1 - ended).set("key", "lost").is_err());
 }

@@ -1,4 +1,4 @@
-//! Members of a store in one process, with real files and sockets.
+//! Integration tests that run the members of a replicated store in one process, with real files and sockets.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 

@@ -109,7 +109,7 @@ fn a_group_shrinks_to_one_member_and_grows_again() {
     with_leader(|| members.store(0).set("key", "value"));
     let all = members.addresses.clone();
     members.addresses.truncate(1);
-    // Each member gets the new list at its next start.
+    // Each member gets the new member list at its next start.
     for number in [1, 2, 0] {
         members.stop(number);
         members.open_at(number, &all[number]);
@@ -137,7 +137,7 @@ fn a_leader_with_an_outdated_list_removes_no_member() {
     members.open(0);
     members.addresses = all;
     members.let_lead(0);
-    // During this time, the leader compares the membership with its list five times.
+    // During this time, the leader compares the membership with its configured member list five times.
     std::thread::sleep(Duration::from_secs(1));
     members.stop(0);
     with_leader(|| members.store(1).set("key", "value"));
@@ -153,7 +153,7 @@ fn new_keys_do_not_expire_early_after_a_clock_jump_of_the_leader() {
     with_leader(|| members.store(0).set("key", "value"));
     for restarts in [false, true] {
         for number in 0..3 {
-            // A scan waits until the member has all entries.
+            // `count` waits until the member has all entries.
             with_leader(|| members.store(number).count());
             let key = format!("lock {number} {restarts}");
             let in_a_minute = members.clocks[number].now() + MINUTE_MS;

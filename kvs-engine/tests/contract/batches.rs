@@ -69,8 +69,8 @@ pub(crate) fn a_batch_over_a_limit_changes_nothing<F: Fixture>() {
     assert_eq!(engine.get((MAX_BATCH_OPERATIONS - 1).to_string()).unwrap(), Some(b"value".to_vec()));
 }
 
-/// A writer stores the same number under several keys, batch by batch. A reader that has seen a number under one key
-/// must not find an older one under the next.
+/// Each batch of the writer stores one number under several keys. A reader that has seen a number under one key must
+/// not find an older number under the next key.
 pub(crate) fn readers_never_see_a_partial_batch<F: Fixture>() {
     const KEYS: [&str; 4] = ["apple", "banana", "cherry", "date"];
     const BATCHES: u32 = 150;

@@ -59,7 +59,7 @@ pub(crate) fn keys_set_after_clear_are_kept<F: Fixture>() {
     }
 }
 
-/// When `clear` returns, it must have removed every key that was not set concurrently.
+/// When `clear` returns, it must have removed every key except keys that were set concurrently.
 pub(crate) fn clear_removes_existing_keys_during_concurrent_writes<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();

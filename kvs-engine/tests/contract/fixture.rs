@@ -5,9 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use kvs_engine::{Clock, KvStore, KvsEngine, MemoryEngine, Options, Result};
 
-/// The location of one store. For an engine with a disk, opening it again after a close finds the data.
+/// The location of one store. If the engine is persistent, the data at this location survives a close.
 pub(crate) trait Fixture: Sized {
-    /// The engine.
     type Engine: KvsEngine + std::fmt::Debug;
 
     /// A new, empty location.
@@ -28,13 +27,12 @@ pub(crate) trait Fixture: Sized {
         self.try_open_with(Options { clock, ..Options::default() }).expect("the store opens")
     }
 
-    /// Opens the store.
     fn open(&self) -> Self::Engine {
         self.try_open().expect("the store opens")
     }
 }
 
-/// An engine in memory has no location.
+/// The in-memory engine, which needs no directory.
 pub(crate) struct Memory;
 
 impl Fixture for Memory {
@@ -81,7 +79,7 @@ impl Fixture for Kvs {
     }
 }
 
-/// As [`Kvs`], with options that make it rotate and compact after a few records.
+/// Like [`Kvs`], but the options make the store rotate and compact after a few records.
 pub(crate) struct KvsSmallSegments(tempfile::TempDir);
 
 impl Fixture for KvsSmallSegments {

@@ -1,9 +1,9 @@
 //! Records the operations of concurrent callers on keys, and decides whether one order of atomic operations explains
 //! the results.
 //!
-//! The search is that of Wing and Gong ("Testing and verifying concurrent objects", 1993), with Lowe's cache of
-//! configurations that were seen before. Keys are checked one by one, because linearizability is compositional. If a
-//! batch changes several keys in one step, all keys are checked as one object.
+//! The search is that of Wing and Gong ("Testing and verifying concurrent objects", 1993), with Lowe's cache of visited
+//! configurations. Keys are checked one by one, because linearizability is compositional. If a batch changes several
+//! keys in one step, all keys are checked as one object.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -42,8 +42,8 @@ pub(crate) struct Event {
     pub(crate) called: u64,
     pub(crate) answered: u64,
     pub(crate) step: Step,
-    /// The store crashed at the time `answered`, before it returned a result. The operation took effect before that, or
-    /// never.
+    /// Whether the store crashed before it returned a result. If so, `answered` is the time of the crash, and the
+    /// operation took effect either before the crash or never.
     pub(crate) optional: bool,
 }
 
@@ -88,7 +88,7 @@ pub(crate) fn is_explained(events: &[Event]) -> bool {
 fn search<'a>(events: &'a [Event], done: u128, values: &Values<'a>, seen: &mut HashSet<(u128, Values<'a>)>) -> bool {
     assert!(events.len() < 128, "a history must fit a 128-bit mask");
     let open = || events.iter().enumerate().filter(|(index, _)| done >> index & 1 == 0);
-    // An event can be the next one only if no other open event returned before it was called.
+    // An event can come next only if it was called before any other remaining event returned.
     let Some(first_answer) = open().filter(|(_, event)| !event.optional).map(|(_, event)| event.answered).min() else {
         return true;
     };

@@ -31,8 +31,9 @@ pub(crate) fn closing_twice_succeeds<F: Fixture>() {
     engine.close().unwrap();
 }
 
-/// Threads submit operations while the store is closed. Each operation must return exactly one result: the usual one,
-/// or that the store is closing. After the first such error, all later operations of a thread must return it as well.
+/// Threads submit operations while the store is closed. Each operation must return exactly one result: its normal
+/// result, or an error because the store is closing. After a thread gets this error, all its later operations must fail
+/// with the same error.
 pub(crate) fn every_operation_completes_once_during_close<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
@@ -54,7 +55,7 @@ pub(crate) fn every_operation_completes_once_during_close<F: Fixture>() {
                         pipeline.submit(get(format!("{thread}/{operations}")));
                         operations += 1;
                     }
-                    // Some more operations after the close.
+                    // Submit more operations after the close.
                     for _ in 0..50 {
                         pipeline.submit(remove("key"));
                         pipeline.submit(Operation::Batch(vec![batch_remove("key")]));

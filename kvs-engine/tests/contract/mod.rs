@@ -100,7 +100,7 @@ macro_rules! every_engine {
     };
 }
 
-/// Additional tests for engines with a disk.
+/// Additional tests for persistent engines.
 macro_rules! engine_with_disk {
     ($fixture:ty) => {
         tests! { $fixture;
@@ -138,7 +138,7 @@ mod kvs {
     engine_with_disk!(crate::contract::fixture::Kvs);
 }
 
-/// The same engine with the smallest segments, so that it rotates and compacts all the time.
+/// The `kvs` engine with the smallest segments, so that it rotates and compacts all the time.
 mod kvs_with_small_segments {
     every_engine!(crate::contract::fixture::KvsSmallSegments);
     engine_with_disk!(crate::contract::fixture::KvsSmallSegments);

@@ -149,7 +149,7 @@ fn apply_one(map: &mut Map, now: u64, operation: Operation) -> Option<Outcome> {
     Some(Outcome::Done)
 }
 
-/// As [`apply`], for the updates of [`update`].
+/// Like [`apply`], but for the operations that [`update`] generates.
 fn apply_update(map: &mut Map, key: Vec<u8>, action: Action) -> Option<Outcome> {
     let old = map.get(&key).cloned();
     let (value, expires_at) = old.clone().unwrap_or_default();
@@ -185,7 +185,7 @@ fn wait() -> impl Strategy<Value = Step> {
     (1..20_u64).prop_map(Step::Wait)
 }
 
-/// Updates of keys that hold a number, text or nothing. Some of the times are in the past.
+/// Generates updates of keys that hold a number, hold text or are missing. Some expiry times are in the past.
 fn update() -> impl Strategy<Value = Operation> {
     let expiry = || (0..80_u64).prop_map(|after| Expiry::At(BEGIN + after));
     let action = prop_oneof![

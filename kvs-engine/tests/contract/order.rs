@@ -80,7 +80,7 @@ pub(crate) fn enqueued_operations_complete_in_order<F: Fixture>() {
         assert_eq!(*answers[2].as_ref().unwrap(), Outcome::Done, "round {number}");
         assert!(matches!(answers[3], Err(Error::KeyNotFound)), "round {number}: {:?}", answers[3]);
     }
-    // An enqueued operation must complete even without a `kick`.
+    // An enqueued operation must complete even if the caller never requests a commit with `kick`.
     let mut pipeline = Pipeline::new(&engine);
     pipeline.enqueue(set("key", "forgotten"));
     assert_eq!(*pipeline.finish()[0].as_ref().unwrap(), Outcome::Done);

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::{Complete, Completion, KvsEngine, Mutation, Operation, Outcome, Result};
 
-/// The deadline for expected events. It is long, because it is only reached if something is broken.
+/// The deadline for expected events. It can be long, because only a failing test waits for it.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(120);
 
 /// Pending operations and their results.
@@ -61,7 +61,7 @@ impl<'a, E: KvsEngine> Pipeline<'a, E> {
     /// Waits for all results and returns them in the order of submission.
     ///
     /// # Panics
-    /// If a result is missing after the deadline, or came twice.
+    /// If a result is missing after the deadline, or is delivered twice.
     pub(crate) fn finish(self) -> Vec<Result<Outcome>> {
         let begin = Instant::now();
         let mut by_token = self.answers.by_token.lock().unwrap();
@@ -81,27 +81,22 @@ impl<'a, E: KvsEngine> Pipeline<'a, E> {
     }
 }
 
-/// `Operation::Set` of a key and a value.
 pub(crate) fn set(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Operation {
     Operation::Set { key: key.into(), value: value.into() }
 }
 
-/// `Operation::Get` of a key.
 pub(crate) fn get(key: impl Into<Vec<u8>>) -> Operation {
     Operation::Get { key: key.into() }
 }
 
-/// `Operation::Remove` of a key.
 pub(crate) fn remove(key: impl Into<Vec<u8>>) -> Operation {
     Operation::Remove { key: key.into() }
 }
 
-/// `Mutation::Set` of a key and a value.
 pub(crate) fn batch_set(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Mutation {
     Mutation::Set { key: key.into(), value: value.into() }
 }
 
-/// `Mutation::Remove` of a key.
 pub(crate) fn batch_remove(key: impl Into<Vec<u8>>) -> Mutation {
     Mutation::Remove { key: key.into() }
 }

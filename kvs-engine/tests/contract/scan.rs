@@ -1,4 +1,4 @@
-//! Scans: complete, without duplicates, and within the limits of a page, with any concurrent writes.
+//! Tests that scans are complete, have no duplicates and respect the page limits, even during concurrent writes.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -64,8 +64,8 @@ pub(crate) fn a_scan_finds_every_key_with_its_prefix_once<F: Fixture>() {
     assert_eq!(entries.len(), 1_000, "two keys were removed and two were added");
 }
 
-/// Redis clients may add a pattern during a scan: no key after the cursor may be missing, whatever order an engine
-/// uses.
+/// Redis clients may add a pattern in the middle of a scan. The scan must still return every matching key after the
+/// cursor, in whatever order the engine scans.
 pub(crate) fn prefix_added_between_pages_finds_the_remaining_keys<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
@@ -127,7 +127,7 @@ pub(crate) fn cursor_round_trips_as_text_and_foreign_cursor_is_refused<F: Fixtur
     assert_eq!(text.parse::<Cursor>().unwrap(), cursor);
     assert_eq!(Cursor::from_bytes(cursor.as_bytes()), cursor);
     let mut cursors = vec![text.parse().unwrap()];
-    // Numeric cursors must be equivalent.
+    // If the cursor has a numeric form, that form must continue the scan at the same position.
     if let Some(number) = cursor.to_number() {
         assert_ne!(number, 0, "zero is reserved for the start of a scan");
         assert!(number < 1 << 53, "the cursor must fit a floating-point number: {number}");
@@ -189,7 +189,7 @@ pub(crate) fn scan_finds_unchanged_keys_exactly_once_during_concurrent_writes<F:
     });
 }
 
-/// For each key, a scan must return a complete value that the key had during the scan, never an older one.
+/// For each key, a scan must return a complete value that the key had during the scan, never an older value.
 pub(crate) fn scan_returns_complete_and_current_values<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();

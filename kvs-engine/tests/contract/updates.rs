@@ -251,7 +251,6 @@ pub(crate) fn expired_key_is_missing_immediately<F: Fixture>() {
     assert!(is_missing(&engine, "get") && is_missing(&engine, "take"));
 }
 
-/// Expired keys are removed in the background as well, which frees their space.
 pub(crate) fn expired_keys_are_removed_in_the_background<F: Fixture>() {
     let fixture = F::new();
     let now = clock();

@@ -76,7 +76,7 @@ pub(crate) fn show_values_agrees_with_get<F: Fixture>() {
             1 | 2 => pipeline.submit(set(key.clone(), value)),
             _ => pipeline.submit(Operation::Batch(vec![batch_set(key.clone(), value), batch_set("other", "value")])),
         }
-        // While a write is not durable, neither the new value nor an older one may be shown.
+        // While a write is not durable, `show_values` must yield neither the new value nor an older value.
         pipeline.submit(set("newest", number.to_string()));
         let newest = shown(&engine, &[b"newest"], 1);
         assert!(newest.iter().all(|value| *value == Some(number.to_string().into_bytes())), "{number}: {newest:?}");
@@ -105,8 +105,8 @@ impl Observer for Gate {
     }
 }
 
-/// `show_values` does not wait, and can't retract a value. So it must stop at a key with a pending change and leave
-/// that key to a get, which waits.
+/// `show_values` does not wait, and can't retract a value. So it must stop at a key with a pending write. The caller
+/// then reads that key with a get, which waits.
 pub(crate) fn show_values_yields_only_durable_values<F: Fixture>() {
     let fixture = F::new();
     let gate = Arc::new(Gate::default());
@@ -115,7 +115,8 @@ pub(crate) fn show_values_yields_only_durable_values<F: Fixture>() {
     ["stays", "changes", "goes"].into_iter().for_each(|key| engine.set(key, "old").unwrap());
     let (old, new) = (Some(b"old".to_vec()), Some(b"new".to_vec()));
     let mut pipeline = Pipeline::new(&engine);
-    // Declared last, so that it is released first if a check fails, and the engine can close.
+    // Declare this guard last, so that it is dropped first if an assertion fails. Otherwise, the engine could not
+    // close.
     let closed = gate.0.lock().unwrap();
     pipeline.submit(set("changes", "new"));
     pipeline.submit(remove("goes"));
@@ -140,7 +141,8 @@ pub(crate) fn results_wait_until_the_writes_they_depend_on_are_durable<F: Fixtur
     let engine = fixture.try_open_with(Options { observer, ..Options::default() }).unwrap();
     ["goes", "goes in a batch"].into_iter().for_each(|key| engine.set(key, "old").unwrap());
     let mut pipeline = Pipeline::new(&engine);
-    // Declared last, so that it is released first if a check fails, and the engine can close.
+    // Declare this guard last, so that it is dropped first if an assertion fails. Otherwise, the engine could not
+    // close.
     let closed = gate.0.lock().unwrap();
     pipeline.submit(set("comes", "new"));
     pipeline.submit(remove("goes"));
@@ -195,7 +197,6 @@ pub(crate) fn keys_and_values_may_be_empty<F: Fixture>() {
     assert!(matches!(engine.remove(""), Err(Error::KeyNotFound)));
 }
 
-/// Keys with the same beginning, end or length must still be distinguished.
 pub(crate) fn similar_keys_are_distinguished<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
@@ -214,7 +215,8 @@ pub(crate) fn sizes_up_to_the_limits_are_accepted<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     let key = vec![b'k'; MAX_KEY_BYTES];
-    // A control character takes six bytes of JSON, which gives the longest record for the longest value.
+    // A control character takes six bytes in JSON, so a maximum-size value of control characters gives the longest
+    // record.
     for byte in [b'v', 1, 0xff] {
         let value = vec![byte; DEFAULT_MAX_VALUE_BYTES];
         engine.set(key.clone(), value.clone()).unwrap();

@@ -55,7 +55,7 @@ fn set(store: &KvStore, contents: &mut Contents, key: &[u8], value: &[u8]) {
     contents.insert(key.to_vec(), Held::new(value));
 }
 
-/// Sets keys that expire, in one step.
+/// Sets expiring keys in one atomic operation.
 fn set_expiring(store: &KvStore, contents: &mut Contents, entries: &[(&[u8], &[u8])]) {
     let set = |(key, value): &(&[u8], &[u8])| {
         let action = Action::Set { value: value.to_vec(), expiry: Expiry::At(EXPIRES_AT) };
@@ -114,7 +114,7 @@ pub(crate) fn write() -> (MemoryStorage, Contents) {
     store.compact().expect("the directory is in memory");
     let group = (0..30).map(|number| Mutation::Set { key: format!("group-{number}").into(), value: vec![b'z'; 60] });
     batch(&store, &mut contents, group.collect());
-    // Enough for a segment that is sealed and never compacted.
+    // Write enough to fill a segment that is sealed and never compacted.
     for number in 10..40 {
         let value = format!("second value of {number} {}", "y".repeat(40));
         set(&store, &mut contents, format!("key-{number:02}").as_bytes(), value.as_bytes());
@@ -134,7 +134,7 @@ pub(crate) fn write() -> (MemoryStorage, Contents) {
     (disk.after_kill(), contents)
 }
 
-/// The number of parts in a checkpoint. Each part ends with a `covered` line.
+/// The number of parts in a checkpoint: the full checkpoint and its deltas. Each part ends with a `covered` line.
 pub(crate) fn parts_of(checkpoint: &[u8]) -> usize {
     let last_line = b"{\"covered\":{";
     checkpoint.windows(last_line.len()).filter(|bytes| bytes.starts_with(last_line)).count()
@@ -203,7 +203,7 @@ pub(crate) fn differences(store: &KvStore, contents: &Contents) -> Vec<String> {
     found
 }
 
-/// A key, its value and its expiry, which older fixtures do not have.
+/// A key, its value and its expiry time. Older fixtures have no expiry times.
 #[derive(Serialize, Deserialize)]
 struct Line(Vec<u8>, Vec<u8>, #[serde(default)] Option<u64>);
 

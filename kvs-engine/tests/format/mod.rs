@@ -1,10 +1,11 @@
 //! Tests that data in old formats can be opened, and that the files match FORMAT.md.
 //!
-//! To add a format, raise its version and write its fixture with `KVS_FIXTURE_FOLDER=kvs-engine/tests/fixtures/format-N
-//! cargo test -p kvs-engine --test integration -- --ignored format::`. Then add a line to `upgrade.rs`.
+//! To add a format, raise its version and write its fixture with
+//! `KVS_FIXTURE_FOLDER=kvs-engine/tests/fixtures/format-N cargo test -p kvs-engine --test integration
+//! -- --ignored format::`. Then add a line to `upgrade.rs`.
 //!
 //! The name of the directory determines the contents: `format-N` is a store, `checkpoint-N` a store whose checkpoint
-//! has several parts, `backup-N` a backup of a store, `log-N` a standalone log. Never write an existing fixture again.
+//! has deltas, `backup-N` a backup of a store, `log-N` a standalone log. Never regenerate an existing fixture.
 
 pub(crate) mod fixture;
 mod log;

@@ -52,7 +52,8 @@ fn format_document_contains_the_script_verbatim() {
     assert_eq!(script.lines().count(), 20);
 }
 
-/// Segments of a store after a crash: an output of a compaction, a sealed one, and one with zeros after its records.
+/// Uses the segments of a crashed store: a compacted segment, a sealed segment, and a segment with zeros after its
+/// records.
 #[test]
 fn script_accepts_segments_written_by_the_engine() {
     let (disk, _) = fixture::write();

@@ -63,7 +63,7 @@ fn every_format_opens_with_all_its_data() {
     }
 }
 
-/// An old checkpoint must be used, not just deleted.
+/// Recovery must use a checkpoint in an old format instead of deleting it.
 #[test]
 fn every_checkpoint_version_shortens_log_replay() {
     for (format, version) in CHECKPOINTS {

@@ -72,7 +72,7 @@ fn concurrent_appends_are_ordered_by_sequence_and_share_an_fsync() {
     assert_eq!(syncs.load(Ordering::SeqCst), 2, "sixteen threads share one sync");
 }
 
-/// The commit delay waits only briefly for the writers of the previous group.
+/// A group commit waits for the writers of the previous group to write again, but only for a short time.
 #[test]
 fn commit_delay_does_not_wait_forever_for_previous_writers() {
     let log = open_on(Hooked::new(&MemoryStorage::new(), |call, _| {
@@ -202,9 +202,9 @@ fn entry_larger_than_a_segment_gets_a_larger_segment() {
     assert_eq!(contents(&open(&storage.after_power_loss(|| false)))[3].payload, large);
 }
 
-/// Sealing the first segment fails once, and meanwhile the second segment fills up. Recovery uses the sealed segments
-/// to find where the unsealed ones continue. So segments must be sealed in order and with all their entries, even if no
-/// fsync was requested.
+/// Sealing the first segment fails once, and meanwhile the second segment fills up. Recovery derives the first sequence
+/// of the unsealed segments from the sealed segments. So segments must be sealed in order and with all their entries,
+/// even if no fsync was requested.
 #[test]
 fn full_segments_are_sealed_in_order_with_all_their_entries() {
     let storage = MemoryStorage::new();
@@ -234,7 +234,7 @@ fn full_segments_are_sealed_in_order_with_all_their_entries() {
     assert_eq!(contents(&open(&storage.after_power_loss(|| false))), entries(1, 1, 15));
 }
 
-/// After a failed sync, no entry may be reported as durable, and all waiters must get the error.
+/// After a failed fsync, no entry may be reported as durable, and all waiters must get the error.
 #[test]
 fn failed_fsync_poisons_the_log_and_fails_all_waiters() {
     let storage = MemoryStorage::new();
@@ -316,7 +316,7 @@ fn closing_a_poisoned_log_fails_each_time() {
     }
 }
 
-/// If one callback panics, the others that wait for the same entry must still be called.
+/// If one callback panics, the other callbacks that wait for the same entry must still be called.
 #[test]
 fn panicking_callback_does_not_block_other_callbacks() {
     let log = open(&MemoryStorage::new());
@@ -366,7 +366,8 @@ fn open_log_cannot_be_opened_again() {
     assert_eq!(FramedLog::open(folder.path(), options()).unwrap().last_sequence(), 1);
 }
 
-/// A store would treat the entries as damaged records, and the log would append entries that are not records.
+/// A store would treat the entries of a standalone log as damaged records. A standalone log would append entries that a
+/// store can't parse.
 #[test]
 fn store_and_log_refuse_each_others_directories() {
     let folder = tempfile::tempdir().unwrap();

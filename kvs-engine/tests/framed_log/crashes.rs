@@ -1,4 +1,4 @@
-//! A crash at every point of a truncation or purge: the next opening must find the old log or the new one, never a
+//! Simulates a crash at every point of a truncation or purge. Recovery must find the old log or the new log, never a
 //! mixture.
 
 use std::sync::Arc;
@@ -107,8 +107,8 @@ fn crash_during_truncation_or_purge_leaves_the_old_or_the_new_log() {
     assert!(states > 500, "only {states} states");
 }
 
-/// Fails each storage call of a truncation or purge, once or permanently. After an error, the log must be the old or
-/// the new one. After success, it must be the new one.
+/// Fails each storage call of a truncation or purge, once or permanently. After an error, the log must be in its old or
+/// its new state. After success, the log must be in its new state.
 #[test]
 fn io_error_during_truncation_or_purge_leaves_the_old_or_the_new_log() {
     const EIO: i32 = 5;

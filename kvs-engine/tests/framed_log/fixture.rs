@@ -1,4 +1,4 @@
-//! Helpers for these tests: logs with small segments, and entries that identify themselves.
+//! Helpers for these tests: logs with small segments, and entries whose payloads contain their sequences.
 
 use std::sync::Arc;
 
@@ -22,8 +22,8 @@ pub(crate) fn open_on(storage: Arc<dyn Storage>) -> FramedLog {
     FramedLog::open_storage(storage, options()).expect("the log opens")
 }
 
-/// A payload of about 500 bytes, so that seven entries fill a segment. `history` distinguishes entries that get the
-/// same sequence before and after a truncation.
+/// A payload of about 500 bytes, so that seven entries fill a segment. `history` is a generation number: it
+/// distinguishes entries that get the same sequence before and after a truncation.
 pub(crate) fn payload(history: u64, number: u64) -> Vec<u8> {
     format!(r#"{{"history":{history},"number":{number},"padding":"{}"}}"#, "x".repeat(450)).into_bytes()
 }
@@ -49,7 +49,7 @@ pub(crate) fn contents(log: &FramedLog) -> Vec<Entry> {
     }
 }
 
-/// Entries of one history from a first to a last sequence.
+/// The expected entries from `first` to `last`, for the generation `history`.
 pub(crate) fn entries(history: u64, first: u64, last: u64) -> Vec<Entry> {
     (first..=last).map(|sequence| Entry { sequence, payload: payload(history, sequence) }).collect()
 }

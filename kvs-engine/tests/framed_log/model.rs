@@ -39,7 +39,8 @@ impl Model {
         self.durable = self.entries.len();
     }
 
-    /// Purges the log and adopts its new first sequence, because a purge may keep more entries than requested.
+    /// Purges the log and copies its new first sequence into the model, because a purge may keep more entries than
+    /// requested.
     fn purge(&mut self, log: &FramedLog, before: u64) {
         log.purge_before(before).expect("the disk works");
         if before >= self.next {
@@ -52,7 +53,8 @@ impl Model {
         self.durable = self.durable.saturating_sub(count);
     }
 
-    /// Checks and adopts the entries found after a crash. They must include all durable entries.
+    /// Checks the entries that were recovered after a crash, and copies them into the model. They must include all
+    /// durable entries.
     fn survive(&mut self, found: &[Entry], seed: u64) {
         assert!(self.entries.starts_with(found), "seed {seed}: found an entry that was never written");
         assert!(

@@ -112,11 +112,11 @@ fn truncation_does_not_copy_a_damaged_entry() {
     assert_eq!(contents(&log), entries(1, 1, 3));
 }
 
-/// Readers run continuously while the log is repeatedly truncated and refilled; each refill is a new history. All
-/// entries of one read must come from one state of the log.
+/// Readers run continuously while the log is repeatedly truncated and refilled. Each refill uses a new `history`
+/// number. All entries of one read must come from one state of the log.
 #[test]
 fn read_sees_a_consistent_state_during_truncations() {
-    /// The last sequence that the truncation before `history` keeps. It varies between 20 and 42.
+    /// The last sequence that the log keeps when it is truncated for refill number `history`: between 20 and 42.
     fn kept(history: u64) -> u64 {
         20 + history * 7 % 23
     }

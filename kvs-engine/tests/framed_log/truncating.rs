@@ -41,7 +41,8 @@ fn log_can_be_truncated_at_any_entry_and_appended_to() {
     }
 }
 
-/// A segment may have the maximum size already. If a truncation made it longer, the log could not be opened again.
+/// A segment may have the maximum size already. If a truncation made the segment longer, the log could not be opened
+/// again.
 #[test]
 fn truncation_never_lengthens_a_segment() {
     let storage = MemoryStorage::new();
@@ -84,8 +85,8 @@ fn truncation_skips_file_names_that_are_taken() {
     }
 }
 
-/// The background thread commits when no caller waits. After a truncation, it must not count queued records with the
-/// old sequences.
+/// If no caller blocks on an entry, the background thread commits it. After a truncation, that thread must use the new
+/// sequences to detect queued entries.
 #[test]
 fn background_commits_continue_after_truncation() {
     let log = open(&MemoryStorage::new());
@@ -152,8 +153,8 @@ fn truncation_past_the_end_is_a_no_op_and_before_the_start_is_refused() {
     assert_eq!((log.first_sequence(), log.last_sequence()), (first, first - 1));
 }
 
-/// Callers that wait for a removed entry must be notified before the truncation, and not again for the entry that
-/// replaces it.
+/// If a truncation removes an entry, the entry's callbacks must run before the truncation. They must not run again for
+/// a new entry with the same sequence.
 #[test]
 fn truncation_waits_for_pending_callbacks() {
     let storage = MemoryStorage::new();
@@ -306,7 +307,7 @@ fn an_empty_log_keeps_its_next_sequence() {
     assert_eq!(contents(&log), []);
 }
 
-/// A snapshot from another node is ahead of the log, which must continue after the snapshot.
+/// A Raft snapshot from another node can be ahead of the log. The log must then continue after the snapshot.
 #[test]
 fn purge_past_the_end_restarts_the_log_at_that_sequence() {
     let storage = MemoryStorage::new();
@@ -325,7 +326,8 @@ fn purge_past_the_end_restarts_the_log_at_that_sequence() {
     }
 }
 
-/// A skipped sequence never gets an entry. Without a notification, its waiters would block until the log is closed.
+/// A purge past the end skips sequences, which never get an entry. Without a notification, callers that wait for these
+/// sequences would block until the log is closed.
 #[test]
 fn purge_wakes_waiters_for_purged_sequences() {
     let log = open(&MemoryStorage::new());
@@ -351,7 +353,7 @@ fn purge_to_an_unreachable_sequence_is_refused() {
     }
 }
 
-/// A purge needs a few hundred bytes for its manifest. It must work on a full disk, and so must a truncation.
+/// A purge needs a few hundred bytes for its manifest. Purges and truncations must still work on a full disk.
 #[test]
 fn reads_truncation_and_purge_work_on_a_full_disk() {
     let storage = MemoryStorage::new();

@@ -66,8 +66,8 @@ enum Holder {
     BeingCompacted,
 }
 
-/// The value is in a segment whose records are nearly all live, so that segment is not compacted. The removal is in a
-/// segment that is compacted.
+/// The key's old value is in a segment that is not compacted, because nearly all its records are live. The key's
+/// removal record is in a segment that is compacted.
 #[test]
 fn removal_is_kept_while_an_older_segment_holds_the_value() {
     for holder in [Holder::Appended, Holder::Compacted, Holder::BeingCompacted] {
@@ -135,8 +135,8 @@ fn wait_for_compaction(store: &KvStore) {
     wait_until("a compaction ends", || store.stats().compactions > 0 && !store.stats().compacting);
 }
 
-/// The old values are in a sealed segment. The new ones are acknowledged, but not synced because of the policy. A
-/// compaction may drop the old ones only after it has made the new ones durable.
+/// The old values are in a sealed segment. The new values are acknowledged, but `SyncPolicy::Os` does not fsync them. A
+/// compaction may drop the old values only after it has made the new values durable.
 #[test]
 fn compaction_makes_new_values_durable_before_dropping_old_ones() {
     let storage = MemoryStorage::new();
@@ -147,7 +147,7 @@ fn compaction_makes_new_values_durable_before_dropping_old_ones() {
         store.set(format!("key-{key}"), "old".repeat(120)).unwrap();
     }
     store.flush().unwrap();
-    // Sealing a segment syncs everything, so wait for it before writing the new values.
+    // Sealing a segment fsyncs all writes, so wait until the segment is sealed before writing the new values.
     let manifest = || String::from_utf8_lossy(&content_of(&storage, "MANIFEST")).into_owned();
     wait_until("a segment is sealed", || manifest().contains("\"sealed\":{"));
     for key in 0..20 {

@@ -1,5 +1,4 @@
-//! Crashes of the process and power losses at any moment: the next opening must find everything that was acknowledged,
-//! and nothing else.
+//! Tests process crashes and power losses at any moment. Recovery must find all acknowledged writes, and no other data.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -166,7 +165,7 @@ fn torn_tail_of_any_length_is_truncated() {
 }
 
 /// The power fails during two writes: the last record of a segment is torn, and the first record of the next segment is
-/// complete. Recovery must drop both records, and leave no bytes of the torn one after the new end of the log.
+/// complete. Recovery must drop both records, and leave no bytes of the torn record after the new end of the log.
 #[test]
 fn torn_tail_also_discards_the_next_segment() {
     // Disable checkpoints, because a checkpoint would mark both records as durable.
@@ -183,7 +182,7 @@ fn torn_tail_also_discards_the_next_segment() {
     }
     store.flush().unwrap();
     let killed = disk.after_kill();
-    // The manifest from before the first segment was sealed.
+    // Restore the manifest from before the first segment was sealed.
     replace(&killed, "MANIFEST", &manifest);
     let name = "00000001.log";
     let end = content_of(&killed, name).iter().rposition(|byte| *byte != 0).unwrap() + 1;
@@ -197,14 +196,14 @@ fn torn_tail_also_discards_the_next_segment() {
     assert_eq!((again.stats().keys, again.stats().torn_bytes), (2, 0));
 }
 
-/// The process crashes, or the power fails, before each call of an opening, for a store that was closed cleanly and for
-/// one that was not. The next opening must find everything.
+/// Simulates a process crash or a power loss before each storage call of opening a store, both after a clean shutdown
+/// and after a crash. The next recovery must find all data.
 #[test]
 fn a_crash_at_any_step_of_an_opening_loses_nothing() {
-    // The last segment is less than half full, so an opening after a clean shutdown continues in it.
+    // The last segment is less than half full, so the store appends to it again after a clean shutdown.
     const KEYS: u64 = 16;
     const EIO: i32 = 5;
-    // Without a checkpoint, whose timing would vary.
+    // Avoid checkpoints, because their timing varies between runs.
     let options = Options { checkpoint_bytes: Options::default().checkpoint_bytes, ..options() };
     let open = |disk: &MemoryStorage| KvStore::open_storage(Arc::new(disk.clone()), options.clone());
     for clean in [true, false] {

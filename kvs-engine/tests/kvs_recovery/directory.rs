@@ -8,13 +8,14 @@ use kvs_engine::{Error, KvStore, KvsEngine as _, Limits, Options};
 use crate::kvs_recovery::{contents, open, options, segments};
 use crate::support::wait_until;
 
-/// Foreign entries have the names of the next segments: a directory, and files created while the store is open.
+/// A foreign directory has the name of the first segment. Foreign files with the names of later segments appear while
+/// the store is open.
 #[test]
 fn file_names_that_are_taken_are_skipped() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::create_dir(folder.path().join("00000001.log")).unwrap();
     let store = KvStore::open_with(folder.path(), options()).unwrap();
-    // The opening creates two segments.
+    // Opening the store creates two segments, so use higher numbers.
     let theirs: Vec<_> = (6..12).map(|number| folder.path().join(format!("{number:08}.log"))).collect();
     theirs.iter().for_each(|path| std::fs::write(path, "theirs").unwrap());
     for round in 0..3 {
@@ -27,7 +28,7 @@ fn file_names_that_are_taken_are_skipped() {
     assert_eq!(KvStore::open_with(folder.path(), options()).unwrap().stats().keys, 10);
 }
 
-/// The ballast file has no data: if it can't be opened, it must be replaced.
+/// The ballast file holds no data, so the store must replace a ballast file that it can't open.
 #[test]
 fn dangling_ballast_symlink_does_not_block_writes() {
     let folder = tempfile::tempdir().unwrap();
@@ -77,7 +78,7 @@ fn a_missing_file_is_corruption() {
     let error = open(&disk).unwrap_err();
     assert!(matches!(error, Error::Corruption { .. }), "the directory must not open as an empty store: {error}");
     // In a new directory, another program's file can't be distinguished from a segment with a damaged header. So the
-    // user must decide.
+    // store refuses to open, and the user must decide what to do with the file.
     let disk = MemoryStorage::new();
     disk.create("20260131.log").unwrap().write_at(b"a note", 0).unwrap();
     let error = open(&disk).unwrap_err().to_string();

@@ -39,7 +39,6 @@ fn weaker_sync_policies_lose_only_an_unflushed_suffix() {
     }
 }
 
-/// If sixteen threads did not share syncs, there would be as many syncs as writes.
 #[test]
 fn concurrent_writers_share_fsyncs() {
     let folder = tempfile::tempdir().unwrap();

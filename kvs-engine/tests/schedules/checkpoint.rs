@@ -1,5 +1,5 @@
-//! Checkpoints during writes, removals and compactions: after a power loss at any moment, the checkpoint and the log
-//! together must have everything that was acknowledged, and nothing that was removed.
+//! Tests checkpoints during writes, removals and compactions. After a power loss at any moment, the checkpoint and the
+//! log together must contain all acknowledged writes and no removed key.
 
 use kvs_engine::KvsEngine;
 

@@ -1,4 +1,5 @@
-//! Closing a store during writes: each write must return as durable or as refused, and no caller may wait forever.
+//! Tests closing a store during writes. Each write must either become durable or be refused, and no caller may wait
+//! forever.
 
 use kvs_engine::{Completion, KvsEngine, Operation};
 

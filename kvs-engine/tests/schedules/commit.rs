@@ -1,4 +1,4 @@
-//! Group commit: which thread commits, which callers are notified, and the effect of a failed sync.
+//! Group commit: which thread commits, which callers are notified, and the effect of a failed fsync.
 
 use kvs_engine::{Error, KvsEngine};
 use shuttle::rand::{Rng, thread_rng};
@@ -44,8 +44,8 @@ fn enqueued_writes_complete_after_a_kick() {
                 store.kick();
             })
         });
-        // These threads commit their own writes. Their commits may include the enqueued writes, or fall between two of
-        // them.
+        // These threads commit their own writes. Their commits may include the enqueued writes, or fall between two
+        // enqueued writes.
         let blocking = [5, 6].map(|value| {
             let disk = disk.clone();
             go(&store, move |store| set(store, &disk, "key", value).expect("the disk works"))
@@ -140,7 +140,7 @@ fn failed_fsync_completes_all_writes_without_a_false_acknowledgement() {
             is_fatal(store.set("key", "5"));
             is_fatal(store.close());
         } else {
-            // The failing sync may be the last one, or one that only prepares the next segment.
+            // The injected fault may hit the last fsync, or an fsync that only prepares the next segment.
             is_fatal_or_fine(store.close());
         }
     });

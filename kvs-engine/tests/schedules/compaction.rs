@@ -6,7 +6,7 @@ use crate::disk::Disk;
 use crate::responses::{Responses, get, get_after_power_loss, set};
 use crate::{go, join, open, start_late, try_schedules};
 
-/// A store in which `key` and `other` have an older value as well, so that there is something to compact.
+/// A store in which `key` and `other` were each overwritten once, so that a compaction has space to reclaim.
 fn store_with_dead_records(disk: &Disk) -> KvStore {
     let store = open(disk);
     for (key, value) in [("key", 1), ("other", 2), ("key", 3), ("other", 4)] {

@@ -1,7 +1,7 @@
-//! A directory in memory that lets the scheduler choose a thread at every call, and whose syncs can fail like those of
+//! A directory in memory that lets the scheduler choose a thread at every call, and whose fsyncs can fail like those of
 //! a disk.
 //!
-//! Invariant: data whose sync failed never becomes durable, whatever is synced later.
+//! Invariant: if an fsync fails, its data never becomes durable, even if later fsyncs succeed.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -14,7 +14,7 @@ use kvs_engine::storage::{Mapped, MemoryStorage, Storage, StorageFile};
 /// The error number of an I/O error.
 const EIO: i32 = 5;
 
-/// The directory. Clones refer to the same one.
+/// The directory. Clones refer to the same directory.
 #[derive(Clone, Default)]
 pub(crate) struct Disk {
     memory: MemoryStorage,
@@ -25,7 +25,7 @@ pub(crate) struct Disk {
 struct Faults {
     /// Number of file fsyncs that succeed before one fails.
     sync_fails_after: Option<u32>,
-    /// Files for which a sync has failed.
+    /// Files for which an fsync has failed.
     lost: BTreeSet<String>,
     /// Whether the next `set_length` fails for lack of space.
     length_fails: bool,
@@ -42,7 +42,7 @@ impl Disk {
         Self { memory: self.memory.after_power_loss(|| false), faults: Arc::default() }
     }
 
-    /// Makes one sync of a file fail, after this many successful ones.
+    /// Makes one fsync of a file fail, after this many successful ones.
     pub(crate) fn fail_sync_after(&self, syncs: u32) {
         self.faults.lock().unwrap().sync_fails_after = Some(syncs);
     }
@@ -52,7 +52,7 @@ impl Disk {
         self.faults.lock().unwrap().length_fails = true;
     }
 
-    /// Whether a sync has failed.
+    /// Whether an fsync has failed.
     pub(crate) fn has_failed(&self) -> bool {
         !self.faults.lock().unwrap().lost.is_empty()
     }
@@ -168,7 +168,7 @@ impl StorageFile for DiskFile {
     fn set_length(&self, bytes: u64) -> io::Result<()> {
         choose();
         if std::mem::take(&mut self.faults.lock().unwrap().length_fails) {
-            // Delay the failure, so that other threads start waiting for this one.
+            // Delay the failure, so that other threads start waiting for this thread.
             crate::start_late();
             return Err(io::ErrorKind::StorageFull.into());
         }

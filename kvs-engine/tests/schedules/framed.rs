@@ -15,7 +15,7 @@ fn open(disk: &Disk) -> FramedLog {
     FramedLog::open_storage(Arc::new(disk.clone()), options).expect("the directory is intact")
 }
 
-/// Runs a job on a thread of the model.
+/// Runs a job on a thread that the Shuttle scheduler controls.
 fn go(log: &FramedLog, job: impl FnOnce(&FramedLog) + Send + 'static) -> JoinHandle<()> {
     let log = log.clone();
     thread::spawn(move || job(&log))

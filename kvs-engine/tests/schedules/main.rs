@@ -31,16 +31,17 @@ use disk::Disk;
 const SCHEDULES: usize = 1_000;
 /// Number of schedules for each scenario with `KVS_TORTURE=full`: more than a million in total.
 const TORTURE_SCHEDULES: usize = 100_000;
-/// Number of preemptions by the PCT scheduler. Most concurrency bugs need one or two.
+/// Number of preemptions by Shuttle's PCT (probabilistic concurrency testing) scheduler. Most concurrency bugs need one
+/// or two.
 const PREEMPTIONS: usize = 3;
 /// Maximum delay of a thread's start, in scheduling points: about the length of a compaction.
 const LATEST_START: u32 = 300;
-/// The stack size of a thread in the model, in bytes. The model's default is too small for a parser.
+/// The stack size of a Shuttle thread, in bytes. Shuttle's default is too small for a parser.
 const STACK_BYTES: usize = 256 * 1024;
 /// The smallest segment size of the engine, in bytes.
 const SMALL_SEGMENT_BYTES: u64 = 4 * 1024;
 
-/// Runs a scenario under many schedules: one half random, the other half with few preemptions.
+/// Runs a scenario under many schedules: half of them are random, and the other half have few preemptions.
 fn try_schedules(scenario: impl Fn() + Copy + Send + Sync + 'static) {
     let torture = std::env::var("KVS_TORTURE").is_ok_and(|level| level == "full");
     let count = if torture { TORTURE_SCHEDULES } else { SCHEDULES };
@@ -56,7 +57,7 @@ fn open(disk: &Disk) -> KvStore {
     open_with(disk, u64::MAX)
 }
 
-/// As [`open`], but writes a checkpoint after each `checkpoint_bytes` of log growth and at the close.
+/// Like [`open`], but writes a checkpoint after each `checkpoint_bytes` of log growth and at the close.
 fn open_with(disk: &Disk, checkpoint_bytes: u64) -> KvStore {
     let segment_bytes = SMALL_SEGMENT_BYTES;
     let options =
@@ -64,14 +65,14 @@ fn open_with(disk: &Disk, checkpoint_bytes: u64) -> KvStore {
     KvStore::open_storage(Arc::new(disk.clone()), options).expect("the directory is intact")
 }
 
-/// Runs a job on a thread of the model.
+/// Runs a job on a thread that the Shuttle scheduler controls.
 fn go(store: &KvStore, job: impl FnOnce(&KvStore) + Send + 'static) -> JoinHandle<()> {
     let store = store.clone();
     thread::spawn(move || job(&store))
 }
 
 /// Delays this thread by a random number of scheduling points. Otherwise, a short thread would nearly always finish
-/// before a long one reaches the point where they can conflict.
+/// before a long thread reaches the point where they can conflict.
 fn start_late() {
     for _ in 0..thread_rng().gen_range(0..LATEST_START) {
         thread::sleep(Duration::ZERO);

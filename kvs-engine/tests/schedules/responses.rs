@@ -1,6 +1,6 @@
-//! Checks every result of a write against the disk at the moment when it is delivered.
+//! Checks the result of each write against the disk at the moment when the result is delivered.
 //!
-//! Invariants: each write returns one result, and success only after the disk has the record.
+//! Invariants: each write returns one result, and a write succeeds only after its record is durable.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -64,7 +64,7 @@ impl Complete for Responses {
     }
 }
 
-/// Writes a unique value and waits; returns whether it was acknowledged.
+/// Writes a unique value and waits for the result. Asserts that an acknowledged value is durable.
 pub(crate) fn set(store: &KvStore, disk: &Disk, key: &str, value: u64) -> Result<()> {
     store.set(key, value.to_string()).inspect(|()| {
         assert!(is_durable(disk, value), "write {value} was acknowledged before it was durable");
@@ -79,7 +79,7 @@ pub(crate) fn get(store: &KvStore, disk: &Disk, key: &str) -> Option<u64> {
     Some(value)
 }
 
-/// Whether the disk has the value, in the form of a write or of a compaction.
+/// Whether the value is durable, either in an appended record or in a compacted record.
 fn is_durable(disk: &Disk, value: u64) -> bool {
     disk.is_durable(&format!(r#""value":"{value}"}}"#)) || disk.is_durable(&format!(r#"","{value}"]"#))
 }

@@ -1,4 +1,5 @@
-//! Tests segment rotation: writers that fill a segment get the next one, and a close wakes writers that wait for it.
+//! Tests segment rotation: writers that fill a segment get the next segment, and a close wakes the writers that wait
+//! for a segment.
 
 use kvs_engine::KvsEngine;
 
@@ -81,7 +82,7 @@ fn postponed_seal_does_not_block_writers() {
             })
         });
         join(writers);
-        // If no segment was sealed earlier, the injected fault makes the close fail.
+        // Ignore the result: if no segment was sealed earlier, the injected fault makes the close fail.
         let _ = store.close();
     });
 }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use kvs_engine::storage::{Mapped, MemoryStorage, Storage, StorageFile};
 
-/// Called with the names of the call and the file before each call that changes or syncs something. May block or return
-/// an error.
+/// Called before each storage call that changes or fsyncs data, with the name of the call and the name of the file. May
+/// block or return an error.
 type Hook = dyn Fn(&str, &str) -> io::Result<()> + Send + Sync;
 
 /// A directory in memory with a hook before each call.

@@ -43,7 +43,8 @@ impl Random {
         usize::try_from(self.below(length as u64)).expect("the index is less than the length")
     }
 
-    /// Text of up to `longest_bytes` bytes, with spaces and with characters that have a single bit set.
+    /// Random text of up to `longest_bytes` bytes. It includes spaces and `@`, which one bit flip turns into a zero
+    /// byte.
     pub(crate) fn text(&mut self, longest_bytes: u64) -> String {
         const CHARACTERS: &[u8] = b"abcdefgh 01234567@ABC  ";
         let length = self.below(longest_bytes + 1);
@@ -86,7 +87,7 @@ pub(crate) fn wait_until(what: &str, condition: impl FnMut() -> bool) {
     wait_within(TIMEOUT, what, condition);
 }
 
-/// As [`wait_until`], for events that take longer on a real disk.
+/// Like [`wait_until`], but for events that take longer on a real disk.
 pub(crate) fn wait_within(timeout: Duration, what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + timeout;
     while !condition() {

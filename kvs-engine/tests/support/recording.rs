@@ -1,8 +1,9 @@
 //! [`Recording`] is a storage that records every call that changes or fsyncs a file, together with the requests and
 //! acknowledgements of writers. [`Player`] replays the calls up to any point.
 //!
-//! Invariants: notes are in the order in which the calls took effect. A request is recorded before it is submitted, and
-//! an acknowledgement after it is delivered. So each point shows which writes were certainly acknowledged.
+//! Invariants: the recorded events (notes) are in the order in which the calls took effect. A request is recorded
+//! before it is submitted, and an acknowledgement after it is delivered. So each point shows which writes were
+//! certainly acknowledged.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -180,7 +181,7 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    /// Whether the found state is the acknowledged one, either without or with all of the pending changes.
+    /// Whether `found` equals the acknowledged state, with either all or none of the pending changes applied.
     fn allows(&self, found: &Model) -> bool {
         if *found == self.acknowledged {
             return true;
@@ -245,7 +246,8 @@ impl Player {
                 let writer = self.writers.get_mut(writer).expect("the writer has a pending request");
                 let changes = writer.asked.take().expect("the writer has a pending request");
                 apply(&mut writer.acknowledged, &changes);
-                // A result changes the guarantees, so the same directory must be checked again.
+                // An acknowledgement changes the guarantees, so the directory must be checked again although no file
+                // changed.
                 return true;
             }
         }

@@ -1,4 +1,4 @@
-//! A directory in memory whose syncs take some time, like those of a disk, so that tests can observe data that is
+//! A directory in memory whose fsyncs take some time, like those of a disk, so that tests can observe data that is
 //! written but not durable.
 
 use std::io;
@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use kvs_engine::storage::{Mapped, MemoryStorage, Storage, StorageFile};
 
-/// How long a sync takes: many times as long as an operation in memory.
+/// How long an fsync takes: many times as long as an operation in memory.
 const SYNC: Duration = Duration::from_micros(300);
 
-/// A directory with slow syncs.
+/// A directory with slow fsyncs.
 pub(crate) struct Slow(pub(crate) MemoryStorage);
 
 struct SlowFile(Arc<dyn StorageFile>);

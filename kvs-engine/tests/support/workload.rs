@@ -69,7 +69,7 @@ pub(crate) fn changes(writer: usize, random: &mut Random, model: &Model) -> Vec<
     }
 }
 
-/// Applies changes to a store. Several changes form a batch or a transaction.
+/// Applies changes to a store. If there are several changes, they are applied as one batch or one transaction.
 pub(crate) fn ask(store: &KvStore, changes: &[Change]) -> kvs_engine::Result<()> {
     let expires = |(_, value): &Change| value.as_ref().is_some_and(|value| value.starts_with(EXPIRING));
     let is_transaction = || changes.iter().any(expires) || changes[0].0 < changes[1].0;
@@ -114,7 +114,7 @@ pub(crate) fn apply(model: &mut Model, changes: &[Change]) {
     }
 }
 
-/// All contents of a store whose keys belong to this many writers.
+/// Reads all keys of the first `writers` writers, and returns the existing keys with their values.
 pub(crate) fn contents(store: &KvStore, writers: usize) -> kvs_engine::Result<Model> {
     let mut found = Model::new();
     for key in (0..writers).flat_map(keys_of) {

@@ -36,7 +36,7 @@ struct World {
     /// The process of the running task.
     current: Option<Arc<Process>>,
     listeners: BTreeMap<String, mpsc::UnboundedSender<Stream>>,
-    /// Packets from the first address to the second one are lost.
+    /// Pairs of addresses. Packets from the first address to the second address are dropped.
     cuts: BTreeSet<(String, String)>,
     has_panicked: bool,
 }
@@ -45,7 +45,7 @@ thread_local! {
     static WORLD: RefCell<World> = RefCell::default();
 }
 
-/// Runs a test in a new world. Fails if a task panics.
+/// Runs a test in a new simulated environment (`World`). Fails if a task panics.
 pub(crate) fn simulate<T>(seed: u64, test: impl Future<Output = T>) -> T {
     WORLD.set(World { random: seed, ..World::default() });
     let result = SimRuntime::with_seed(seed).block_on(test);
@@ -59,7 +59,7 @@ pub(crate) struct Process {
     address: String,
     /// The directory with a copy of the store as of its last fsync.
     pub(crate) synced_store: PathBuf,
-    /// The last sequence of the log whose fsync was reported.
+    /// The last log sequence that was reported as durable.
     pub(crate) synced_sequence: AtomicU64,
     tasks: Mutex<Vec<AbortHandle>>,
     /// The wakers of the suspended tasks; `None` unless the process is paused.
@@ -262,7 +262,7 @@ pub(crate) async fn connect(address: &str, time_limit: Option<Duration>) -> io::
     if !is_accepted {
         return Err(io::ErrorKind::ConnectionRefused.into());
     }
-    // The network belongs to no process. When one direction ends, the connection is reset.
+    // This task belongs to no process, so it survives a kill. When one direction ends, the connection is reset.
     drop(SimRuntime::spawn(async move {
         let ((from_client, to_client), (from_server, to_server)) = (split(near), split(far));
         tokio::select! {

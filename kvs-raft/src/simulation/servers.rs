@@ -30,7 +30,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 struct Server {
     process: Arc<Process>,
     node: Arc<Node>,
-    /// The directory of its store when it started.
+    /// The directory of the member's store when the server started.
     first_store: Option<String>,
     stopped: Arc<Notify>,
 }
@@ -104,7 +104,7 @@ impl Servers {
         self.kill(machine).await;
     }
 
-    /// Kills a server. Its machine keeps everything that it has written.
+    /// Kills a server. All data that the server has written survives, even without an fsync.
     pub(super) async fn kill(&self, machine: usize) {
         self.end(machine, |_| ()).await;
     }
@@ -182,7 +182,6 @@ impl Servers {
         leaders.max().map(|(_, machine)| machine)
     }
 
-    /// Whether all listed members are ready.
     pub(super) fn are_ready(&self) -> bool {
         self.listed_nodes().all(|node| node.frontend.is_ready(&node.raft.metrics().borrow_watched()))
     }
