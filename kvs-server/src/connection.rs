@@ -175,7 +175,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
 
     /// Whether the connection has no work until more input arrives: all responses are sent and all input is decoded.
     fn is_idle(&self) -> bool {
-        let needs_pass = self.buffers.writer.is_turn_over() || self.buffers.is_pool_full();
+        let needs_pass = self.buffers.writer.is_turn_over() || self.buffers.is_memory_short();
         let is_closing = self.intake.close_reason().is_some() || self.client.session.is_locked_out();
         !(self.buffers.owes_responses() || self.buffers.reader.pending_bytes() > 0 || needs_pass || is_closing)
     }

@@ -93,8 +93,8 @@ pub const CONNECTION_ALLOWANCE_BYTES: usize = 16 * 1024;
 /// Memory that all connections together may use beyond their allowances, in bytes. This memory is called the *bytes in
 /// flight*. The value is a quarter of a small pod's memory.
 pub const MIN_IN_FLIGHT_BYTES: usize = 64 * 1024 * 1024;
-/// Reservations up to this size, in bytes, are accepted up to a quarter above the limit of bytes in flight. So small
-/// requests run even if a few clients that read nothing have used up the memory.
+/// Reservations up to this size, in bytes, may exceed the limit of bytes in flight by a quarter. So small requests run
+/// even if a few clients that read nothing have used up the memory.
 pub const SMALL_SHARE_BYTES: usize = 64 * 1024;
 /// The limit of bytes in flight must be large enough for this many requests of the maximum size.
 const IN_FLIGHT_FRAMES: usize = 2;
@@ -106,7 +106,7 @@ pub const FRAME_DEADLINE: Duration = Duration::from_secs(10);
 /// time is long, because some programs send a pipeline, do something else for a while, and then read.
 pub const WRITE_DEADLINE: Duration = Duration::from_secs(300);
 /// The shorter write deadline under memory pressure. It applies to a client that has reached [`UNREAD_SHARE`]. While
-/// the memory pool is full, it also applies to every client that uses memory from the pool.
+/// the memory pool is nearly full, it also applies to every client that uses memory from the pool.
 pub const UNTAKEN_DEADLINE: Duration = Duration::from_secs(10);
 /// How often a connection with unread responses checks how many bytes are in flight.
 pub const UNTAKEN_RETRY: Duration = Duration::from_secs(1);

@@ -1,9 +1,6 @@
 //! Limits the total memory of all connections with a `MemoryPool`. A `MemoryReservation` is the share of one
 //! connection.
 //!
-//! The pool has one threshold: it is *full* when the reservations reach the limit. A full pool refuses large items. Each
-//! connection then has one request at a time and keeps no spare buffers, and clients have less time to read responses.
-//!
 //! Invariants: the pool counts the sum of all reservations; a reservation returns its bytes when it is dropped.
 
 use std::sync::Arc;
@@ -42,16 +39,23 @@ impl MemoryPool {
         self.limit_bytes.load(Ordering::Relaxed)
     }
 
+    /// Whether the pool is nearly used up. Connections then keep no spare buffers, and clients have less time to read
+    /// responses.
+    pub(crate) fn is_short(&self) -> bool {
+        self.used_bytes() >= self.limit_bytes() / 8 * 7
+    }
+
+    /// Whether the pool is used up. Each connection then has one request at a time.
     pub(crate) fn is_full(&self) -> bool {
         self.used_bytes() >= self.limit_bytes()
     }
 
-    /// Reserves memory for an item of `item_bytes`. A full pool still accepts small items, because otherwise a few
-    /// clients that read nothing would block all others. No item may exceed the limit by more than a quarter.
+    /// Reserves memory for an item of `item_bytes`, if there is room. Small items may exceed the limit by a quarter:
+    /// otherwise a few clients that read nothing would block all others.
     fn try_take(&self, bytes: usize, item_bytes: usize) -> bool {
-        let (limit_bytes, used_bytes) = (self.limit_bytes(), self.used.fetch_add(bytes, Ordering::Relaxed));
-        let is_accepted = used_bytes < limit_bytes || item_bytes <= SMALL_SHARE_BYTES;
-        let has_room = is_accepted && used_bytes + bytes <= limit_bytes + limit_bytes / 4;
+        let limit_bytes = self.limit_bytes();
+        let max_bytes = if item_bytes <= SMALL_SHARE_BYTES { limit_bytes + limit_bytes / 4 } else { limit_bytes };
+        let has_room = self.used.fetch_add(bytes, Ordering::Relaxed) + bytes <= max_bytes;
         if !has_room {
             self.used.fetch_sub(bytes, Ordering::Relaxed);
         }
@@ -133,12 +137,7 @@ mod tests {
         assert!(!small.try_set(2 * SMALL_SHARE_BYTES, 2 * SMALL_SHARE_BYTES), "the pool is full");
         assert!(small.try_set(2 * SMALL_SHARE_BYTES, SMALL_SHARE_BYTES), "a small item may exceed the limit");
         large.set(0);
-        assert!(!pool.is_full() && small.try_set(all_bytes / 2, all_bytes / 2));
-        assert!(!large.try_set(all_bytes, all_bytes), "no item may exceed the limit by more than a quarter");
-        assert!(
-            large.try_set(all_bytes * 2 / 3, all_bytes * 2 / 3) && pool.is_full(),
-            "the last large item fills the pool"
-        );
+        assert!(!pool.is_short() && small.try_set(all_bytes / 2, all_bytes / 2));
         drop((small, large));
         assert_eq!(pool.used_bytes(), 0);
     }

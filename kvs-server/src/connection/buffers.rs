@@ -54,15 +54,15 @@ impl Buffers {
         self.memory.set(self.used_bytes());
     }
 
-    /// Whether the memory pool of all connections is used up.
-    pub(super) fn is_pool_full(&self) -> bool {
-        self.memory.pool().is_full()
+    /// Whether the memory pool of all connections is nearly used up.
+    pub(super) fn is_memory_short(&self) -> bool {
+        self.memory.pool().is_short()
     }
 
     /// Maximum size of unread responses, in bytes. The maximum is higher for a client that sends all requests before it
     /// reads: otherwise client and server would wait for each other.
     pub(super) fn max_output_bytes(&self) -> usize {
-        let is_still_sending = self.reader.is_full() && !self.is_pool_full();
+        let is_still_sending = self.reader.is_full() && !self.is_memory_short();
         if is_still_sending { self.client.limits.unread_bytes() } else { self.client.limits.output_bytes }
     }
 
@@ -73,7 +73,7 @@ impl Buffers {
     /// Whether another request may be accepted. A client that has not authenticated must read each response before its
     /// next request is accepted. The same rule applies to all clients while the memory pool is full.
     pub(super) fn may_accept_request(&self) -> bool {
-        let is_limited = self.client.session.is_unauthenticated() || self.is_pool_full();
+        let is_limited = self.client.session.is_unauthenticated() || self.memory.pool().is_full();
         let max_requests = if is_limited { 1 } else { self.client.limits.pipeline_requests };
         let must_read = is_limited && !self.writer.output.is_empty();
         let follows_backup = self.writer.is_sending_backup() || self.pipeline.ends_with_backup();
@@ -91,8 +91,8 @@ impl Buffers {
     }
 
     /// Frees spare buffers and discards a large queued transaction, if other connections need the memory.
-    pub(super) fn shrink_if_pool_is_full(&mut self) {
-        if self.is_pool_full() {
+    pub(super) fn shrink_if_memory_is_short(&mut self) {
+        if self.is_memory_short() {
             self.reader.buffer().shrink_fully();
             self.reader.abandon_large_transaction();
             self.writer.output.shrink();
@@ -107,7 +107,7 @@ impl Buffers {
     /// Frees the spare memory of an idle connection.
     pub(super) fn trim(&mut self) {
         self.reader.buffer().shrink_fully();
-        if self.is_pool_full() {
+        if self.is_memory_short() {
             self.reader.abandon_large_transaction();
         }
         self.writer.output.trim();

@@ -72,7 +72,7 @@ impl Deadlines {
         let deadline = has_deadline.then(|| self.next(intake, buffers).0);
         // The use of the memory pool can change without waking this connection, so the connection checks the pool
         // periodically.
-        let depends_on_pool = is_unread && (buffers.memory.is_beyond_allowance() || buffers.is_pool_full());
+        let depends_on_pool = is_unread && (buffers.memory.is_beyond_allowance() || buffers.is_memory_short());
         let check_pool_at = depends_on_pool.then(|| clock::now() + UNTAKEN_RETRY);
         let retry_read_at = intake.starved_since().map(|_| clock::now() + IN_FLIGHT_RETRY);
         // The timer is reset only if the new deadline is earlier. Resetting it for each request would cost more than an

@@ -17,7 +17,7 @@ pub(super) fn answer_gets(client: &Client, buffers: &mut Buffers, now: Instant) 
     let may_begin = client.shared.pool.is_inline()
         && buffers.pipeline.are_all_waiting()
         && buffers.output_room_bytes() > 0
-        && !buffers.is_pool_full();
+        && !buffers.is_memory_short();
     if !may_begin || buffers.pipeline.plain_gets(0).next().is_none() {
         return true;
     }

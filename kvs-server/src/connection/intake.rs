@@ -108,7 +108,7 @@ impl Intake {
                 && !buffers.writer.output.is_empty()
                 && !self.client.session.is_unauthenticated()
                 && !buffers.reader.is_full()
-                && !buffers.is_pool_full();
+                && !buffers.is_memory_short();
             if !reads_ahead {
                 return Input::Pause;
             }
@@ -147,7 +147,7 @@ impl Intake {
             }
             return false;
         }
-        buffers.shrink_if_pool_is_full();
+        buffers.shrink_if_memory_is_short();
         self.client.shared.handler.commit_if_due(|| now);
         let has_more = self.decode(buffers, now);
         buffers.reader.buffer().shrink();

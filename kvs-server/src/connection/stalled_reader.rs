@@ -11,7 +11,7 @@ use crate::limits::UNTAKEN_DEADLINE;
 
 /// How long the client may take to read responses. The time is shorter while other clients need the memory.
 pub(super) fn write_deadline(client: &Client, buffers: &Buffers) -> Duration {
-    let blocks_others = buffers.memory.is_beyond_allowance() && buffers.is_pool_full();
+    let blocks_others = buffers.memory.is_beyond_allowance() && buffers.is_memory_short();
     if blocks_others { client.limits.write_deadline.min(UNTAKEN_DEADLINE) } else { client.limits.write_deadline }
 }
 

@@ -164,8 +164,8 @@ async fn a_client_may_write_a_whole_pipeline_before_it_reads() {
     const MIB: usize = 1024 * 1024;
     let engine = MemoryEngine::new();
     engine.set("k", "v".repeat(1_000)).unwrap();
-    // In the second round, other connections fill the memory pool at first, so that nothing is read ahead.
-    for others_bytes in [0, 17 * MIB] {
+    // In the second round, other connections use so much memory at first that nothing is read ahead.
+    for others_bytes in [0, 14 * MIB] {
         let limits = Limits { in_flight_bytes: 16 * MIB, ..Limits::for_values(1_000) };
         let server = server_of(engine.clone(), limits, None);
         let mut others = MemoryReservation::new(Arc::clone(&server.0.memory));
