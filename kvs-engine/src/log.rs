@@ -168,8 +168,7 @@ impl<W: Waiter> Log<W> {
         self.checked(self.segments.replace(inputs, output))
     }
 
-    /// Runs `attempt`. If there is no space for it, releases the ballast and runs it once more. The argument of
-    /// `attempt` is `true` for the second run.
+    /// Runs `attempt`. If the disk is full, releases the ballast and runs `attempt` again, with the argument `true`.
     pub(crate) fn with_ballast<T>(&self, attempt: impl Fn(bool) -> Result<T>) -> Result<T> {
         match attempt(false) {
             Err(Error::NoSpace) => {

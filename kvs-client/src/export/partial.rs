@@ -82,8 +82,8 @@ impl PartialFile {
         self.checkpoint.as_ref().map_or(Ok(()), Checkpoint::remove)
     }
 
-    /// Returns the error for a failed write. If there is no checkpoint, also deletes the file, because it can't be
-    /// resumed and the disk may be full.
+    /// Returns the error for a failed write. An export without a checkpoint can't be resumed, so its file is deleted
+    /// to free the space.
     fn failed(&self, error: &io::Error) -> Error {
         if self.checkpoint.is_none() {
             let _ = fs::remove_file(&self.partial);

@@ -126,7 +126,7 @@ impl KvStore {
     /// ```
     ///
     /// # Errors
-    /// As [`open_with`](Self::open_with); [`Error::WrongFolder`] also if there is no store.
+    /// The errors of [`open_with`](Self::open_with), and [`Error::WrongFolder`] if the directory has no store.
     pub fn open_to_read(dir: impl AsRef<Path>, options: Options) -> Result<Self> {
         Self::open_storage_to_read(Arc::new(existing(dir.as_ref())?), options)
     }

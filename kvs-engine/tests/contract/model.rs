@@ -149,7 +149,7 @@ fn apply_one(map: &mut Map, now: u64, operation: Operation) -> Option<Outcome> {
     Some(Outcome::Done)
 }
 
-/// Like [`apply`], but for the operations that [`update`] generates.
+/// Applies an operation that [`update`] generated to the model.
 fn apply_update(map: &mut Map, key: Vec<u8>, action: Action) -> Option<Outcome> {
     let old = map.get(&key).cloned();
     let (value, expires_at) = old.clone().unwrap_or_default();

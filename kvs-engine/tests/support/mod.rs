@@ -87,7 +87,7 @@ pub(crate) fn wait_until(what: &str, condition: impl FnMut() -> bool) {
     wait_within(TIMEOUT, what, condition);
 }
 
-/// Like [`wait_until`], but for events that take longer on a real disk.
+/// Waits at most `timeout` until a condition is true. Use it for events that take long on a real disk.
 pub(crate) fn wait_within(timeout: Duration, what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + timeout;
     while !condition() {

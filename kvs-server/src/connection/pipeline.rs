@@ -24,7 +24,7 @@ const SPARE_REQUESTS: usize = 32;
 pub(super) struct Pipeline {
     pub(super) waiting: WaitingRequests,
     pub(super) responses: Arc<ResponseQueue>,
-    /// The operation and the arrival time of the first request that a job has borrowed; `None` if there is no job.
+    /// Set while a job has borrowed the waiting requests: the operation and the arrival time of the first of them.
     lent: Option<(OperationName, Instant)>,
     /// The number of pending requests in both queues and in the job.
     len: usize,

@@ -34,7 +34,7 @@ pub(super) struct Core {
     _lock: Box<dyn Send + Sync>,
 }
 
-/// Refuses a payload that can't be manifest as one line of the log.
+/// Refuses a payload that can't be stored as one line of the log.
 fn check(payload: &[u8], limit_bytes: usize) -> Result<()> {
     limits::check("payload", payload.len(), limit_bytes)?;
     if payload.is_empty() {

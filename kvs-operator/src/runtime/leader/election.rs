@@ -62,8 +62,8 @@ pub struct Election {
     identity: String,
     /// The last received Lease; `None` if it did not exist or was never read.
     known: Option<Known>,
-    /// Whether `known` is current, as far as known. After a conflict or a lost response to a write, the Lease must be
-    /// read again before the next write.
+    /// Whether a write may be based on `known`. After a conflict or a lost response to a write, the Lease must be read
+    /// again first.
     is_current: bool,
     /// The time at which this process sent its last confirmed write as the holder.
     confirmed: Option<Instant>,
