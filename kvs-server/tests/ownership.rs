@@ -184,6 +184,9 @@ fn files_that_root_writes_belong_to_the_owner_of_the_data_directory() {
         for (path, found) in created.iter().filter_map(|path| Some((path, path.symlink_metadata().ok()?))) {
             assert_eq!((found.uid(), found.gid()), SERVICE, "{engine} server: {}", path.display());
         }
+        if engine == "kvs" {
+            assert_service_owns(&data, "kvs server");
+        }
     }
 }
 
