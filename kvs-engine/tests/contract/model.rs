@@ -161,7 +161,8 @@ fn apply_update(map: &mut Map, key: Vec<u8>, action: Action) -> Option<Outcome> 
         Action::Remove => Some(Outcome::Stored(map.remove(&key).is_some())),
         Action::Add { by } => {
             let text = if old.is_some() { String::from_utf8(value).ok()? } else { "0".to_owned() };
-            let number: i64 = text.parse().ok()?;
+            // As in Redis, texts such as `00`, `+1` and `-0` are not integers.
+            let number = text.parse::<i64>().ok().filter(|number| number.to_string() == text)?;
             map.insert(key, ((number + by).to_string().into_bytes(), expires_at));
             Some(Outcome::Number(number + by))
         }
