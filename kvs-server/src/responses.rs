@@ -8,6 +8,7 @@
 //! * values beyond the connection's allowance are kept only if the memory pool has room for them.
 
 pub(crate) mod activity;
+mod atomic_instant;
 pub(crate) mod commit_groups;
 pub(crate) mod pending;
 pub(crate) mod reply;
@@ -28,7 +29,7 @@ use crate::memory::{MemoryPool, MemoryReservation, too_many_bytes};
 use crate::operation::OperationName;
 
 use activity::ClientActivity;
-use commit_groups::{CommitGroup, CommitGroups};
+use commit_groups::{CommitGroups, CommitTimes};
 use pending::{PendingRequest, Times, WaitingRequests};
 use reply::{Reply, internal_error};
 use watched::Watched;
@@ -142,8 +143,8 @@ impl ResponseQueue {
         self.finish_after(number, reply, None);
     }
 
-    /// Completes a request. `group` is the commit group that is being completed. A second reply is ignored.
-    fn finish_after(&self, number: u64, reply: Reply, group: Option<CommitGroup>) {
+    /// Completes a request. `group` has the times of the commit group that is being completed. A second reply is ignored.
+    fn finish_after(&self, number: u64, reply: Reply, group: Option<CommitTimes>) {
         let mut state = self.lock();
         let Some((request, Progress::Running { began, value_bytes })) = state.request(number) else { return };
         let (operation, began, reserved_bytes) = (request.operation, *began, *value_bytes);
@@ -247,6 +248,6 @@ impl Complete for ResponseQueue {
         // If a panic drops the completion, the engine reports that the store is closing. That error would mislead the
         // client, so an internal error replaces it.
         let reply = if std::thread::panicking() { Reply::Refused(internal_error()) } else { Reply::Engine(result) };
-        self.finish_after(number, reply, self.commit_groups.current());
+        self.finish_after(number, reply, self.commit_groups.times());
     }
 }

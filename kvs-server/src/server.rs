@@ -10,6 +10,7 @@
 pub(crate) mod core_dumps;
 pub(crate) mod descriptors;
 pub(crate) mod health;
+mod observers;
 pub(crate) mod opening;
 mod serving;
 pub(crate) mod shared;
@@ -29,13 +30,13 @@ use crate::data_dir::DataFolder;
 use crate::error::ServerError;
 use crate::handler::write_coalescer::WriteCoalescer;
 use crate::metrics::{Labels, Metrics};
-use crate::responses::commit_groups::EngineObserver;
 use crate::settings::Settings;
 use crate::settings::reload::{Reloader, Source};
 use crate::socket::listen;
 
 use descriptors::connections_allowed;
 use health::Health;
+use observers::Observers;
 use opening::Opened;
 use serving::Bound;
 use stop::Stop;
@@ -108,11 +109,12 @@ impl Server {
         self.0.admin.as_ref().map(|admin| admin.addr)
     }
 
-    /// The observer for the engine's options. It passes the engine's events to the metrics, and wakes connections.
+    /// The observer for the engine's options. With it, the engine's events appear in the metrics, and each
+    /// connection is woken only once for a commit group.
     #[must_use]
     pub fn observer(&self) -> Arc<dyn Observer> {
-        let (commit_groups, metrics) = (Arc::clone(&self.0.commit_groups), self.0.state.metrics.engine.clone());
-        Arc::new(EngineObserver { commit_groups, metrics })
+        let metrics = Arc::new(self.0.state.metrics.engine.clone());
+        Arc::new(Observers(vec![Arc::clone(&self.0.commit_groups) as _, metrics]))
     }
 
     /// Shuts the server down on SIGTERM and SIGINT; a second signal skips the wait for pending requests. SIGHUP reloads

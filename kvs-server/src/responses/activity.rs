@@ -4,58 +4,43 @@
 //! Invariant: an update is one atomic write without a lock, so the metrics can read the times of a connection that
 //! hangs in the engine.
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// The activity of one client.
-pub(crate) struct ClientActivity {
-    connected: Instant,
-    /// When the oldest pending request was received, in microseconds after `connected`. The stored value is one higher,
-    /// because 0 means that no request is pending.
-    oldest_pending_us: AtomicU64,
-    /// When the client last sent a request that needs authentication, in seconds after `connected`. The stored value is
-    /// one higher, because 0 means that the client has sent no such request.
-    last_request_s: AtomicU64,
-}
+use super::atomic_instant::AtomicInstant;
 
-impl Default for ClientActivity {
-    fn default() -> Self {
-        Self { connected: Instant::now(), oldest_pending_us: AtomicU64::new(0), last_request_s: AtomicU64::new(0) }
-    }
+/// The activity of one client. It is created when the client connects.
+#[derive(Default)]
+pub(crate) struct ClientActivity {
+    /// When the oldest pending request was received.
+    oldest_pending: AtomicInstant,
+    /// When the client was last active. Activity counts only after the client has authenticated.
+    last_active: AtomicInstant,
 }
 
 impl ClientActivity {
     /// Sets the arrival time of the oldest pending request.
     pub(crate) fn set_oldest_pending(&self, received: Option<Instant>) {
-        let since_us = received.map_or(0, |received| {
-            let after = received.saturating_duration_since(self.connected);
-            u64::try_from(after.as_micros()).unwrap_or(u64::MAX - 1) + 1
-        });
-        self.oldest_pending_us.store(since_us, Ordering::Relaxed);
+        self.oldest_pending.set(received);
     }
 
     /// How long the client has waited for a response.
     pub(crate) fn waiting_time(&self, now: Instant) -> Duration {
-        match self.oldest_pending_us.load(Ordering::Relaxed) {
-            0 => Duration::ZERO,
-            since_us => now.saturating_duration_since(self.connected + Duration::from_micros(since_us - 1)),
-        }
+        now.saturating_duration_since(self.oldest_pending.get().unwrap_or(now))
     }
 
-    /// Records that the client is sending a request or reading a response now.
+    /// Records that the client is sending a request or reading a response.
     pub(crate) fn set_active(&self, now: Instant) {
-        self.last_request_s.store(now.saturating_duration_since(self.connected).as_secs() + 1, Ordering::Relaxed);
+        self.last_active.set(Some(now));
     }
 
     /// Whether the client has ever sent a request.
     pub(crate) fn has_sent_requests(&self) -> bool {
-        self.last_request_s.load(Ordering::Relaxed) > 0
+        self.last_active.is_some()
     }
 
-    /// How long the client has been idle, in whole seconds.
+    /// The time since the client was last active, or else since it connected.
     pub(crate) fn idle_time(&self, now: Instant) -> Duration {
-        let active = Duration::from_secs(self.last_request_s.load(Ordering::Relaxed));
-        now.saturating_duration_since(self.connected).saturating_sub(active)
+        now.saturating_duration_since(self.last_active.get().unwrap_or(self.last_active.created()))
     }
 }
 
@@ -66,7 +51,7 @@ mod tests {
     #[test]
     fn the_waiting_time_grows_until_the_response() {
         let activity = ClientActivity::default();
-        let at = |second| activity.connected + Duration::from_secs(second);
+        let at = |second| activity.oldest_pending.created() + Duration::from_secs(second);
         assert_eq!(activity.waiting_time(at(9)), Duration::ZERO);
         activity.set_oldest_pending(Some(at(0)));
         assert_eq!(

@@ -1,122 +1,84 @@
 //! Wakes each connection only once for all its requests in a commit group. The connection then writes all its responses
 //! together, and the thread that completes the group is not interrupted.
 //!
+//! The engine calls [`Observer::answers`], completes the requests of the group, and calls [`Observer::answered`].
+//! Between the two calls, wake-ups are held back, and all completed writes get the same [`CommitTimes`].
+//!
 //! Invariant: a connection whose wake-up was held back is woken when the group is complete.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use kvs_engine::Observer;
 
-/// Tracks the commit group that the engine is completing, and the connections to wake afterwards.
+use super::atomic_instant::{AtomicInstant, nanoseconds};
+
+/// The commit group that the engine is completing. The times are outside of the lock, because every request reads them.
+#[derive(Default)]
 pub(crate) struct CommitGroups {
-    opened: Instant,
-    /// How long the last fsync took, in microseconds; 0 if the last group needed none.
-    synced_us: AtomicU64,
-    /// The fsync duration of the group that is being completed, in microseconds. The stored value is one higher,
-    /// because 0 means that no group is being completed.
-    completing_us: AtomicU64,
-    /// When the completion of that group began, in microseconds after `opened`. All requests of the group share this
-    /// time, because reading the clock costs as much as taking a lock.
-    ended_us: AtomicU64,
-    /// Connections to wake when the group is complete; `None` if there is no group. The lock is held only for a push or
-    /// a swap.
+    /// Connections to wake when the group is complete; `None` between groups.
     held: Mutex<Option<Vec<Waker>>>,
+    /// When the engine began to complete the group; `None` between groups.
+    ended: AtomicInstant,
+    /// The duration of the group's fsync, in nanoseconds; 0 if the sync policy required none.
+    sync_ns: AtomicU64,
 }
 
-/// A commit group that is being completed.
+/// The times of a commit group, for the slow log.
 #[derive(Clone, Copy)]
-pub(super) struct CommitGroup {
-    /// The duration of its fsync.
+pub(super) struct CommitTimes {
+    /// The duration of the fsync.
     pub(super) sync: Duration,
-    /// When its requests were durable.
+    /// When the commit ended. All requests of the group share this time, because reading the clock costs as much as
+    /// taking a lock.
     pub(super) ended: Instant,
 }
 
-impl Default for CommitGroups {
-    fn default() -> Self {
-        Self {
-            opened: Instant::now(),
-            synced_us: AtomicU64::new(0),
-            completing_us: AtomicU64::new(0),
-            ended_us: AtomicU64::new(0),
-            held: Mutex::default(),
-        }
-    }
-}
-
 impl CommitGroups {
-    /// The group that is being completed.
-    pub(super) fn current(&self) -> Option<CommitGroup> {
-        let sync_us = self.completing_us.load(Ordering::Relaxed).checked_sub(1)?;
-        let ended = self.opened + Duration::from_micros(self.ended_us.load(Ordering::Relaxed));
-        Some(CommitGroup { sync: Duration::from_micros(sync_us), ended })
+    /// The times of the group that is being completed; `None` between groups.
+    pub(super) fn times(&self) -> Option<CommitTimes> {
+        let ended = self.ended.get()?;
+        Some(CommitTimes { sync: Duration::from_nanos(self.sync_ns.load(Ordering::Relaxed)), ended })
     }
 
-    /// Wakes a connection now, or when the current group is complete.
+    /// Wakes a connection when the group is complete, or at once between groups.
     pub(super) fn wake(&self, waker: Waker) {
-        if let Some(held) = &mut *self.lock() {
+        if let Some(held) = &mut *self.held() {
             return held.push(waker);
         }
         waker.wake();
     }
 
-    fn begin(&self) {
-        self.ended_us.store(micros(self.opened.elapsed()), Ordering::Relaxed);
-        self.completing_us.store(self.synced_us.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
-        self.lock().get_or_insert_default();
-    }
-
-    fn end(&self) {
-        self.completing_us.store(0, Ordering::Relaxed);
-        // The connections are woken after the lock is released, because this thread may run the woken task.
-        let held = self.lock().take();
-        held.into_iter().flatten().for_each(Waker::wake);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Vec<Waker>>> {
+    fn held(&self) -> MutexGuard<'_, Option<Vec<Waker>>> {
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn micros(time: Duration) -> u64 {
-    u64::try_from(time.as_micros()).unwrap_or(u64::MAX - 1)
-}
-
-/// Passes events of the engine to the connections and to the metrics.
-pub(crate) struct EngineObserver<M> {
-    pub(crate) commit_groups: Arc<CommitGroups>,
-    pub(crate) metrics: M,
-}
-
-impl<M: Observer> Observer for EngineObserver<M> {
-    fn written(&self, took: Duration, bytes: u64) {
-        self.commit_groups.synced_us.store(0, Ordering::Relaxed);
-        self.metrics.written(took, bytes);
-    }
-
-    fn synced(&self, took: Duration, records: u64, bytes: u64) {
-        self.commit_groups.synced_us.store(micros(took), Ordering::Relaxed);
-        self.metrics.synced(took, records, bytes);
+impl Observer for CommitGroups {
+    fn synced(&self, took: Duration, _records: u64, _bytes: u64) {
+        self.sync_ns.store(nanoseconds(took), Ordering::Relaxed);
     }
 
     fn answers(&self) {
-        self.commit_groups.begin();
+        self.ended.set(Some(Instant::now()));
+        // The list may exist already, because another thread may still be completing the previous group.
+        self.held().get_or_insert_default();
     }
 
     fn answered(&self) {
-        self.commit_groups.end();
-    }
-
-    fn compacted(&self, took: Duration, read_bytes: u64, written_bytes: u64) {
-        self.metrics.compacted(took, read_bytes, written_bytes);
+        self.ended.set(None);
+        self.sync_ns.store(0, Ordering::Relaxed);
+        // The connections are woken after the lock is released, because this thread may run the woken task.
+        let held = self.held().take();
+        held.into_iter().flatten().for_each(Waker::wake);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
     use std::sync::atomic::AtomicUsize;
     use std::task::Wake;
 
@@ -137,13 +99,27 @@ mod tests {
         let woken = || counting.0.load(Ordering::SeqCst);
         groups.wake(Arc::clone(&counting).into());
         assert_eq!(woken(), 1, "without a group, the wake-up is immediate");
-        groups.begin();
+        groups.answers();
         groups.wake(Arc::clone(&counting).into());
         groups.wake(Arc::clone(&counting).into());
         assert_eq!(woken(), 1);
-        groups.end();
+        groups.answered();
         assert_eq!(woken(), 3);
         groups.wake(Arc::clone(&counting).into());
         assert_eq!(woken(), 4);
+    }
+
+    #[test]
+    fn an_fsync_is_attributed_only_to_its_own_group() {
+        let groups = CommitGroups::default();
+        let sync = || groups.times().map(|times| times.sync);
+        groups.synced(Duration::from_millis(7), 1, 100);
+        assert_eq!(sync(), None);
+        groups.answers();
+        assert_eq!(sync(), Some(Duration::from_millis(7)));
+        groups.answered();
+        assert_eq!(sync(), None);
+        groups.answers();
+        assert_eq!(sync(), Some(Duration::ZERO));
     }
 }

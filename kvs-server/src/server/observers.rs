@@ -1,0 +1,31 @@
+//! Passes each event of the engine to several independent observers, because the engine's options take only one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvs_engine::Observer;
+
+/// Observers that all receive every event, in this order.
+pub(super) struct Observers(pub(super) Vec<Arc<dyn Observer>>);
+
+impl Observer for Observers {
+    fn written(&self, took: Duration, bytes: u64) {
+        self.0.iter().for_each(|observer| observer.written(took, bytes));
+    }
+
+    fn synced(&self, took: Duration, records: u64, bytes: u64) {
+        self.0.iter().for_each(|observer| observer.synced(took, records, bytes));
+    }
+
+    fn answers(&self) {
+        self.0.iter().for_each(|observer| observer.answers());
+    }
+
+    fn answered(&self) {
+        self.0.iter().for_each(|observer| observer.answered());
+    }
+
+    fn compacted(&self, took: Duration, read_bytes: u64, written_bytes: u64) {
+        self.0.iter().for_each(|observer| observer.compacted(took, read_bytes, written_bytes));
+    }
+}
