@@ -94,7 +94,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 now = clock::now();
                 turn_began = Some(now);
             }
-            if self.buffers.pipeline.responses.is_draining() {
+            if self.client.shared.connections.is_draining() {
                 self.intake.stop(CloseReason::Drain);
             }
             if self.client.session.is_locked_out() {
@@ -214,7 +214,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Whether work arrived between the last pass and the registration of the waker.
     fn has_work(&self) -> bool {
         let pipeline = &self.buffers.pipeline;
-        let must_drain = pipeline.responses.is_draining() && self.intake.close_reason().is_none();
+        let must_drain = self.client.shared.connections.is_draining() && self.intake.close_reason().is_none();
         pipeline.has_work(self.buffers.output_room_bytes() > 0, self.dispatcher.may_start_job())
             || must_drain
             || self.deadlines.has_authentication_changed()

@@ -15,7 +15,6 @@ pub(crate) mod reply;
 pub(crate) mod watched;
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use std::time::Instant;
@@ -24,13 +23,14 @@ use futures::task::AtomicWaker;
 use kvs_engine::{Complete, Completion, Error, Outcome};
 use kvs_protocol::WireError;
 
+use crate::diagnostics::slowlog::Times;
 use crate::limits::TURN_BYTES;
 use crate::memory::{MemoryPool, MemoryReservation, too_many_bytes};
 use crate::operation::OperationName;
 
 use activity::ClientActivity;
 use commit_groups::{CommitGroups, CommitTimes};
-use pending::{PendingRequest, Times, WaitingRequests};
+use pending::{PendingRequest, WaitingRequests};
 use reply::{Reply, internal_error};
 use watched::Watched;
 
@@ -41,8 +41,6 @@ pub(crate) struct ResponseQueue {
     /// No further request begins while the values in the queue exceed this size, in bytes.
     max_value_bytes: usize,
     commit_groups: Arc<CommitGroups>,
-    /// Whether the server is shutting down.
-    draining: AtomicBool,
     /// Wakes the connection while it is idle.
     connection: AtomicWaker,
     pub(crate) activity: ClientActivity,
@@ -74,7 +72,6 @@ impl ResponseQueue {
             state: Mutex::new(State { requests: VecDeque::new(), returned: None, value_bytes: 0, memory }),
             max_value_bytes: output_bytes.min(TURN_BYTES),
             commit_groups,
-            draining: AtomicBool::default(),
             connection: AtomicWaker::default(),
             activity: ClientActivity::default(),
             watched: Watched::default(),
@@ -191,16 +188,6 @@ impl ResponseQueue {
     /// Frees the spare memory of a burst of requests.
     pub(crate) fn trim(&self) {
         self.lock().requests.shrink_to_fit();
-    }
-
-    /// Notifies the connection that the server is shutting down.
-    pub(crate) fn drain_connection(&self) {
-        self.draining.store(true, Ordering::SeqCst);
-        self.connection.wake();
-    }
-
-    pub(crate) fn is_draining(&self) -> bool {
-        self.draining.load(Ordering::SeqCst)
     }
 
     /// Wakes the connection, if it is idle.

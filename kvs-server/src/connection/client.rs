@@ -8,9 +8,9 @@ use kvs_protocol::{Answer, ErrorCode, WireError};
 
 use crate::access::Session;
 use crate::diagnostics::failed_requests::RequestName;
-use crate::diagnostics::slowlog::SlowRequest;
+use crate::diagnostics::slowlog::{Latency, SlowRequest, Times};
 use crate::limits::Limits;
-use crate::responses::pending::{PendingRequest, Times};
+use crate::responses::pending::PendingRequest;
 use crate::server::shared::Shared;
 
 /// The data that all parts of one connection share.
@@ -52,10 +52,8 @@ impl Client {
     /// Adds a request to the slow log.
     pub(super) fn log_slow(&self, request: &PendingRequest, times: Times, error: Option<ErrorCode>, now: Instant) {
         self.shared.metrics.requests.was_slow();
-        let took = now.duration_since(request.received);
-        let parts = request.parts(times, now).within(took);
-        let name = self.name_of(request);
-        self.shared.handler.slow_log().note(SlowRequest { operation: request.operation, error, name, took, parts });
+        let (name, latency) = (self.name_of(request), Latency::new(request.received, times, now));
+        self.shared.handler.slow_log().note(SlowRequest { operation: request.operation, error, name, latency });
     }
 
     fn name_of(&self, request: &PendingRequest) -> RequestName {

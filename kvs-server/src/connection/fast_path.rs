@@ -7,9 +7,9 @@ use std::time::Instant;
 
 use super::buffers::Buffers;
 use super::client::Client;
+use crate::diagnostics::slowlog::Times;
 use crate::handler::{PREFETCHED_REQUESTS, key_batch};
 use crate::limits::TURN_TIME;
-use crate::responses::pending::Times;
 
 /// Writes the responses to the `get` requests that come first among the waiting requests. All other requests, and gets
 /// that fail, are left to a job. Returns `false` if the connection's turn is over.

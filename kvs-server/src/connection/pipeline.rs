@@ -10,9 +10,10 @@ use std::time::Instant;
 use kvs_protocol::resp::Reply as RespReply;
 use kvs_protocol::{Verb, WireError};
 
+use crate::diagnostics::slowlog::Times;
 use crate::operation::{OperationName, payload_bytes};
 use crate::responses::ResponseQueue;
-use crate::responses::pending::{PendingRequest, ResponseFormat, Times, WaitingRequests};
+use crate::responses::pending::{PendingRequest, ResponseFormat, WaitingRequests};
 use crate::responses::reply::Reply;
 
 /// The memory that the queue entries of a pending request use, in bytes. It excludes the key and the value.

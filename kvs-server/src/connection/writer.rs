@@ -11,8 +11,9 @@ use kvs_protocol::{Answer, BackupPart, ErrorCode, Response, VerbName, WireError}
 use super::client::Client;
 use super::output::Output;
 use super::pipeline::Pipeline;
+use crate::diagnostics::slowlog::Times;
 use crate::limits::{STREAM_OUTPUT_BYTES, TURN_BYTES};
-use crate::responses::pending::{PendingRequest, ResponseFormat, Times};
+use crate::responses::pending::{PendingRequest, ResponseFormat};
 use crate::responses::reply::{BackupParts, Reply, internal_error};
 
 /// The sending side of a connection.

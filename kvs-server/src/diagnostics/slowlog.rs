@@ -17,7 +17,7 @@
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use kvs_engine::LogThrottle;
 use kvs_protocol::{ErrorCode, RequestId};
@@ -29,28 +29,39 @@ use crate::operation::OperationName;
 /// Maximum number of requests in the log: enough to analyse an incident, at a few hundred bytes each.
 const ENTRIES: usize = 128;
 
-/// The latency breakdown of a request.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Parts {
-    /// The time until a job began the request.
-    pub(crate) queue: Duration,
-    /// The time for which the request ran, if it needed no commit.
-    pub(crate) index: Duration,
-    /// The duration of the fsync of the request's commit group.
-    pub(crate) sync: Duration,
-    /// The time from the completion of the request until its response was written.
-    pub(crate) answer: Duration,
+/// The times at which a request began and ended.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Times {
+    pub(crate) began: Instant,
+    pub(crate) ended: Instant,
+    /// The duration of the fsync of its commit group; `None` if it needed no commit.
+    pub(crate) sync: Option<Duration>,
 }
 
-impl Parts {
-    /// Shortens the parts so that their sum does not exceed the total. If a job was still running during the fsync,
-    /// that time counts as fsync.
-    pub(crate) fn within(self, took: Duration) -> Self {
-        let queue = self.queue.min(took);
-        let sync = self.sync.min(took - queue);
-        let answer = self.answer.min(took - queue - sync);
-        let index = self.index.min(took - queue - sync - answer);
-        Self { queue, index, sync, answer }
+/// The latency breakdown of a request, in microseconds. The table above defines the parts.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Latency {
+    took_us: u64,
+    queue_us: u64,
+    index_us: u64,
+    log_us: u64,
+    sync_us: u64,
+    response_us: u64,
+}
+
+impl Latency {
+    /// Divides the time from `received` to `now` into parts that add up to the total.
+    pub(crate) fn new(received: Instant, times: Times, now: Instant) -> Self {
+        let since_received = |time: Instant| micros(time.saturating_duration_since(received));
+        // Different threads have read the clock, so the times may be slightly out of order.
+        let took_us = since_received(now);
+        let ended_us = since_received(times.ended).min(took_us);
+        let queue_us = since_received(times.began).min(ended_us);
+        let running_us = ended_us - queue_us;
+        let index_us = if times.sync.is_none() { running_us } else { 0 };
+        let sync_us = times.sync.map_or(0, micros).min(running_us);
+        let log_us = running_us - index_us - sync_us;
+        Self { took_us, queue_us, index_us, log_us, sync_us, response_us: took_us - ended_us }
     }
 }
 
@@ -60,8 +71,7 @@ pub(crate) struct SlowRequest {
     pub(crate) operation: OperationName,
     pub(crate) error: Option<ErrorCode>,
     pub(crate) name: RequestName,
-    pub(crate) took: Duration,
-    pub(crate) parts: Parts,
+    pub(crate) latency: Latency,
 }
 
 /// The latest slow requests.
@@ -94,16 +104,17 @@ impl SlowLog {
         last.requests.push_back((number, SystemTime::now(), request));
         drop(last);
         if let Some((slow, request)) = to_log {
+            let Latency { took_us, queue_us, index_us, log_us, sync_us, response_us } = request.latency;
             tracing::warn!(
                 slow,
                 number,
                 op = request.operation.as_str(),
-                took_us = micros(request.took),
-                queue_us = micros(request.parts.queue),
-                index_us = micros(request.parts.index),
-                log_us = micros(request.log()),
-                sync_us = micros(request.parts.sync),
-                answer_us = micros(request.parts.answer),
+                took_us,
+                queue_us,
+                index_us,
+                log_us,
+                sync_us,
+                answer_us = response_us,
                 connection = request.name.connection,
                 request = request.name.request,
                 id = request.name.id.as_ref().map(tracing::field::display),
@@ -124,18 +135,10 @@ impl SlowLog {
 }
 
 impl SlowRequest {
-    /// The time that the request waited for the previous commit group and for the write of its own group. It is not
-    /// measured, but computed as the total duration minus all other parts.
-    fn log(&self) -> Duration {
-        let Parts { queue, index, sync, answer } = self.parts;
-        [queue, index, sync, answer].into_iter().fold(self.took, Duration::saturating_sub)
-    }
-
     fn fields(&self, number: u64, at: SystemTime) -> Value {
-        let Parts { queue, index, sync, answer } = self.parts;
         json!({
             "number": number,
-            "atMs": at.duration_since(UNIX_EPOCH).map_or(0, |since_1970| since_1970.as_secs() * 1_000 + u64::from(since_1970.subsec_millis())),
+            "atMs": micros(at.duration_since(UNIX_EPOCH).unwrap_or_default()) / 1_000,
             "op": self.operation.as_str(),
             "outcome": self.error.map_or("ok", ErrorCode::as_str),
             "connection": self.name.connection,
@@ -145,12 +148,12 @@ impl SlowRequest {
                 Some(RequestId::Number(number)) => (*number).into(),
                 Some(RequestId::Text(text)) => text.as_str().into(),
             },
-            "tookUs": micros(self.took),
-            "queueUs": micros(queue),
-            "indexUs": micros(index),
-            "logUs": micros(self.log()),
-            "syncUs": micros(sync),
-            "answerUs": micros(answer),
+            "tookUs": self.latency.took_us,
+            "queueUs": self.latency.queue_us,
+            "indexUs": self.latency.index_us,
+            "logUs": self.latency.log_us,
+            "syncUs": self.latency.sync_us,
+            "answerUs": self.latency.response_us,
         })
     }
 }
@@ -163,27 +166,34 @@ fn micros(time: Duration) -> u64 {
 mod tests {
     use super::*;
 
-    fn request(took_ms: u64, parts: Parts) -> SlowRequest {
-        let took = Duration::from_millis(took_ms);
+    /// A request that was received at 0 ms, and began, ended and got its response at these times.
+    fn request(began_ms: u64, ended_ms: u64, took_ms: u64, sync_ms: Option<u64>) -> SlowRequest {
+        let received = Instant::now();
+        let at = |time_ms| received + Duration::from_millis(time_ms);
+        let times = Times { began: at(began_ms), ended: at(ended_ms), sync: sync_ms.map(Duration::from_millis) };
         let name = RequestName { connection: 3, request: 9, id: Some(RequestId::Number(7)) };
-        SlowRequest { operation: OperationName::Set, error: None, name, took, parts }
+        let latency = Latency::new(received, times, at(took_ms));
+        SlowRequest { operation: OperationName::Set, error: None, name, latency }
+    }
+
+    fn parts_ms(request: SlowRequest) -> [u64; 5] {
+        let entry = request.fields(1, UNIX_EPOCH);
+        assert_eq!(entry["id"], 7);
+        ["queueUs", "indexUs", "logUs", "syncUs", "answerUs"].map(|part| entry[part].as_u64().unwrap() / 1_000)
     }
 
     #[test]
     fn overlapping_parts_are_capped_at_the_total_duration() {
-        let ms = Duration::from_millis;
-        let parts = Parts { queue: ms(12), index: ms(25), sync: ms(2), answer: ms(1) };
-        let Parts { queue, index, sync, answer } = parts.within(ms(38));
-        assert_eq!((queue, index, sync, answer), (ms(12), ms(23), ms(2), ms(1)));
-        let Parts { queue, index, sync, answer } = parts.within(ms(13));
-        assert_eq!((queue, index, sync, answer), (ms(12), ms(0), ms(1), ms(0)));
+        assert_eq!(parts_ms(request(12, 37, 30, None)), [12, 18, 0, 0, 0]);
+        assert_eq!(parts_ms(request(12, 14, 13, Some(2))), [12, 0, 0, 1, 0]);
+        assert_eq!(parts_ms(request(12, 11, 13, Some(2))), [11, 0, 0, 0, 2]);
     }
 
     #[test]
     fn log_drops_the_oldest_and_lists_the_newest_first() {
         let log = SlowLog::default();
         for took_ms in 1..=ENTRIES as u64 + 5 {
-            log.note(request(took_ms, Parts::default()));
+            log.note(request(0, 0, took_ms, None));
         }
         let section = log.section();
         let requests = section["requests"].as_array().unwrap();
@@ -195,14 +205,7 @@ mod tests {
 
     #[test]
     fn parts_add_up_to_the_total_duration() {
-        let ms = Duration::from_millis;
-        let entry =
-            request(100, Parts { queue: ms(20), index: ms(5), sync: ms(60), answer: ms(3) }).fields(1, UNIX_EPOCH);
-        assert_eq!(entry["logUs"], 12_000);
-        assert_eq!(entry["answerUs"], 3_000);
-        assert_eq!(entry["id"], 7);
-        let measured_apart =
-            request(10, Parts { queue: ms(6), index: ms(6), ..Parts::default() }).fields(1, UNIX_EPOCH);
-        assert_eq!(measured_apart["logUs"], 0, "no part is negative if the clocks differ slightly");
+        assert_eq!(parts_ms(request(20, 97, 100, Some(60))), [20, 0, 17, 60, 3]);
+        assert_eq!(parts_ms(request(20, 97, 100, None)), [20, 77, 0, 0, 3]);
     }
 }

@@ -3,6 +3,7 @@
 //! Invariant: a client is evicted only after a minimum idle time.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -18,6 +19,8 @@ use crate::responses::ResponseQueue;
 pub(crate) struct Connections {
     /// The open connections. The lock is held only to add, remove or notify connections.
     open: Mutex<Open>,
+    /// Whether the server is shutting down.
+    draining: AtomicBool,
     /// Notified when the last connection was removed.
     emptied: Notify,
     /// Limits the log lines about idle clients that were disconnected to make room for new clients.
@@ -96,13 +99,15 @@ impl Connections {
 
     /// Notifies all connections of the shutdown. Call this after the listener has stopped.
     pub(crate) fn drain(&self) {
-        for Entry { responses, .. } in self.lock().clients.values() {
-            responses.drain_connection();
-        }
+        self.draining.store(true, Ordering::SeqCst);
+        self.wake_all();
     }
 
-    /// Wakes every connection after the tokens have changed, so that it checks its session again: a client whose token
-    /// was revoked has a deadline to authenticate again.
+    pub(crate) fn is_draining(&self) -> bool {
+        self.draining.load(Ordering::SeqCst)
+    }
+
+    /// Wakes every connection, so that it checks for a shutdown and for a revoked token.
     pub(crate) fn wake_all(&self) {
         for Entry { responses, .. } in self.lock().clients.values() {
             responses.wake();

@@ -1,12 +1,11 @@
 //! Defines `PendingRequest`, a request that was read and has no response yet, with its response format.
 
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use kvs_protocol::resp::Reply as RespReply;
 use kvs_protocol::{Answer, ErrorCode, RequestId, Verb, WireError};
 
-use crate::diagnostics::slowlog::Parts;
 use crate::operation::OperationName;
 
 /// A request without a response.
@@ -22,28 +21,6 @@ pub(crate) struct PendingRequest {
 
 /// Requests that have not begun, in order. Each has its verb, or the error with which it is refused.
 pub(crate) type WaitingRequests = VecDeque<(PendingRequest, Result<Verb, WireError>)>;
-
-/// The times at which a request began and ended, for the slow log.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Times {
-    pub(crate) began: Instant,
-    pub(crate) ended: Instant,
-    /// The duration of the fsync of its commit group; `None` if it needed no commit.
-    pub(crate) sync: Option<Duration>,
-}
-
-impl PendingRequest {
-    /// Breaks down the latency of a request whose response is written at `now`.
-    pub(crate) fn parts(&self, times: Times, now: Instant) -> Parts {
-        let work = times.ended.saturating_duration_since(times.began);
-        Parts {
-            queue: times.began.saturating_duration_since(self.received),
-            index: if times.sync.is_none() { work } else { Duration::ZERO },
-            sync: times.sync.unwrap_or_default(),
-            answer: now.saturating_duration_since(times.ended),
-        }
-    }
-}
 
 /// The format of the response, which is the protocol of the request.
 pub(crate) enum ResponseFormat {
