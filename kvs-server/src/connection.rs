@@ -17,6 +17,7 @@ mod fast_path;
 mod intake;
 mod job;
 mod output;
+mod payload;
 mod pipeline;
 pub(crate) mod protocol;
 mod reader;

@@ -4,7 +4,7 @@
 //! any part of it runs; only [slow](Handler::is_slow) requests wait for the disk, and they run on separate threads.
 
 mod all_keys;
-pub(crate) mod backup_stream;
+mod backup_stream;
 mod clear_lock;
 mod cursors;
 pub(crate) mod operations;
@@ -18,34 +18,31 @@ use kvs_engine::limits::DEFAULT_PAGE_KEYS;
 use kvs_engine::{Action, Cursor, Operation, Scan};
 use kvs_protocol::limits::MAX_PAGE_BYTES;
 use kvs_protocol::{Answer, Entry, ErrorCode, Page, Verb, VerbName, WireError};
+use tokio::sync::Semaphore;
 
 use crate::access::Session;
 use crate::diagnostics::slowlog::SlowLog;
-use crate::limits::{NUMBERED_PAGE_BYTES, SLOW_QUEUE_JOBS, SLOW_THREADS};
+use crate::limits::{MAX_BACKUPS, NUMBERED_PAGE_BYTES, SLOW_QUEUE_JOBS, SLOW_THREADS};
 use crate::memory::too_many_bytes;
-use crate::operation::reads_value;
 use crate::pool::{Pool as _, PoolError, PoolOptions, SharedQueuePool};
 use crate::responses::ResponseQueue;
 use crate::responses::reply::Reply;
 use crate::store::Store;
 
-use backup_stream::Backups;
 use clear_lock::ClearLock;
 use cursors::Cursors;
 use server_info::ServerInfo;
 
 /// Maximum number of requests whose keys are prefetched together.
 pub(crate) const PREFETCHED_REQUESTS: usize = 32;
-/// A section of `info` that is returned only if the client asks for it by name.
-const SLOW_LOG_SECTION: &str = "slowlog";
-const LOAD_SECTION: &str = "load";
 
 /// Passes requests to the engine.
 pub(crate) struct Handler {
     store: Arc<dyn Store>,
     server_info: ServerInfo,
     cursors: Cursors,
-    backups: Backups,
+    /// Limits the number of backups that are streamed at the same time.
+    backups: Arc<Semaphore>,
     clear_lock: ClearLock,
     slow_log: SlowLog,
     /// Runs requests that may wait for the disk.
@@ -65,7 +62,7 @@ impl Handler {
             store,
             server_info,
             cursors: Cursors::default(),
-            backups: Backups::default(),
+            backups: Arc::new(Semaphore::new(MAX_BACKUPS)),
             clear_lock: ClearLock::default(),
             slow_log: SlowLog::default(),
             slow,
@@ -144,7 +141,7 @@ impl Handler {
                 });
             }
             Verb::Scan { prefix, cursor, limit, values, numbered } => {
-                return finish(self.scan(prefix, cursor.as_deref(), limit, values, numbered));
+                return finish(Reply::direct(self.scan(prefix, cursor.as_deref(), limit, values, numbered)));
             }
             Verb::Count => {
                 let number = |count| Answer::Number(i64::try_from(count).unwrap_or(i64::MAX));
@@ -162,9 +159,12 @@ impl Handler {
                 responses.watched.take();
                 return finish(Reply::Direct(Answer::Null));
             }
-            Verb::Info { section } => return finish(self.info(section.as_deref())),
+            Verb::Info { section } => {
+                return finish(self.server_info.info(section.as_deref(), &*self.store, &self.slow_log));
+            }
             Verb::Backup => {
-                return finish(self.backups.begin(&self.store).map_or_else(Reply::Refused, Reply::Backup));
+                let parts = backup_stream::begin(&self.store, &self.backups);
+                return finish(parts.map_or_else(Reply::Refused, Reply::Backup));
             }
             Verb::Transaction { conditions, verbs, watched: is_exec } => {
                 let watched = if is_exec { responses.watched.take() } else { Vec::new() };
@@ -211,7 +211,7 @@ impl Handler {
         for key in keys {
             let watched = match self.store.version(&key) {
                 Ok(version) => responses.watched.add(key, version),
-                Err(error) => return Reply::direct(Err(error)),
+                Err(error) => return Reply::Engine(Err(error)),
             };
             if let Err(refusal) = watched {
                 return Reply::Refused(refusal);
@@ -230,54 +230,22 @@ impl Handler {
         Reply::direct(clear(&*self.store))
     }
 
-    fn scan(&self, prefix: Vec<u8>, cursor: Option<&str>, limit: Option<u32>, values: bool, numbered: bool) -> Reply {
-        let after = match cursor.map(|text| self.cursor(text, numbered)).transpose() {
-            Ok(after) => after,
-            Err(error) => return Reply::Engine(Err(error)),
-        };
+    /// Reads one page. If `numbered` is set, the cursors are numbers, as Redis clients expect.
+    fn scan(
+        &self,
+        prefix: Vec<u8>,
+        cursor: Option<&str>,
+        limit: Option<u32>,
+        values: bool,
+        numbered: bool,
+    ) -> kvs_engine::Result<Answer> {
+        let after = cursor.map(|text| if numbered { self.cursors.parse(text) } else { text.parse() }).transpose()?;
         let max_keys = limit.map_or(DEFAULT_PAGE_KEYS, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
         let max_bytes = if numbered { NUMBERED_PAGE_BYTES } else { MAX_PAGE_BYTES };
-        let page = self.store.scan(&Scan { prefix, after, max_keys, max_bytes, values });
-        Reply::direct(page.map(|kvs_engine::Page { entries, next }| {
-            let entry = |kvs_engine::Entry { key, value, expires_at }| Entry { key, value, expires_at_ms: expires_at };
-            let entries = entries.into_iter().map(entry).collect();
-            let text = |cursor: Cursor| match numbered {
-                true => self.cursors.number_of(cursor).to_string(),
-                false => cursor.to_string(),
-            };
-            Answer::Page(Page { entries, cursor: next.map(text) })
-        }))
-    }
-
-    /// Converts the cursor that a client sent to the engine's cursor.
-    fn cursor(&self, text: &str, numbered: bool) -> kvs_engine::Result<Cursor> {
-        if !numbered {
-            return text.parse();
-        }
-        let number = text.parse().map_err(|_| kvs_engine::Error::WrongCursor)?;
-        Ok(self.cursors.cursor_of(number))
-    }
-
-    fn info(&self, section: Option<&str>) -> Reply {
-        let by_name = match section {
-            Some(SLOW_LOG_SECTION) => Some((SLOW_LOG_SECTION, self.slow_log.section())),
-            Some(LOAD_SECTION) => Some((LOAD_SECTION, self.server_info.load())),
-            _ => None,
-        };
-        if let Some((name, fields)) = by_name {
-            return Reply::Direct(Answer::Info(ServerInfo::section(name, fields)));
-        }
-        let mut info = self.server_info.info(&self.store.stats());
-        if let Some(wanted) = section {
-            let known = info.sections.keys().map(String::as_str).chain([SLOW_LOG_SECTION, LOAD_SECTION]);
-            let known = known.map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
-            info.sections.retain(|name, _| name == wanted);
-            if info.sections.is_empty() {
-                let message = format!("there is no such section; use one of {known}");
-                return Reply::Refused(WireError::new(ErrorCode::InvalidRequest, message));
-            }
-        }
-        Reply::Direct(Answer::Info(info))
+        let page = self.store.scan(&Scan { prefix, after, max_keys, max_bytes, values })?;
+        let entry = |kvs_engine::Entry { key, value, expires_at }| Entry { key, value, expires_at_ms: expires_at };
+        let text = |next: Cursor| if numbered { self.cursors.number_of(next).to_string() } else { next.to_string() };
+        Ok(Answer::Page(Page { entries: page.entries.into_iter().map(entry).collect(), cursor: page.next.map(text) }))
     }
 }
 
@@ -289,6 +257,16 @@ pub(crate) fn key_batch<'a>(keys: impl Iterator<Item = &'a [u8]>) -> ([&'a [u8];
         count += 1;
     }
     (batch, count)
+}
+
+/// Whether the engine's result has a value.
+const fn reads_value(verb: &Verb) -> bool {
+    match verb {
+        Verb::Get { .. } | Verb::Exists { .. } | Verb::Length { .. } | Verb::Take { .. } => true,
+        Verb::Transaction { .. } => true,
+        Verb::SetIf { old, .. } => *old,
+        _ => false,
+    }
 }
 
 /// The key of a request that has exactly one.

@@ -1,13 +1,8 @@
-//! Classifies requests by their `OperationName` for the metrics, and computes their size. The module also converts
-//! errors of the engine to errors for clients.
+//! Classifies requests by their `OperationName`, which the metrics, the logs and the response queue use.
 
-use kvs_engine::Error;
-use kvs_protocol::{Action, Change, ErrorCode, Expected, Update, Verb, WireError};
+use kvs_protocol::{Action, Change, Expected, Update, Verb};
 
 use crate::labels::labels;
-
-/// Advice that is appended to the error for a value that is too long.
-pub(crate) const VALUE_LIMIT_ADVICE: &str = "; the server's setting maxValueBytes sets this limit";
 
 labels! {
     /// The operation of a request, as the label `op` of the metrics.
@@ -106,97 +101,5 @@ impl OperationName {
         let is_of_one_key =
             matches!(self, Self::Set | Self::SetIf | Self::Take | Self::Remove | Self::Add | Self::Expire);
         is_of_one_key || matches!(self, Self::Batch | Self::Transaction)
-    }
-}
-
-/// Whether the engine's result has a value.
-pub(crate) const fn reads_value(verb: &Verb) -> bool {
-    match verb {
-        Verb::Get { .. } | Verb::Exists { .. } | Verb::Length { .. } | Verb::Take { .. } => true,
-        Verb::Transaction { .. } => true,
-        Verb::SetIf { old, .. } => *old,
-        _ => false,
-    }
-}
-
-/// Converts an error of the engine for clients.
-pub(crate) fn wire_error(error: &Error) -> WireError {
-    let mut message = error.to_string();
-    // Only the limit for values is configurable, so errors about keys and batches get no advice.
-    if matches!(error, Error::TooLarge { what: "value", .. }) {
-        message.push_str(VALUE_LIMIT_ADVICE);
-    }
-    WireError::new(code_of(error), message)
-}
-
-/// Maps an error of the engine to the error code that clients receive.
-const fn code_of(error: &Error) -> ErrorCode {
-    match error {
-        Error::KeyNotFound => ErrorCode::KeyNotFound,
-        Error::TooLarge { .. } => ErrorCode::TooLarge,
-        Error::WrongCursor => ErrorCode::InvalidRequest,
-        Error::WrongValue { .. } => ErrorCode::WrongValue,
-        Error::NotSupported { .. } => ErrorCode::NotSupported,
-        Error::NoSpace => ErrorCode::NoSpace,
-        Error::TooManyFiles => ErrorCode::Busy,
-        Error::NoLeader => ErrorCode::NoLeader,
-        Error::OutcomeUnknown => ErrorCode::OutcomeUnknown,
-        Error::Closed => ErrorCode::ShuttingDown,
-        Error::Poisoned { .. } => ErrorCode::Poisoned,
-        Error::Corruption { .. } => ErrorCode::Corruption,
-        Error::Locked { .. }
-        | Error::WrongFolder { .. }
-        | Error::NotALine { .. }
-        | Error::NotInLog { .. }
-        | Error::Io { .. }
-        | Error::Sled(_) => ErrorCode::Internal,
-    }
-}
-
-/// The size of the keys and values in a request, in bytes.
-pub(crate) fn payload_bytes(verb: &Verb) -> usize {
-    match verb {
-        Verb::Ping | Verb::Count | Verb::Backup | Verb::Unwatch => 0,
-        Verb::Clear { prefix } => prefix.len(),
-        Verb::Keys { pattern } | Verb::ClearMatching { pattern } => pattern.held_bytes(),
-        Verb::Watch { keys } => keys.iter().map(|key| size_of_val(key) + key.len()).sum(),
-        Verb::Update(update) => update_bytes(update),
-        Verb::Transaction { conditions, verbs, .. } => {
-            let conditions =
-                conditions.iter().map(|(key, condition)| size_of::<Update>() + key.len() + expected_bytes(condition));
-            let verbs = verbs.iter().map(|verb| size_of::<Verb>() + payload_bytes(verb));
-            conditions.sum::<usize>() + verbs.sum::<usize>()
-        }
-        Verb::Get { key } | Verb::Exists { key } | Verb::Length { key } | Verb::Take { key } | Verb::Remove { key } => {
-            key.len()
-        }
-        Verb::Set { key, value } | Verb::SetIf { key, value, .. } => key.len() + value.len(),
-        Verb::Auth { token } => token.as_bytes().len(),
-        Verb::Info { section } => section.as_ref().map_or(0, String::len),
-        Verb::Scan { prefix, cursor, .. } => prefix.len() + cursor.as_ref().map_or(0, String::len),
-        Verb::Batch(changes) => changes
-            .iter()
-            .map(|change| match change {
-                Change::Set { key, value } => size_of::<Change>() + key.len() + value.len(),
-                Change::Remove { key } => size_of::<Change>() + key.len(),
-                Change::Update(update) => size_of::<Change>() + update_bytes(update),
-            })
-            .sum(),
-    }
-}
-
-fn update_bytes(update: &Update) -> usize {
-    let value = match &update.action {
-        Action::Set { value, .. } | Action::Append { value } => value.len(),
-        Action::AddDecimal { by } => by.len(),
-        Action::Remove | Action::Add { .. } | Action::Expire { .. } | Action::ReadExpiry => 0,
-    };
-    size_of::<Update>() + update.key.len() + expected_bytes(&update.condition) + value
-}
-
-fn expected_bytes(condition: &Expected) -> usize {
-    match condition {
-        Expected::Value(value) => value.len(),
-        Expected::Anything | Expected::Missing | Expected::Present => 0,
     }
 }

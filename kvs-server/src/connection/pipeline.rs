@@ -10,8 +10,9 @@ use std::time::Instant;
 use kvs_protocol::resp::Reply as RespReply;
 use kvs_protocol::{Verb, WireError};
 
+use super::payload::payload_bytes;
 use crate::diagnostics::slowlog::Times;
-use crate::operation::{OperationName, payload_bytes};
+use crate::operation::OperationName;
 use crate::responses::ResponseQueue;
 use crate::responses::pending::{PendingRequest, ResponseFormat, WaitingRequests};
 use crate::responses::reply::Reply;

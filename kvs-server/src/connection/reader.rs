@@ -8,8 +8,8 @@ use kvs_protocol::{ErrorCode, FrameBuffer, Request, Verb, WireError};
 
 use super::protocol::Protocol;
 use crate::limits::{CONNECTION_ALLOWANCE_BYTES, READ_AHEAD_BYTES, UNAUTHENTICATED_FRAME_BYTES};
-use crate::operation::VALUE_LIMIT_ADVICE;
 use crate::responses::pending::ResponseFormat;
+use crate::responses::reply::VALUE_LIMIT_ADVICE;
 
 /// Maximum white space in front of the JSON object on a line, in bytes. The limit is needed because the white space is
 /// scanned again after each read.

@@ -15,26 +15,21 @@ pub(super) fn keys(store: &dyn Store, pattern: &Pattern) -> Reply {
     let matcher = pattern.matcher();
     let (mut found, mut bytes) = (Vec::new(), 0);
     let prefix = pattern.prefix();
-    let mut scan =
-        Scan { prefix, values: false, max_keys: MAX_PAGE_KEYS, max_bytes: MAX_PAGE_BYTES, ..Scan::default() };
-    loop {
-        let page = match store.scan(&scan) {
-            Ok(page) => page,
-            Err(error) => return Reply::direct(Err(error)),
+    let scan = Scan { prefix, values: false, max_keys: MAX_PAGE_KEYS, max_bytes: MAX_PAGE_BYTES, ..Scan::default() };
+    for entry in store.all_entries(scan) {
+        let key = match entry {
+            Ok(entry) if matcher.matches(&entry.key) => entry.key,
+            Ok(_) => continue,
+            Err(error) => return Reply::Engine(Err(error)),
         };
-        for entry in page.entries.into_iter().filter(|entry| matcher.matches(&entry.key)) {
-            bytes += entry.key.len() + size_of::<Entry>();
-            found.push(Entry { key: entry.key, value: None, expires_at_ms: None });
-        }
+        bytes += key.len() + size_of::<Entry>();
         if bytes > KEYS_BYTES {
             let message = format!("the matching keys take more than {KEYS_BYTES} bytes; use SCAN");
             return Reply::Refused(WireError::new(ErrorCode::TooLarge, message));
         }
-        match page.next {
-            Some(next) => scan.after = Some(next),
-            None => return Reply::Direct(Answer::Page(Page { entries: found, cursor: None })),
-        }
+        found.push(Entry { key, value: None, expires_at_ms: None });
     }
+    Reply::Direct(Answer::Page(Page { entries: found, cursor: None }))
 }
 
 /// Removes every key that begins with a prefix, durably.

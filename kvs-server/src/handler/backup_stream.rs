@@ -19,40 +19,25 @@ use tokio::sync::mpsc::{Sender, channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::data_dir::identity::IDENTITY_NAME;
-use crate::limits::{MAX_BACKUPS, STREAM_PARTS};
-use crate::operation::wire_error;
-use crate::responses::reply::BackupParts;
+use crate::limits::STREAM_PARTS;
+use crate::responses::reply::{BackupParts, wire_error};
 use crate::store::Store;
 
 type Part = Result<BackupPart, WireError>;
 
-/// Starts streamed backups, and limits how many of them run at the same time.
-pub(crate) struct Backups {
-    slots: Arc<Semaphore>,
-}
-
-impl Default for Backups {
-    fn default() -> Self {
-        Self { slots: Arc::new(Semaphore::new(MAX_BACKUPS)) }
-    }
-}
-
-impl Backups {
-    /// Starts a backup on a thread of its own.
-    ///
-    /// # Errors
-    /// [`ErrorCode::Busy`] while another backup is running, and [`ErrorCode::NotSupported`] if the engine has no
-    /// backups.
-    pub(crate) fn begin(&self, store: &Arc<dyn Store>) -> Result<BackupParts, WireError> {
-        let slot = Arc::clone(&self.slots).try_acquire_owned().map_err(|_| refusal(&**store))?;
-        let (sender, parts) = channel(STREAM_PARTS);
-        let store = Arc::clone(store);
-        let thread = thread::Builder::new().name("kvs-backup".to_owned());
-        thread.spawn(move || run(&*store, sender, slot)).map(|_| parts).map_err(|error| {
-            tracing::error!(%error, "cannot start the thread of a backup");
-            WireError::new(ErrorCode::Busy, "cannot start a thread for the backup; try again later")
-        })
-    }
+/// Starts a backup on a thread of its own. The backup holds one of the `slots` while it runs.
+///
+/// # Errors
+/// [`ErrorCode::Busy`] while another backup is running, and [`ErrorCode::NotSupported`] if the engine has no backups.
+pub(super) fn begin(store: &Arc<dyn Store>, slots: &Arc<Semaphore>) -> Result<BackupParts, WireError> {
+    let slot = Arc::clone(slots).try_acquire_owned().map_err(|_| refusal(&**store))?;
+    let (sender, parts) = channel(STREAM_PARTS);
+    let store = Arc::clone(store);
+    let thread = thread::Builder::new().name("kvs-backup".to_owned());
+    thread.spawn(move || run(&*store, sender, slot)).map(|_| parts).map_err(|error| {
+        tracing::error!(%error, "cannot start the thread of a backup");
+        WireError::new(ErrorCode::Busy, "cannot start a thread for the backup; try again later")
+    })
 }
 
 /// The error for a request that finds all slots taken: `busy`, or `not_supported` if the engine has no backups.

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 
-use kvs_engine::Cursor;
+use kvs_engine::{Cursor, Error};
 
 use crate::limits::MAX_NUMBERED_CURSORS;
 
@@ -39,12 +39,14 @@ impl Cursors {
         known.expired + known.cursors.len() as u64
     }
 
-    /// The stored cursor with this number. Any other number becomes a numeric cursor, which the engine validates.
-    pub(crate) fn cursor_of(&self, number: u64) -> Cursor {
+    /// The stored cursor with the number in `text`. Any other number becomes a numeric cursor, which the engine
+    /// validates.
+    pub(crate) fn parse(&self, text: &str) -> Result<Cursor, Error> {
+        let number: u64 = text.parse().map_err(|_| Error::WrongCursor)?;
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let index = number.checked_sub(known.expired + 1).and_then(|index| usize::try_from(index).ok());
         let found = index.and_then(|index| known.cursors.get(index)).cloned();
-        found.unwrap_or_else(|| Cursor::from_number(number))
+        Ok(found.unwrap_or_else(|| Cursor::from_number(number)))
     }
 }
 
@@ -55,14 +57,15 @@ mod tests {
     #[test]
     fn non_numeric_cursors_get_numbers_and_the_oldest_expires() {
         let cursors = Cursors::default();
+        let cursor_of = |number: u64| cursors.parse(&number.to_string()).unwrap();
         let cursor = |number: usize| Cursor::from_bytes(format!("k{number}"));
         let numbers: Vec<u64> = (0..MAX_NUMBERED_CURSORS + 1).map(|number| cursors.number_of(cursor(number))).collect();
         assert!(!numbers.contains(&0));
         for (index, number) in numbers.iter().enumerate().skip(1) {
-            assert_eq!(cursors.cursor_of(*number), cursor(index));
+            assert_eq!(cursor_of(*number), cursor(index));
         }
-        assert_ne!(cursors.cursor_of(numbers[0]), cursor(0), "the cursor has expired, and the engine will refuse it");
+        assert_ne!(cursor_of(numbers[0]), cursor(0), "the cursor has expired, and the engine will refuse it");
         let native = Cursor::from_number(1 << 45 | 77);
-        assert_eq!(cursors.cursor_of(cursors.number_of(native.clone())), native);
+        assert_eq!(cursor_of(cursors.number_of(native.clone())), native);
     }
 }

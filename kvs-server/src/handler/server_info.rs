@@ -6,38 +6,52 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use kvs_engine::Stats;
-use kvs_protocol::Info;
 use kvs_protocol::version::commit;
+use kvs_protocol::{Answer, ErrorCode, Info, WireError};
 use serde_json::{Value, json};
 
+use crate::diagnostics::slowlog::SlowLog;
 use crate::metrics::{Labels, Metrics, load_section};
+use crate::responses::reply::Reply;
+use crate::store::Store;
+
+/// The sections of a request that names none.
+const DEFAULT_SECTIONS: &[&str] = &["clients", "server", "store"];
 
 /// The sources of the response: constants of this server, and its metrics.
 pub(crate) struct ServerInfo {
-    labels: Labels,
-    started: Instant,
-    metrics: Arc<Metrics>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) started: Instant,
     /// The configured number of pool threads. The pools `naive` and `inline` ignore the number.
-    threads: u32,
+    pub(crate) threads: u32,
     /// The store's id, by which a client recognizes the store at any address. It is `None` in tests.
-    store_id: Option<String>,
+    pub(crate) store_id: Option<String>,
 }
 
 impl ServerInfo {
-    pub(crate) fn new(
-        labels: Labels,
-        started: Instant,
-        metrics: Arc<Metrics>,
-        threads: u32,
-        store_id: Option<String>,
-    ) -> Self {
-        Self { labels, started, metrics, threads, store_id }
+    /// The reply with the `wanted` section, or with the default sections.
+    pub(super) fn info(&self, wanted: Option<&str>, store: &dyn Store, slow_log: &SlowLog) -> Reply {
+        let mut sections = BTreeMap::new();
+        for &name in wanted.as_ref().map_or(DEFAULT_SECTIONS, std::slice::from_ref) {
+            let section = match name {
+                "clients" => json!({ "connectedClients": self.metrics.clients.open.get() }),
+                "server" => self.server_section(),
+                "store" => Value::Object(store.stats().figures()),
+                "slowlog" => slow_log.section(),
+                "load" => load_section(&self.metrics, self.threads),
+                _ => {
+                    let message =
+                        "there is no such section; use one of `clients`, `server`, `store`, `slowlog`, `load`";
+                    return Reply::Refused(WireError::new(ErrorCode::InvalidRequest, message));
+                }
+            };
+            sections.insert(name.to_owned(), serde_json::from_value(section).expect("each section is an object"));
+        }
+        Reply::Direct(Answer::Info(Info { sections }))
     }
 
-    /// Builds the sections `server`, `clients` and `store`. The section `store` has the statistics of the engine.
-    pub(crate) fn info(&self, stats: &Stats) -> Info {
-        let Labels { engine, pool, sync } = self.labels;
+    fn server_section(&self) -> Value {
+        let Labels { engine, pool, sync } = self.metrics.labels;
         let mut server = json!({
             "version": env!("CARGO_PKG_VERSION"),
             "engine": engine,
@@ -49,26 +63,6 @@ impl ServerInfo {
         if let Some(commit) = commit() {
             server["commit"] = commit.into();
         }
-        let clients = json!({ "connectedClients": self.metrics.clients.open.get() });
-        let store = Value::Object(stats.figures());
-        let sections = [("clients", clients), ("server", server), ("store", store)];
-        Info { sections: sections.into_iter().map(|(name, fields)| (name.to_owned(), fields_of(fields))).collect() }
-    }
-
-    /// The section `load`: counters from which a client computes rates, and the state of the pool.
-    pub(crate) fn load(&self) -> Value {
-        load_section(&self.metrics, self.threads)
-    }
-
-    /// A response with a single section.
-    pub(crate) fn section(name: &str, fields: Value) -> Info {
-        Info { sections: [(name.to_owned(), fields_of(fields))].into() }
-    }
-}
-
-fn fields_of(object: Value) -> BTreeMap<String, Value> {
-    match object {
-        Value::Object(fields) => fields.into_iter().collect(),
-        _ => BTreeMap::new(),
+        server
     }
 }

@@ -5,7 +5,10 @@ use kvs_protocol::{Answer, BackupPart, ErrorCode, TimeLeft, WireError};
 use tokio::sync::mpsc::Receiver;
 
 use crate::handler::operations::{clock_lead_ms, now_ms};
-use crate::operation::{OperationName, wire_error};
+use crate::operation::OperationName;
+
+/// Advice that is appended to the error for a value that is too long.
+pub(crate) const VALUE_LIMIT_ADVICE: &str = "; the server's setting maxValueBytes sets this limit";
 
 /// The parts of a backup, as its thread makes them. An error is always the last part.
 pub(crate) type BackupParts = Receiver<Result<BackupPart, WireError>>;
@@ -40,11 +43,7 @@ impl Reply {
 
     /// Wraps the result of a request that the engine returned directly, without a completion callback.
     pub(crate) fn direct(result: Result<Answer, Error>) -> Self {
-        match result {
-            Ok(answer) => Self::Direct(answer),
-            Err(error) if error.is_fatal() => Self::Engine(Err(error)),
-            Err(error) => Self::Refused(wire_error(&error)),
-        }
+        result.map_or_else(|error| Self::Engine(Err(error)), Self::Direct)
     }
 
     /// Reduces the engine's result to what the operation returns. For example, `exists` and `length` drop the value,
@@ -68,8 +67,8 @@ impl Reply {
     /// The body of the response. A backup has many parts, so its parts are returned in the outer `Err`.
     pub(crate) fn into_body(self) -> Result<Result<Answer, WireError>, BackupParts> {
         Ok(match self {
-            Self::Engine(result) => answer(result),
-            Self::Direct(answer) => Ok(answer),
+            Self::Engine(result) => body_of(result),
+            Self::Direct(body) => Ok(body),
             Self::Refused(error) => Err(error),
             Self::Backup(parts) => return Err(parts),
         })
@@ -97,7 +96,7 @@ fn all_bytes(results: &[Result<Outcome, Error>]) -> usize {
 }
 
 /// Converts a result of the engine.
-fn answer(result: Result<Outcome, Error>) -> Result<Answer, WireError> {
+fn body_of(result: Result<Outcome, Error>) -> Result<Answer, WireError> {
     match result {
         Ok(Outcome::Value(Some(value))) => Ok(Answer::Bytes(value)),
         Ok(Outcome::Value(None) | Outcome::Done) => Ok(Answer::Null),
@@ -110,8 +109,42 @@ fn answer(result: Result<Outcome, Error>) -> Result<Answer, WireError> {
             };
             Ok(Answer::Expiry(time.map(left)))
         }
-        Ok(Outcome::All(results)) => Ok(Answer::All(results.into_iter().map(answer).collect())),
+        Ok(Outcome::All(results)) => Ok(Answer::All(results.into_iter().map(body_of).collect())),
         Err(error) => Err(wire_error(&error)),
+    }
+}
+
+/// Converts an error of the engine for clients.
+pub(crate) fn wire_error(error: &Error) -> WireError {
+    let mut message = error.to_string();
+    // Only the limit for values is configurable, so errors about keys and batches get no advice.
+    if matches!(error, Error::TooLarge { what: "value", .. }) {
+        message.push_str(VALUE_LIMIT_ADVICE);
+    }
+    WireError::new(code_of(error), message)
+}
+
+/// Maps an error of the engine to the error code that clients receive.
+const fn code_of(error: &Error) -> ErrorCode {
+    match error {
+        Error::KeyNotFound => ErrorCode::KeyNotFound,
+        Error::TooLarge { .. } => ErrorCode::TooLarge,
+        Error::WrongCursor => ErrorCode::InvalidRequest,
+        Error::WrongValue { .. } => ErrorCode::WrongValue,
+        Error::NotSupported { .. } => ErrorCode::NotSupported,
+        Error::NoSpace => ErrorCode::NoSpace,
+        Error::TooManyFiles => ErrorCode::Busy,
+        Error::NoLeader => ErrorCode::NoLeader,
+        Error::OutcomeUnknown => ErrorCode::OutcomeUnknown,
+        Error::Closed => ErrorCode::ShuttingDown,
+        Error::Poisoned { .. } => ErrorCode::Poisoned,
+        Error::Corruption { .. } => ErrorCode::Corruption,
+        Error::Locked { .. }
+        | Error::WrongFolder { .. }
+        | Error::NotALine { .. }
+        | Error::NotInLog { .. }
+        | Error::Io { .. }
+        | Error::Sled(_) => ErrorCode::Internal,
     }
 }
 

@@ -106,7 +106,12 @@ impl Bound {
         let observer = Arc::new(metrics.pool.clone());
         let options = PoolOptions { threads: settings.threads, queue_jobs: settings.limits.queue_jobs, observer };
         let store_id = opened.identity.as_ref().map(|identity| identity.store_id.clone());
-        let info = ServerInfo::new(metrics.labels, self.state.started, Arc::clone(metrics), settings.threads, store_id);
+        let info = ServerInfo {
+            metrics: Arc::clone(metrics),
+            started: self.state.started,
+            threads: settings.threads,
+            store_id,
+        };
         let handler = Handler::new(Arc::clone(store), info, settings.replication.is_some())?;
         let pool = ChosenPool::open(settings.pool, options)?;
         Ok(Shared::new(handler, pool, settings.limits.clone(), Arc::clone(metrics), Arc::clone(&self.commit_groups)))

@@ -1,0 +1,51 @@
+//! Computes the memory that the keys and values of a request use, for the limits of a connection.
+
+use kvs_protocol::{Action, Change, Expected, Update, Verb};
+
+/// The size of the keys and values in a request, in bytes.
+pub(super) fn payload_bytes(verb: &Verb) -> usize {
+    match verb {
+        Verb::Ping | Verb::Count | Verb::Backup | Verb::Unwatch => 0,
+        Verb::Clear { prefix } => prefix.len(),
+        Verb::Keys { pattern } | Verb::ClearMatching { pattern } => pattern.held_bytes(),
+        Verb::Watch { keys } => keys.iter().map(|key| size_of_val(key) + key.len()).sum(),
+        Verb::Update(update) => update_bytes(update),
+        Verb::Transaction { conditions, verbs, .. } => {
+            let conditions =
+                conditions.iter().map(|(key, condition)| size_of::<Update>() + key.len() + expected_bytes(condition));
+            let verbs = verbs.iter().map(|verb| size_of::<Verb>() + payload_bytes(verb));
+            conditions.sum::<usize>() + verbs.sum::<usize>()
+        }
+        Verb::Get { key } | Verb::Exists { key } | Verb::Length { key } | Verb::Take { key } | Verb::Remove { key } => {
+            key.len()
+        }
+        Verb::Set { key, value } | Verb::SetIf { key, value, .. } => key.len() + value.len(),
+        Verb::Auth { token } => token.as_bytes().len(),
+        Verb::Info { section } => section.as_ref().map_or(0, String::len),
+        Verb::Scan { prefix, cursor, .. } => prefix.len() + cursor.as_ref().map_or(0, String::len),
+        Verb::Batch(changes) => changes
+            .iter()
+            .map(|change| match change {
+                Change::Set { key, value } => size_of::<Change>() + key.len() + value.len(),
+                Change::Remove { key } => size_of::<Change>() + key.len(),
+                Change::Update(update) => size_of::<Change>() + update_bytes(update),
+            })
+            .sum(),
+    }
+}
+
+fn update_bytes(update: &Update) -> usize {
+    let value = match &update.action {
+        Action::Set { value, .. } | Action::Append { value } => value.len(),
+        Action::AddDecimal { by } => by.len(),
+        Action::Remove | Action::Add { .. } | Action::Expire { .. } | Action::ReadExpiry => 0,
+    };
+    size_of::<Update>() + update.key.len() + expected_bytes(&update.condition) + value
+}
+
+fn expected_bytes(condition: &Expected) -> usize {
+    match condition {
+        Expected::Value(value) => value.len(),
+        Expected::Anything | Expected::Missing | Expected::Present => 0,
+    }
+}
