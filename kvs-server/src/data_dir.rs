@@ -10,7 +10,6 @@ pub(crate) mod replaced;
 pub(crate) mod restored;
 mod small_file;
 pub(crate) mod volume;
-pub(crate) mod watched;
 
 use std::path::{Path, PathBuf};
 

@@ -1,12 +1,27 @@
-//! Polls the data directory for its free space and for missing files.
+//! Polls the data directory of a running server for its free space and for missing files, and logs when another program
+//! removes or replaces files in it.
 //!
-//! Invariant: reading the last result never blocks. A separate thread queries the file system, because a call can block
-//! for as long as a network file system is unreachable, and Kubernetes would restart a server whose probes block.
+//! Invariants:
+//! * reading the last result never blocks. A separate thread queries the file system, because a call can block for as
+//!   long as a network file system is unreachable, and Kubernetes would restart a server whose probes block;
+//! * files that the engine itself removes are never reported; see [`KvsEngine::missing_files`](kvs_engine::KvsEngine).
 
-use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::fs::{File, Metadata};
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::thread;
 use std::time::Duration;
+
+use kvs_protocol::names::EngineName;
+use rustix::fs::fstatvfs;
+
+use super::DataFolder;
+use super::identity::{IDENTITY_NAME, Identity};
+use crate::error::EXIT_DAMAGED;
+use crate::store::Store;
 
 /// The time between two queries.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -27,21 +42,29 @@ pub(crate) struct VolumeState {
     pub(crate) missing: Vec<PathBuf>,
 }
 
-/// Queries the file system.
-type Query = Box<dyn FnMut() -> VolumeState + Send>;
-
-/// The query function and its last result.
+/// The watched directory and the last result.
 pub(crate) struct Volume {
-    /// The query function. Its lock is held during the query, and therefore during I/O.
-    query: Mutex<Query>,
+    /// The lock is held during a query, and therefore during I/O.
+    directory: Mutex<WatchedDataDir>,
     /// The result of the last query. The lock is held only to copy or replace the result.
     state: Mutex<VolumeState>,
 }
 
 impl Volume {
-    /// Queries the file system now, and then every second on a separate thread.
-    pub(crate) fn watch(query: impl FnMut() -> VolumeState + Send + 'static) -> Arc<Self> {
-        let volume = Arc::new(Self { query: Mutex::new(Box::new(query)), state: Mutex::default() });
+    /// Queries the file system now, and then every second on a separate thread. The server listens on `addr`.
+    pub(crate) fn watch(
+        data_dir: DataFolder,
+        identity: Option<Identity>,
+        store: Weak<dyn Store>,
+        addr: SocketAddr,
+    ) -> Arc<Self> {
+        let DataFolder { path, engine } = data_dir;
+        let arguments = if engine == EngineName::Kvs { "backup DIR" } else { "export FILE" };
+        let command = format!("kvs-client {arguments} --addr {addr}");
+        let opened = File::open(&path).ok();
+        let directory =
+            WatchedDataDir { path, opened, identity, store, command, was_moved: false, missing: Vec::new() };
+        let volume = Arc::new(Self { directory: Mutex::new(directory), state: Mutex::default() });
         volume.refresh();
         let watched = Arc::downgrade(&volume);
         let started = thread::Builder::new().name("kvs-volume".to_owned()).spawn(move || {
@@ -59,8 +82,8 @@ impl Volume {
 
     /// Queries the file system now. Blocks this thread until the file system responds.
     pub(crate) fn refresh(&self) {
-        let mut query = self.query.lock().unwrap_or_else(PoisonError::into_inner);
-        let state = query();
+        let mut directory = self.directory.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = directory.query();
         *self.state.lock().unwrap_or_else(PoisonError::into_inner) = state;
     }
 
@@ -70,28 +93,115 @@ impl Volume {
     }
 }
 
+/// The data directory of a running server.
+struct WatchedDataDir {
+    path: PathBuf,
+    /// The open directory. The handle prevents the reuse of its inode number, and stays valid if the directory is
+    /// moved.
+    opened: Option<File>,
+    /// The identity as it was written at the start.
+    identity: Option<Identity>,
+    store: Weak<dyn Store>,
+    /// The `kvs-client` command that copies the data out of the running server. The log suggests it if a file is
+    /// missing.
+    command: String,
+    was_moved: bool,
+    /// The files that were missing at the last check.
+    missing: Vec<PathBuf>,
+}
+
+impl WatchedDataDir {
+    /// Checks the directory once, and logs changes.
+    fn query(&mut self) -> VolumeState {
+        let Some(opened) = &self.opened else { return VolumeState::default() };
+        self.was_moved = is_moved(&self.path, opened, self.was_moved);
+        // A store that is closed or has failed reports nothing, so the previous list is kept.
+        if let Some(Ok(mut missing)) = self.store.upgrade().map(|store| store.missing_files()) {
+            let has_all_data = missing.is_empty();
+            let is_missing = |identity: &Identity| !is_in_place(identity, &self.path, has_all_data);
+            if !self.was_moved && self.identity.as_ref().is_some_and(is_missing) {
+                missing.push(self.path.join(IDENTITY_NAME));
+            }
+            self.log_change(&missing);
+            self.missing = missing;
+        }
+        let away = self.was_moved.then(|| self.path.clone());
+        let missing = away.into_iter().chain(self.missing.iter().cloned()).collect();
+        let (capacity_bytes, available_bytes) =
+            fstatvfs(opened).map_or((0, 0), |disk| (disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize));
+        VolumeState { capacity_bytes, available_bytes, missing }
+    }
+
+    fn log_change(&self, missing: &[PathBuf]) {
+        match (self.missing.first(), missing.first()) {
+            (None, Some(file)) => tracing::error!(
+                file = %file.display(),
+                missing = missing.len(),
+                "{}: {MISSING}; take a backup now, while this server still has the file open: {}",
+                file.display(),
+                self.command,
+            ),
+            (Some(_), None) => tracing::info!("all missing data files are back"),
+            _ => {}
+        }
+    }
+}
+
+/// Whether the identity file still contains this identity. If only the identity file is missing, this function rewrites
+/// it, because otherwise the next start would give the existing data a new identity.
+fn is_in_place(identity: &Identity, directory: &Path, has_all_data: bool) -> bool {
+    match Identity::read(directory) {
+        Ok(None) if has_all_data && identity.write(directory).is_ok() => {
+            let file = directory.join(IDENTITY_NAME);
+            tracing::warn!(file = %file.display(), "another program removed {}; the server has recreated it", file.display());
+            true
+        }
+        Ok(found) => found.as_ref() == Some(identity),
+        // Any other error may be temporary.
+        Err(error) => error.exit_code() != EXIT_DAMAGED,
+    }
+}
+
+/// Whether the opened directory is no longer at its path. Logs when the directory leaves its path or returns to it.
+fn is_moved(path: &Path, opened: &File, was_moved: bool) -> bool {
+    let number = |found: Metadata| (found.dev(), found.ino());
+    let is_moved = match (opened.metadata().map(number), path.metadata().map(number)) {
+        (Ok(opened), Ok(there)) => opened != there,
+        (_, Err(error)) if error.kind() == ErrorKind::NotFound => true,
+        // The file system reports another error, so the previous result is kept.
+        _ => was_moved,
+    };
+    if is_moved && !was_moved {
+        tracing::error!(
+            folder = %path.display(),
+            "this data directory was moved, replaced or removed while the server uses it: move it back \
+             before the next start, which would otherwise miss the current writes; if it was removed, export the data"
+        );
+    } else if was_moved && !is_moved {
+        tracing::info!(folder = %path.display(), "this data directory is back at its path");
+    }
+    is_moved
+}
+
 #[cfg(test)]
 mod tests {
-    use std::sync::mpsc::channel;
+    use kvs_engine::MemoryEngine;
 
     use super::*;
 
     #[test]
     fn hanging_file_system_does_not_block_readers() {
-        let (answer, answers) = channel();
-        let (asked, questions) = channel();
-        let state = |available_bytes| VolumeState { available_bytes, ..VolumeState::default() };
-        answer.send(state(5)).unwrap();
-        let volume = Volume::watch(move || {
-            // The receiver may have been dropped.
-            let _ = asked.send(());
-            answers.recv().unwrap_or_default()
-        });
-        questions.recv().unwrap();
-        questions.recv().unwrap();
-        assert_eq!(volume.state(), state(5), "the second query has no result yet");
-        answer.send(state(3)).unwrap();
-        questions.recv().unwrap();
-        assert_eq!(volume.state(), state(3), "the third query begins after the second result is stored");
+        let here = tempfile::tempdir().unwrap();
+        let data_dir = DataFolder { path: here.path().join("data"), engine: EngineName::Kvs };
+        std::fs::create_dir(&data_dir.path).unwrap();
+        let volume = Volume::watch(data_dir.clone(), None, Weak::<MemoryEngine>::new(), ([127, 0, 0, 1], 0).into());
+        // A query that hangs holds this lock.
+        let hanging = volume.directory.lock().unwrap();
+        std::fs::remove_dir(&data_dir.path).unwrap();
+        let state = volume.state();
+        assert!(state.capacity_bytes > 0 && state.missing.is_empty(), "a reader gets the first result: {state:?}");
+        drop(hanging);
+        volume.refresh();
+        assert_eq!(volume.state().missing, [data_dir.path]);
     }
 }

@@ -19,7 +19,6 @@ use super::stop::{Stop, Urgency};
 use crate::admin::{Admin, AdminState, OpenState};
 use crate::data_dir::last_failure::LastFailure;
 use crate::data_dir::volume::{MISSING, Volume};
-use crate::data_dir::watched::WatchedDataDir;
 use crate::diagnostics::scheduler_delay;
 use crate::error::ServerError;
 use crate::handler::Handler;
@@ -120,9 +119,7 @@ impl Bound {
     /// Starts to watch the data directory, and gives the admin port access to the open store.
     fn publish(&self, store: &Arc<dyn Store>, shared: &Arc<Shared>, opened: Opened) -> Arc<Volume> {
         let (state, store, shared) = (&self.state, Arc::downgrade(store), Arc::downgrade(shared));
-        let mut watched =
-            WatchedDataDir::new(state.data_dir.clone(), opened.identity.clone(), store.clone(), state.addr);
-        let volume = Volume::watch(move || watched.query());
+        let volume = Volume::watch(state.data_dir.clone(), opened.identity.clone(), store.clone(), state.addr);
         state.open.get_or_init(|| OpenState { opened, volume: Arc::clone(&volume), store, shared });
         volume
     }
