@@ -28,6 +28,7 @@ use crate::pool::MAX_THREADS;
 
 use limits::limit_settings;
 pub use replication::ReplicationSettings;
+use replication::replication_settings;
 pub use tls::TlsSettings;
 use tls::tls_settings;
 
@@ -115,8 +116,9 @@ impl Settings {
             store: config.store,
             termination_log: config.termination_log,
             auth_tokens: config.auth_tokens,
-            tls: tls_settings(config.tls.unwrap_or_default())?,
-            replication: replication::group(config.replication.unwrap_or_default())?,
+            tls: tls_settings(config.tls.unwrap_or_default()).map_err(ServerError::Configuration)?,
+            replication: replication_settings(config.replication.unwrap_or_default())
+                .map_err(ServerError::Configuration)?,
             limits: limit_settings(&config.limits.unwrap_or_default(), max_value_bytes),
             log: config.log.unwrap_or_default(),
         };
@@ -191,7 +193,7 @@ impl Settings {
             tls: self.tls.as_ref().map(|TlsSettings { cert, key, clients }| TlsConfig {
                 cert: Some(name(cert)),
                 key: Some(name(key)),
-                client_ca: clients.as_ref().map(|(authorities, _)| name(authorities)),
+                client_ca: clients.as_ref().map(|(ca, _)| name(ca)),
                 client_certificates: clients.as_ref().map(|(_, mode)| *mode),
             }),
             replication: self.replication.as_ref().map(

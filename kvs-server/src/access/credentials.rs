@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 use crate::digest::{Digest, digest};
 use crate::error::ServerError;
 use crate::settings::Settings;
-use crate::settings::files::{read_bounded, text_of};
+use crate::settings::files::{file_error, read_file, text_of};
 
 /// Maximum number of entries in a file, because each authentication attempt compares all of them.
 const MAX_ENTRIES: usize = 1024;
@@ -100,10 +100,11 @@ impl Credentials {
     /// # Errors
     /// [`ServerError::Configuration`] names the file and the mistake, without any text of the file.
     pub(crate) fn read(path: &Path) -> Result<Self, ServerError> {
-        let wrong = |cause: &str| ServerError::Configuration(format!("auth-tokens {}: {cause}", path.display()));
-        let bytes = read_bounded(path).map_err(|error| wrong(&error.to_string()))?;
-        let text = text_of(&bytes).ok_or_else(|| wrong("is not UTF-8; save it as UTF-8 text"))?;
-        Self::parse(text).map_err(|cause| wrong(&cause))
+        let bytes = read_file("auth-tokens", path)?;
+        text_of(&bytes)
+            .map_err(str::to_owned)
+            .and_then(Self::parse)
+            .map_err(|cause| file_error("auth-tokens", path, cause))
     }
 
     /// Parses the file's text. A file with a single word is one token with the role `write`.

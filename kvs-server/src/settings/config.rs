@@ -3,30 +3,33 @@
 //! Invariant: an error names the file, and the line and column if the YAML parser reports them.
 
 use std::fmt::Display;
+use std::io;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 
 use kvs_protocol::config::ServerConfig;
 
-use super::files::{PipeCache, text_of};
+use super::files::{is_pipe, read_again, read_bounded, text_of};
 use crate::error::ServerError;
 
 /// A configuration file.
 #[derive(Debug, Clone)]
 pub(super) struct ConfigFile {
     pub(super) path: PathBuf,
-    cache: PipeCache,
+    /// The content of a file that can be read only once, such as a pipe; `None` for other files. An error is kept too,
+    /// because the rest of a pipe that was too long could look like a complete file.
+    piped: OnceLock<Option<Result<String, String>>>,
 }
 
 impl ConfigFile {
     pub(super) fn new(path: PathBuf) -> Self {
-        Self { path, cache: PipeCache::default() }
+        Self { path, piped: OnceLock::new() }
     }
 
     /// Reads and parses the file.
     pub(super) fn read(&self) -> Result<ServerConfig, ServerError> {
-        let bytes = self.cache.read(&self.path).map_err(|error| self.error(error))?;
-        let text = text_of(&bytes).ok_or_else(|| self.error("is not UTF-8; save it as UTF-8 text"))?;
-        ServerConfig::from_yaml(text).map_err(|error| {
+        let text = self.text().map_err(|cause| self.error(cause))?;
+        ServerConfig::from_yaml(&text).map_err(|error| {
             let cause = error.to_string().replace('\n', " ");
             // The parser omits the position if it is the beginning of the file.
             let is_at_start = error.location().is_some_and(|place| (place.line(), place.column()) == (1, 1));
@@ -37,13 +40,23 @@ impl ConfigFile {
     /// Finds the setting `terminationLog` without parsing the whole file, so that even a syntax error can be written to
     /// that log. Recognizes only the form that the operator writes.
     pub(super) fn termination_log(&self) -> Option<PathBuf> {
-        let bytes = self.cache.read(&self.path).ok()?;
-        let value = text_of(&bytes)?.lines().find_map(|line| line.strip_prefix("terminationLog:"))?;
+        let text = self.text().ok()?;
+        let value = text.lines().find_map(|line| line.strip_prefix("terminationLog:"))?;
         serde_yaml::from_str::<String>(value).ok().filter(|value| !value.is_empty()).map(PathBuf::from)
+    }
+
+    /// The content of the file, or the reason why it can't be read.
+    fn text(&self) -> Result<String, String> {
+        let piped = self.piped.get_or_init(|| is_pipe(&self.path).then(|| to_text(read_bounded(&self.path))));
+        piped.clone().unwrap_or_else(|| to_text(read_again(&self.path)))
     }
 
     /// The error for a mistake in this file.
     pub(super) fn error(&self, cause: impl Display) -> ServerError {
         ServerError::Configuration(format!("{}: {cause}", self.path.display()))
     }
+}
+
+fn to_text(bytes: io::Result<impl AsRef<[u8]>>) -> Result<String, String> {
+    Ok(text_of(bytes.map_err(|error| error.to_string())?.as_ref())?.to_owned())
 }

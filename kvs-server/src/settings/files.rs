@@ -3,10 +3,10 @@
 //! Invariants: a change is reported only after two polls have seen it, or after SIGHUP, because related files may be
 //! replaced one by one; a refused change is not tried again; files have a size limit; a reload never blocks on a pipe.
 
+use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 
 use kvs_engine::storage::check_file;
 use kvs_protocol::without_byte_order_mark;
@@ -20,12 +20,25 @@ use crate::limits::MAX_FILE_BYTES;
 /// end of the file.
 const SPARE_BYTES: usize = 64;
 
+/// Reads the file that a setting names, such as `tls-key`.
+///
+/// # Errors
+/// [`ServerError::Configuration`] names the setting and the file.
+pub(crate) fn read_file(setting: &str, path: &Path) -> Result<Zeroizing<Vec<u8>>, ServerError> {
+    read_bounded(path).map_err(|error| file_error(setting, path, error))
+}
+
+/// The error for a mistake in the file that a setting names.
+pub(crate) fn file_error(setting: &str, path: &Path, cause: impl Display) -> ServerError {
+    ServerError::Configuration(format!("{setting} {}: {cause}", path.display()))
+}
+
 /// Reads a configuration file, certificate, key or token file. The buffer is overwritten when it is dropped, because it
 /// may contain a secret.
 ///
 /// # Errors
 /// Fails if the file can't be read or is too long.
-pub(crate) fn read_bounded(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
+pub(super) fn read_bounded(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
     let file = File::open(path)?;
     // The buffer has its full size from the beginning, because a growing buffer leaves copies in memory.
     let length = usize::try_from(file.metadata()?.len().min(MAX_FILE_BYTES)).unwrap_or(0);
@@ -38,43 +51,21 @@ pub(crate) fn read_bounded(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
 }
 
 /// Like [`read_bounded`], but does not block if a pipe has replaced the file.
-fn read_again(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
+pub(super) fn read_again(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
     check_file(path)?;
     read_bounded(path)
 }
 
 /// The text of a file without its byte order mark, which some editors add. Otherwise the YAML parser would report a
 /// wrong indentation, and a token would begin with the mark.
-pub(crate) fn text_of(bytes: &[u8]) -> Option<&str> {
-    std::str::from_utf8(without_byte_order_mark(bytes)).ok()
+pub(crate) fn text_of(bytes: &[u8]) -> Result<&str, &'static str> {
+    std::str::from_utf8(without_byte_order_mark(bytes)).map_err(|_| "is not UTF-8; save it as UTF-8 text")
 }
 
 /// Whether a file can be read only once, such as the pipe of `--config <(envsubst < kvs.yaml)`. A second read would
 /// find it empty. Returns `false` for a missing file, which may be created later.
-fn is_pipe(path: &Path) -> bool {
+pub(super) fn is_pipe(path: &Path) -> bool {
     path.metadata().is_ok_and(|found| !found.is_file())
-}
-
-/// The content of a file, or the error from reading it.
-type ReadResult = Result<Zeroizing<Vec<u8>>, String>;
-
-/// The content of a file that can be read only once, such as a pipe; `None` for other files.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct PipeCache(OnceLock<Option<ReadResult>>);
-
-impl PipeCache {
-    /// Like [`read_bounded`], but returns the first result again for a file that can be read only once. An error is
-    /// cached too, because the rest of a pipe that was too long could look like a complete file.
-    ///
-    /// # Errors
-    /// Like [`read_bounded`].
-    pub(crate) fn read(&self, path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
-        let read_once = || read_bounded(path).map_err(|error| error.to_string());
-        match self.0.get_or_init(|| is_pipe(path).then(read_once)) {
-            Some(cache) => cache.clone().map_err(io::Error::other),
-            None => read_again(path),
-        }
-    }
 }
 
 /// For each file, the digest of its content, or the reason why it can't be read.
@@ -140,6 +131,7 @@ mod tests {
     use std::os::fd::AsRawFd as _;
 
     use super::*;
+    use crate::settings::config::ConfigFile;
 
     #[test]
     fn change_is_reported_once_after_two_equal_polls() {
@@ -202,9 +194,9 @@ mod tests {
     #[test]
     fn oversized_pipe_fails_on_every_read() {
         let (_open, path) = pipe(vec![b'#'; usize::try_from(MAX_FILE_BYTES).unwrap() + 100]);
-        let cache = PipeCache::default();
+        let file = ConfigFile::new(path);
         for _ in 0..2 {
-            assert!(cache.read(&path).unwrap_err().to_string().contains(&MAX_FILE_BYTES.to_string()));
+            assert!(file.read().unwrap_err().to_string().contains(&MAX_FILE_BYTES.to_string()));
         }
     }
 

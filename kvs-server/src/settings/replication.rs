@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use kvs_protocol::config::{MemberList, ReplicationConfig};
 
+#[cfg(feature = "replication")]
 use crate::error::ServerError;
 
 /// The minimum length of the members' shared secret, in bytes.
@@ -32,53 +33,43 @@ impl ReplicationSettings {
     /// [`ServerError::Configuration`] if the file can't be read, or if a secret is too short.
     pub(crate) fn secrets(&self) -> Result<Vec<Vec<u8>>, ServerError> {
         let Some(path) = &self.secret_file else { return Ok(Vec::new()) };
-        let text = std::fs::read(path).map_err(|error| wrong(format!("{}: {error}", path.display())))?;
+        let text = super::files::read_file("replication-secret-file", path)?;
         let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).filter(|line| !line.is_empty());
         let secrets: Vec<Vec<u8>> = lines.map(<[u8]>::to_vec).collect();
         let shortest = secrets.iter().map(Vec::len).min().unwrap_or(0);
         if shortest < MIN_SECRET_BYTES {
             let cause = format!(
-                "{}: each line is a secret and needs at least {MIN_SECRET_BYTES} characters, not {shortest}; `openssl rand \
-                 -hex 32` makes one",
-                path.display(),
+                "each line is a secret and needs at least {MIN_SECRET_BYTES} characters, not {shortest}; generate one with \
+                 openssl rand -hex 32"
             );
-            return Err(wrong(cause));
+            return Err(super::files::file_error("replication-secret-file", path, cause));
         }
         Ok(secrets)
     }
 }
 
-fn wrong(cause: String) -> ServerError {
-    ServerError::Configuration(cause)
-}
-
-/// Converts and checks the settings of the members.
-pub(super) fn group(config: ReplicationConfig) -> Result<Option<ReplicationSettings>, ServerError> {
+/// Converts and checks the settings of the members. The error describes the mistake.
+pub(super) fn replication_settings(config: ReplicationConfig) -> Result<Option<ReplicationSettings>, String> {
     let ReplicationConfig { members, own, secret_file, founded } = config;
     let Some(MemberList(members)) = members else {
         if own.is_none() && secret_file.is_none() && founded.is_none() {
             return Ok(None);
         }
-        return Err(wrong(
-            "replication-self, replication-secret-file and replication-founded need replication-members".into(),
-        ));
+        return Err("replication-self, replication-secret-file and replication-founded need replication-members".into());
     };
     if ![1, 3, 5].contains(&members.len()) {
-        let cause = format!("replication-members must be 1, 3 or 5 addresses, not {}", members.len());
-        return Err(wrong(cause));
+        return Err(format!("replication-members must be 1, 3 or 5 addresses, not {}", members.len()));
     }
     for member in &members {
         let Some((host, _)) = member.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()) else {
-            return Err(wrong(format!(
-                "replication-members: {member} is not a host and a port, such as 10.0.0.1:4001"
-            )));
+            return Err(format!("replication-members: {member} is not a host and a port, such as 10.0.0.1:4001"));
         };
         let is_loopback = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
         if !is_loopback && secret_file.is_none() {
-            return Err(wrong(format!(
+            return Err(format!(
                 "replication-members: {member} can be reached from other machines; give all members the same \
                  --replication-secret-file"
-            )));
+            ));
         }
     }
     let own = own.map_or_else(|| member_with_host_name(&members, &host_name()), Ok)?;
@@ -92,13 +83,12 @@ fn host_name() -> String {
 }
 
 /// The address of the member that is named like this machine.
-fn member_with_host_name(members: &[String], machine: &str) -> Result<String, ServerError> {
+fn member_with_host_name(members: &[String], machine: &str) -> Result<String, String> {
     let is_own = |member: &&String| member.strip_prefix(machine).is_some_and(|rest| rest.starts_with(['.', ':']));
     members.iter().find(is_own).cloned().ok_or_else(|| {
-        let cause = format!(
+        format!(
             "no address in replication-members has the host name {machine}; set replication-self to the address of this server"
-        );
-        wrong(cause)
+        )
     })
 }
 
@@ -111,6 +101,6 @@ mod tests {
         let members = ["db-10.peers.shop.svc:4001", "db-1.peers.shop.svc:4001", "db-2:4001"].map(str::to_owned);
         let own = |machine: &str| member_with_host_name(&members, machine).unwrap();
         assert_eq!((own("db-1"), own("db-2")), (members[1].clone(), members[2].clone()));
-        assert!(member_with_host_name(&members, "db-3").unwrap_err().to_string().contains("replication-self"));
+        assert!(member_with_host_name(&members, "db-3").unwrap_err().contains("replication-self"));
     }
 }

@@ -7,8 +7,6 @@ use std::path::PathBuf;
 use kvs_protocol::config::TlsConfig;
 use kvs_protocol::names::ClientCertificates;
 
-use crate::error::ServerError;
-
 /// TLS for clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TlsSettings {
@@ -27,21 +25,20 @@ impl TlsSettings {
     }
 }
 
-/// Converts and checks the TLS settings.
-pub(super) fn tls_settings(config: TlsConfig) -> Result<Option<TlsSettings>, ServerError> {
+/// Converts and checks the TLS settings. The error describes the mistake.
+pub(super) fn tls_settings(config: TlsConfig) -> Result<Option<TlsSettings>, String> {
     let TlsConfig { cert, key, client_ca, client_certificates } = config;
-    let wrong = |text: &str| Err(ServerError::Configuration(text.to_owned()));
     let clients = match (client_ca, client_certificates) {
-        (Some(authorities), mode) => Some((authorities, mode.unwrap_or_default())),
+        (Some(ca), mode) => Some((ca, mode.unwrap_or_default())),
         (None, None) => None,
         (None, Some(_)) => {
-            return wrong("tls-client-certificates needs tls-client-ca: the CA that signs client certificates");
+            return Err("tls-client-certificates needs tls-client-ca: the CA that signs client certificates".into());
         }
     };
     match (cert, key) {
         (Some(cert), Some(key)) => Ok(Some(TlsSettings { cert, key, clients })),
         (None, None) if clients.is_none() => Ok(None),
-        (None, None) => wrong("tls-client-ca needs tls-cert and tls-key: client certificates need TLS"),
-        _ => wrong("tls-cert and tls-key belong together: give both or neither"),
+        (None, None) => Err("tls-client-ca needs tls-cert and tls-key: client certificates need TLS".into()),
+        _ => Err("tls-cert and tls-key belong together: give both or neither".into()),
     }
 }

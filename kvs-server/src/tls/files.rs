@@ -11,11 +11,10 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{RootCertStore, ServerConfig};
-use zeroize::Zeroizing;
 
 use crate::error::ServerError;
 use crate::settings::TlsSettings;
-use crate::settings::files::read_bounded;
+use crate::settings::files::{file_error, read_file};
 
 /// Reads the files and checks that they match. Also returns the validity of the certificate in the chain that expires
 /// first, because the whole chain is invalid after that.
@@ -25,8 +24,8 @@ use crate::settings::files::read_bounded;
 pub(crate) fn load_files(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, Option<Validity>), ServerError> {
     let TlsSettings { cert, key, clients } = settings;
     let chain = certificates("tls-cert", cert)?;
-    let private = PrivateKeyDer::from_pem_slice(&read("tls-key", key)?)
-        .map_err(|_| wrong("tls-key", key, "holds no private key as PEM"))?;
+    let private = PrivateKeyDer::from_pem_slice(&read_file("tls-key", key)?)
+        .map_err(|_| file_error("tls-key", key, "holds no private key as PEM"))?;
     let validity =
         chain.iter().filter_map(|certificate| validity(certificate)).min_by_key(|validity| validity.not_after_s);
     let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -37,23 +36,23 @@ pub(crate) fn load_files(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, O
         None => builder.with_no_client_auth(),
         Some((path, mode)) => {
             let mut roots = RootCertStore::empty();
-            for authority in certificates("tls-client-ca", path)? {
-                roots.add(authority).map_err(|error| wrong("tls-client-ca", path, &error.to_string()))?;
+            for ca in certificates("tls-client-ca", path)? {
+                roots.add(ca).map_err(|error| file_error("tls-client-ca", path, error))?;
             }
             let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
             let verifier = match mode {
                 ClientCertificates::Optional => verifier.allow_unauthenticated(),
                 ClientCertificates::Required => verifier,
             };
-            let verifier = verifier.build().map_err(|error| wrong("tls-client-ca", path, &error.to_string()))?;
+            let verifier = verifier.build().map_err(|error| file_error("tls-client-ca", path, error))?;
             builder.with_client_cert_verifier(verifier)
         }
     };
     let mut config = builder.with_single_cert(chain, private).map_err(|error| match error {
         rustls::Error::InconsistentKeys(_) => {
-            wrong("tls-key", key, &format!("does not belong to the certificate in {}", cert.display()))
+            file_error("tls-key", key, format!("does not belong to the certificate in {}", cert.display()))
         }
-        other => wrong("tls-cert", cert, &other.to_string()),
+        other => file_error("tls-cert", cert, other),
     })?;
     if clients.is_some() {
         // Session resumption is disabled, because a resumed session keeps the certificate of the first handshake, which
@@ -63,19 +62,11 @@ pub(crate) fn load_files(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, O
     Ok((Arc::new(config), validity))
 }
 
-fn certificates(flag: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, ServerError> {
-    let text = read(flag, path)?;
+fn certificates(setting: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, ServerError> {
+    let text = read_file(setting, path)?;
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
     match found {
         Ok(found) if !found.is_empty() => Ok(found),
-        _ => Err(wrong(flag, path, "holds no certificate as PEM")),
+        _ => Err(file_error(setting, path, "holds no certificate as PEM")),
     }
-}
-
-fn read(flag: &str, path: &Path) -> Result<Zeroizing<Vec<u8>>, ServerError> {
-    read_bounded(path).map_err(|error| wrong(flag, path, &error.to_string()))
-}
-
-fn wrong(flag: &str, path: &Path, cause: &str) -> ServerError {
-    ServerError::Configuration(format!("{flag} {}: {cause}", path.display()))
 }
