@@ -154,12 +154,12 @@ impl Session {
         }
     }
 
-    /// Checks a token and passes the result to `answer`. The result for an invalid token is delayed, to slow down
+    /// Checks a token and passes the result to `respond`. The result for an invalid token is delayed, to slow down
     /// guessing. The client must be [authorized](Self::authorize) to send `auth`.
-    pub(crate) fn authenticate(&self, token: &Token, answer: impl FnOnce(Result<(), WireError>) + Send + 'static) {
+    pub(crate) fn authenticate(&self, token: &Token, respond: impl FnOnce(Result<(), WireError>) + Send + 'static) {
         if !self.access.is_required {
             let message = "this server asks for no authentication; connect without a token";
-            return answer(Err(WireError::new(ErrorCode::InvalidRequest, message)));
+            return respond(Err(WireError::new(ErrorCode::InvalidRequest, message)));
         }
         let digest = digest(token.as_bytes());
         if self.access.credentials().of_token(&digest).is_some() {
@@ -167,14 +167,14 @@ impl Session {
             *token = Some(digest);
             self.decided.store(0, Ordering::SeqCst);
             drop(token);
-            return answer(Ok(()));
+            return respond(Ok(()));
         }
         self.access.metrics.auth_failures.inc();
         self.failed.fetch_add(1, Ordering::SeqCst);
         let message = if self.is_locked_out() { LOCKED_OUT } else { "invalid token" };
         self.access.runtime.spawn(async move {
             tokio::time::sleep(FAILED_AUTH_DELAY).await;
-            answer(Err(WireError::new(ErrorCode::Unauthenticated, message)));
+            respond(Err(WireError::new(ErrorCode::Unauthenticated, message)));
         });
     }
 

@@ -9,7 +9,7 @@ use clap::{ArgMatches, Command, CommandFactory as _, FromArgMatches as _, Parser
 
 use kvs_protocol::version::long_version;
 
-use crate::commands::Verb;
+use crate::commands;
 use crate::settings::arguments::Arguments;
 
 /// The server of Aryavarth KVS, a persistent key-value store
@@ -24,7 +24,7 @@ use crate::settings::arguments::Arguments;
 pub struct CommandLine {
     /// The command to run instead of the server.
     #[command(subcommand)]
-    pub verb: Option<Verb>,
+    pub verb: Option<commands::Command>,
 
     /// The settings of the server.
     #[command(flatten)]

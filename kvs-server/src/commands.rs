@@ -26,7 +26,7 @@ pub use result::Verdict;
 
 /// A command for a data directory that no server has open.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub enum Command {
     /// Check every byte of a store or a backup without changing it
     ///
     /// Prints one line for each problem, with its solution. Exit code 0: intact, 65: damaged, 74: the disk can't be
@@ -98,7 +98,7 @@ pub enum Verb {
     Flush(inspect::Flush),
 }
 
-impl Verb {
+impl Command {
     /// Runs the command and writes the result to `out`.
     ///
     /// # Errors

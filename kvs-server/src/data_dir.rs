@@ -29,14 +29,14 @@ const MEMBER_FILE: &str = "raft/member.json";
 
 /// A data directory and the engine that opens it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DataFolder {
+pub struct DataDir {
     /// The directory; it may not exist yet.
     pub path: PathBuf,
     /// The engine.
     pub engine: EngineName,
 }
 
-impl DataFolder {
+impl DataDir {
     /// Chooses the data directory and its engine from the settings and from the existing data.
     ///
     /// # Errors
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     fn choose(parent: &Path, wanted: Option<EngineName>) -> Result<EngineName, String> {
-        DataFolder::in_parent(parent, wanted).map(|directory| directory.engine).map_err(|error| error.to_string())
+        DataDir::in_parent(parent, wanted).map(|directory| directory.engine).map_err(|error| error.to_string())
     }
 
     fn put_kvs(parent: &Path) {
@@ -190,8 +190,8 @@ mod tests {
         let here = tempfile::tempdir().unwrap();
         put_sled(here.path());
         let directory = here.path().join("sled");
-        assert_eq!(DataFolder::named(directory.clone(), None).unwrap().engine, EngineName::Sled);
-        let refusal = DataFolder::named(directory, Some(EngineName::Kvs)).unwrap_err();
+        assert_eq!(DataDir::named(directory.clone(), None).unwrap().engine, EngineName::Sled);
+        let refusal = DataDir::named(directory, Some(EngineName::Kvs)).unwrap_err();
         assert!(matches!(refusal, ServerError::WrongEngine { found: EngineName::Sled, .. }), "{refusal}");
     }
 }

@@ -45,9 +45,9 @@ mod testing {
 mod tls;
 
 pub use command_line::{CommandLine, one_line};
-pub use commands::{Verb, Verdict};
-pub use data_dir::DataFolder;
+pub use commands::{Command, Command as Verb, Verdict};
 pub use data_dir::identity::{IDENTITY_NAME, Identity};
+pub use data_dir::{DataDir, DataDir as DataFolder};
 pub use error::{EXIT_DAMAGED, EXIT_USAGE, ServerError};
 pub use logging::{WrittenLog, for_commands as verb_logging, last_word, start as start_logging};
 pub use metrics::{catalogue, registered_metrics};

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use kvs_protocol::version::set_commit;
 use kvs_server::{
-    Arguments, CommandLine, EXIT_DAMAGED, EXIT_USAGE, Source, Stop, Verb, Verdict, WrittenLog,
+    Arguments, Command, CommandLine, EXIT_DAMAGED, EXIT_USAGE, Source, Stop, Verdict, WrittenLog,
     keep_secrets_out_of_core_dumps, last_word, one_line, raise_limit, run, start_logging, verb_logging,
 };
 
@@ -14,7 +14,7 @@ fn main() -> ExitCode {
     set_commit(option_env!("KVS_COMMIT"));
     let _flush_log_on_exit = WrittenLog;
     match CommandLine::read() {
-        Ok(CommandLine { verb: Some(verb), .. }) => run_command(verb),
+        Ok(CommandLine { verb: Some(command), .. }) => run_command(command),
         Ok(CommandLine { verb: None, arguments }) => serve(arguments),
         Err(error) if error.use_stderr() => {
             print_error(&one_line(&error, std::env::args_os()));
@@ -43,10 +43,10 @@ fn serve(arguments: Arguments) -> ExitCode {
     ExitCode::from(error.exit_code())
 }
 
-fn run_command(verb: Verb) -> ExitCode {
+fn run_command(command: Command) -> ExitCode {
     raise_limit();
     let mut out = io::BufWriter::new(io::stdout().lock());
-    match start_logging(&verb_logging()).and_then(|()| verb.run(&mut out)) {
+    match start_logging(&verb_logging()).and_then(|()| command.run(&mut out)) {
         Ok(Verdict::Sound) => ExitCode::SUCCESS,
         Ok(Verdict::Damaged) => ExitCode::from(EXIT_DAMAGED),
         Err(error) if error.is_broken_pipe() => ExitCode::SUCCESS,

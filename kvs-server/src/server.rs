@@ -26,7 +26,7 @@ use kvs_protocol::names::EngineName;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::admin::{Admin, AdminState};
-use crate::data_dir::DataFolder;
+use crate::data_dir::DataDir;
 use crate::error::ServerError;
 use crate::handler::write_coalescer::WriteCoalescer;
 use crate::metrics::{Labels, Metrics};
@@ -51,7 +51,7 @@ pub struct Server(Bound);
 /// # Errors
 /// Every [`ServerError`].
 pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), ServerError> {
-    let data_dir = DataFolder::choose(&settings)?;
+    let data_dir = DataDir::choose(&settings)?;
     let mut server = Server::bind(settings.clone(), data_dir.engine, &data_dir.path)?;
     server.listen_to_signals(stop).map_err(|source| ServerError::io("cannot listen to signals", source))?;
     server.0.reloader.watch_settings(source, settings.clone());
@@ -88,7 +88,7 @@ impl Server {
             health: Health::default(),
             addr,
             threads: settings.threads,
-            data_dir: DataFolder { path: data_dir.to_owned(), engine },
+            data_dir: DataDir { path: data_dir.to_owned(), engine },
             started: Instant::now(),
             open: OnceLock::new(),
         });

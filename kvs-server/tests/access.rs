@@ -7,9 +7,9 @@ use crate::support;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use kvs_server::limits::{AUTH_DEADLINE, FAILED_AUTH_DELAY, MAX_FAILED_AUTHS, STRANGER_FRAME_BYTES};
+use kvs_server::limits::{AUTH_DEADLINE, FAILED_AUTH_DELAY, MAX_FAILED_AUTHS, UNAUTHENTICATED_FRAME_BYTES};
 use rustix::process::Signal;
-use support::certificates::{Authority, Files};
+use support::certificates::{Ca, Files};
 use support::secure::{Talk, client_config};
 use support::{Process, command, output, until};
 use tempfile::tempdir;
@@ -60,26 +60,29 @@ fn unauthenticated_clients_have_a_small_frame_limit_and_a_deadline() {
     let server = Process::start(here.path(), &["--auth-tokens", "tokens", "--limits-auth-deadline-ms", "700"]);
 
     // A long line is refused before it is complete. After `auth`, it is accepted.
-    let long = format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{}\"}}}}", "v".repeat(STRANGER_FRAME_BYTES));
-    let answer = Talk::plain(server.addr).ask(&long).unwrap();
+    let long = format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{}\"}}}}", "v".repeat(UNAUTHENTICATED_FRAME_BYTES));
+    let response = Talk::plain(server.addr).ask(&long).unwrap();
     assert!(
-        answer.contains("\"too_large\"") && answer.contains("16384") && answer.contains("authenticated"),
-        "{answer}"
+        response.contains("\"too_large\"") && response.contains("16384") && response.contains("authenticated"),
+        "{response}"
     );
     let mut hasty = Talk::plain(server.addr);
     hasty.send("*2\r\n$3\r\nGET\r\n$16384\r\n");
-    let answer = hasty.line().unwrap();
-    assert!(answer.starts_with("-ERR ") && answer.contains("16384") && answer.contains("authenticated"), "{answer}");
+    let response = hasty.line().unwrap();
+    assert!(
+        response.starts_with("-ERR ") && response.contains("16384") && response.contains("authenticated"),
+        "{response}"
+    );
     let mut client = Talk::plain(server.addr);
     client.send(format!("{{\"auth\":{{\"token\":\"{WRITER}\"}}}}\n{long}\n"));
     assert_eq!(client.line().unwrap(), r#"{"ok":null}"#);
     assert_eq!(client.line().unwrap(), r#"{"ok":null}"#);
 
     // An unauthenticated client may have only one pending request, but one command can expand to several requests.
-    let mut stranger = Talk::plain(server.addr);
-    stranger.send(resp(&["DEL", "a", "b", "c"]));
-    assert!(stranger.line().unwrap().starts_with("-NOAUTH "), "the client gets an error at once");
-    drop(stranger);
+    let mut anonymous = Talk::plain(server.addr);
+    anonymous.send(resp(&["DEL", "a", "b", "c"]));
+    assert!(anonymous.line().unwrap().starts_with("-NOAUTH "), "the client gets an error at once");
+    drop(anonymous);
 
     // A client that does not authenticate is disconnected. Others stay connected.
     let began = Instant::now();
@@ -146,8 +149,8 @@ fn failed_authentications_are_delayed_counted_and_close_the_connection() {
             if !pipelined {
                 client.send(guess);
             }
-            let answer = client.line().unwrap();
-            assert!(answer.contains("\"unauthenticated\"") && !answer.contains("guess"), "{answer}");
+            let response = client.line().unwrap();
+            assert!(response.contains("\"unauthenticated\"") && !response.contains("guess"), "{response}");
         }
         assert_eq!(client.line(), None, "the connection is closed");
         assert!(began.elapsed() >= FAILED_AUTH_DELAY * MAX_FAILED_AUTHS);
@@ -162,19 +165,19 @@ fn failed_authentications_are_delayed_counted_and_close_the_connection() {
     client.send(format!(
         "{guesses}{{\"auth\":{{\"token\":\"{WRITER}\"}}}}\n{{\"set\":{{\"key\":\"k\",\"value\":\"v\"}}}}\n"
     ));
-    let answers: Vec<String> = std::iter::from_fn(|| client.line()).collect();
-    assert!(!answers.iter().any(|answer| answer.contains("\"ok\"")), "{answers:?}");
+    let responses: Vec<String> = std::iter::from_fn(|| client.line()).collect();
+    assert!(!responses.iter().any(|response| response.contains("\"ok\"")), "{responses:?}");
     assert_eq!(server.metric("kvs_auth_failures_total"), f64::from(3 * MAX_FAILED_AUTHS));
 }
 
 #[test]
 fn a_required_client_certificate_grants_access_without_a_token_file() {
     let here = tempdir().unwrap();
-    let authority = Authority::new();
-    let files = Files::write(here.path(), &authority, &authority.server());
+    let ca = Ca::new();
+    let files = Files::write(here.path(), &ca, &ca.server());
     let flags = files.mutual_flags("required");
     let server = Process::start(here.path(), &flags.iter().map(String::as_str).collect::<Vec<_>>());
-    let config = client_config(&authority, Some(&authority.identity(&["anybody.example"])));
+    let config = client_config(&ca, Some(&ca.identity(&["anybody.example"])));
     let mut client = Talk::secure(server.addr, &config).unwrap();
     assert_eq!(client.ask(r#"{"set":{"key":"k","value":"v"}}"#).unwrap(), r#"{"ok":null}"#);
 }
@@ -184,7 +187,7 @@ fn a_public_address_needs_authentication_or_allow_unauthenticated() {
     let here = tempdir().unwrap();
     // If the server wrongly accepted the address, it would run forever. A file in place of the data directory makes the
     // server exit in that case too.
-    std::fs::write(here.path().join("kvs"), "no folder").unwrap();
+    std::fs::write(here.path().join("kvs"), "no directory").unwrap();
     let (code, _, error) = output(command().current_dir(here.path()).args(["--addr", "0.0.0.0:0"]));
     std::fs::remove_file(here.path().join("kvs")).unwrap();
     assert_eq!(code, Some(2), "{error}");
@@ -252,9 +255,9 @@ fn tokens_are_reloaded_and_an_invalid_file_keeps_the_old_ones() {
 }
 
 /// Every file in a directory that contains these bytes.
-fn files_with(folder: &Path, needle: &[u8]) -> Vec<std::path::PathBuf> {
+fn files_with(directory: &Path, needle: &[u8]) -> Vec<std::path::PathBuf> {
     let mut found = Vec::new();
-    for entry in std::fs::read_dir(folder).unwrap() {
+    for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
             found.extend(files_with(&path, needle));

@@ -13,7 +13,7 @@ use kvs_protocol::VerbName;
 use kvs_server::limits::{FAILED_AUTH_DELAY, MAX_FAILED_AUTHS};
 use rustix::process::Signal;
 use rustls::ClientConfig;
-use support::certificates::{Authority, Files};
+use support::certificates::{Ca, Files};
 use support::secure::{Talk, client_config};
 use support::{Process, until};
 use tempfile::tempdir;
@@ -197,7 +197,7 @@ fn resp(words: &[&str]) -> String {
 }
 
 /// The credentials file, before or after the revocation.
-fn grants(is_before: bool) -> String {
+fn credentials(is_before: bool) -> String {
     let (lowered, more) = match is_before {
         true => ("write", format!("- {{name: old, role: write, token: {REVOKED}}}\n")),
         false => ("read", String::new()),
@@ -219,7 +219,7 @@ fn grants(is_before: bool) -> String {
 struct Servers {
     plain: Process,
     secure: Process,
-    folders: [tempfile::TempDir; 2],
+    directories: [tempfile::TempDir; 2],
     /// The TLS configuration of clients with these certificates.
     configs: HashMap<Option<&'static str>, Arc<ClientConfig>>,
 }
@@ -228,28 +228,28 @@ impl Servers {
     /// Starts servers with this limit of pending requests per connection. With a limit of one, a slow request delays
     /// the next request.
     fn start(requests: &str) -> Self {
-        let authority = Authority::new();
-        let folders = [tempdir().unwrap(), tempdir().unwrap()];
-        for folder in &folders {
-            std::fs::write(folder.path().join("grants"), grants(true)).unwrap();
+        let ca = Ca::new();
+        let directories = [tempdir().unwrap(), tempdir().unwrap()];
+        for directory in &directories {
+            std::fs::write(directory.path().join("credentials"), credentials(true)).unwrap();
         }
         // All cells are connected before the first one is checked, which takes longer than the normal deadline for
         // authentication.
         let patience = ["--limits-auth-deadline-ms", "600000"];
-        let common = ["--auth-tokens", "grants", "--limits-pipeline-requests", requests, patience[0], patience[1]];
+        let common = ["--auth-tokens", "credentials", "--limits-pipeline-requests", requests, patience[0], patience[1]];
         let common = common.map(str::to_owned);
-        let files = Files::write(folders[1].path(), &authority, &authority.server());
+        let files = Files::write(directories[1].path(), &ca, &ca.server());
         let mut flags = files.mutual_flags("optional");
         flags.extend(common.clone());
-        let start = |folder: &tempfile::TempDir, flags: &[String]| {
-            Process::start(folder.path(), &flags.iter().map(String::as_str).collect::<Vec<_>>())
+        let start = |directory: &tempfile::TempDir, flags: &[String]| {
+            Process::start(directory.path(), &flags.iter().map(String::as_str).collect::<Vec<_>>())
         };
-        let (plain, secure) = (start(&folders[0], &common), start(&folders[1], &flags));
+        let (plain, secure) = (start(&directories[0], &common), start(&directories[1], &flags));
         let names = ["nobody.example", "reader.example", "spiffe://here/writer", "revoked.example", "lowered.example"];
-        let with_name = |name| (Some(name), client_config(&authority, Some(&authority.identity(&[name]))));
+        let with_name = |name| (Some(name), client_config(&ca, Some(&ca.identity(&[name]))));
         let mut configs: HashMap<_, _> = names.into_iter().map(with_name).collect();
-        configs.insert(None, client_config(&authority, None));
-        Self { plain, secure, folders, configs }
+        configs.insert(None, client_config(&ca, None));
+        Self { plain, secure, directories, configs }
     }
 
     fn both(&self) -> [&Process; 2] {
@@ -264,16 +264,16 @@ impl Servers {
         };
         if let Some(token) = cell.token() {
             client.send(auth(cell.protocol, token));
-            let answer = client.line().unwrap();
-            assert!(answer == r#"{"ok":null}"# || answer == "+OK", "{cell:?}: {answer}");
+            let response = client.line().unwrap();
+            assert!(response == r#"{"ok":null}"# || response == "+OK", "{cell:?}: {response}");
         }
         client
     }
 
     /// Rewrites the token files, and waits until the servers have reloaded them.
     fn revoke(&self) {
-        for (server, folder) in self.both().into_iter().zip(&self.folders) {
-            std::fs::write(folder.path().join("grants"), grants(false)).unwrap();
+        for (server, directory) in self.both().into_iter().zip(&self.directories) {
+            std::fs::write(directory.path().join("credentials"), credentials(false)).unwrap();
             server.signal(Signal::HUP);
             until("the server has reloaded the tokens", || server.log().contains("3 tokens").then_some(()));
         }
@@ -296,25 +296,25 @@ fn auth(protocol: Protocol, token: &str) -> String {
     }
 }
 
-fn is_failed_attempt(answer: &str) -> bool {
-    answer.contains("\"unauthenticated\"") || answer.starts_with("-WRONGPASS")
+fn is_failed_attempt(response: &str) -> bool {
+    response.contains("\"unauthenticated\"") || response.starts_with("-WRONGPASS")
 }
 
 /// Whether a response is a refusal with the error code for the role.
-fn is_refusal(answer: &str, role: Role) -> bool {
+fn is_refusal(response: &str, role: Role) -> bool {
     let (json, redis) = match role {
         Role::None => ("\"unauthenticated\"", "-NOAUTH "),
         Role::Read | Role::Write => ("\"forbidden\"", "-NOPERM "),
     };
-    let refused = answer.contains("\"unauthenticated\"") || answer.contains("\"forbidden\"");
-    let refused = refused || answer.starts_with("-NOAUTH") || answer.starts_with("-NOPERM");
-    assert!(!refused || answer.contains(json) || answer.starts_with(redis), "{role:?}: {answer}");
+    let refused = response.contains("\"unauthenticated\"") || response.contains("\"forbidden\"");
+    let refused = refused || response.starts_with("-NOAUTH") || response.starts_with("-NOPERM");
+    assert!(!refused || response.contains(json) || response.starts_with(redis), "{role:?}: {response}");
     refused
 }
 
 /// Checks that the server refused the request if and only if the cell does not permit it.
-fn judge(cell: &Cell, answer: &str) {
-    assert_eq!(!is_refusal(answer, cell.role), cell.is_permitted(), "{cell:?}: {answer}");
+fn judge(cell: &Cell, response: &str) {
+    assert_eq!(!is_refusal(response, cell.role), cell.is_permitted(), "{cell:?}: {response}");
 }
 
 /// Sends the request of each cell on its own connection, because some responses are long.
@@ -325,12 +325,12 @@ fn judge_all(servers: &Servers, mut connections: Vec<(Cell, Talk)>) -> usize {
     }
     for (cell, client) in &mut connections {
         if cell.state == State::AfterFailure {
-            let answer = client.line().unwrap();
-            assert!(is_failed_attempt(&answer), "{cell:?}: {answer}");
+            let response = client.line().unwrap();
+            assert!(is_failed_attempt(&response), "{cell:?}: {response}");
         }
         client.send(request(cell.verb, cell.protocol).unwrap());
-        let answer = client.line().unwrap_or_else(|| panic!("{cell:?}: closed: {}", servers.secure.log()));
-        judge(cell, &answer);
+        let response = client.line().unwrap_or_else(|| panic!("{cell:?}: closed: {}", servers.secure.log()));
+        judge(cell, &response);
     }
     connections.len()
 }
@@ -344,10 +344,10 @@ fn judge_expelled(servers: &Servers) -> usize {
         client.send(attempts + &request(cell.verb, cell.protocol).unwrap());
     }
     for (cell, client) in &mut clients {
-        let answers: Vec<String> = std::iter::from_fn(|| client.line()).collect();
-        assert!(answers.len() >= MAX_FAILED_AUTHS as usize, "{cell:?}: {answers:?}");
-        for answer in answers {
-            assert!(is_failed_attempt(&answer) || is_refusal(&answer, Role::None), "{cell:?}: {answer}");
+        let responses: Vec<String> = std::iter::from_fn(|| client.line()).collect();
+        assert!(responses.len() >= MAX_FAILED_AUTHS as usize, "{cell:?}: {responses:?}");
+        for response in responses {
+            assert!(is_failed_attempt(&response) || is_refusal(&response, Role::None), "{cell:?}: {response}");
         }
     }
     clients.len()
@@ -385,8 +385,8 @@ fn judge_draining() -> Option<usize> {
     let is_in_time = began.elapsed() < FAILED_AUTH_DELAY * ATTEMPTS;
     for (cell, client) in &mut clients {
         for _ in 0..ATTEMPTS {
-            let answer = client.line().unwrap_or_else(|| panic!("{cell:?}: closed"));
-            assert!(is_failed_attempt(&answer), "{cell:?}: {answer}");
+            let response = client.line().unwrap_or_else(|| panic!("{cell:?}: closed"));
+            assert!(is_failed_attempt(&response), "{cell:?}: {response}");
         }
         judge(cell, &client.line().unwrap_or_else(|| panic!("{cell:?}: closed without a response")));
     }
@@ -406,14 +406,14 @@ fn permissions_hold_for_every_verb_role_transport_and_state() {
     let connect = |cell: Cell| (cell, servers.connect(&cell));
     let mut revoked: Vec<(Cell, Talk)> = Cell::all(State::AfterRevocation).into_iter().map(connect).collect();
     for (cell, client) in &mut revoked {
-        let answer = match cell.protocol {
+        let response = match cell.protocol {
             Protocol::Json => client.ask(r#"{"set":{"key":"k","value":"v"}}"#).unwrap(),
             Protocol::Resp => {
                 client.send(resp(&["SET", "k", "v"]));
                 client.line().unwrap()
             }
         };
-        assert!(answer == r#"{"ok":null}"# || answer == "+OK", "{cell:?}: {answer}");
+        assert!(response == r#"{"ok":null}"# || response == "+OK", "{cell:?}: {response}");
     }
     servers.revoke();
 

@@ -54,10 +54,10 @@ fn invalid_requests_close_only_their_own_connection() {
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
         // The server may close the connection before it has read everything.
         let _ = stream.write_all(bytes.as_bytes());
-        let mut answer = Vec::new();
-        let _ = stream.read_to_end(&mut answer);
-        let answer = String::from_utf8_lossy(&answer);
-        assert!(answer.starts_with(&format!("HTTP/1.1 {code} ")), "{}: {answer}", &bytes[..20.min(bytes.len())]);
+        let mut response = Vec::new();
+        let _ = stream.read_to_end(&mut response);
+        let response = String::from_utf8_lossy(&response);
+        assert!(response.starts_with(&format!("HTTP/1.1 {code} ")), "{}: {response}", &bytes[..20.min(bytes.len())]);
     }
     assert_eq!(server.admin("/livez").0, 200);
 }

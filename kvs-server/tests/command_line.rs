@@ -11,8 +11,8 @@ use support::{Process, Wire, assert_names, command, output, until};
 use tempfile::tempdir;
 
 /// Runs the server with arguments that it must refuse. Returns its one-line error.
-fn refused(folder: &std::path::Path, arguments: &[&str]) -> String {
-    let (code, out, err) = output(command().current_dir(folder).args(arguments));
+fn refused(directory: &std::path::Path, arguments: &[&str]) -> String {
+    let (code, out, err) = output(command().current_dir(directory).args(arguments));
     assert!(code.is_some_and(|code| code != 0), "{arguments:?}: exit {code:?}");
     assert_eq!(out, "", "{arguments:?}");
     let lines: Vec<&str> = err.lines().collect();
@@ -68,12 +68,12 @@ fn invalid_arguments_print_a_one_line_error() {
 #[test]
 fn an_invalid_value_is_reported_with_its_source() {
     let here = tempdir().unwrap();
-    let said = |arguments: &[&str]| {
+    let error_of = |arguments: &[&str]| {
         let (code, _, err) = output(command().current_dir(here.path()).args(arguments).env("KVS_ADMIN_ADDR", "9090"));
         assert_eq!(code, Some(2), "{err}");
         err
     };
-    let (variable, flag) = (said(&[]), said(&["--admin-addr=9091"]));
+    let (variable, flag) = (error_of(&[]), error_of(&["--admin-addr=9091"]));
     assert_names(&variable, &["'9090'", "KVS_ADMIN_ADDR"]);
     assert_names(&flag, &["'9091'", "--admin-addr"]);
     assert!(!variable.contains("--admin-addr") && !flag.contains("KVS_ADMIN_ADDR"), "{variable}{flag}");
@@ -139,12 +139,12 @@ fn the_engine_is_detected_from_the_data_and_a_mismatch_is_refused() {
 #[test]
 fn the_engine_is_also_detected_in_a_custom_data_directory() {
     let here = tempdir().unwrap();
-    let folder = here.path().join("deep/in/data");
-    let folder = folder.to_str().unwrap();
-    Process::start(here.path(), &["--engine", "sled", "--data-dir", folder]).stop();
-    let line = refused(here.path(), &["--addr", "127.0.0.1:0", "--engine", "kvs", "--data-dir", folder]);
-    assert_names(&line, &[folder, "--engine sled", "--data-dir"]);
-    let log = Process::start(here.path(), &["--data-dir", folder]).stop();
+    let directory = here.path().join("deep/in/data");
+    let directory = directory.to_str().unwrap();
+    Process::start(here.path(), &["--engine", "sled", "--data-dir", directory]).stop();
+    let line = refused(here.path(), &["--addr", "127.0.0.1:0", "--engine", "kvs", "--data-dir", directory]);
+    assert_names(&line, &[directory, "--engine sled", "--data-dir"]);
+    let log = Process::start(here.path(), &["--data-dir", directory]).stop();
     assert!(log.contains("\"engine\":\"sled\""), "{log}");
     assert!(!here.path().join("kvs").exists() && !here.path().join("sled").exists());
 }
@@ -215,8 +215,8 @@ fn an_invalid_configuration_is_still_reported_to_its_termination_log() {
         let _ = std::fs::remove_file(&cause);
         std::fs::write(&file, format!("terminationLog: {}\n{wrong}\n", cause.display())).unwrap();
         let line = refused(here.path(), &["--config", file.to_str().unwrap()]);
-        let told = std::fs::read_to_string(&cause).unwrap_or_default();
-        assert!(told.starts_with("configuration: ") && told.lines().count() == 1, "{wrong}: {told}, {line}");
+        let written = std::fs::read_to_string(&cause).unwrap_or_default();
+        assert!(written.starts_with("configuration: ") && written.lines().count() == 1, "{wrong}: {written}, {line}");
     }
 }
 

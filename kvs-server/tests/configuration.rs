@@ -10,20 +10,20 @@ use std::time::Duration;
 use kvs_protocol::config::ServerConfig;
 use kvs_server::FIELDS;
 use rustix::process::Signal;
-use support::certificates::{Authority, Files};
+use support::certificates::{Ca, Files};
 use support::{Process, Wire, assert_names, command, output, until};
 use tempfile::tempdir;
 
 /// Runs `kvs-server config ...`. Returns exit code, output and errors.
-fn config(folder: &Path, arguments: &[&str]) -> (Option<i32>, String, String) {
-    output(command().current_dir(folder).arg("config").args(arguments))
+fn config(directory: &Path, arguments: &[&str]) -> (Option<i32>, String, String) {
+    output(command().current_dir(directory).arg("config").args(arguments))
 }
 
 #[test]
 fn config_check_validates_the_file_and_the_files_it_references() {
     let here = tempdir().unwrap();
-    let authority = Authority::new();
-    Files::write(here.path(), &authority, &authority.server());
+    let ca = Ca::new();
+    Files::write(here.path(), &ca, &ca.server());
     std::fs::write(here.path().join("tokens"), "a-token-of-some-length").unwrap();
     let check = |text: &str| {
         std::fs::write(here.path().join("kvs.yaml"), text).unwrap();
@@ -31,9 +31,9 @@ fn config_check_validates_the_file_and_the_files_it_references() {
     };
     let whole = "addr: 0.0.0.0:4000\nauthTokens: tokens\ntls:\n  cert: cert.pem\n  key: key.pem\n  clientCa: ca.pem\n\
         limits:\n  connections: 100\n  idleDeadlineMs: 60000\nlog: {level: debug}\n";
-    let well = check(whole);
-    assert!(well.0 == Some(0) && well.1.starts_with("kvs.yaml: ") && well.2.is_empty(), "{well:?}");
-    assert_eq!(check("\u{feff}pool: rayon\r\nthreads: 2\r\n"), well, "a byte order mark and CRLF are accepted");
+    let valid = check(whole);
+    assert!(valid.0 == Some(0) && valid.1.starts_with("kvs.yaml: ") && valid.2.is_empty(), "{valid:?}");
+    assert_eq!(check("\u{feff}pool: rayon\r\nthreads: 2\r\n"), valid, "a byte order mark and CRLF are accepted");
     for (text, names) in [
         ("poool: rayon\n", &["kvs.yaml", "`poool`", "`pool`", "line 1 column 1"][..]),
         ("limits:\n  conections: 3\n", &["`conections`", "`connections`", "line 2 column 3"]),
@@ -121,15 +121,15 @@ fn a_reload_applies_dynamic_settings_and_logs_those_that_need_a_restart() {
     let server = Process::start(here.path(), &["--config", "kvs.yaml"]);
     let mut before = Wire::connect(server.addr);
     assert_eq!(before.ask(r#"{"ping":{}}"#), r#"{"ok":"pong"}"#);
-    let mut said = 0;
+    let mut reloads = 0;
     let mut reloaded = |text: &str| {
         std::fs::write(&file, text).unwrap();
         server.signal(Signal::HUP);
-        said += 1;
+        reloads += 1;
         let count = || {
             server.log().lines().filter(|line| line.contains("reloaded: ") || line.contains("stays in use: ")).count()
         };
-        until("the server has reloaded the file", || (count() == said).then_some(()));
+        until("the server has reloaded the file", || (count() == reloads).then_some(()));
         server.log().lines().last().unwrap().to_owned()
     };
 
@@ -173,9 +173,9 @@ fn a_reload_keeps_the_memory_limit_that_max_value_bytes_needs() {
     let server = Process::start(here.path(), &["--config", "kvs.yaml"]);
     let room = server.metric("kvs_in_flight_limit_bytes");
     std::fs::write(&file, "log: {level: debug}\n").unwrap();
-    let said = |words: &str| server.log().contains(words);
-    until("the new level is in use", || said("log.level from info to debug").then_some(()));
-    assert!(said("maxValueBytes changed from 67108864"), "{}", server.log());
+    let logged = |words: &str| server.log().contains(words);
+    until("the new level is in use", || logged("log.level from info to debug").then_some(()));
+    assert!(logged("maxValueBytes changed from 67108864"), "{}", server.log());
     assert_eq!(server.metric("kvs_in_flight_limit_bytes"), room);
     server.stop();
 }
@@ -187,13 +187,13 @@ fn a_changed_file_is_reloaded_without_a_signal() {
     std::fs::write(&file, "log: {level: info}\n").unwrap();
     let server = Process::start(here.path(), &["--config", "kvs.yaml"]);
     std::fs::write(&file, "log: {level: debug}\n").unwrap();
-    let said = |words: &str| server.log().lines().filter(|line| line.contains(words)).count();
-    until("the new level is in use", || (said("log.level from info to debug") == 1).then_some(()));
+    let logged = |words: &str| server.log().lines().filter(|line| line.contains(words)).count();
+    until("the new level is in use", || (logged("log.level from info to debug") == 1).then_some(()));
     std::fs::write(&file, "log: {level: loud}\n").unwrap();
-    until("the error is logged", || (said("'loud'") == 1).then_some(()));
+    until("the error is logged", || (logged("'loud'") == 1).then_some(()));
     std::fs::write(&file, "log: {level: warn}\n").unwrap();
     until("the next reload succeeds", || (server.metric("kvs_config_last_reload_successful") == 1.0).then_some(()));
-    assert_eq!(said("'loud'"), 1, "once");
+    assert_eq!(logged("'loud'"), 1, "once");
     server.stop();
 }
 
@@ -201,8 +201,8 @@ fn a_changed_file_is_reloaded_without_a_signal() {
 #[test]
 fn a_fifo_in_place_of_a_file_does_not_block_reloads() {
     let here = tempdir().unwrap();
-    let authority = Authority::new();
-    let mut flags = Files::write(here.path(), &authority, &authority.server()).flags();
+    let ca = Ca::new();
+    let mut flags = Files::write(here.path(), &ca, &ca.server()).flags();
     flags.extend(["--config", "kvs.yaml", "--auth-tokens", "tokens"].map(str::to_owned));
     std::fs::write(here.path().join("kvs.yaml"), "log: {level: info}\n").unwrap();
     std::fs::write(here.path().join("tokens"), "a-token-of-some-length\n").unwrap();
@@ -303,8 +303,8 @@ fn the_document_lists_every_setting_with_its_default_and_reloadability() {
         let mut blocks = document.split(&fence).skip(1).map(|rest| rest.split("```").next().unwrap());
         blocks.find(|block| block.starts_with(begin)).unwrap_or_else(|| panic!("no block with {begin}"))
     };
-    let authority = Authority::new();
-    Files::write(here.path(), &authority, &authority.server());
+    let ca = Ca::new();
+    Files::write(here.path(), &ca, &ca.server());
     std::fs::write(here.path().join("tokens.yaml"), block("yaml", "tokens:")).unwrap();
     std::fs::write(here.path().join("kvs.yaml"), block("yaml", "addr:")).unwrap();
     let (code, _, error) = config(here.path(), &["check", "kvs.yaml"]);

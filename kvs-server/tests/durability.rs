@@ -66,7 +66,7 @@ fn write_until_closed(addr: SocketAddr, client: u64, next: &AtomicU64, ledger: &
 }
 
 /// Reads every key and compares it with the ledger.
-fn verify(addr: SocketAddr, ledger: &Ledger, story: &str) {
+fn verify(addr: SocketAddr, ledger: &Ledger, scenario: &str) {
     let mut client = Wire::connect(addr);
     for (key, known) in ledger.lock().unwrap().iter_mut() {
         let line = client.ask(&format!("{{\"get\":{{\"key\":\"{key}\"}}}}"));
@@ -77,19 +77,19 @@ fn verify(addr: SocketAddr, ledger: &Ledger, story: &str) {
                 0
             }
         };
-        assert!((known.acknowledged..=known.sent).contains(&found), "{story}: {key} is {found}, but {known:?}");
+        assert!((known.acknowledged..=known.sent).contains(&found), "{scenario}: {key} is {found}, but {known:?}");
         // A value that a get has returned must be durable too, so the next round must not return an older value.
         known.acknowledged = found;
     }
 }
 
 /// Stops a server under load repeatedly, and checks each time that all acknowledged writes are there.
-fn rounds(folder: &Path, arguments: &[&str], signal: Signal, rounds: usize) {
+fn rounds(directory: &Path, arguments: &[&str], signal: Signal, rounds: usize) {
     let (ledger, next, acknowledged) = (Ledger::default(), AtomicU64::new(1), AtomicU64::new(0));
     for round in 0..rounds {
-        let story = format!("{arguments:?}, {signal:?}, round {round}");
-        let server = Process::start(folder, arguments);
-        verify(server.addr, &ledger, &story);
+        let scenario = format!("{arguments:?}, {signal:?}, round {round}");
+        let server = Process::start(directory, arguments);
+        verify(server.addr, &ledger, &scenario);
         let before = acknowledged.load(Ordering::SeqCst);
         thread::scope(|scope| {
             for client in 0..CLIENTS {
@@ -102,9 +102,9 @@ fn rounds(folder: &Path, arguments: &[&str], signal: Signal, rounds: usize) {
             server.signal(signal);
         });
         let (status, log) = server.wait();
-        assert_eq!(status.success(), signal == Signal::TERM, "{story}: {status}: {log}");
+        assert_eq!(status.success(), signal == Signal::TERM, "{scenario}: {status}: {log}");
     }
-    let server = Process::start(folder, arguments);
+    let server = Process::start(directory, arguments);
     verify(server.addr, &ledger, "at the end");
     server.stop();
 }

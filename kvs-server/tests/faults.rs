@@ -192,18 +192,18 @@ fn a_panic_during_fsync_stops_the_server() {
 /// Without `last-failure.json`, the failure would be invisible to the next server process and to Prometheus.
 #[test]
 fn a_disk_failure_during_shutdown_is_recorded() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     // Only the shutdown truncates a log file, so this fault occurs only during the shutdown.
     let storage = Hooked::new(&MemoryStorage::new(), |call, file| {
         let is_cut = call == "set_length" && file.ends_with(".log");
         if is_cut { Err(std::io::Error::other("a test pulled the disk")) } else { Ok(()) }
     });
-    let config = ServerConfig { data_dir: Some(folder.path().to_owned()), ..ServerConfig::default() };
+    let config = ServerConfig { data_dir: Some(directory.path().to_owned()), ..ServerConfig::default() };
     let server = Embedded::start_with(KvStore::open_storage(storage, Options::default()).unwrap(), config);
     assert_eq!(Wire::connect(server.addr).ask(r#"{"set":{"key":"k","value":"v"}}"#), r#"{"ok":null}"#);
     let error = server.stop().unwrap_err();
     assert!(matches!(error, ServerError::Engine(Error::Poisoned { .. })), "{error}");
-    let note = std::fs::read_to_string(folder.path().join("last-failure.json")).unwrap();
+    let note = std::fs::read_to_string(directory.path().join("last-failure.json")).unwrap();
     assert!(note.contains("a test pulled the disk"), "{note}");
 }
 
@@ -466,8 +466,8 @@ fn a_full_disk_returns_no_space_and_reads_still_work() {
     disk.set_capacity(Some(64 * 1024 * 1024));
     let value = "x".repeat(500_000);
     let refusal = (0..1_000).find_map(|number| {
-        let answer = client.ask(&format!("{{\"set\":{{\"key\":\"{number}\",\"value\":\"{value}\"}}}}"));
-        (answer != r#"{"ok":null}"#).then_some(answer)
+        let response = client.ask(&format!("{{\"set\":{{\"key\":\"{number}\",\"value\":\"{value}\"}}}}"));
+        (response != r#"{"ok":null}"#).then_some(response)
     });
     assert_documented(&refusal.expect("the disk becomes full"), ErrorCode::NoSpace);
     assert_eq!(client.ask(r#"{"length":{"key":"0"}}"#), r#"{"ok":500000}"#);
@@ -477,13 +477,13 @@ fn a_full_disk_returns_no_space_and_reads_still_work() {
 
 #[test]
 fn a_corrupt_record_returns_an_error_and_other_keys_are_served() {
-    let folder = tempfile::tempdir().unwrap();
-    let server = Embedded::start(KvStore::open(folder.path()).unwrap(), PoolStrategy::Inline);
+    let directory = tempfile::tempdir().unwrap();
+    let server = Embedded::start(KvStore::open(directory.path()).unwrap(), PoolStrategy::Inline);
     let mut client = Wire::connect(server.addr);
     for key in ["sound", "damaged"] {
         assert_eq!(client.ask(&format!("{{\"set\":{{\"key\":\"{key}\",\"value\":\"v-{key}\"}}}}")), r#"{"ok":null}"#);
     }
-    let path = folder.path().join("00000001.log");
+    let path = directory.path().join("00000001.log");
     let bytes = std::fs::read(&path).unwrap();
     let place = bytes.windows(9).position(|window| window == b"v-damaged").unwrap();
     let file = std::fs::File::options().write(true).open(&path).unwrap();
@@ -500,8 +500,8 @@ fn a_closed_store_returns_shutting_down() {
     let engine = MemoryEngine::new();
     let server = Embedded::start(engine.clone(), PoolStrategy::Inline);
     engine.close().unwrap();
-    let answer = Wire::connect(server.addr).ask(r#"{"set":{"key":"k","value":"v"}}"#);
-    assert_documented(&answer, ErrorCode::ShuttingDown);
+    let response = Wire::connect(server.addr).ask(r#"{"set":{"key":"k","value":"v"}}"#);
+    assert_documented(&response, ErrorCode::ShuttingDown);
     let _ = server.stop();
 }
 
@@ -509,33 +509,33 @@ fn a_closed_store_returns_shutting_down() {
 fn slow_reads_do_not_delay_a_commit() {
     /// Completes sets when a commit is requested. Each get takes a millisecond.
     #[derive(Clone, Default)]
-    struct Gathers(Arc<Mutex<Told>>);
+    struct Coalescing(Arc<Mutex<Calls>>);
     #[derive(Default)]
-    struct Told {
+    struct Calls {
         waiting: Vec<Completion>,
         /// The number of gets that ran while a set was waiting. `most_gets` is the highest such number.
         gets: usize,
         most_gets: usize,
     }
-    impl KvsEngine for Gathers {
+    impl KvsEngine for Coalescing {
         const NAME: &'static str = "gathers";
         fn submit(&self, operation: Operation, completion: Completion) {
             assert!(matches!(operation, Operation::Get { .. }), "{operation:?}");
             std::thread::sleep(Duration::from_millis(1));
-            let mut told = self.0.lock().unwrap();
-            told.gets += usize::from(!told.waiting.is_empty());
-            told.most_gets = told.most_gets.max(told.gets);
-            drop(told);
+            let mut calls = self.0.lock().unwrap();
+            calls.gets += usize::from(!calls.waiting.is_empty());
+            calls.most_gets = calls.most_gets.max(calls.gets);
+            drop(calls);
             completion.complete(Ok(Outcome::Value(None)));
         }
         fn enqueue(&self, _operation: Operation, completion: Completion) {
             self.0.lock().unwrap().waiting.push(completion);
         }
         fn kick(&self) {
-            let mut told = self.0.lock().unwrap();
-            told.gets = 0;
-            let waiting = std::mem::take(&mut told.waiting);
-            drop(told);
+            let mut calls = self.0.lock().unwrap();
+            calls.gets = 0;
+            let waiting = std::mem::take(&mut calls.waiting);
+            drop(calls);
             waiting.into_iter().for_each(|completion| completion.complete(Ok(Outcome::Done)));
         }
         fn scan(&self, _scan: &Scan) -> Result<Page> {
@@ -554,7 +554,7 @@ fn slow_reads_do_not_delay_a_commit() {
             None
         }
     }
-    let engine = Gathers::default();
+    let engine = Coalescing::default();
     let server = Embedded::start(engine.clone(), PoolStrategy::Inline);
     let mut client = Wire::connect(server.addr);
     let set = "{\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n";

@@ -185,20 +185,20 @@ fn long_lines_share_a_memory_limit_and_small_requests_still_pass() {
         (closed >= (CLIENTS / 2) as f64).then_some(closed)
     });
     assert!(busy < CLIENTS as f64, "some clients are within the memory limit");
-    let told = clients.iter().filter(|client| {
+    let refused = clients.iter().filter(|client| {
         client.stream.set_read_timeout(Some(Duration::from_millis(10))).unwrap();
         let mut line = [0; 64];
         let count = (&client.stream).read(&mut line).unwrap_or_default();
         line[..count].starts_with(b"{\"error\":{\"code\":\"busy\"")
     });
-    assert!(told.count() >= CLIENTS / 2);
+    assert!(refused.count() >= CLIENTS / 2);
     let grown = highest - before;
     assert!(grown < GROWTH_BYTES, "grown by {grown} bytes");
     drop(clients);
     until("all bytes in flight are released", || (server.metric("kvs_in_flight_bytes") == 0.0).then_some(()));
     let value = "x".repeat(1_000_000);
-    let answer = Wire::connect(server.addr).ask(&format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{value}\"}}}}"));
-    assert_eq!(answer, r#"{"ok":null}"#, "memory is available again");
+    let response = Wire::connect(server.addr).ask(&format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{value}\"}}}}"));
+    assert_eq!(response, r#"{"ok":null}"#, "memory is available again");
 }
 
 #[test]
@@ -364,8 +364,8 @@ fn small_values_pass_stalled_readers(pool: &str) {
     for count in [1, 1, 1, PIPELINE] {
         client.send("{\"get\":{\"key\":\"short\"}}\n".repeat(count));
         for _ in 0..count {
-            let answer = client.line().unwrap();
-            assert_eq!(answer.len(), SHORT_BYTES + 9, "{pool}: {}", &answer[..100.min(answer.len())]);
+            let response = client.line().unwrap();
+            assert_eq!(response.len(), SHORT_BYTES + 9, "{pool}: {}", &response[..100.min(response.len())]);
         }
     }
     until("large values are sent again", || {
@@ -616,9 +616,9 @@ fn random_bytes_never_crash_the_server() {
         // The server may close the connection at any byte.
         let _ = stream.write_all(&bytes);
         let _ = stream.shutdown(Shutdown::Write);
-        let mut answers = Vec::new();
-        let _ = stream.read_to_end(&mut answers);
-        for line in answers.split(|byte| *byte == b'\n').filter(|line| line.starts_with(b"{")) {
+        let mut responses = Vec::new();
+        let _ = stream.read_to_end(&mut responses);
+        for line in responses.split(|byte| *byte == b'\n').filter(|line| line.starts_with(b"{")) {
             serde_json::from_slice::<serde_json::Value>(line).expect("each response is JSON");
         }
     }
@@ -692,10 +692,10 @@ fn silent_clients_are_disconnected_for_new_ones() {
     };
     let mut known = come();
     let _silent = Wire::connect(server.addr);
-    let mut stranger = Wire::connect(server.addr);
-    assert_eq!(stranger.ask(r#"{"ping":{}}"#), r#"{"ok":"pong"}"#, "a ping does not count as a request");
+    let mut silent = Wire::connect(server.addr);
+    assert_eq!(silent.ask(r#"{"ping":{}}"#), r#"{"ok":"pong"}"#, "a ping does not count as a request");
     let (_first, _second) = (come(), come());
-    assert_eq!(stranger.line(), None);
+    assert_eq!(silent.line(), None);
     assert_eq!(known.ask(r#"{"get":{"key":"k"}}"#), r#"{"ok":null}"#, "a client with a request stays connected");
     assert_eq!(server.metric("kvs_connections_closed_total{listener=\"client\",reason=\"timeout\"}"), 2.0);
 }

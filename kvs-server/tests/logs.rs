@@ -12,7 +12,7 @@ use std::path::Path;
 
 use rustix::process::Signal;
 use serde_json::Value;
-use support::certificates::{Authority, Files};
+use support::certificates::{Ca, Files};
 use support::secure::{Talk, client_config};
 use support::{Process, Wire, until};
 use tempfile::tempdir;
@@ -77,8 +77,8 @@ fn log_lines_are_json_with_documented_fields_and_no_keys_or_values() {
     server.stop();
 
     // A second server with TLS. One of its clients does not use TLS.
-    let authority = Authority::new();
-    Files::write(here.path(), &authority, &authority.server());
+    let ca = Ca::new();
+    Files::write(here.path(), &ca, &ca.server());
     let server = Process::start(here.path(), &["--tls-cert", "cert.pem", "--tls-key", "key.pem"]);
     TcpStream::connect(server.addr).unwrap().write_all(b"canary without TLS\n").unwrap();
     until("the log has the client", || server.log().contains("--tls-ca").then_some(()));
@@ -119,8 +119,8 @@ fn fields_of_call(text: &str) -> Vec<String> {
     names
 }
 
-fn fields_of_sources(folder: &Path, found: &mut BTreeSet<String>) {
-    for entry in std::fs::read_dir(folder).unwrap() {
+fn fields_of_sources(directory: &Path, found: &mut BTreeSet<String>) {
+    for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
             fields_of_sources(&path, found);
@@ -138,8 +138,8 @@ fn fields_of_sources(folder: &Path, found: &mut BTreeSet<String>) {
 /// Compares the fields of every log call in these sources with the document, in both directions.
 fn compare_with_the_document(program: &str, sources: &[&str], expected: &[&str]) {
     let mut found = BTreeSet::new();
-    for folder in sources {
-        fields_of_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(folder), &mut found);
+    for directory in sources {
+        fields_of_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(directory), &mut found);
     }
     for name in expected {
         assert!(found.contains(*name), "found no log line of the {program} with the field {name}: {found:?}");
@@ -164,8 +164,8 @@ fn the_document_lists_every_log_field_of_the_operator() {
 }
 
 /// Finds these bytes in the files of a directory, and flips a bit there.
-fn flip_a_bit(folder: &Path, bytes: &[u8]) {
-    for entry in std::fs::read_dir(folder).unwrap() {
+fn flip_a_bit(directory: &Path, bytes: &[u8]) {
+    for entry in std::fs::read_dir(directory).unwrap() {
         let file = std::fs::File::options().read(true).write(true).open(entry.unwrap().path()).unwrap();
         let mut content = Vec::new();
         (&file).read_to_end(&mut content).unwrap();
@@ -173,7 +173,7 @@ fn flip_a_bit(folder: &Path, bytes: &[u8]) {
             return file.write_all_at(&[content[place] ^ 1], place as u64).unwrap();
         }
     }
-    panic!("no file in {} contains the bytes", folder.display());
+    panic!("no file in {} contains the bytes", directory.display());
 }
 
 #[test]
@@ -185,8 +185,8 @@ fn a_failed_request_is_logged_with_its_connection_number_and_id() {
     client.ask(r#"{"set":{"key":"canary-key","value":"canary-value"}}"#);
     // Simulates a disk that returns other data than was written.
     flip_a_bit(&data, b"canary-value");
-    let answer = client.ask(r#"{"get":{"key":"canary-key"},"id":"order-7"}"#);
-    assert_eq!(support::code_of(&answer), "corruption", "{answer}");
+    let response = client.ask(r#"{"get":{"key":"canary-key"},"id":"order-7"}"#);
+    assert_eq!(support::code_of(&response), "corruption", "{response}");
     let line = until("the failure is logged", || {
         server.log().lines().find(|line| line.contains("order-7")).map(str::to_owned)
     });
@@ -227,8 +227,8 @@ fn a_moved_data_directory_is_logged_once_and_again_when_it_returns() {
 #[test]
 fn an_unread_log_blocks_neither_clients_nor_the_shutdown() {
     let here = tempdir().unwrap();
-    let authority = Authority::new();
-    let mut flags = Files::write(here.path(), &authority, &authority.server()).flags();
+    let ca = Ca::new();
+    let mut flags = Files::write(here.path(), &ca, &ca.server()).flags();
     flags.extend(["--config", "kvs.yaml"].map(str::to_owned));
     let file = here.path().join("kvs.yaml");
     std::fs::write(&file, "log: {level: info}\n").unwrap();
@@ -245,10 +245,10 @@ fn an_unread_log_blocks_neither_clients_nor_the_shutdown() {
         });
     };
     leave_log();
-    let mut stranger = Wire::connect(server.addr);
-    stranger.send("no TLS, which is a line of the log\n");
-    assert_eq!(stranger.line(), None, "the client is disconnected");
-    let mut client = Talk::secure(server.addr, &client_config(&authority, None)).unwrap();
+    let mut without_tls = Wire::connect(server.addr);
+    without_tls.send("no TLS, which is a line of the log\n");
+    assert_eq!(without_tls.line(), None, "the client is disconnected");
+    let mut client = Talk::secure(server.addr, &client_config(&ca, None)).unwrap();
     assert_eq!(client.ask(r#"{"set":{"key":"k","value":"v"}}"#).unwrap(), r#"{"ok":null}"#);
 
     server.read_log(true);

@@ -7,6 +7,7 @@ mod against_redis;
 #[path = "../../kvs-engine/tests/support/before_each.rs"]
 mod before_each;
 mod command_line;
+mod commands;
 mod configuration;
 mod connections;
 mod durability;
@@ -29,4 +30,3 @@ mod streamed_backup;
 mod support;
 mod tls;
 mod updates;
-mod verbs;

@@ -24,11 +24,11 @@ fn until(what: &str, mut holds: impl FnMut() -> bool) {
 
 /// Runs each test for each of the four strategies.
 macro_rules! for_each_pool {
-    ($($story:ident),+ $(,)?) => {
-        mod naive { $(#[test] fn $story() { super::$story::<super::NaivePool>(); })+ }
-        mod shared_queue { $(#[test] fn $story() { super::$story::<super::SharedQueuePool>(); })+ }
-        mod rayon { $(#[test] fn $story() { super::$story::<super::RayonPool>(); })+ }
-        mod inline { $(#[test] fn $story() { super::$story::<super::InlinePool>(); })+ }
+    ($($scenario:ident),+ $(,)?) => {
+        mod naive { $(#[test] fn $scenario() { super::$scenario::<super::NaivePool>(); })+ }
+        mod shared_queue { $(#[test] fn $scenario() { super::$scenario::<super::SharedQueuePool>(); })+ }
+        mod rayon { $(#[test] fn $scenario() { super::$scenario::<super::RayonPool>(); })+ }
+        mod inline { $(#[test] fn $scenario() { super::$scenario::<super::InlinePool>(); })+ }
     };
 }
 
@@ -131,7 +131,7 @@ fn a_job_may_drop_the_pool_that_runs_it<P: Pool>() {
 
 #[test]
 fn shutdown_from_within_a_job_does_not_wait_for_other_jobs() {
-    fn story<P: Pool>() {
+    fn scenario<P: Pool>() {
         let pool = Arc::new(P::new(2).unwrap());
         let (sender, receiver) = mpsc::channel();
         let (end, ended) = mpsc::channel();
@@ -146,9 +146,9 @@ fn shutdown_from_within_a_job_does_not_wait_for_other_jobs() {
         assert_eq!(ended.recv(), Ok(true), "the shutdown returned, so that the first job could end");
         pool.spawn(|| {}).unwrap_err();
     }
-    story::<NaivePool>();
-    story::<SharedQueuePool>();
-    story::<RayonPool>();
+    scenario::<NaivePool>();
+    scenario::<SharedQueuePool>();
+    scenario::<RayonPool>();
 }
 
 fn the_number_of_threads_is_checked<P: Pool>() {
@@ -206,7 +206,7 @@ fn fill<P: Pool>(queue_jobs: usize) -> (P, Arc<Barrier>, usize) {
 
 #[test]
 fn a_full_queue_rejects_jobs_until_it_drains() {
-    fn story<P: Pool>() {
+    fn scenario<P: Pool>() {
         let (pool, gate, taken) = fill::<P>(8);
         assert_eq!(taken, 8);
         assert_eq!(pool.figures().queued_jobs, 8);
@@ -214,8 +214,8 @@ fn a_full_queue_rejects_jobs_until_it_drains() {
         until("the queue is empty", || pool.figures().queued_jobs == 0);
         pool.spawn(|| {}).unwrap();
     }
-    story::<SharedQueuePool>();
-    story::<RayonPool>();
+    scenario::<SharedQueuePool>();
+    scenario::<RayonPool>();
 }
 
 #[test]

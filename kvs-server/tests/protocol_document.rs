@@ -58,9 +58,9 @@ fn every_documented_exchange_matches_the_server() {
 #[test]
 fn documented_exchanges_with_authentication_and_sled_match_the_server() {
     let here = tempdir().unwrap();
-    let grants = "tokens: [{name: a, role: read, token: token-that-may-read}]\n";
-    std::fs::write(here.path().join("grants"), grants).unwrap();
-    play(&Process::start(here.path(), &["--auth-tokens", "grants"]), blocks("exchange auth"), "…", "\n");
+    let credentials = "tokens: [{name: a, role: read, token: token-that-may-read}]\n";
+    std::fs::write(here.path().join("credentials"), credentials).unwrap();
+    play(&Process::start(here.path(), &["--auth-tokens", "credentials"]), blocks("exchange auth"), "…", "\n");
     let here = tempdir().unwrap();
     play(&Process::start(here.path(), &["--engine", "sled"]), blocks("exchange sled"), "…", "\n");
 }
@@ -132,7 +132,7 @@ fn documented_limits_match_the_code() {
         ("| time to the first request", vec![usize::try_from(limits::SILENT_DEADLINE.as_secs()).unwrap()]),
         (
             "| before authentication",
-            vec![limits::STRANGER_FRAME_BYTES, usize::try_from(limits::AUTH_DEADLINE.as_secs()).unwrap()],
+            vec![limits::UNAUTHENTICATED_FRAME_BYTES, usize::try_from(limits::AUTH_DEADLINE.as_secs()).unwrap()],
         ),
         (
             "| failed attempts",

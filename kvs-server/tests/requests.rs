@@ -12,7 +12,7 @@ use kvs_protocol::{Answer, Request, RequestId, Response, Verb, VerbName};
 use support::{Embedded, Process, Wire, code_of};
 use tempfile::tempdir;
 
-fn answer(client: &mut Wire) -> Answer {
+fn next_result(client: &mut Wire) -> Answer {
     let line = client.line().unwrap();
     Response::decode(line.as_bytes()).unwrap().body.unwrap_or_else(|error| panic!("{error}"))
 }
@@ -22,7 +22,7 @@ fn scans_counts_and_clears_keep_their_order_in_a_pipeline() {
     for pool in PoolStrategy::ALL {
         let server = Embedded::start(MemoryEngine::new(), *pool);
         let mut client = Wire::connect(server.addr);
-        let story = [
+        let scenario = [
             (r#"{"set":{"key":"a","value":"1"}}"#, r#"{"ok":null}"#),
             (r#"{"count":{}}"#, r#"{"ok":1}"#),
             (r#"{"set":{"key":"b","value":"2"}}"#, r#"{"ok":null}"#),
@@ -34,12 +34,12 @@ fn scans_counts_and_clears_keep_their_order_in_a_pipeline() {
             (r#"{"count":{}}"#, r#"{"ok":0}"#),
             (r#"{"length":{"key":"c"}}"#, r#"{"ok":null}"#),
         ];
-        let sent: String = story.iter().map(|(request, _)| format!("{request}\n")).collect();
+        let sent: String = scenario.iter().map(|(request, _)| format!("{request}\n")).collect();
         for _ in 0..30 {
             client.send(&sent);
         }
         for round in 0..30 {
-            for (request, expected) in story {
+            for (request, expected) in scenario {
                 assert_eq!(client.line().unwrap(), expected, "{pool}, round {round}: {request}");
             }
         }
@@ -69,9 +69,9 @@ fn the_last_request_needs_no_newline_but_must_be_complete() {
         client.send(format!("{{\"ping\":{{}}}}\n{last}"));
         client.stream.shutdown(Shutdown::Write).unwrap();
         assert_eq!(client.line().unwrap(), r#"{"ok":"pong"}"#);
-        let answer = client.line().unwrap();
+        let response = client.line().unwrap();
         assert_eq!(client.line(), None, "{last}");
-        answer
+        response
     };
     assert_eq!(end_with(r#"{"set":{"key":"k","value":"v"}}"#), r#"{"ok":null}"#);
     assert_eq!(code_of(&end_with(r#"{"set":{"key":"k","value":"w"}"#)), "malformed");
@@ -86,7 +86,7 @@ fn a_scan_in_pages_finds_every_entry_once() {
         let server = Process::start(here.path(), &["--engine", engine, "--sync", "os"]);
         let mut client = Wire::connect(server.addr);
         (0..2_000).for_each(|n| client.send(format!("{{\"set\":{{\"key\":\"key-{n}\",\"value\":\"{n}\"}}}}\n")));
-        (0..2_000).for_each(|_| assert_eq!(answer(&mut client), Answer::Null));
+        (0..2_000).for_each(|_| assert_eq!(next_result(&mut client), Answer::Null));
         let (mut found, mut cursor) = (BTreeSet::new(), None);
         loop {
             let prefix = b"key-1".to_vec();
@@ -94,7 +94,7 @@ fn a_scan_in_pages_finds_every_entry_once() {
             let mut line = Vec::new();
             Request { verb, id: Some(RequestId::Number(1)) }.encode(&mut line);
             client.send(&line);
-            let Answer::Page(page) = answer(&mut client) else { panic!("no page") };
+            let Answer::Page(page) = next_result(&mut client) else { panic!("no page") };
             assert!(page.entries.len() <= 100);
             for entry in page.entries {
                 assert_eq!(entry.key, [&b"key-"[..], &entry.value.unwrap()].concat());

@@ -25,7 +25,7 @@ fn array<const N: usize>(items: [Reply; N]) -> Reply {
 }
 
 /// A sequence of commands, each of which sees the effects of the previous ones.
-fn story() -> Vec<(Vec<u8>, Reply)> {
+fn scenario() -> Vec<(Vec<u8>, Reply)> {
     let number = Reply::Number;
     vec![
         (words(["FLUSHDB"]), ok()),
@@ -82,15 +82,15 @@ fn replies_are_the_same_for_every_pool_and_fragmentation() {
     for pool in PoolStrategy::ALL {
         let server = Embedded::start(MemoryEngine::new(), *pool);
         let mut client = Client::connect(server.addr);
-        for (sent, expected) in story() {
+        for (sent, expected) in scenario() {
             client.send(&sent);
             assert_eq!(client.reply().unwrap(), expected, "{pool}: {}", sent.escape_ascii());
         }
         // All commands at once, and in pieces that split every length and every word.
-        let whole: Vec<u8> = story().into_iter().flat_map(|(sent, _)| sent).collect();
+        let whole: Vec<u8> = scenario().into_iter().flat_map(|(sent, _)| sent).collect();
         for piece in [whole.len(), 1, 7] {
             whole.chunks(piece).for_each(|bytes| client.send(bytes));
-            for (sent, expected) in story() {
+            for (sent, expected) in scenario() {
                 assert_eq!(
                     client.reply().unwrap(),
                     expected,
@@ -109,7 +109,7 @@ fn replies_are_the_same_on_every_engine_and_data_survives_a_kill() {
         let here = tempdir().unwrap();
         let server = Process::start(here.path(), &["--engine", engine]);
         let mut client = Client::connect(server.addr);
-        for (sent, expected) in story() {
+        for (sent, expected) in scenario() {
             client.send(&sent);
             assert_eq!(client.reply().unwrap(), expected, "{engine}: {}", sent.escape_ascii());
         }
@@ -381,7 +381,7 @@ fn resp3_differs_only_in_nulls_and_maps() {
         other => other,
     };
     let (is_map, ends_version) = (|sent: &[u8]| sent.windows(6).any(|part| part == b"CONFIG"), words(["RESET"]));
-    for (sent, expected) in story().into_iter().filter(|(sent, _)| *sent != ends_version) {
+    for (sent, expected) in scenario().into_iter().filter(|(sent, _)| *sent != ends_version) {
         client.send(&sent);
         let reply = client.reply().unwrap();
         match (reply, renamed(expected)) {

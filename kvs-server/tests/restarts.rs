@@ -30,7 +30,7 @@ fn write_until(over: &AtomicBool, addr: SocketAddr, client: usize, acknowledged:
             continue;
         };
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        let mut answers = BufReader::new(stream.try_clone().unwrap());
+        let mut responses = BufReader::new(stream.try_clone().unwrap());
         'connected: while !over.load(Ordering::Relaxed) {
             let batch: String = (next..next + PIPELINE)
                 .map(|number| format!("{{\"set\":{{\"key\":\"{client}-{number}\",\"value\":\"{number}\"}}}}\n"))
@@ -40,7 +40,7 @@ fn write_until(over: &AtomicBool, addr: SocketAddr, client: usize, acknowledged:
             }
             for _ in 0..PIPELINE {
                 let mut line = String::new();
-                match answers.read_line(&mut line) {
+                match responses.read_line(&mut line) {
                     Err(error) => {
                         assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset, "{error}");
                         break 'connected;
@@ -142,7 +142,7 @@ fn restarts_under_load_lose_nothing_and_show_only_closed_connections() {
         let (over, acknowledged) = (&over, &acknowledged);
         let clients: Vec<_> =
             (0..CLIENTS).map(|client| scope.spawn(move || write_until(over, addr, client, acknowledged))).collect();
-        let story = Over(over);
+        let running = Over(over);
         for restart in 0..restarts {
             let before = acknowledged.load(Ordering::Relaxed);
             until("writes continue", || (acknowledged.load(Ordering::Relaxed) > before + WRITES_BETWEEN).then_some(()));
@@ -158,14 +158,14 @@ fn restarts_under_load_lose_nothing_and_show_only_closed_connections() {
             longest = longest.max(began.elapsed());
             server = Process::start_at(here.path(), &text);
         }
-        drop(story);
+        drop(running);
         (clients.into_iter().map(|client| client.join().unwrap()).collect(), server)
     });
     let mut reader = Wire::connect(addr);
     for (client, acknowledged) in numbers.iter().enumerate() {
         for number in 0..*acknowledged {
-            let answer = reader.ask(&format!("{{\"get\":{{\"key\":\"{client}-{number}\"}}}}"));
-            assert_eq!(answer, format!("{{\"ok\":\"{number}\"}}"), "{client}-{number} was acknowledged");
+            let response = reader.ask(&format!("{{\"get\":{{\"key\":\"{client}-{number}\"}}}}"));
+            assert_eq!(response, format!("{{\"ok\":\"{number}\"}}"), "{client}-{number} was acknowledged");
         }
     }
     drop((reader, server));

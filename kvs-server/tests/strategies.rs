@@ -13,27 +13,27 @@ use support::{Embedded, Wire, code_of};
 
 /// Creates one test per function and engine. Each test runs its function with every strategy.
 macro_rules! stories {
-    ($($story:ident),+ $(,)?) => {
-        mod memory { $(#[test] fn $story() { super::each_strategy(super::MemoryEngine::new, super::$story); })+ }
-        mod kvs { $(#[test] fn $story() {
-            let folder = tempfile::tempdir().unwrap();
-            let open = || super::KvStore::open(folder.path()).unwrap();
-            super::each_strategy(open, super::$story);
+    ($($scenario:ident),+ $(,)?) => {
+        mod memory { $(#[test] fn $scenario() { super::each_strategy(super::MemoryEngine::new, super::$scenario); })+ }
+        mod kvs { $(#[test] fn $scenario() {
+            let directory = tempfile::tempdir().unwrap();
+            let open = || super::KvStore::open(directory.path()).unwrap();
+            super::each_strategy(open, super::$scenario);
         })+ }
         #[cfg(feature = "sled")]
-        mod sled { $(#[test] fn $story() {
-            let folder = tempfile::tempdir().unwrap();
-            let open = || kvs_engine::SledEngine::open(folder.path()).unwrap();
-            super::each_strategy(open, super::$story);
+        mod sled { $(#[test] fn $scenario() {
+            let directory = tempfile::tempdir().unwrap();
+            let open = || kvs_engine::SledEngine::open(directory.path()).unwrap();
+            super::each_strategy(open, super::$scenario);
         })+ }
     };
 }
 
 /// Starts one server per strategy. The servers run one after the other on the same data.
-fn each_strategy<E: KvsEngine>(open: impl Fn() -> E, story: fn(&Embedded, &str)) {
+fn each_strategy<E: KvsEngine>(open: impl Fn() -> E, scenario: fn(&Embedded, &str)) {
     for strategy in PoolStrategy::ALL {
         let server = Embedded::start(open(), *strategy);
-        story(&server, strategy.as_str());
+        scenario(&server, strategy.as_str());
         server.stop().unwrap_or_else(|error| panic!("{strategy}: {error}"));
     }
 }

@@ -22,7 +22,7 @@ use tempfile::tempdir;
 const VALUE_BYTES: usize = 100_000;
 
 /// Writes a backup into a directory, like a client. Returns its last part.
-pub(crate) fn receive(client: &mut Wire, folder: &Path) -> BackupEnd {
+pub(crate) fn receive(client: &mut Wire, directory: &Path) -> BackupEnd {
     let (mut files, mut bytes, mut checksum) = (0, 0, 0);
     let mut name = None;
     loop {
@@ -31,12 +31,12 @@ pub(crate) fn receive(client: &mut Wire, folder: &Path) -> BackupEnd {
         match response.body.unwrap_or_else(|error| panic!("{error}")) {
             Answer::Part(BackupPart::File(next)) => {
                 assert!(!next.contains('/'), "a file name must not be a path");
-                fs::write(folder.join(&next), b"").unwrap();
+                fs::write(directory.join(&next), b"").unwrap();
                 files += 1;
                 name = Some(next);
             }
             Answer::Part(BackupPart::Data(data)) => {
-                let path = folder.join(name.as_ref().expect("data belongs to a file"));
+                let path = directory.join(name.as_ref().expect("data belongs to a file"));
                 checksum = crc32c::crc32c_append(checksum, &data);
                 bytes += data.len() as u64;
                 let mut content = fs::read(&path).unwrap();
@@ -53,8 +53,8 @@ pub(crate) fn receive(client: &mut Wire, folder: &Path) -> BackupEnd {
 }
 
 /// All entries of a store.
-pub(crate) fn entries(folder: &Path) -> BTreeMap<Vec<u8>, Vec<u8>> {
-    let store = KvStore::open(folder).unwrap();
+pub(crate) fn entries(directory: &Path) -> BTreeMap<Vec<u8>, Vec<u8>> {
+    let store = KvStore::open(directory).unwrap();
     let entries =
         store.entries("").map(|entry| entry.unwrap()).map(|entry| (entry.key, entry.value.unwrap())).collect();
     store.close().unwrap();
@@ -76,11 +76,11 @@ fn a_backup_after_all_files_were_removed_can_be_restored() {
         fs::remove_file(file.unwrap().path()).unwrap();
     }
     until("the metric shows the missing files", || (server.metric("kvs_engine_missing_files") > 3.0).then_some(()));
-    let folder = here.path().join("backup");
-    fs::create_dir(&folder).unwrap();
+    let directory = here.path().join("backup");
+    fs::create_dir(&directory).unwrap();
     client.send("{\"backup\":{}}\n");
-    receive(&mut client, &folder);
-    assert_eq!(entries(&folder).len(), 1_000);
+    receive(&mut client, &directory);
+    assert_eq!(entries(&directory).len(), 1_000);
 }
 
 #[test]
@@ -96,8 +96,8 @@ fn a_backup_streamed_during_writes_can_be_restored() {
     (0..1_000).for_each(|_| assert_eq!(client.line().unwrap(), r#"{"ok":null}"#));
     assert_eq!(client.ask(r#"{"rm":{"key":"before-7"}}"#), r#"{"ok":null}"#);
 
-    let folder = here.path().join("backup");
-    fs::create_dir(&folder).unwrap();
+    let directory = here.path().join("backup");
+    fs::create_dir(&directory).unwrap();
     let done = AtomicBool::new(false);
     let end = thread::scope(|scope| {
         let (done, addr) = (&done, server.addr);
@@ -110,7 +110,7 @@ fn a_backup_streamed_during_writes_can_be_restored() {
             }
         });
         client.send("{\"backup\":{},\"id\":1}\n{\"get\":{\"key\":\"before-8\"},\"id\":2}\n");
-        let end = receive(&mut client, &folder);
+        let end = receive(&mut client, &directory);
         done.store(true, Ordering::Relaxed);
         end
     });
@@ -130,7 +130,7 @@ fn a_backup_streamed_during_writes_can_be_restored() {
         assert_eq!(found.is_some(), number != 7, "before-{number}");
     }
     // A flipped bit is detected.
-    let segment = folder.join("00000001.log");
+    let segment = directory.join("00000001.log");
     let mut bytes = fs::read(&segment).unwrap();
     let place = bytes.len() / 2;
     bytes[place] ^= 1;
@@ -153,10 +153,10 @@ fn requests_after_a_backup_wait_until_it_completes() {
         client.stream.shutdown(Shutdown::Write).unwrap();
         for keys in [1, 0] {
             assert_eq!(client.line().unwrap(), r#"{"ok":null}"#, "{pool}");
-            let folder = here.path().join(format!("backup-of-{keys}"));
-            fs::create_dir(&folder).unwrap();
-            receive(&mut client, &folder);
-            assert_eq!(entries(&folder).len(), keys, "{pool}");
+            let directory = here.path().join(format!("backup-of-{keys}"));
+            fs::create_dir(&directory).unwrap();
+            receive(&mut client, &directory);
+            assert_eq!(entries(&directory).len(), keys, "{pool}");
         }
         assert_eq!(client.line(), None, "{pool}");
         server.stop().unwrap();
@@ -165,9 +165,9 @@ fn requests_after_a_backup_wait_until_it_completes() {
 
 /// Creates a store with this number of 100 kB values. Writes through the engine directly, because memory that a server
 /// allocated for these writes would hide the server's growth during the backup.
-fn filled(folder: &Path, values: usize) {
+fn filled(directory: &Path, values: usize) {
     let options = Options { sync: SyncPolicy::Os, ..Options::default() };
-    let store = KvStore::open_with(folder.join("kvs"), options).unwrap();
+    let store = KvStore::open_with(directory.join("kvs"), options).unwrap();
     (0..values).for_each(|number| store.set(format!("key-{number}"), vec![b'v'; VALUE_BYTES]).unwrap());
     store.close().unwrap();
 }

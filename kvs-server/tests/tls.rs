@@ -14,7 +14,7 @@ use kvs_server::limits::TLS_UNREAD_BYTES;
 use ring::aead::{AES_128_GCM, AES_256_GCM, Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use rustix::process::Signal;
 use rustls::{ConnectionTrafficSecrets, StreamOwned};
-use support::certificates::{Authority, Files};
+use support::certificates::{Ca, Files};
 use support::secure::{Talk, client_config, config_of, secured};
 use support::{Over, Process, Wire, assert_names, is_full, say, until};
 use tempfile::tempdir;
@@ -22,24 +22,24 @@ use tempfile::tempdir;
 const PING: &str = r#"{"ping":{}}"#;
 const PONG: &str = r#"{"ok":"pong"}"#;
 
-fn start(folder: &std::path::Path, flags: &[String]) -> Process {
-    Process::start(folder, &flags.iter().map(String::as_str).collect::<Vec<_>>())
+fn start(directory: &std::path::Path, flags: &[String]) -> Process {
+    Process::start(directory, &flags.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
 #[test]
 fn tls_1_2_and_1_3_work_and_a_client_with_another_ca_fails() {
     let here = tempdir().unwrap();
-    let authority = Authority::new();
-    let mut identity = authority.server();
-    identity.certificate.push_str(&authority.under(2040));
-    let files = Files::write(here.path(), &authority, &identity);
+    let ca = Ca::new();
+    let mut identity = ca.server();
+    identity.certificate.push_str(&ca.under(2040));
+    let files = Files::write(here.path(), &ca, &identity);
     let server = start(here.path(), &files.flags());
     for version in [&rustls::version::TLS13, &rustls::version::TLS12] {
-        let mut client = Talk::secure(server.addr, &config_of(&authority, None, &[version])).unwrap();
+        let mut client = Talk::secure(server.addr, &config_of(&ca, None, &[version])).unwrap();
         assert_eq!(client.ask(PING).unwrap(), PONG, "{version:?}");
     }
-    let stranger = client_config(&Authority::new(), None);
-    let error = secured(server.addr, &stranger).err().unwrap().to_string();
+    let of_other_ca = client_config(&Ca::new(), None);
+    let error = secured(server.addr, &of_other_ca).err().unwrap().to_string();
     assert!(error.contains("invalid peer certificate"), "{error}");
     let [start, expiry] =
         ["start", "expiry"].map(|end| server.metric(&format!("kvs_tls_certificate_{end}_timestamp_seconds")));
@@ -55,10 +55,10 @@ fn tls_1_2_and_1_3_work_and_a_client_with_another_ca_fails() {
 #[test]
 fn large_values_and_long_pipelines_work_over_tls() {
     let here = tempdir().unwrap();
-    let authority = Authority::new();
-    let files = Files::write(here.path(), &authority, &authority.server());
+    let ca = Ca::new();
+    let files = Files::write(here.path(), &ca, &ca.server());
     let server = start(here.path(), &files.flags());
-    let config = client_config(&authority, None);
+    let config = client_config(&ca, None);
     let mut client = Talk::secure(server.addr, &config).unwrap();
     let value = "v".repeat(1024 * 1024);
     assert_eq!(client.ask(&format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{value}\"}}}}")).unwrap(), r#"{"ok":null}"#);
@@ -77,16 +77,16 @@ fn large_values_and_long_pipelines_work_over_tls() {
 #[test]
 fn clients_without_tls_are_disconnected_and_logged() {
     let here = tempdir().unwrap();
-    let authority = Authority::new();
-    let files = Files::write(here.path(), &authority, &authority.server());
+    let ca = Ca::new();
+    let files = Files::write(here.path(), &ca, &ca.server());
     let server = start(here.path(), &files.flags());
     for bytes in [&b"{\"ping\":{}}\n"[..], b"*1\r\n$4\r\nPING\r\n", b"GET / HTTP/1.1\r\n\r\n", b"\x00"] {
         let mut client = Wire::connect(server.addr);
         client.send(bytes);
-        let mut answer = Vec::new();
+        let mut response = Vec::new();
         // The connection is closed or reset, in either case without a response.
-        let _ = client.stream.read_to_end(&mut answer);
-        assert_eq!(answer, b"", "{bytes:?}");
+        let _ = client.stream.read_to_end(&mut response);
+        assert_eq!(response, b"", "{bytes:?}");
     }
     until("all failed handshakes are counted", || {
         (server.metric("kvs_tls_handshakes_total{result=\"error\"}") == 4.0).then_some(())
@@ -95,22 +95,22 @@ fn clients_without_tls_are_disconnected_and_logged() {
     for _ in 0..5 {
         drop(TcpStream::connect(server.addr).unwrap());
     }
-    let config = client_config(&authority, None);
+    let config = client_config(&ca, None);
     assert_eq!(Talk::secure(server.addr, &config).unwrap().ask(PING).unwrap(), PONG, "other clients are served");
     until("all connections are closed", || {
         (server.metric("kvs_connections{listener=\"client\"}") == 0.0).then_some(())
     });
     assert_eq!(server.metric("kvs_tls_handshakes_total{result=\"error\"}"), 4.0, "a silent client does not count");
     let log = server.stop();
-    let said = log.lines().filter(|line| line.contains("--tls-ca")).count();
-    assert_eq!(said, 1, "four failures within seconds are logged once: {log}");
+    let logged = log.lines().filter(|line| line.contains("--tls-ca")).count();
+    assert_eq!(logged, 1, "four failures within seconds are logged once: {log}");
 }
 
 #[test]
 fn a_slow_handshake_times_out() {
     let here = tempdir().unwrap();
-    let authority = Authority::new();
-    let files = Files::write(here.path(), &authority, &authority.server());
+    let ca = Ca::new();
+    let files = Files::write(here.path(), &ca, &ca.server());
     let mut flags = files.flags();
     flags.extend(["--limits-handshake-deadline-ms", "300"].map(str::to_owned));
     let server = start(here.path(), &flags);
@@ -139,8 +139,8 @@ fn endless_message(kind: u8) -> Vec<u8> {
 #[test]
 fn an_oversized_handshake_message_closes_the_connection() {
     let here = tempdir().unwrap();
-    let authority = Authority::new();
-    let files = Files::write(here.path(), &authority, &authority.server());
+    let ca = Ca::new();
+    let files = Files::write(here.path(), &ca, &ca.server());
     let mut flags = files.flags();
     // The deadline is so long that only the size limit can close the connection.
     flags.extend(["--limits-handshake-deadline-ms", "3600000"].map(str::to_owned));
@@ -162,10 +162,10 @@ fn an_oversized_handshake_message_closes_the_connection() {
 #[test]
 fn an_oversized_message_after_the_handshake_closes_the_connection() {
     let here = tempdir().unwrap();
-    let authority = Authority::new();
-    let files = Files::write(here.path(), &authority, &authority.server());
+    let ca = Ca::new();
+    let files = Files::write(here.path(), &ca, &ca.server());
     let server = start(here.path(), &files.flags());
-    let mut config = config_of(&authority, None, &[&rustls::version::TLS13]);
+    let mut config = config_of(&ca, None, &[&rustls::version::TLS13]);
     Arc::get_mut(&mut config).unwrap().enable_secret_extraction = true;
     let mut stream = secured(server.addr, &config).unwrap();
     stream.write_all(format!("{PING}\n").as_bytes()).unwrap();
@@ -197,20 +197,20 @@ fn an_oversized_message_after_the_handshake_closes_the_connection() {
 #[test]
 fn stalled_readers_are_disconnected_over_tls() {
     let here = tempdir().unwrap();
-    let authority = Authority::new();
-    let files = Files::write(here.path(), &authority, &authority.server());
+    let ca = Ca::new();
+    let files = Files::write(here.path(), &ca, &ca.server());
     let mut flags = files.flags();
     flags.extend(["--limits-write-deadline-ms", "500"].map(str::to_owned));
     let server = start(here.path(), &flags);
-    let config = client_config(&authority, None);
+    let config = client_config(&ca, None);
     let value = "v".repeat(16 * 1024);
     let set = format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{value}\"}}}}");
     assert_eq!(Talk::secure(server.addr, &config).unwrap().ask(&set).unwrap(), r#"{"ok":null}"#);
     // One client whose responses fit into the buffers of the sockets, and one whose responses are far too large.
     let mut silent = Vec::new();
-    for answers in [1, 1000] {
+    for responses in [1, 1000] {
         let mut stream = secured(server.addr, &config).unwrap();
-        stream.write_all("{\"get\":{\"key\":\"k\"}}\n".repeat(answers).as_bytes()).unwrap();
+        stream.write_all("{\"get\":{\"key\":\"k\"}}\n".repeat(responses).as_bytes()).unwrap();
         stream.conn.send_close_notify();
         stream.flush().unwrap();
         silent.push(stream);
@@ -222,48 +222,48 @@ fn stalled_readers_are_disconnected_over_tls() {
 
 /// The response to a ping on a new connection, if there is one. With TLS 1.3, a client notices a refusal only when it
 /// reads.
-fn answered(server: &Process, config: &Arc<rustls::ClientConfig>) -> Option<String> {
+fn ping(server: &Process, config: &Arc<rustls::ClientConfig>) -> Option<String> {
     Talk::secure(server.addr, config).ok()?.ask(PING)
 }
 
 #[test]
 fn client_certificates_are_required_or_optional_as_configured() {
     let here = tempdir().unwrap();
-    let authority = Authority::new();
-    let files = Files::write(here.path(), &authority, &authority.server());
-    let known = client_config(&authority, Some(&authority.identity(&["app.example"])));
-    let foreign = client_config(&authority, Some(&Authority::new().identity(&["app.example"])));
-    let none = client_config(&authority, None);
+    let ca = Ca::new();
+    let files = Files::write(here.path(), &ca, &ca.server());
+    let known = client_config(&ca, Some(&ca.identity(&["app.example"])));
+    let foreign = client_config(&ca, Some(&Ca::new().identity(&["app.example"])));
+    let none = client_config(&ca, None);
     for (mode, without) in [("required", false), ("optional", true)] {
         let server = start(here.path(), &files.mutual_flags(mode));
-        assert_eq!(answered(&server, &known).as_deref(), Some(PONG), "{mode}");
-        assert_eq!(answered(&server, &foreign), None, "{mode}: a certificate of another CA was accepted");
-        assert_eq!(answered(&server, &none).is_some(), without, "{mode}");
+        assert_eq!(ping(&server, &known).as_deref(), Some(PONG), "{mode}");
+        assert_eq!(ping(&server, &foreign), None, "{mode}: a certificate of another CA was accepted");
+        assert_eq!(ping(&server, &none).is_some(), without, "{mode}");
     }
 }
 
 #[test]
 fn an_expired_client_certificate_cannot_resume_a_session() {
     let here = tempdir().unwrap();
-    let authority = Authority::new();
-    let files = Files::write(here.path(), &authority, &authority.server());
+    let ca = Ca::new();
+    let files = Files::write(here.path(), &ca, &ca.server());
     let server = start(here.path(), &files.mutual_flags("required"));
     // Each certificate is valid for only one or two seconds, so a busy machine may need several attempts.
     let config = until("the certificate is still valid", || {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap();
-        let mut config = client_config(&authority, Some(&authority.ending("app.example", now.as_secs() + 1)));
+        let mut config = client_config(&ca, Some(&ca.ending("app.example", now.as_secs() + 1)));
         // The client offers to resume the session of its first connection.
         Arc::get_mut(&mut config).unwrap().resumption = rustls::client::Resumption::default();
-        answered(&server, &config).map(|_| config)
+        ping(&server, &config).map(|_| config)
     });
-    until("the expired certificate is refused", || answered(&server, &config).is_none().then_some(()));
+    until("the expired certificate is refused", || ping(&server, &config).is_none().then_some(()));
 }
 
 #[test]
 fn the_client_library_connects_and_verifies_the_server_name() {
     let here = tempdir().unwrap();
-    let authority = Authority::new();
-    let files = Files::write(here.path(), &authority, &authority.server());
+    let ca = Ca::new();
+    let files = Files::write(here.path(), &ca, &ca.server());
     let server = start(here.path(), &files.flags());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let tls = ClientTls::from_files(&files.ca, None).unwrap();
@@ -294,10 +294,10 @@ fn certificate_met(server: &Process, config: &Arc<rustls::ClientConfig>) -> Vec<
 fn certificates_change_under_load_and_no_request_fails() {
     let (by_signal, by_looking) = if is_full() { (990, 10) } else { (18, 2) };
     let here = tempdir().unwrap();
-    let authority = Authority::new();
-    let files = Files::write(here.path(), &authority, &authority.server());
+    let ca = Ca::new();
+    let files = Files::write(here.path(), &ca, &ca.server());
     let server = start(here.path(), &files.flags());
-    let config = client_config(&authority, None);
+    let config = client_config(&ca, None);
     let (over, asked) = (AtomicBool::new(false), AtomicU64::new(0));
     let mut met = certificate_met(&server, &config);
     std::thread::scope(|scope| {
@@ -317,9 +317,9 @@ fn certificates_change_under_load_and_no_request_fails() {
                 }
             });
         }
-        let story = Over(&over);
+        let running = Over(&over);
         for rotation in 0..by_signal + by_looking {
-            files.replace(&authority.server());
+            files.replace(&ca.server());
             if rotation < by_signal {
                 server.signal(Signal::HUP);
             }
@@ -327,7 +327,7 @@ fn certificates_change_under_load_and_no_request_fails() {
                 Some(certificate_met(&server, &config)).filter(|new| *new != met)
             });
         }
-        drop(story);
+        drop(running);
     });
     say(&format!("{} requests over {} rotations", asked.load(Ordering::Relaxed), by_signal + by_looking));
     assert_eq!(server.metric("kvs_tls_handshakes_total{result=\"error\"}"), 0.0);
@@ -337,17 +337,17 @@ fn certificates_change_under_load_and_no_request_fails() {
 #[test]
 fn an_invalid_key_pair_keeps_the_old_certificate_and_is_logged_once() {
     let here = tempdir().unwrap();
-    let authority = Authority::new();
-    let files = Files::write(here.path(), &authority, &authority.server());
+    let ca = Ca::new();
+    let files = Files::write(here.path(), &ca, &ca.server());
     let settings = here.path().join("kvs.yaml");
     std::fs::write(&settings, "").unwrap();
     let server = start(here.path(), &[files.flags(), vec!["--config=kvs.yaml".to_owned()]].concat());
-    let config = client_config(&authority, None);
+    let config = client_config(&ca, None);
     let met = certificate_met(&server, &config);
     let bad_pairs = [
-        (authority.server().certificate, authority.server().key),
-        ("no certificate".to_owned(), authority.server().key),
-        (authority.server().certificate, String::new()),
+        (ca.server().certificate, ca.server().key),
+        ("no certificate".to_owned(), ca.server().key),
+        (ca.server().certificate, String::new()),
     ];
     let mut met = met;
     for (round, (cert, key)) in (1..).zip(&bad_pairs) {
@@ -360,7 +360,7 @@ fn an_invalid_key_pair_keeps_the_old_certificate_and_is_logged_once() {
             (server.log().matches("limits.slowRequestMs").count() == round).then_some(())
         });
         assert_eq!(certificate_met(&server, &config), met, "the old certificate stays in use");
-        files.replace(&authority.server());
+        files.replace(&ca.server());
         until("the reload succeeds", || (server.metric("kvs_config_last_reload_successful") == 1.0).then_some(()));
         let old = std::mem::replace(&mut met, certificate_met(&server, &config));
         assert_ne!(old, met);
@@ -377,12 +377,12 @@ fn an_invalid_key_pair_keeps_the_old_certificate_and_is_logged_once() {
 #[test]
 fn the_client_ca_is_reloaded_and_an_invalid_file_keeps_the_old_one() {
     let here = tempdir().unwrap();
-    let (authority, other) = (Authority::new(), Authority::new());
-    let files = Files::write(here.path(), &authority, &authority.server());
+    let (ca, other) = (Ca::new(), Ca::new());
+    let files = Files::write(here.path(), &ca, &ca.server());
     let server = start(here.path(), &files.mutual_flags("required"));
     // Both clients trust the server, whose own certificate does not change.
-    let [old, new] = [&authority, &other].map(|of| client_config(&authority, Some(&of.identity(&["app.example"]))));
-    let is_served = |config| answered(&server, config).is_some();
+    let [old, new] = [&ca, &other].map(|of| client_config(&ca, Some(&of.identity(&["app.example"]))));
+    let is_served = |config| ping(&server, config).is_some();
     assert!(is_served(&old) && !is_served(&new));
     std::fs::write(&files.ca, other.pem()).unwrap();
     until("clients of the new CA are served", || is_served(&new).then_some(()));

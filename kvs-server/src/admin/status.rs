@@ -8,7 +8,7 @@ use std::time::Instant;
 use kvs_protocol::version::commit;
 use serde_json::{Value, json};
 
-use crate::data_dir::DataFolder;
+use crate::data_dir::DataDir;
 use crate::data_dir::volume::{MISSING, Volume};
 use crate::metrics::{Figures, Metrics};
 use crate::server::health::{Health, State};
@@ -22,7 +22,7 @@ pub(crate) struct AdminState {
     pub(crate) health: Health,
     pub(crate) addr: SocketAddr,
     pub(crate) threads: u32,
-    pub(crate) data_dir: DataFolder,
+    pub(crate) data_dir: DataDir,
     pub(crate) started: Instant,
     pub(crate) open: OnceLock<OpenState>,
 }

@@ -12,7 +12,7 @@ use super::result::{Verdict, succeed, to_json};
 use crate::data_dir::identity::IDENTITY_NAME;
 use crate::error::ServerError;
 
-/// See [`Verb::Backup`](super::Verb::Backup).
+/// See [`Command::Backup`](super::Command::Backup).
 #[derive(Debug, Args)]
 pub struct Backup {
     #[command(flatten)]

@@ -12,7 +12,7 @@ use super::result::{Verdict, succeed};
 use crate::error::ServerError;
 use crate::handler::operations::batch;
 
-/// See [`Verb::Batch`](super::Verb::Batch).
+/// See [`Command::Batch`](super::Command::Batch).
 #[derive(Debug, Args)]
 pub struct Batch {
     #[command(flatten)]

@@ -12,7 +12,7 @@ use kvs_engine::{Error, KvStore, Limits, Options};
 use kvs_protocol::config::ServerConfig;
 use kvs_protocol::names::EngineName;
 
-use crate::data_dir::DataFolder;
+use crate::data_dir::DataDir;
 use crate::error::ServerError;
 use crate::settings::Settings;
 use crate::store::{Store, open_sled};
@@ -30,11 +30,11 @@ pub(crate) struct DataDirArguments {
 }
 
 /// Returns the path of a data directory, or an error if its engine is not `kvs`.
-pub(super) fn require_kvs(data_dir: DataFolder, verb: &str) -> Result<PathBuf, ServerError> {
+pub(super) fn require_kvs(data_dir: DataDir, command: &str) -> Result<PathBuf, ServerError> {
     match data_dir.engine {
         EngineName::Kvs => Ok(data_dir.path),
         EngineName::Sled => Err(ServerError::Configuration(format!(
-            "{} contains data of the sled engine, which does not support {verb}; use dump, and import the output into a store of the kvs engine",
+            "{} contains data of the sled engine, which does not support {command}; use dump, and import the output into a store of the kvs engine",
             data_dir.path.display()
         ))),
     }
@@ -42,7 +42,7 @@ pub(super) fn require_kvs(data_dir: DataFolder, verb: &str) -> Result<PathBuf, S
 
 impl DataDirArguments {
     /// Selects the data directory and its engine by the same rules as the server. The directory must exist.
-    pub(crate) fn choose(self) -> Result<DataFolder, ServerError> {
+    pub(crate) fn choose(self) -> Result<DataDir, ServerError> {
         let data_dir = self.choose_or_new()?;
         if data_dir.path.is_dir() {
             return Ok(data_dir);
@@ -52,7 +52,7 @@ impl DataDirArguments {
     }
 
     /// Like [`choose`](Self::choose), but the directory must contain a store.
-    pub(crate) fn choose_store(self) -> Result<DataFolder, ServerError> {
+    pub(crate) fn choose_store(self) -> Result<DataDir, ServerError> {
         let data_dir = self.choose()?;
         if data_dir.holds_data()? {
             return Ok(data_dir);
@@ -62,9 +62,9 @@ impl DataDirArguments {
     }
 
     /// Like [`choose`](Self::choose), but the directory may be missing.
-    pub(crate) fn choose_or_new(self) -> Result<DataFolder, ServerError> {
+    pub(crate) fn choose_or_new(self) -> Result<DataDir, ServerError> {
         let config = ServerConfig { data_dir: self.data_dir, engine: self.engine, ..ServerConfig::default() };
-        DataFolder::choose(&Settings::from_config(config)?)
+        DataDir::choose(&Settings::from_config(config)?)
     }
 
     /// Opens the store. A store of the engine `kvs` that is opened to read has no file created, changed or removed.

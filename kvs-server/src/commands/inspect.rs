@@ -9,7 +9,7 @@ use super::data_dir::{DataDirArguments, Mode, require_kvs};
 use super::result::{Verdict, print_error, succeed, to_json};
 use crate::error::ServerError;
 
-/// See [`Verb::Dump`](super::Verb::Dump).
+/// See [`Command::Dump`](super::Command::Dump).
 #[derive(Debug, Args)]
 pub struct Dump {
     #[command(flatten)]
@@ -37,7 +37,7 @@ impl Dump {
     }
 }
 
-/// See [`Verb::Scan`](super::Verb::Scan).
+/// See [`Command::Scan`](super::Command::Scan).
 #[derive(Debug, Args)]
 pub struct Scan {
     #[command(flatten)]
@@ -72,7 +72,7 @@ impl Scan {
     }
 }
 
-/// See [`Verb::Stats`](super::Verb::Stats).
+/// See [`Command::Stats`](super::Command::Stats).
 #[derive(Debug, Args)]
 pub struct Stats {
     #[command(flatten)]
@@ -93,7 +93,7 @@ impl Stats {
     }
 }
 
-/// See [`Verb::Flush`](super::Verb::Flush).
+/// See [`Command::Flush`](super::Command::Flush).
 #[derive(Debug, Args)]
 pub struct Flush {
     #[command(flatten)]

@@ -9,7 +9,7 @@ use clap::Args;
 use super::result::{Verdict, succeed};
 use crate::error::ServerError;
 
-/// See [`Verb::Recover`](super::Verb::Recover).
+/// See [`Command::Recover`](super::Command::Recover).
 #[derive(Debug, Args)]
 pub struct Recover {
     /// The data directory of the member

@@ -13,7 +13,7 @@ use super::result::{Verdict, print_error, to_json};
 use crate::data_dir::replaced::replace;
 use crate::error::ServerError;
 
-/// See [`Verb::Repair`](super::Verb::Repair).
+/// See [`Command::Repair`](super::Command::Repair).
 #[derive(Debug, Args)]
 pub struct Repair {
     #[command(flatten)]
@@ -162,7 +162,7 @@ mod tests {
         };
         let loss = Loss { finding, first_sequence: 3, last_sequence: 3, keys: Vec::new(), others: false };
         let losses = vec![loss; 100];
-        let answer = |losses| Report {
+        let report_of = |losses| Report {
             saved_keys: 5,
             records: 9,
             without_manifest: false,
@@ -170,11 +170,11 @@ mod tests {
             repaired: None,
             losses_left_out: 0,
         };
-        let text = answer(&losses).within(TERMINATION_MESSAGE_LIMIT_BYTES);
+        let text = report_of(&losses).within(TERMINATION_MESSAGE_LIMIT_BYTES);
         let report: serde_json::Value = serde_json::from_str(&text).unwrap();
         let listed = report["losses"].as_array().unwrap().len();
         assert!(text.len() <= TERMINATION_MESSAGE_LIMIT_BYTES && listed > 0, "{} bytes, {listed} losses", text.len());
         assert_eq!(report["lossesLeftOut"], 100 - listed);
-        assert!(!answer(&losses[..1]).within(TERMINATION_MESSAGE_LIMIT_BYTES).contains("lossesLeftOut"));
+        assert!(!report_of(&losses[..1]).within(TERMINATION_MESSAGE_LIMIT_BYTES).contains("lossesLeftOut"));
     }
 }

@@ -14,7 +14,7 @@ use super::result::{Verdict, succeed, to_json};
 use crate::data_dir::restored::RestoreRequest;
 use crate::error::ServerError;
 
-/// See [`Verb::Restore`](super::Verb::Restore).
+/// See [`Command::Restore`](super::Command::Restore).
 #[derive(Debug, Args)]
 pub struct Restore {
     #[command(flatten)]

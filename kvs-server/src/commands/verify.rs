@@ -13,7 +13,7 @@ use super::result::{Verdict, print_error, succeed, to_json};
 use crate::error::ServerError;
 use crate::store::Store;
 
-/// See [`Verb::Verify`](super::Verb::Verify).
+/// See [`Command::Verify`](super::Command::Verify).
 #[derive(Debug, Args)]
 pub struct Verify {
     #[command(flatten)]

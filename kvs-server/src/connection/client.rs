@@ -40,7 +40,7 @@ impl Client {
     ) {
         let took = now.duration_since(request.received);
         let server_time = if stalled_until > request.received { now.duration_since(stalled_until) } else { took };
-        self.shared.metrics.requests.answered(request.operation, body, server_time);
+        self.shared.metrics.requests.completed(request.operation, body, server_time);
         if let Err(error) = body {
             self.shared.failed_requests.note(request.operation, error, || self.name_of(request));
         }

@@ -34,7 +34,7 @@ impl Dispatcher {
     /// during the call.
     pub(super) fn run_requests(&mut self, buffers: &mut Buffers, now: Instant) -> bool {
         buffers.pipeline.reclaim();
-        if !fast_path::answer_gets(&self.client, buffers, now) {
+        if !fast_path::serve_gets(&self.client, buffers, now) {
             return true;
         }
         let (shared, pipeline) = (&self.client.shared, &mut buffers.pipeline);

@@ -13,7 +13,7 @@ use crate::limits::TURN_TIME;
 
 /// Writes the responses to the `get` requests that come first among the waiting requests. All other requests, and gets
 /// that fail, are left to a job. Returns `false` if the connection's turn is over.
-pub(super) fn answer_gets(client: &Client, buffers: &mut Buffers, now: Instant) -> bool {
+pub(super) fn serve_gets(client: &Client, buffers: &mut Buffers, now: Instant) -> bool {
     let may_begin = client.shared.pool.is_inline()
         && buffers.pipeline.are_all_waiting()
         && buffers.output_room_bytes() > 0
@@ -60,7 +60,7 @@ fn complete_gets(client: &Client, buffers: &mut Buffers, count: usize, hits: u64
     let now = Instant::now();
     let (pipeline, stalled_until) = (&mut buffers.pipeline, buffers.writer.stalled_until());
     let times = pipeline.waiting.range(..count).map(|(get, _)| now.duration_since(get.received.max(stalled_until)));
-    client.shared.metrics.requests.gets_answered(hits, times);
+    client.shared.metrics.requests.gets_completed(hits, times);
     for _ in 0..count {
         let (request, _) = pipeline.waiting.pop_front().expect("each value belongs to a waiting request");
         pipeline.release(&request);

@@ -119,7 +119,7 @@ impl Pipeline {
         })
     }
 
-    /// Whether no pending request has begun, so that the first one may be answered at once.
+    /// Whether no pending request has begun, so that the first one may get its response at once.
     pub(super) fn are_all_waiting(&self) -> bool {
         self.len == self.waiting.len()
     }

@@ -18,7 +18,7 @@ use std::time::Duration;
 use kvs_protocol::names::EngineName;
 use rustix::fs::fstatvfs;
 
-use super::DataFolder;
+use super::DataDir;
 use super::identity::{IDENTITY_NAME, Identity};
 use crate::error::EXIT_DAMAGED;
 use crate::store::Store;
@@ -53,12 +53,12 @@ pub(crate) struct Volume {
 impl Volume {
     /// Queries the file system now, and then every second on a separate thread. The server listens on `addr`.
     pub(crate) fn watch(
-        data_dir: DataFolder,
+        data_dir: DataDir,
         identity: Option<Identity>,
         store: Weak<dyn Store>,
         addr: SocketAddr,
     ) -> Arc<Self> {
-        let DataFolder { path, engine } = data_dir;
+        let DataDir { path, engine } = data_dir;
         let arguments = if engine == EngineName::Kvs { "backup DIR" } else { "export FILE" };
         let command = format!("kvs-client {arguments} --addr {addr}");
         let opened = File::open(&path).ok();
@@ -192,7 +192,7 @@ mod tests {
     #[test]
     fn hanging_file_system_does_not_block_readers() {
         let here = tempfile::tempdir().unwrap();
-        let data_dir = DataFolder { path: here.path().join("data"), engine: EngineName::Kvs };
+        let data_dir = DataDir { path: here.path().join("data"), engine: EngineName::Kvs };
         std::fs::create_dir(&data_dir.path).unwrap();
         let volume = Volume::watch(data_dir.clone(), None, Weak::<MemoryEngine>::new(), ([127, 0, 0, 1], 0).into());
         // A query that hangs holds this lock.

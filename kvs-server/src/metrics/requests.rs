@@ -100,7 +100,7 @@ impl RequestMetrics {
     }
 
     /// Records a completed request.
-    pub(crate) fn answered(&self, operation: OperationName, body: &Result<Answer, WireError>, took: Duration) {
+    pub(crate) fn completed(&self, operation: OperationName, body: &Result<Answer, WireError>, took: Duration) {
         match (operation, body) {
             (OperationName::Get, Ok(Answer::Null)) => self.misses.inc(),
             (OperationName::Get, Ok(_)) => self.hits.inc(),
@@ -111,7 +111,7 @@ impl RequestMetrics {
 
     /// Records a batch of completed `get` requests. `hits` is the number of requests that found a value, and `took` has
     /// their durations.
-    pub(crate) fn gets_answered(&self, hits: u64, took: impl ExactSizeIterator<Item = Duration>) {
+    pub(crate) fn gets_completed(&self, hits: u64, took: impl ExactSizeIterator<Item = Duration>) {
         let count = took.len() as u64;
         let metrics = &self.operations[OperationName::Get as usize];
         // The durations are added up in a local histogram first, because all threads share the histogram.

@@ -15,7 +15,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
 use super::stop::{Stop, Urgency};
-use crate::data_dir::DataFolder;
+use crate::data_dir::DataDir;
 use crate::data_dir::identity::Identity;
 use crate::data_dir::last_failure::LastFailure;
 use crate::error::ServerError;
@@ -45,7 +45,7 @@ pub(crate) struct Replication {
 
 /// Opens the store of a server, and writes its identity.
 pub(super) fn open(
-    data_dir: &DataFolder,
+    data_dir: &DataDir,
     settings: &Settings,
     options: Options,
 ) -> Result<(Arc<dyn Store>, Opened), ServerError> {

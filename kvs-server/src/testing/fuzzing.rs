@@ -95,12 +95,12 @@ pub fn converse(guard: Guard, bytes: &[u8], piece_bytes: usize) -> Vec<u8> {
             }
             let _ = writer.shutdown().await;
         };
-        let mut answered = Vec::new();
-        let (_, read) = tokio::join!(sending, reader.read_to_end(&mut answered));
+        let mut output = Vec::new();
+        let (_, read) = tokio::join!(sending, reader.read_to_end(&mut output));
         read.expect("a pipe in memory does not fail");
         drop((reader, writer));
-        let ending = serving.await.expect("a connection does not panic");
-        tracing::trace!(?ending, "a connection ended");
-        answered
+        let close_reason = serving.await.expect("a connection does not panic");
+        tracing::trace!(?close_reason, "a connection ended");
+        output
     })
 }

@@ -60,7 +60,7 @@ fn count_up(members: &Members, number: usize, is_over: &AtomicBool) -> (u64, Dur
 #[ignore = "a busy machine causes elections; make test-long runs it alone"]
 fn no_request_fails_while_the_secret_is_rotated_by_restarts() {
     let members = Members::start();
-    let file = members.folder.path().join("secret");
+    let file = members.directory.path().join("secret");
     let (old, new) = (std::fs::read_to_string(&file).unwrap(), "another secret of the members of a test");
     let (mut sum, mut pauses) = (0, Vec::new());
     for secrets in [format!("{old}\n{new}\n"), format!("{new}\n{old}\n"), format!("{new}\n")] {

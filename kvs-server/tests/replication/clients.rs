@@ -53,9 +53,9 @@ impl<'a> Client<'a> {
             }
             let (writer, reader) = self.connection.as_mut().unwrap();
             let mut line = String::new();
-            let answered =
+            let received =
                 writer.write_all(format!("{request}\n").as_bytes()).and_then(|()| reader.read_line(&mut line));
-            if !matches!(answered, Ok(1..)) {
+            if !matches!(received, Ok(1..)) {
                 self.connection = None;
                 return None;
             }
@@ -142,14 +142,14 @@ impl Histories {
             let key = number / (OPERATIONS_OF_KEY * 4) * 4 + (random >> 33) % 4;
             let called = self.clock.fetch_add(1, Ordering::SeqCst);
             let acted = act(&mut client, random >> 40, &format!("key {key}"), &number.to_string());
-            let Some((action, is_answered)) = acted else { continue };
+            let Some((action, has_response)) = acted else { continue };
             // Without a response, the operation can take effect at any later time.
-            let answered = if is_answered { self.clock.fetch_add(1, Ordering::SeqCst) } else { u64::MAX };
-            if is_answered && !matches!(action, Action::Got(_)) {
+            let answered = if has_response { self.clock.fetch_add(1, Ordering::SeqCst) } else { u64::MAX };
+            if has_response && !matches!(action, Action::Got(_)) {
                 let mut writes = self.writes.lock().unwrap();
                 writes.push(Instant::now());
             }
-            let event = Event { called, answered, step: vec![("key", action)], optional: !is_answered };
+            let event = Event { called, answered, step: vec![("key", action)], optional: !has_response };
             self.events.lock().unwrap().entry(key).or_default().push(event);
         }
     }

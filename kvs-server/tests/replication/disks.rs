@@ -22,7 +22,7 @@ const WRITES: usize = 2_000;
 /// Mounts a new file system, and makes `path` a symbolic link to its data directory.
 fn disk_for(path: &Path) -> LoopMount {
     let disk = LoopMount::new(FileSystem::Ext4Ordered, DISK_MIB).unwrap();
-    let data = disk.folder().join("data");
+    let data = disk.directory().join("data");
     std::fs::create_dir(&data).unwrap();
     std::os::unix::fs::symlink(data, path).unwrap();
     disk
@@ -31,14 +31,15 @@ fn disk_for(path: &Path) -> LoopMount {
 #[test]
 #[ignore = "slow; make test-long runs it"]
 fn three_members_stay_linearizable_while_a_disk_is_full() {
-    let folder = tempfile::tempdir().unwrap();
-    let disks: Vec<LoopMount> = (0..MEMBERS).map(|number| disk_for(&folder.path().join(number.to_string()))).collect();
-    let members = Members::start_in(folder, None);
+    let directory = tempfile::tempdir().unwrap();
+    let disks: Vec<LoopMount> =
+        (0..MEMBERS).map(|number| disk_for(&directory.path().join(number.to_string()))).collect();
+    let members = Members::start_in(directory, None);
     let large = "v".repeat(256 * 1024);
     work_during(&members, |histories| {
         for (role, place) in [("the leader", 0), ("a follower", 1)] {
             let full = (members.leader() + place) % MEMBERS;
-            let filler = disks[full].folder().join("filler");
+            let filler = disks[full].directory().join("filler");
             let filled = io::copy(&mut io::repeat(0), &mut File::create(&filler).unwrap());
             assert_eq!(filled.unwrap_err().kind(), io::ErrorKind::StorageFull);
             let (begin, mut client) = (Instant::now(), Client::new(&members, full));
@@ -66,9 +67,9 @@ fn three_members_stay_linearizable_while_a_disk_is_full() {
 #[test]
 #[ignore = "slow; make test-long runs it"]
 fn three_members_stay_linearizable_while_one_loses_power() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut disks: Vec<_> = (0..MEMBERS).map(|number| disk_for(&folder.path().join(number.to_string()))).collect();
-    let members = Members::start_in(folder, None);
+    let directory = tempfile::tempdir().unwrap();
+    let mut disks: Vec<_> = (0..MEMBERS).map(|number| disk_for(&directory.path().join(number.to_string()))).collect();
+    let members = Members::start_in(directory, None);
     work_during(&members, |histories| {
         // The leader loses power twice as often as a follower.
         for place in [0, 1, 0, 0, 2, 0] {
@@ -91,9 +92,9 @@ fn three_members_stay_linearizable_while_one_loses_power() {
 #[test]
 #[ignore = "slow; make test-long runs it"]
 fn a_member_without_space_for_a_copy_deletes_its_outdated_store() {
-    let folder = tempfile::tempdir().unwrap();
-    let _disk = disk_for(&folder.path().join("1"));
-    let members = Members::start_in(folder, None);
+    let directory = tempfile::tempdir().unwrap();
+    let _disk = disk_for(&directory.path().join("1"));
+    let members = Members::start_in(directory, None);
     let (mut client, large) = (Client::new(&members, 0), "v".repeat(128 * 1024));
     let mut write = |keys: std::ops::Range<u32>| {
         keys.for_each(|key| drop(client.ask(&json!({"set": {"key": (key % 1_000).to_string(), "value": large}}))));

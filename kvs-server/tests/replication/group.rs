@@ -25,7 +25,7 @@ fn own_address() -> Ipv4Addr {
 /// Members, each with its directory and its two addresses.
 pub(crate) struct Members {
     /// The parent of the data directories, which are named after the members' numbers.
-    pub(crate) folder: TempDir,
+    pub(crate) directory: TempDir,
     /// The client address of each member.
     pub(crate) addrs: Vec<SocketAddr>,
     /// The replication address of each member.
@@ -42,24 +42,24 @@ impl Members {
         Self::start_in(tempfile::tempdir().unwrap(), None)
     }
 
-    pub(crate) fn start_in(folder: TempDir, network: Option<Network>) -> Self {
-        let members = Self::new(folder, network, MEMBERS);
+    pub(crate) fn start_in(directory: TempDir, network: Option<Network>) -> Self {
+        let members = Self::new(directory, network, MEMBERS);
         (0..MEMBERS).for_each(|number| members.start_one(number));
         members.wait_until_ready();
         members
     }
 
     /// Chooses addresses for `count` servers without starting them.
-    pub(crate) fn new(folder: TempDir, network: Option<Network>, count: usize) -> Self {
+    pub(crate) fn new(directory: TempDir, network: Option<Network>, count: usize) -> Self {
         let loopback = own_address();
         let address = |number: usize, first_port: u16| {
             let host = if network.is_some() { Network::address(number) } else { loopback };
             SocketAddr::from((host, first_port + u16::try_from(number).unwrap()))
         };
         let [addrs, peers] = [14_000, 15_000].map(|port| (0..count).map(|number| address(number, port)).collect());
-        std::fs::write(folder.path().join("secret"), "a secret of the members of a test").unwrap();
+        std::fs::write(directory.path().join("secret"), "a secret of the members of a test").unwrap();
         let processes = (0..count).map(|_| RwLock::default()).collect();
-        Self { folder, addrs, peers, processes, listed: count.into(), network }
+        Self { directory, addrs, peers, processes, listed: count.into(), network }
     }
 
     pub(crate) fn wait_until_ready(&self) {
@@ -73,7 +73,7 @@ impl Members {
             self.peers[..self.listed.load(Ordering::SeqCst)].iter().map(SocketAddr::to_string).collect();
         let addr = self.addrs[number];
         let mut command = crate::support::command();
-        command.current_dir(&self.folder).args(["--data-dir", &number.to_string(), "--addr", &addr.to_string()]);
+        command.current_dir(&self.directory).args(["--data-dir", &number.to_string(), "--addr", &addr.to_string()]);
         command.args(["--admin-addr", &format!("{}:0", addr.ip())]);
         // Compacts early, so that a copy of the store is not much larger than its values.
         command.args(["--compaction-dead-percent", "12"]);

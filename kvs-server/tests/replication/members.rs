@@ -71,7 +71,7 @@ fn a_member_without_a_leader_returns_outcome_unknown_or_no_leader() {
     until("the remaining members accept writes", || client.ask(&set).contains("ok").then_some(()));
     members.take(other).kill();
     let refused = until("the last member reports that there is no leader", || {
-        Some(client.ask(&set)).filter(|answer| answer.contains("no_leader"))
+        Some(client.ask(&set)).filter(|response| response.contains("no_leader"))
     });
     assert_documented(&refused, ErrorCode::NoLeader);
 }
@@ -107,7 +107,7 @@ fn replicated_data_cannot_be_opened_without_replication() {
     let members = Members::start();
     members.take(1).stop();
     for arguments in [&["--data-dir", "1", "--addr", "127.0.0.1:0"][..], &["dump", "--data-dir", "1"]] {
-        let (code, _, error) = output(crate::support::command().current_dir(&members.folder).args(arguments));
+        let (code, _, error) = output(crate::support::command().current_dir(&members.directory).args(arguments));
         assert!(code == Some(2) && error.contains("replicated store"), "{code:?}: {error}");
     }
 }
@@ -120,11 +120,11 @@ fn recover_restarts_a_group_from_its_last_member() {
     let last = members.leader();
     (0..MEMBERS).for_each(|number| members.take(number).kill());
     for lost in (0..MEMBERS).filter(|number| *number != last) {
-        std::fs::remove_dir_all(members.folder.path().join(lost.to_string())).unwrap();
+        std::fs::remove_dir_all(members.directory.path().join(lost.to_string())).unwrap();
     }
     let mut recover = crate::support::command();
     let (code, _, error) =
-        output(recover.current_dir(&members.folder).args(["recover", "--data-dir", &last.to_string()]));
+        output(recover.current_dir(&members.directory).args(["recover", "--data-dir", &last.to_string()]));
     assert_eq!(code, Some(0), "{error}");
     (0..MEMBERS).for_each(|number| members.start_one(number));
     members.wait_until_ready();
@@ -139,9 +139,9 @@ fn the_documented_commands_start_three_members() {
     let (commands, _) = rest.split_once("```").unwrap();
     let programs = Path::new(env!("CARGO_BIN_EXE_kvs-server")).parent().unwrap();
     assert!(programs.join("kvs-client").exists(), "build the client first, with `cargo build`");
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let mut shell = Command::new("bash");
-    shell.args(["-c", &format!("trap 'kill $(jobs -p)' EXIT\n{commands}")]).current_dir(&folder);
+    shell.args(["-c", &format!("trap 'kill $(jobs -p)' EXIT\n{commands}")]).current_dir(&directory);
     shell.env("PATH", format!("{}:{}", programs.display(), std::env::var("PATH").unwrap()));
     let (code, printed, error) = output(&mut shell);
     assert_eq!((code, printed.as_str()), (Some(0), "hello\n"), "{error}");

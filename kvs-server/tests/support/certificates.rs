@@ -6,7 +6,7 @@ use std::time::Duration;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, SanType};
 
 /// Signs certificates for one test.
-pub struct Authority {
+pub struct Ca {
     issuer: CertifiedIssuer<'static, KeyPair>,
 }
 
@@ -17,7 +17,7 @@ pub struct Identity {
     pub key: String,
 }
 
-impl Authority {
+impl Ca {
     pub fn new() -> Self {
         let mut params = CertificateParams::new(Vec::new()).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -71,9 +71,10 @@ pub struct Files {
 }
 
 impl Files {
-    pub fn write(folder: &Path, authority: &Authority, identity: &Identity) -> Self {
-        let files = Self { cert: folder.join("cert.pem"), key: folder.join("key.pem"), ca: folder.join("ca.pem") };
-        std::fs::write(&files.ca, authority.pem()).unwrap();
+    pub fn write(directory: &Path, ca: &Ca, identity: &Identity) -> Self {
+        let files =
+            Self { cert: directory.join("cert.pem"), key: directory.join("key.pem"), ca: directory.join("ca.pem") };
+        std::fs::write(&files.ca, ca.pem()).unwrap();
         files.replace(identity);
         files
     }

@@ -41,14 +41,14 @@ pub fn fits(expected: &str, found: &str) -> bool {
 }
 
 /// Checks that a response is this error, with the message in the document.
-pub fn assert_documented(answer: &str, code: ErrorCode) {
+pub fn assert_documented(response: &str, code: ErrorCode) {
     let error_of = |line: &str| Response::decode(line.as_bytes()).unwrap().body.expect_err("an error is documented");
-    let found = error_of(answer);
-    assert_eq!(found.code, code, "{answer}");
+    let found = error_of(response);
+    assert_eq!(found.code, code, "{response}");
     let shown = shown_by_others();
     let expected = shown.iter().map(|line| error_of(line)).find(|error| error.code == found.code);
-    let expected = expected.unwrap_or_else(|| panic!("PROTOCOL.md has no `response` for {answer}"));
-    assert!(fits(&expected.message, &found.message), "PROTOCOL.md says {:?}: {answer}", expected.message);
+    let expected = expected.unwrap_or_else(|| panic!("PROTOCOL.md has no `response` for {response}"));
+    assert!(fits(&expected.message, &found.message), "PROTOCOL.md says {:?}: {response}", expected.message);
 }
 
 /// The documented responses that need a fault, and are therefore produced by other tests.

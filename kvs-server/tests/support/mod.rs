@@ -115,15 +115,15 @@ pub struct Process {
 
 impl Process {
     /// Starts a server in a directory, on free ports, and waits until it listens.
-    pub fn start(folder: &Path, arguments: &[&str]) -> Self {
+    pub fn start(directory: &Path, arguments: &[&str]) -> Self {
         let mut command = command();
-        command.current_dir(folder).args(["--addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0"]).args(arguments);
+        command.current_dir(directory).args(["--addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0"]).args(arguments);
         Self::spawn(&mut command)
     }
 
     /// Starts a server in a directory at this address, and waits until it listens.
-    pub fn start_at(folder: &Path, addr: &str) -> Self {
-        Self::spawn(command().current_dir(folder).args(["--addr", addr]))
+    pub fn start_at(directory: &Path, addr: &str) -> Self {
+        Self::spawn(command().current_dir(directory).args(["--addr", addr]))
     }
 
     /// Starts a server with this command, and waits until it listens.

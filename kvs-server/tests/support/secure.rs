@@ -9,7 +9,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned, SupportedProtocolVersion};
 
 use super::PATIENCE;
-use super::certificates::{Authority, Identity};
+use super::certificates::{Ca, Identity};
 
 trait Both: Read + Write + Send {}
 impl<S: Read + Write + Send> Both for S {}
@@ -20,17 +20,17 @@ pub struct Talk {
 }
 
 /// The TLS configuration of a test client, with all supported TLS versions.
-pub fn client_config(authority: &Authority, identity: Option<&Identity>) -> Arc<ClientConfig> {
-    config_of(authority, identity, rustls::ALL_VERSIONS)
+pub fn client_config(ca: &Ca, identity: Option<&Identity>) -> Arc<ClientConfig> {
+    config_of(ca, identity, rustls::ALL_VERSIONS)
 }
 
 pub fn config_of(
-    authority: &Authority,
+    ca: &Ca,
     identity: Option<&Identity>,
     versions: &[&'static SupportedProtocolVersion],
 ) -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
-    roots.add(CertificateDer::from_pem_slice(authority.pem().as_bytes()).unwrap()).unwrap();
+    roots.add(CertificateDer::from_pem_slice(ca.pem().as_bytes()).unwrap()).unwrap();
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = ClientConfig::builder_with_provider(provider).with_protocol_versions(versions).unwrap();
     let builder = builder.with_root_certificates(roots);

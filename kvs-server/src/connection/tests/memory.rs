@@ -90,7 +90,7 @@ async fn unread_responses_are_bounded_over_all_connections() {
 
 /// Without any memory beyond its allowance, a connection has one request at a time.
 #[tokio::test]
-async fn a_pipeline_is_answered_while_the_memory_pool_is_full() {
+async fn a_pipeline_gets_responses_while_the_memory_pool_is_full() {
     const REQUESTS: usize = 200;
     let server = server_with(Limits { in_flight_bytes: 0, ..Limits::for_values(1024) }, None);
     let (mut client, stream) = tokio::io::duplex(64 * 1024);

@@ -13,7 +13,7 @@ use crate::metrics::Figures;
 use crate::server::health::Health;
 
 #[tokio::test]
-async fn fast_path_gets_are_answered_and_counted() {
+async fn fast_path_gets_are_served_and_counted() {
     let engine = CountingEngine::default();
     engine.memory.set("text", "v").unwrap();
     engine.memory.set("bytes", vec![0xff]).unwrap();

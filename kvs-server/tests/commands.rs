@@ -14,20 +14,20 @@ use support::{Process, Wire, assert_names, command, output};
 use tempfile::{TempDir, tempdir};
 
 /// Runs a command. Returns exit code, standard output and standard error.
-fn verb(here: &Path, arguments: &[&str]) -> (Option<i32>, String, String) {
+fn run(here: &Path, arguments: &[&str]) -> (Option<i32>, String, String) {
     output(command().current_dir(here).args(arguments))
 }
 
 /// Runs a command that must succeed. Returns its output.
-fn well(here: &Path, arguments: &[&str]) -> String {
-    let (code, out, err) = verb(here, arguments);
+fn succeed(here: &Path, arguments: &[&str]) -> String {
+    let (code, out, err) = run(here, arguments);
     assert_eq!((code, err.as_str()), (Some(0), ""), "{arguments:?}: {out}");
     out
 }
 
 /// Runs a command that must succeed, with `--json`. Returns its report.
 fn report(here: &Path, arguments: &[&str]) -> Value {
-    serde_json::from_str(&well(here, &[arguments, &["--json"]].concat())).unwrap()
+    serde_json::from_str(&succeed(here, &[arguments, &["--json"]].concat())).unwrap()
 }
 
 /// A directory with a closed store of some keys in `./kvs`.
@@ -51,8 +51,8 @@ fn lines(text: &str) -> BTreeMap<String, Value> {
 }
 
 /// Flips a bit in the byte that follows `text` in the only segment.
-fn damage(folder: &Path, text: &str) -> PathBuf {
-    let path = folder.join("00000001.log");
+fn damage(directory: &Path, text: &str) -> PathBuf {
+    let path = directory.join("00000001.log");
     let mut bytes = fs::read(&path).unwrap();
     let place = bytes.windows(text.len()).position(|window| window == text.as_bytes()).unwrap();
     bytes[place + text.len()] ^= 1;
@@ -61,20 +61,20 @@ fn damage(folder: &Path, text: &str) -> PathBuf {
 }
 
 /// Every file of a directory with its contents.
-fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+fn contents(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let entries = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     entries.map(|path| (path.clone(), fs::read(path).unwrap())).collect()
 }
 
 #[test]
 fn help_lists_every_command_and_each_command_has_help() {
     let here = tempdir().unwrap();
-    let help = well(here.path(), &["--help"]);
+    let help = succeed(here.path(), &["--help"]);
     for name in ["verify", "repair", "backup", "restore", "dump", "scan", "batch", "stats", "flush"] {
         assert!(help.contains(&format!("\n  {name}")), "{name} is missing in {help}");
-        assert!(well(here.path(), &[name, "--help"]).contains("--data-dir"), "{name}");
+        assert!(succeed(here.path(), &[name, "--help"]).contains("--data-dir"), "{name}");
     }
-    let (code, out, err) = verb(here.path(), &["verify", "--frob"]);
+    let (code, out, err) = run(here.path(), &["verify", "--frob"]);
     assert_eq!((code, out.as_str()), (Some(2), ""));
     assert!(err.starts_with("kvs-server: ") && err.contains("'--frob'") && err.lines().count() == 1, "{err}");
 }
@@ -83,11 +83,12 @@ fn help_lists_every_command_and_each_command_has_help() {
 fn verify_accepts_an_intact_store_and_changes_nothing() {
     let here = with_store();
     let before = contents(&here.path().join("kvs"));
-    let out = well(here.path(), &["verify"]);
+    let out = succeed(here.path(), &["verify"]);
     assert!(out.starts_with("sound: ") && out.contains("25 intact records"), "{out}");
-    let report: Value = serde_json::from_str(&well(here.path(), &["verify", "--json", "--data-dir", "kvs"])).unwrap();
+    let report: Value =
+        serde_json::from_str(&succeed(here.path(), &["verify", "--json", "--data-dir", "kvs"])).unwrap();
     assert_eq!((&report["sound"], &report["records"]), (&true.into(), &25.into()));
-    let out = well(here.path(), &["repair", "--dry-run"]);
+    let out = succeed(here.path(), &["repair", "--dry-run"]);
     assert_names(&out, &["would save: ", "22 keys", "25 intact records"]);
     assert_eq!(contents(&here.path().join("kvs")), before, "nothing was written");
 }
@@ -100,37 +101,37 @@ fn damage_is_reported_and_repaired_into_a_new_directory() {
         damage(&here.path().join("kvs"), text);
     }
     let before = contents(&here.path().join("kvs"));
-    let (code, out, err) = verb(here.path(), &["verify"]);
+    let (code, out, err) = run(here.path(), &["verify"]);
     assert_eq!((code, err.as_str()), (Some(65), ""));
     // The two sets are adjacent, so they are one damaged range.
     let is_place = |line: &&str| line.starts_with("damaged: /") && line.contains("/kvs/00000001.log at byte");
     assert_eq!(out.lines().filter(is_place).count(), 2, "{out}");
     assert!(out.contains("restore a backup"), "{out}");
-    let report: Value = serde_json::from_str(&verb(here.path(), &["verify", "--json"]).1).unwrap();
+    let report: Value = serde_json::from_str(&run(here.path(), &["verify", "--json"]).1).unwrap();
     assert_eq!(report["findings"].as_array().unwrap().len(), 2);
 
-    let (code, out, _) = verb(here.path(), &["repair"]);
+    let (code, out, _) = run(here.path(), &["repair"]);
     assert_eq!(code, Some(65));
-    for said in [
+    for expected in [
         r#"a value of "key-00": a newer record is intact, nothing is lost"#,
         r#"a value of "key-01": the key will be missing"#,
         r#"a removal of "key-01": "#,
         "--to DIR",
     ] {
-        assert!(out.contains(said), "{said} is missing in {out}");
+        assert!(out.contains(expected), "{expected} is missing in {out}");
     }
-    let (code, out, _) = verb(here.path(), &["repair", "--to", "saved", "--json"]);
+    let (code, out, _) = run(here.path(), &["repair", "--to", "saved", "--json"]);
     assert_eq!(code, Some(65), "the exit code reports lost data");
     let repaired: Value = serde_json::from_str(&out).unwrap();
     assert_eq!((&repaired["repaired"]["keys"], &repaired["savedKeys"]), (&22.into(), &22.into()));
     assert_eq!(contents(&here.path().join("kvs")), before, "the damaged directory is unchanged");
 
-    assert!(well(here.path(), &["verify", "--data-dir", "saved"]).starts_with("sound: "));
-    let dump = well(here.path(), &["dump", "--data-dir", "saved"]);
+    assert!(succeed(here.path(), &["verify", "--data-dir", "saved"]).starts_with("sound: "));
+    let dump = succeed(here.path(), &["dump", "--data-dir", "saved"]);
     assert!(dump.contains(r#"{"key":"key-00","value":"newer"}"#) && !dump.contains("key-01"), "{dump}");
-    let (code, salvaged, _) = verb(here.path(), &["dump", "--salvage"]);
+    let (code, salvaged, _) = run(here.path(), &["dump", "--salvage"]);
     assert_eq!((code, lines(&salvaged)), (Some(65), lines(&dump)), "the result is the same without a new directory");
-    let (code, _, err) = verb(here.path(), &["repair", "--to", "saved"]);
+    let (code, _, err) = run(here.path(), &["repair", "--to", "saved"]);
     assert!(code == Some(1) && err.contains("is not empty"), "{err}");
 }
 
@@ -138,11 +139,12 @@ fn damage_is_reported_and_repaired_into_a_new_directory() {
 fn the_repair_report_fits_into_a_termination_message() {
     let here = with_store();
     let report = here.path().join("report");
-    let repair =
-        |folder: &str| verb(here.path(), &["repair", "--dry-run", "--data-dir", folder, "--termination-log", "report"]);
+    let repair = |directory: &str| {
+        run(here.path(), &["repair", "--dry-run", "--data-dir", directory, "--termination-log", "report"])
+    };
     assert_eq!(repair("kvs").0, Some(0));
-    let said: Value = serde_json::from_str(&fs::read_to_string(&report).unwrap()).unwrap();
-    assert_eq!((&said["savedKeys"], &said["losses"]), (&22.into(), &serde_json::json!([])));
+    let written: Value = serde_json::from_str(&fs::read_to_string(&report).unwrap()).unwrap();
+    assert_eq!((&written["savedKeys"], &written["losses"]), (&22.into(), &serde_json::json!([])));
 
     // Damages every second record, so that each one is a separate damaged range.
     for number in (0..20).step_by(2) {
@@ -150,10 +152,11 @@ fn the_repair_report_fits_into_a_termination_message() {
     }
     assert_eq!(repair("kvs").0, Some(65));
     let text = fs::read_to_string(&report).unwrap();
-    let said: Value = serde_json::from_str(&text).unwrap();
-    let (listed, left_out) = (said["losses"].as_array().unwrap().len(), said["lossesLeftOut"].as_u64().unwrap_or(0));
+    let written: Value = serde_json::from_str(&text).unwrap();
+    let (listed, left_out) =
+        (written["losses"].as_array().unwrap().len(), written["lossesLeftOut"].as_u64().unwrap_or(0));
     assert!(text.len() <= 4096 && listed > 0, "{} bytes", text.len());
-    let all: Value = serde_json::from_str(&verb(here.path(), &["repair", "--json"]).1).unwrap();
+    let all: Value = serde_json::from_str(&run(here.path(), &["repair", "--json"]).1).unwrap();
     assert_eq!(
         u64::try_from(listed).unwrap() + left_out,
         u64::try_from(all["losses"].as_array().unwrap().len()).unwrap()
@@ -166,21 +169,21 @@ fn the_repair_report_fits_into_a_termination_message() {
 #[test]
 fn backup_and_restore_round_trip_and_refuse_invalid_directories() {
     let here = with_store();
-    let out = well(here.path(), &["backup", "--to", "backup"]);
+    let out = succeed(here.path(), &["backup", "--to", "backup"]);
     assert_names(&out, &["backup: ", "25 records", "sequence 25"]);
-    assert!(well(here.path(), &["verify", "--data-dir", "backup"]).starts_with("sound: "));
-    let out = well(here.path(), &["restore", "--from", "backup", "--data-dir", "restored"]);
+    assert!(succeed(here.path(), &["verify", "--data-dir", "backup"]).starts_with("sound: "));
+    let out = succeed(here.path(), &["restore", "--from", "backup", "--data-dir", "restored"]);
     assert_names(&out, &["restored: ", "25 records", "sequence 25"]);
-    let dump = |folder: &str| lines(&well(here.path(), &["dump", "--data-dir", folder]));
+    let dump = |directory: &str| lines(&succeed(here.path(), &["dump", "--data-dir", directory]));
     assert_eq!(dump("restored"), dump("kvs"));
 
-    let (code, _, err) = verb(here.path(), &["restore", "--from", "backup", "--data-dir", "kvs"]);
+    let (code, _, err) = run(here.path(), &["restore", "--from", "backup", "--data-dir", "kvs"]);
     assert!(code == Some(1) && err.contains("is not empty"), "{err}");
     damage(&here.path().join("backup"), r#"value":"value 7"#);
-    assert_eq!(verb(here.path(), &["verify", "--data-dir", "backup"]).0, Some(65));
-    let (code, _, err) = verb(here.path(), &["restore", "--from", "backup", "--data-dir", "again"]);
+    assert_eq!(run(here.path(), &["verify", "--data-dir", "backup"]).0, Some(65));
+    let (code, _, err) = run(here.path(), &["restore", "--from", "backup", "--data-dir", "again"]);
     assert!(code == Some(65) && err.contains("backup/00000001.log"), "{code:?} {err}");
-    let (code, _, err) = verb(here.path(), &["restore", "--from", "kvs", "--data-dir", "again"]);
+    let (code, _, err) = run(here.path(), &["restore", "--from", "kvs", "--data-dir", "again"]);
     assert!(code == Some(1) && err.contains("BACKUP"), "{err}");
     assert!(
         !here.path().join("again").exists() && !here.path().join("again.restoring").exists(),
@@ -192,22 +195,22 @@ fn backup_and_restore_round_trip_and_refuse_invalid_directories() {
 #[test]
 fn commands_read_a_backup_and_refuse_to_write_it() {
     let here = with_store();
-    well(here.path(), &["backup", "--to", "b"]);
+    succeed(here.path(), &["backup", "--to", "b"]);
     let before = contents(&here.path().join("b"));
     for arguments in [&["flush"], &["batch"]] {
-        let (code, out, err) = verb(here.path(), &[arguments, &["--data-dir", "b"][..]].concat());
+        let (code, out, err) = run(here.path(), &[arguments, &["--data-dir", "b"][..]].concat());
         assert_eq!((code, out.as_str()), (Some(2), ""), "{arguments:?}: {err}");
         assert!(err.contains("b is a backup") && err.contains("`restore`"), "{arguments:?}: {err}");
     }
     for arguments in [&["dump"][..], &["dump", "--salvage"], &["scan", "--values"]] {
-        let of_backup = well(here.path(), &[arguments, &["--data-dir", "b"]].concat());
-        assert_eq!(lines(&of_backup), lines(&well(here.path(), &["dump"])), "{arguments:?}");
+        let of_backup = succeed(here.path(), &[arguments, &["--data-dir", "b"]].concat());
+        assert_eq!(lines(&of_backup), lines(&succeed(here.path(), &["dump"])), "{arguments:?}");
     }
-    assert!(well(here.path(), &["stats", "--data-dir", "b"]).contains("keys: 22\n"));
-    well(here.path(), &["backup", "--data-dir", "b", "--to", "other"]);
+    assert!(succeed(here.path(), &["stats", "--data-dir", "b"]).contains("keys: 22\n"));
+    succeed(here.path(), &["backup", "--data-dir", "b", "--to", "other"]);
     assert_eq!(contents(&here.path().join("b")), before);
     for backup in ["b", "other"] {
-        well(here.path(), &["restore", "--from", backup, "--data-dir", &format!("restored-{backup}")]);
+        succeed(here.path(), &["restore", "--from", backup, "--data-dir", &format!("restored-{backup}")]);
     }
 }
 
@@ -215,7 +218,7 @@ fn commands_read_a_backup_and_refuse_to_write_it() {
 fn backups_can_be_stored_inside_the_data_directory() {
     let here = with_store();
     for day in ["kvs/BACKUP/monday", "kvs/BACKUP/tuesday"] {
-        well(here.path(), &["backup", "--to", day]);
+        succeed(here.path(), &["backup", "--to", day]);
     }
 }
 
@@ -223,7 +226,7 @@ fn backups_can_be_stored_inside_the_data_directory() {
 fn repair_replace_swaps_in_the_repaired_store() {
     let here = with_store();
     let (kvs, damaged) = (here.path().join("kvs"), here.path().join("kvs.damaged"));
-    assert!(well(here.path(), &["repair", "--replace"]).starts_with("would save: "), "the store is intact");
+    assert!(succeed(here.path(), &["repair", "--replace"]).starts_with("would save: "), "the store is intact");
     damage(&kvs, r#""key-05","value":"value 5"#);
     fs::write(kvs.join("identity.json"), IDENTITY).unwrap();
     let mut before = contents(&kvs);
@@ -232,7 +235,7 @@ fn repair_replace_swaps_in_the_repaired_store() {
     // Files that a killed repair left behind.
     fs::create_dir(here.path().join("kvs.repairing")).unwrap();
     fs::write(here.path().join("kvs.repairing/00000001.log"), "half").unwrap();
-    let (code, out, err) = verb(here.path(), &["repair", "--replace"]);
+    let (code, out, err) = run(here.path(), &["repair", "--replace"]);
     assert_eq!(code, Some(65), "the exit code reports lost data: {err}");
     assert!(out.contains("key-05") && out.contains("saved: 21 keys into ./kvs"), "{out}");
     let kept = contents(&damaged);
@@ -240,15 +243,15 @@ fn repair_replace_swaps_in_the_repaired_store() {
         files.iter().map(|(path, bytes)| (path.file_name().unwrap().to_owned(), bytes.clone())).collect::<Vec<_>>()
     };
     assert_eq!(names(&kept), names(&before), "the damaged data is complete");
-    assert!(well(here.path(), &["verify"]).starts_with("sound: "));
+    assert!(succeed(here.path(), &["verify"]).starts_with("sound: "));
     assert_eq!(fs::read_to_string(kvs.join("identity.json")).unwrap(), IDENTITY, "the identity is unchanged");
 
     // Simulates a run that was killed before the second rename. The next run completes the rename.
     fs::rename(&damaged, here.path().join("kvs.repairing")).unwrap();
-    well(here.path(), &["repair", "--replace"]);
+    succeed(here.path(), &["repair", "--replace"]);
     assert_eq!(contents(&damaged).len(), before.len());
     damage(&kvs, r#""key-06","value":"value 6"#);
-    let (code, _, err) = verb(here.path(), &["repair", "--replace"]);
+    let (code, _, err) = run(here.path(), &["repair", "--replace"]);
     assert!(code == Some(2) && err.contains("kvs.damaged") && err.contains("earlier repair"), "{err}");
 }
 
@@ -258,7 +261,7 @@ const IDENTITY: &str = "{\"version\":1,\"engine\":\"kvs\",\"storeId\":\"00\",\"n
 fn an_interrupted_restore_starts_over_and_a_completed_one_is_skipped() {
     let here = with_store();
     let restore = ["restore", "--from", "backup", "--data-dir", "volume/data", "--store", "shop/copy"];
-    well(here.path(), &["backup", "--to", "backup"]);
+    succeed(here.path(), &["backup", "--to", "backup"]);
     // Files left behind by a restore that was killed before its last step.
     fs::create_dir_all(here.path().join("volume/data.restoring")).unwrap();
     fs::write(here.path().join("volume/data.restoring/00000001.log"), "half").unwrap();
@@ -271,30 +274,30 @@ fn an_interrupted_restore_starts_over_and_a_completed_one_is_skipped() {
     store.set("since", "then").unwrap();
     store.close().unwrap();
     assert_eq!(report(here.path(), &restore)["restoredBefore"], true);
-    assert_names(&well(here.path(), &restore), &["volume/data", "already"]);
-    assert!(well(here.path(), &["dump", "--data-dir", "volume/data"]).contains("since"));
+    assert_names(&succeed(here.path(), &restore), &["volume/data", "already"]);
+    assert!(succeed(here.path(), &["dump", "--data-dir", "volume/data"]).contains("since"));
     assert!(
-        well(here.path(), &["verify", "--data-dir", "volume/data"]).starts_with("sound: "),
+        succeed(here.path(), &["verify", "--data-dir", "volume/data"]).starts_with("sound: "),
         "verify accepts restored.json"
     );
 
     // A different backup of the same store is refused.
-    well(here.path(), &["backup", "--data-dir", "volume/data", "--to", "other"]);
-    let (code, _, err) = verb(here.path(), &["restore", "--from", "other", "--data-dir", "volume/data"]);
+    succeed(here.path(), &["backup", "--data-dir", "volume/data", "--to", "other"]);
+    let (code, _, err) = run(here.path(), &["restore", "--from", "other", "--data-dir", "volume/data"]);
     assert!(code == Some(1) && err.contains("is not empty"), "{err}");
 }
 
 #[test]
 fn a_fifo_in_place_of_a_file_does_not_block_a_restore() {
     let here = with_store();
-    well(here.path(), &["backup", "--to", "backup"]);
+    succeed(here.path(), &["backup", "--to", "backup"]);
     // The restore reads these files in reverse order, so each iteration fails on the newest FIFO. The directory with
     // the lock file simulates an interrupted restore.
     fs::create_dir(here.path().join("data.restoring")).unwrap();
     for name in ["data.restoring/LOCK", "backup.sha256", "backup/BACKUP"] {
         let _ = fs::remove_file(here.path().join(name));
         assert!(std::process::Command::new("mkfifo").arg(here.path().join(name)).status().unwrap().success());
-        let (code, _, err) = verb(here.path(), &["restore", "--from", "backup", "--data-dir", "data"]);
+        let (code, _, err) = run(here.path(), &["restore", "--from", "backup", "--data-dir", "data"]);
         assert!(code == Some(74) && err.contains("move it away"), "{name}: {code:?} {err}");
     }
 }
@@ -305,8 +308,8 @@ fn a_backup_is_restored_into_the_root_of_a_volume() {
     let here = with_store();
     let (volume, within) = (here.path().join("volume"), here.path().join("volume/.restoring"));
     let restore = ["restore", "--from", "backup", "--data-dir", "volume"];
-    let dump = |folder: &str| lines(&well(here.path(), &["dump", "--data-dir", folder]));
-    well(here.path(), &["backup", "--to", "backup"]);
+    let dump = |directory: &str| lines(&succeed(here.path(), &["dump", "--data-dir", directory]));
+    succeed(here.path(), &["backup", "--to", "backup"]);
     fs::create_dir_all(volume.join("lost+found")).unwrap();
     // Files that a killed restore left behind.
     fs::create_dir(&within).unwrap();
@@ -325,8 +328,8 @@ fn a_backup_is_restored_into_the_root_of_a_volume() {
     for name in ["MANIFEST", "restored.json"] {
         fs::rename(volume.join(name), within.join(name)).unwrap();
     }
-    assert_eq!(verb(here.path(), &["dump", "--data-dir", "volume"]).0, Some(65), "an incomplete store does not open");
-    well(here.path(), &restore);
+    assert_eq!(run(here.path(), &["dump", "--data-dir", "volume"]).0, Some(65), "an incomplete store does not open");
+    succeed(here.path(), &restore);
     assert!(!within.exists());
     assert_eq!(dump("volume"), dump("kvs"));
 
@@ -345,7 +348,7 @@ fn a_backup_is_restored_into_the_root_of_a_volume() {
 #[test]
 fn a_backup_with_wrong_checksums_is_not_restored() {
     let here = with_store();
-    well(here.path(), &["backup", "--to", "backup"]);
+    succeed(here.path(), &["backup", "--to", "backup"]);
     let shell = |script: &str| {
         let output = std::process::Command::new("sh").arg("-c").arg(script).current_dir(here.path()).output().unwrap();
         assert!(output.status.success(), "{script}: {output:?}");
@@ -355,7 +358,7 @@ fn a_backup_with_wrong_checksums_is_not_restored() {
     let sum = shell("sha256sum backup.sha256")[..64].to_owned();
     let restore = ["restore", "--from", "backup", "--data-dir", "data", "--sha256", &sum, "--termination-log", "end"];
     let refused = |names: &[&str]| {
-        let (code, out, err) = verb(here.path(), &restore);
+        let (code, out, err) = run(here.path(), &restore);
         assert_eq!((code, out.as_str()), (Some(65), ""), "{err}");
         assert_names(&err, names);
         assert!(!here.path().join("data").exists());
@@ -368,10 +371,10 @@ fn a_backup_with_wrong_checksums_is_not_restored() {
     shell("cp elsewhere backup.sha256; cp backup/BACKUP list; echo >> backup/BACKUP");
     refused(&["backup/BACKUP", "SHA-256"]);
     shell("mv list backup/BACKUP");
-    well(here.path(), &restore);
+    succeed(here.path(), &restore);
     shell("rm -r backup backup.sha256");
     assert_eq!(report(here.path(), &restore)["restoredBefore"], true, "with the checksum, the backup is not needed");
-    let (code, _, err) = verb(here.path(), &["restore", "--from", "b", "--data-dir", "d", "--sha256", "ABC"]);
+    let (code, _, err) = run(here.path(), &["restore", "--from", "b", "--data-dir", "d", "--sha256", "ABC"]);
     assert!(code == Some(2) && err.contains("64 lower-case"), "{err}");
 }
 
@@ -379,7 +382,7 @@ fn a_backup_with_wrong_checksums_is_not_restored() {
 fn verify_reports_a_corrupt_identity_file() {
     let here = with_store();
     fs::write(here.path().join("kvs/identity.json"), "{\"version\":1").unwrap();
-    let (code, _, err) = verb(here.path(), &["verify"]);
+    let (code, _, err) = run(here.path(), &["verify"]);
     assert!(code == Some(65) && err.contains("identity.json"), "{code:?} {err}");
 }
 
@@ -389,7 +392,7 @@ fn a_store_without_its_manifest_is_damaged() {
     let here = with_store();
     fs::remove_file(here.path().join("kvs/MANIFEST")).unwrap();
     for arguments in [&["verify"][..], &["repair"], &["dump"], &["backup", "--to", "b"]] {
-        let (code, out, err) = verb(here.path(), arguments);
+        let (code, out, err) = run(here.path(), arguments);
         assert_eq!(code, Some(65), "{arguments:?}: {err}");
         assert!([out, err].concat().contains("the manifest is missing"), "{arguments:?}");
     }
@@ -412,7 +415,7 @@ fn commands_refuse_a_directory_in_use_and_a_server_serves_a_restored_store() {
         (&["stats"], "`kvs-client status`"),
         (&["flush"], ""),
     ] {
-        let (code, out, err) = verb(here.path(), arguments);
+        let (code, out, err) = run(here.path(), arguments);
         assert_eq!((code, out.as_str()), (Some(1), ""), "{arguments:?}");
         assert!(err.contains("in use"), "{arguments:?}: {err}");
         assert!(err.contains(beside) && err.contains("kvs-client") != beside.is_empty(), "{arguments:?}: {err}");
@@ -420,9 +423,9 @@ fn commands_refuse_a_directory_in_use_and_a_server_serves_a_restored_store() {
     assert_eq!(client.ask(r#"{"get":{"key":"k"}}"#), r#"{"ok":"v"}"#, "the server still responds");
     drop(client);
     server.stop();
-    well(here.path(), &["backup", "--to", "b"]);
-    well(here.path(), &["restore", "--from", "b", "--data-dir", "r"]);
-    let identity = |folder: &str| fs::read_to_string(here.path().join(folder).join("identity.json")).unwrap();
+    succeed(here.path(), &["backup", "--to", "b"]);
+    succeed(here.path(), &["restore", "--from", "b", "--data-dir", "r"]);
+    let identity = |directory: &str| fs::read_to_string(here.path().join(directory).join("identity.json")).unwrap();
     assert_eq!(identity("r"), identity("kvs"));
     let server = Process::start(here.path(), &["--store", "default/a", "--data-dir", "r"]);
     assert_eq!(Wire::connect(server.addr).ask(r#"{"get":{"key":"k"}}"#), r#"{"ok":"v"}"#);
@@ -440,7 +443,7 @@ fn dump_scan_stats_and_flush_work_on_both_engines() {
         client.ask(r#"{"set":{"key64":"/w==","value64":"gA=="}}"#);
         drop(client);
         server.stop();
-        let dump: Vec<String> = lines(&well(here.path(), &["dump"])).into_keys().collect();
+        let dump: Vec<String> = lines(&succeed(here.path(), &["dump"])).into_keys().collect();
         let all = [
             r#"{"key":"a","value":"1"}"#,
             r#"{"key":"ab","value":"\n"}"#,
@@ -448,14 +451,14 @@ fn dump_scan_stats_and_flush_work_on_both_engines() {
             r#"{"key64":"/w==","value64":"gA=="}"#,
         ];
         assert_eq!(dump, all, "{engine}");
-        assert_eq!(lines(&well(here.path(), &["dump", "--prefix", "a"])).len(), 2);
-        assert_eq!(well(here.path(), &["scan", "--prefix", "ab"]), "{\"key\":\"ab\"}\n");
-        assert_eq!(well(here.path(), &["scan", "--values", "--limit", "3"]).lines().count(), 3);
-        assert!(well(here.path(), &["flush"]).starts_with("durable; 0 bytes"));
-        let stats: Value = serde_json::from_str(&well(here.path(), &["stats", "--json"])).unwrap();
+        assert_eq!(lines(&succeed(here.path(), &["dump", "--prefix", "a"])).len(), 2);
+        assert_eq!(succeed(here.path(), &["scan", "--prefix", "ab"]), "{\"key\":\"ab\"}\n");
+        assert_eq!(succeed(here.path(), &["scan", "--values", "--limit", "3"]).lines().count(), 3);
+        assert!(succeed(here.path(), &["flush"]).starts_with("durable; 0 bytes"));
+        let stats: Value = serde_json::from_str(&succeed(here.path(), &["stats", "--json"])).unwrap();
         assert_eq!(stats["keys"].as_u64(), (engine == "kvs").then_some(4), "{engine}");
-        assert!(well(here.path(), &["stats"]).contains("diskBytes: "));
-        assert_eq!(verb(here.path(), &["verify"]).0, Some(0), "{engine}");
+        assert!(succeed(here.path(), &["stats"]).contains("diskBytes: "));
+        assert_eq!(run(here.path(), &["verify"]).0, Some(0), "{engine}");
     }
 }
 
@@ -472,7 +475,7 @@ fn a_batch_from_standard_input_is_atomic() {
     let long = format!(r#"{{"set":{{"key64":"/w==","value":"{}"}}}}"#, "v".repeat(2_000_000));
     let done = batch(&format!("{set}\n\n{remove}\r\n{{\"rm\":{{\"key\":\"nobody\"}}}}\n{long}"));
     assert_eq!(done, (Some(0), "durable: 4 changes\n".into(), String::new()));
-    let dump = lines(&well(here.path(), &["dump"]));
+    let dump = lines(&succeed(here.path(), &["dump"]));
     assert!(dump.contains_key(r#"{"key":"key-02","value":"changed"}"#), "{:?}", dump.keys());
     assert!(dump.keys().any(|line| line.len() > 2_000_000) && !dump.keys().any(|line| line.contains("key-03")));
 
@@ -486,7 +489,7 @@ fn a_batch_from_standard_input_is_atomic() {
         assert_eq!((found, out.as_str()), (Some(code), ""), "{err}");
         assert!(err.contains(cause) && !err.contains("connection"), "{err}");
     }
-    assert!(lines(&well(here.path(), &["dump"])) == dump, "nothing was changed");
+    assert!(lines(&succeed(here.path(), &["dump"])) == dump, "nothing was changed");
 }
 
 /// As in `kvs-server dump | head -1`.
@@ -510,10 +513,10 @@ fn a_directory_without_a_store_is_reported_and_left_unchanged() {
     let here = tempdir().unwrap();
     fs::create_dir(here.path().join("empty")).unwrap();
     for name in ["verify", "repair", "dump", "scan", "batch", "stats", "flush"] {
-        for folder in ["missing", "empty"] {
-            let (code, out, err) = verb(here.path(), &[name, "--data-dir", folder]);
-            assert!(code.is_some_and(|code| code == 1 || code == 2) && out.is_empty(), "{name} {folder}: {code:?}");
-            assert!(err.contains(folder) && err.contains("--data-dir"), "{name} {folder}: {err}");
+        for directory in ["missing", "empty"] {
+            let (code, out, err) = run(here.path(), &[name, "--data-dir", directory]);
+            assert!(code.is_some_and(|code| code == 1 || code == 2) && out.is_empty(), "{name} {directory}: {code:?}");
+            assert!(err.contains(directory) && err.contains("--data-dir"), "{name} {directory}: {err}");
         }
     }
     assert!(!here.path().join("missing").exists());
