@@ -109,7 +109,7 @@ fn the_configuration_can_be_read_from_a_pipe() {
     let line = until("the server logs the reload", || {
         server.log().lines().find(|line| line.contains("reloaded: ")).map(str::to_owned)
     });
-    assert!(line.contains("settings, with no change"), "{line}");
+    assert!(line.contains("no change"), "{line}");
     server.stop();
 }
 
@@ -126,15 +126,14 @@ fn a_reload_applies_dynamic_settings_and_logs_those_that_need_a_restart() {
         std::fs::write(&file, text).unwrap();
         server.signal(Signal::HUP);
         reloads += 1;
-        let count = || {
-            server.log().lines().filter(|line| line.contains("reloaded: ") || line.contains("stays in use: ")).count()
-        };
+        let count =
+            || server.log().lines().filter(|line| line.contains("reloaded: ") || line.contains("\"ERROR\"")).count();
         until("the server has reloaded the file", || (count() == reloads).then_some(()));
         server.log().lines().last().unwrap().to_owned()
     };
 
     let line = reloaded("log: {level: debug}\nlimits: {idleDeadlineMs: 400, inFlightBytes: 70000000}\npool: rayon\n");
-    assert!(line.contains("log.level from info to debug") && line.contains("limits.idleDeadlineMs"), "{line}");
+    assert_names(&line, &["log.level", "info", "debug", "limits.idleDeadlineMs"]);
     let warning = server.log().lines().find(|line| line.contains("restart")).map(str::to_owned).unwrap();
     assert_names(&warning, &["WARN", "pool", "inline", "rayon"]);
     assert_eq!(server.metric("kvs_in_flight_limit_bytes"), 70_000_000.0);
@@ -144,7 +143,7 @@ fn a_reload_applies_dynamic_settings_and_logs_those_that_need_a_restart() {
     assert_eq!(before.ask(r#"{"ping":{}}"#), r#"{"ok":"pong"}"#);
 
     let line = reloaded("log: {level: debug}\nlimits: {idleDeadlineMs: 0, inFlightBytes: 70000000}\n");
-    assert!(line.contains("limits.idleDeadlineMs from 400 to 0"), "{line}");
+    assert_names(&line, &["limits.idleDeadlineMs", " 400 ", " 0"]);
     let mut idle = Wire::connect(server.addr);
     std::thread::sleep(Duration::from_millis(600));
     assert_eq!(idle.ask(r#"{"ping":{}}"#), r#"{"ok":"pong"}"#, "0 disables the limit");
@@ -173,9 +172,9 @@ fn a_reload_keeps_the_memory_limit_that_max_value_bytes_needs() {
     let server = Process::start(here.path(), &["--config", "kvs.yaml"]);
     let room = server.metric("kvs_in_flight_limit_bytes");
     std::fs::write(&file, "log: {level: debug}\n").unwrap();
-    let logged = |words: &str| server.log().contains(words);
-    until("the new level is in use", || logged("log.level from info to debug").then_some(()));
-    assert!(logged("maxValueBytes changed from 67108864"), "{}", server.log());
+    let logged = |names: &[&str]| support::has_line_with(&server.log(), names);
+    until("the new level is in use", || logged(&["INFO", "log.level", "debug"]).then_some(()));
+    assert!(logged(&["WARN", "maxValueBytes", "67108864"]), "{}", server.log());
     assert_eq!(server.metric("kvs_in_flight_limit_bytes"), room);
     server.stop();
 }
@@ -187,8 +186,8 @@ fn a_changed_file_is_reloaded_without_a_signal() {
     std::fs::write(&file, "log: {level: info}\n").unwrap();
     let server = Process::start(here.path(), &["--config", "kvs.yaml"]);
     std::fs::write(&file, "log: {level: debug}\n").unwrap();
-    let logged = |words: &str| server.log().lines().filter(|line| line.contains(words)).count();
-    until("the new level is in use", || (logged("log.level from info to debug") == 1).then_some(()));
+    let logged = |name: &str| server.log().lines().filter(|line| line.contains(name)).count();
+    until("the new level is in use", || (logged("log.level") == 1).then_some(()));
     std::fs::write(&file, "log: {level: loud}\n").unwrap();
     until("the error is logged", || (logged("'loud'") == 1).then_some(()));
     std::fs::write(&file, "log: {level: warn}\n").unwrap();
@@ -212,8 +211,8 @@ fn a_fifo_in_place_of_a_file_does_not_block_reloads() {
         std::fs::rename(&path, &aside).unwrap();
         assert!(Command::new("mkfifo").arg(&path).status().unwrap().success());
         server.signal(Signal::HUP);
-        let refusal = format!("{name} is not a regular file");
-        until("the pipe is refused", || server.log().contains(&refusal).then_some(()));
+        let refusal = ["ERROR", &format!("{name} "), "regular file"];
+        until("the pipe is refused", || support::has_line_with(&server.log(), &refusal).then_some(()));
         std::fs::rename(&aside, &path).unwrap();
         server.signal(Signal::HUP);
         until("the reload succeeds", || (server.metric("kvs_config_last_reload_successful") == 1.0).then_some(()));

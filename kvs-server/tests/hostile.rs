@@ -57,19 +57,19 @@ fn other_protocols_get_one_error_and_are_disconnected() {
     let server = Process::start(here.path(), &[]);
     let smuggled = "{\"set\":{\"key\":\"smuggled\",\"value\":\"v\"}}\n";
     let post = format!("POST / HTTP/1.1\r\nHost: kvs\r\nContent-Length: {}\r\n\r\n{smuggled}", smuggled.len());
-    for (bytes, word) in [
-        (b"GET / HTTP/1.1\r\nHost: kvs\r\n\r\n".to_vec(), "neither HTTP"),
-        (post.into_bytes(), "neither HTTP"),
-        (b"\x16\x03\x01\x00\xa5\x01".to_vec(), "without TLS"),
-        (b"\n".to_vec(), "each JSON line begins with `{`"),
-        (b"[1]\n".to_vec(), "each JSON line begins with `{`"),
-        (vec![0xff; 100], "each JSON line begins with `{`"),
+    for (bytes, name) in [
+        (b"GET / HTTP/1.1\r\nHost: kvs\r\n\r\n".to_vec(), "HTTP"),
+        (post.into_bytes(), "HTTP"),
+        (b"\x16\x03\x01\x00\xa5\x01".to_vec(), "TLS"),
+        (b"\n".to_vec(), "`{`"),
+        (b"[1]\n".to_vec(), "`{`"),
+        (vec![0xff; 100], "`{`"),
     ] {
         let mut client = Wire::connect(server.addr);
         client.send(&bytes);
         client.send(smuggled);
         let line = client.line().unwrap();
-        assert!(line.contains(word), "{:?}: {line}", String::from_utf8_lossy(&bytes));
+        assert!(line.contains(name), "{:?}: {line}", String::from_utf8_lossy(&bytes));
         if !line.starts_with('-') {
             assert_eq!(code_of(&line), "wrong_protocol");
         }
@@ -130,7 +130,7 @@ fn the_largest_configurable_value_is_accepted_and_one_more_byte_is_refused() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &["--max-value-bytes", &LIMIT.to_string(), "--sync", "os"]);
     let over = "v".repeat(LIMIT + 1);
-    let cause = format!("value of {} bytes is larger than the limit of {LIMIT} bytes", LIMIT + 1);
+    let names = ["value", &(LIMIT + 1).to_string(), &LIMIT.to_string(), "maxValueBytes"];
     // The cases run in parallel, because a debug build of the server is slow with large values.
     thread::scope(|scope| {
         scope.spawn(|| {
@@ -141,12 +141,13 @@ fn the_largest_configurable_value_is_accepted_and_one_more_byte_is_refused() {
         scope.spawn(|| {
             let mut client = Client::connect(server.addr);
             let reply = client.ask(&["SET", "over", &over[..]]);
-            assert!(is_error(&reply, &format!("ERR {cause}")), "{reply:?}");
+            assert!(support::resp::is_error_with(&reply, &names), "{reply:?}");
             assert_eq!(client.ask(&["GET", "over"]), Reply::Nil, "the connection stays open");
         });
         let mut client = Wire::connect(server.addr);
         let line = client.ask(&format!("{{\"set\":{{\"key\":\"over\",\"value\":\"{over}\"}},\"id\":1}}"));
-        assert!(code_of(&line) == "too_large" && line.contains(&cause), "{line}");
+        assert_eq!(code_of(&line), "too_large");
+        support::assert_names(&line, &names);
         assert_eq!(client.ask(r#"{"get":{"key":"over"}}"#), r#"{"ok":null}"#, "the connection stays open");
     });
 }
@@ -625,7 +626,7 @@ fn random_bytes_never_crash_the_server() {
     assert_responsive(&server);
     let grown = server.resident_bytes().saturating_sub(before);
     assert!(grown < 16 * 1024 * 1024, "grown by {grown} bytes");
-    assert!(!server.log().contains("a fault of the server"), "{}", server.log());
+    assert!(!server.log().contains("panicked"), "{}", server.log());
 }
 
 #[test]

@@ -86,7 +86,7 @@ fn a_missing_file_makes_the_server_unready_but_it_still_serves() {
         let (status, log) = server.wait();
         // The shutdown writes a new manifest, so only damage to the manifest is repaired.
         let is_whole = name == "MANIFEST";
-        assert_eq!(log.contains("all acknowledged writes are durable"), is_whole, "{name}: {log}");
+        assert_eq!(support::reports_clean_shutdown(&log), is_whole, "{name}: {log}");
         assert_eq!(status.code(), Some(if is_whole { 0 } else { 65 }), "{name}: {log}");
     }
 }
@@ -131,7 +131,7 @@ fn the_server_writes_its_identity_again_after_another_program_removed_it() {
     until("the identity is written again", || fs::read(&identity).ok().filter(|found| *found == before));
     until("the log names the file", || server.log().contains("identity.json").then_some(()));
     assert_eq!((server.admin("/readyz").0, server.metric(MISSING_FILES)), (200, 0.0));
-    assert!(server.stop().contains("all acknowledged writes are durable"));
+    assert!(support::reports_clean_shutdown(&server.stop()));
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn the_server_is_ready_again_when_a_missing_file_returns() {
     is_noticed(&server, &path);
     fs::rename(&aside, &path).unwrap();
     until("the server is ready", || (server.admin("/readyz").0 == 200).then_some(()));
-    assert!(server.stop().contains("all acknowledged writes are durable"));
+    assert!(support::reports_clean_shutdown(&server.stop()));
 }
 
 #[test]

@@ -121,8 +121,8 @@ fn a_second_signal_cuts_the_drain_short() {
     server.signal(Signal::TERM);
     let (status, log) = server.wait();
     assert!(status.success(), "{status}: {log}");
-    assert!(log.contains("closing connections that are still open"), "{log}");
-    assert!(log.contains("all acknowledged writes are durable"), "{log}");
+    assert!(support::has_line_with(&log, &["WARN", "\"connections\":"]), "{log}");
+    assert!(support::reports_clean_shutdown(&log), "{log}");
     let server = Process::start(here.path(), &[]);
     let mut reader = Wire::connect(server.addr);
     assert_eq!(reader.ask(r#"{"get":{"key":"last"}}"#), r#"{"ok":"v"}"#);
@@ -154,7 +154,7 @@ fn restarts_under_load_lose_nothing_and_show_only_closed_connections() {
             }
             let (status, log) = server.wait();
             assert!(status.success(), "{status}: {log}");
-            assert!(log.contains("all acknowledged writes are durable"), "{log}");
+            assert!(support::reports_clean_shutdown(&log), "{log}");
             longest = longest.max(began.elapsed());
             server = Process::start_at(here.path(), &text);
         }

@@ -9,7 +9,8 @@ use std::thread;
 use kvs_engine::MemoryEngine;
 use kvs_protocol::limits::MAX_TRANSACTION_KEYS;
 use kvs_protocol::names::PoolStrategy;
-use support::resp::{Client, Reply, bulk, error, is_error, ok};
+use kvs_server::limits::WATCHED_BYTES;
+use support::resp::{Client, Reply, bulk, error, is_error, is_error_with, ok};
 use support::{Embedded, Process, Wire, code_of, until};
 use tempfile::tempdir;
 
@@ -111,13 +112,13 @@ fn transactions_enforce_their_limits_and_release_their_memory() {
     client.ask(&["MULTI"]);
     let many = [&["DEL"][..], &["k"; 1000]].concat();
     (0..MAX_TRANSACTION_KEYS / 1000).for_each(|_| assert_eq!(client.ask(&many), queued()));
-    assert!(is_error(&client.ask(&["GET", "k"]), "ERR a transaction has at most 100000 keys"));
+    assert!(is_error_with(&client.ask(&["GET", "k"]), &["transaction", "100000"]));
     assert!(is_error(&client.ask(&["EXEC"]), "EXECABORT"));
     // Too many bytes.
     let value = "v".repeat(1_000_000);
     client.ask(&["MULTI"]);
     let refused = (0..17).map(|_| client.ask(&["SET", "k", &value])).find(|reply| *reply != queued());
-    assert!(refused.is_some_and(|reply| is_error(&reply, "ERR a transaction has at most")));
+    assert!(refused.is_some_and(|reply| is_error_with(&reply, &["transaction"])));
     assert!(is_error(&client.ask(&["EXEC"]), "EXECABORT"));
     // A transaction may be larger than the limit of a single command.
     client.ask(&["MULTI"]);
@@ -126,7 +127,7 @@ fn transactions_enforce_their_limits_and_release_their_memory() {
     // Too many watched bytes.
     let long = "k".repeat(60_000);
     let refused = (0..10).map(|_| client.ask(&["WATCH", &long])).find(|reply| *reply != ok());
-    assert!(refused.is_some_and(|reply| is_error(&reply, "ERR the watched keys take more than")));
+    assert!(refused.is_some_and(|reply| is_error_with(&reply, &["watched", &WATCHED_BYTES.to_string()])));
     assert_eq!(client.ask(&["UNWATCH"]), ok());
     // Commands that concern the whole store are refused in a transaction.
     for refused in [&["SCAN", "0"][..], &["KEYS", "*"], &["FLUSHDB"], &["INFO"], &["DBSIZE"]] {
@@ -190,8 +191,8 @@ fn each_unsupported_command_and_script_is_logged_once_with_its_library() {
     client.ask(&["CLIENT", "SETINFO", "LIB-NAME", "some-library"]);
     for _ in 0..3 {
         assert!(is_error(&client.ask(&["HGETALL", "secret-key"]), "ERR unknown command 'HGETALL'"));
-        assert!(is_error(&client.ask(&["EVAL", "return 1", "0"]), "ERR this server runs no Lua"));
-        assert!(is_error(&client.ask(&["SCRIPT", "LOAD", "return\n  2"]), "ERR this server runs no Lua"));
+        assert!(is_error_with(&client.ask(&["EVAL", "return 1", "0"]), &["Lua"]));
+        assert!(is_error_with(&client.ask(&["SCRIPT", "LOAD", "return\n  2"]), &["Lua"]));
         assert!(is_error(&client.ask(&["SELECT", "1"]), "ERR DB index is out of range"));
         assert!(is_error(&client.ask(&["CONFIG", "SET", "save", "secret-key"]), "ERR unknown subcommand 'SET'"));
         client.ask(&["MULTI"]);

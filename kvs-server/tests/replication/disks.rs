@@ -106,7 +106,7 @@ fn a_member_without_space_for_a_copy_deletes_its_outdated_store() {
     write(0..2_500);
     members.start_one(1);
     let (status, log) = members.take(1).wait();
-    assert!(!status.success() && log.contains("a copy of the store needs"), "{log}");
+    assert!(!status.success() && crate::support::has_line_with(&log, &["copy", "bytes", "free"]), "{log}");
     members.start_one(1);
     members.wait_until_ready();
     members.catch_up();

@@ -73,6 +73,16 @@ pub fn assert_names(message: &str, names: &[&str]) {
     }
 }
 
+/// Whether a server's log reports a clean shutdown, after which all writes are durable.
+pub fn reports_clean_shutdown(log: &str) -> bool {
+    has_line_with(log, &["INFO", "durable"])
+}
+
+/// Whether one line of a log contains each of these names.
+pub fn has_line_with(log: &str, names: &[&str]) -> bool {
+    log.lines().any(|line| names.iter().all(|name| line.contains(name)))
+}
+
 /// A `kvs-server` command that does not inherit any `KVS_*` environment variable.
 pub fn command() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kvs-server"));

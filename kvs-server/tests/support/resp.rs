@@ -43,6 +43,11 @@ pub fn is_error(reply: &Reply, beginning: &str) -> bool {
     error(reply).is_some_and(|text| text.starts_with(beginning))
 }
 
+/// Whether the reply is an error of the kind `ERR` that contains each of these names, such as a limit.
+pub fn is_error_with(reply: &Reply, names: &[&str]) -> bool {
+    error(reply).is_some_and(|text| text.starts_with("ERR ") && names.iter().all(|name| text.contains(name)))
+}
+
 /// Encodes a command.
 pub fn command<W: AsRef<[u8]>>(words: &[W]) -> Vec<u8> {
     let mut bytes = format!("*{}\r\n", words.len()).into_bytes();
