@@ -4,16 +4,19 @@
 //! data. At shutdown, it reports that it is not ready, stops accepting clients, completes pending requests and closes
 //! the engine.
 //!
-//! Invariants: no shutdown loses an acknowledged write; a server that is asked to stop while it opens its store stops
-//! at once; a server whose engine fails exits with an error within a second.
+//! Invariants:
+//! * no shutdown loses an acknowledged write;
+//! * connections are closed before the engine, and the engine before the threads;
+//! * a server that is asked to stop while it opens its store stops at once;
+//! * a server whose engine fails exits with an error within a second, and does not wait for the engine.
 
 pub(crate) mod core_dumps;
 pub(crate) mod descriptors;
 pub(crate) mod health;
 mod observers;
 pub(crate) mod opening;
-mod serving;
 pub(crate) mod shared;
+mod shutdown;
 pub(crate) mod stop;
 
 use std::net::SocketAddr;
@@ -23,26 +26,52 @@ use std::time::Instant;
 
 use kvs_engine::{KvsEngine, Observer};
 use kvs_protocol::names::EngineName;
+use kvs_protocol::version::commit;
+use tokio::net::TcpListener;
+use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::admin::{Admin, AdminState};
+use crate::admin::{Admin, AdminState, OpenState};
 use crate::data_dir::DataDir;
+use crate::data_dir::last_failure::LastFailure;
+use crate::data_dir::volume::Volume;
+use crate::diagnostics::scheduler_delay;
 use crate::error::ServerError;
+use crate::handler::Handler;
+use crate::handler::server_info::ServerInfo;
 use crate::handler::write_coalescer::WriteCoalescer;
+use crate::limits::{FATAL_DRAIN_DEADLINE, RUNTIME_END_DEADLINE};
+use crate::listener::{ClientChecks, accept_clients};
 use crate::metrics::{Labels, Metrics};
+use crate::pool::{ChosenPool, PoolOptions};
+use crate::responses::commit_groups::CommitGroups;
 use crate::settings::Settings;
 use crate::settings::reload::{Reloader, Source};
 use crate::socket::listen;
+use crate::store::Store;
 
 use descriptors::connections_allowed;
-use health::Health;
+use health::{Health, State};
 use observers::Observers;
 use opening::Opened;
-use serving::Bound;
-use stop::Stop;
+use shared::Shared;
+use shutdown::{drain, engine_failure, exit_result};
+use stop::{Stop, Urgency};
 
 /// A server that listens but does not serve yet.
-pub struct Server(Bound);
+pub struct Server {
+    settings: Settings,
+    /// Commits the writes of `runtime`'s threads.
+    write_coalescer: Arc<WriteCoalescer>,
+    commit_groups: Arc<CommitGroups>,
+    runtime: Runtime,
+    listener: TcpListener,
+    state: Arc<AdminState>,
+    checks: ClientChecks,
+    reloader: Reloader,
+    /// The admin port. It stops last, so that it reports the server's state during the whole shutdown.
+    admin: Option<Admin>,
+}
 
 /// Runs a server until a signal or `stop` ends it. If the server is stopped while it opens the store, this function
 /// returns without waiting for the opening thread, and the caller must end the process. On SIGHUP, and when the
@@ -54,14 +83,14 @@ pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), Server
     let data_dir = DataDir::choose(&settings)?;
     let mut server = Server::bind(settings.clone(), data_dir.engine, &data_dir.path)?;
     server.listen_to_signals(stop).map_err(|source| ServerError::io("cannot listen to signals", source))?;
-    server.0.reloader.watch_settings(source, settings.clone());
+    server.reloader.watch_settings(source, settings.clone());
     let options = settings.engine_options(server.observer());
     let open = move || opening::open(&data_dir, &settings, options);
-    let Some((store, opened)) = opening::unless_stopped(&server.0.runtime, stop, open)? else {
+    let Some((store, opened)) = opening::unless_stopped(&server.runtime, stop, open)? else {
         tracing::info!("stopped before the store was open");
         return Ok(());
     };
-    server.0.serve(store, opened, stop)
+    server.serve_store(store, opened, stop)
 }
 
 impl Server {
@@ -94,38 +123,38 @@ impl Server {
         });
         let admin = settings.admin_addr.map(|addr| Admin::start(addr, Arc::clone(&state))).transpose()?;
         let commit_groups = Arc::default();
-        Ok(Self(Bound { settings, write_coalescer, commit_groups, runtime, listener, state, checks, reloader, admin }))
+        Ok(Self { settings, write_coalescer, commit_groups, runtime, listener, state, checks, reloader, admin })
     }
 
     /// The address for clients.
     #[must_use]
     pub fn addr(&self) -> SocketAddr {
-        self.0.state.addr
+        self.state.addr
     }
 
     /// The address for health checks and metrics.
     #[must_use]
     pub fn admin_addr(&self) -> Option<SocketAddr> {
-        self.0.admin.as_ref().map(|admin| admin.addr)
+        self.admin.as_ref().map(|admin| admin.addr)
     }
 
     /// The observer for the engine's options. With it, the engine's events appear in the metrics, and each
     /// connection is woken only once for a commit group.
     #[must_use]
     pub fn observer(&self) -> Arc<dyn Observer> {
-        let metrics = Arc::new(self.0.state.metrics.engine.clone());
-        Arc::new(Observers(vec![Arc::clone(&self.0.commit_groups) as _, metrics]))
+        let metrics = Arc::new(self.state.metrics.engine.clone());
+        Arc::new(Observers(vec![Arc::clone(&self.commit_groups) as _, metrics]))
     }
 
     /// Shuts the server down on SIGTERM and SIGINT; a second signal skips the wait for pending requests. SIGHUP reloads
     /// the settings. Call this before the store is opened, so that a signal during that time does not kill the process.
     fn listen_to_signals(&self, stop: &Stop) -> std::io::Result<()> {
-        let _inside = self.0.runtime.enter();
+        let _inside = self.runtime.enter();
         let mut terminate = signal(SignalKind::terminate())?;
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut hangup = signal(SignalKind::hangup())?;
-        let (stop, reload) = (stop.clone(), Arc::clone(&self.0.reloader.requested));
-        self.0.runtime.spawn(async move {
+        let (stop, reload) = (stop.clone(), Arc::clone(&self.reloader.requested));
+        self.runtime.spawn(async move {
             loop {
                 tokio::select! {
                     _ = terminate.recv() => {}
@@ -147,6 +176,105 @@ impl Server {
     /// # Errors
     /// [`ServerError::Pool`], and [`ServerError::Engine`] if the engine failed or could not close.
     pub fn serve<E: KvsEngine>(self, engine: E, stop: &Stop) -> Result<(), ServerError> {
-        self.0.serve(Arc::new(engine), Opened::default(), stop)
+        self.serve_store(Arc::new(engine), Opened::default(), stop)
+    }
+
+    /// Serves clients until the server is asked to stop or the engine fails, and then shuts down.
+    fn serve_store(self, store: Arc<dyn Store>, opened: Opened, stop: &Stop) -> Result<(), ServerError> {
+        self.write_coalescer.set_store(&store);
+        let shared = self.share(&store, &opened)?;
+        let volume = self.publish(&store, &shared, opened);
+        self.state.health.advance(State::Ready);
+        self.log_start();
+
+        let Self { runtime, listener, state, checks, reloader, admin, .. } = self;
+        let accepting = runtime.spawn(accept_clients(listener, checks, Arc::clone(&shared), stop.clone()));
+        runtime.spawn(scheduler_delay::measure(shared.metrics.timer_delay.clone()));
+        let reloading = runtime.spawn(reloader.run(Arc::clone(&shared)));
+        let failure = runtime.block_on(async {
+            let failure = tokio::select! {
+                () = stop.requested(Urgency::Drain) => None,
+                error = engine_failure(&*store, &shared.fatal_error) => Some(error),
+            };
+            state.health.advance(if failure.is_none() { State::Draining } else { State::Failed });
+            stop.at_least(Urgency::Drain);
+            reloading.abort();
+            // The task ends by itself and has no result.
+            let _ = accepting.await;
+            drain(&shared, failure.is_some(), stop).await;
+            failure
+        });
+
+        if let Some(error) = failure {
+            LastFailure::write(&state.data_dir.path, &error.to_string());
+            // A job may be blocked in the engine, and dropping the pool would wait for it. So the pool is leaked, and
+            // the engine is not closed.
+            std::mem::forget(shared);
+            // The query runs on another thread, because the file system may be blocked like the engine.
+            let queried = Arc::clone(&volume);
+            let query = runtime.spawn_blocking(move || queried.refresh());
+            let _ = runtime.block_on(async { tokio::time::timeout(FATAL_DRAIN_DEADLINE, query).await });
+            runtime.shutdown_background();
+            return exit_result(&volume, Err(error));
+        }
+        let closed = store.close();
+        if let Some(error) = closed.as_ref().err().filter(|error| error.is_fatal()) {
+            LastFailure::write(&state.data_dir.path, &error.to_string());
+        }
+        runtime.shutdown_timeout(RUNTIME_END_DEADLINE);
+        drop(admin);
+        // Checks the volume once more, in case a file was removed after the last periodic check.
+        volume.refresh();
+        exit_result(&volume, closed)?;
+        tracing::info!("shut down cleanly; all acknowledged writes are durable");
+        Ok(())
+    }
+
+    /// Creates the state that all connections share: the request handler, the pool that runs requests, and the limits.
+    fn share(&self, store: &Arc<dyn Store>, opened: &Opened) -> Result<Arc<Shared>, ServerError> {
+        let (settings, metrics) = (&self.settings, &self.state.metrics);
+        let observer = Arc::new(metrics.pool.clone());
+        let options = PoolOptions { threads: settings.threads, queue_jobs: settings.limits.queue_jobs, observer };
+        let store_id = opened.identity.as_ref().map(|identity| identity.store_id.clone());
+        let info = ServerInfo {
+            metrics: Arc::clone(metrics),
+            started: self.state.started,
+            threads: settings.threads,
+            store_id,
+        };
+        let handler = Handler::new(Arc::clone(store), info, settings.replication.is_some())?;
+        let pool = ChosenPool::open(settings.pool, options)?;
+        Ok(Shared::new(handler, pool, settings.limits.clone(), Arc::clone(metrics), Arc::clone(&self.commit_groups)))
+    }
+
+    /// Starts to watch the data directory, and gives the admin port access to the open store.
+    fn publish(&self, store: &Arc<dyn Store>, shared: &Arc<Shared>, opened: Opened) -> Arc<Volume> {
+        let (state, store, shared) = (&self.state, Arc::downgrade(store), Arc::downgrade(shared));
+        let volume = Volume::watch(state.data_dir.clone(), opened.identity.clone(), store.clone(), state.addr);
+        state.open.get_or_init(|| OpenState { opened, volume: Arc::clone(&volume), store, shared });
+        volume
+    }
+
+    /// Logs the configuration of the server, and warns if every client may read and write.
+    fn log_start(&self) {
+        let (settings, addr, engine) = (&self.settings, self.state.addr, self.state.data_dir.engine);
+        let version = env!("CARGO_PKG_VERSION");
+        tracing::info!(
+            version,
+            commit = commit(),
+            %engine,
+            %addr,
+            admin_addr = self.admin.as_ref().map(|admin| tracing::field::display(admin.addr)),
+            pool = %settings.pool,
+            threads = settings.threads,
+            sync = %settings.sync,
+            data_dir = &*self.state.data_dir.path.to_string_lossy(),
+            tls = settings.tls.is_some(),
+            authentication = settings.needs_authentication(),
+            "kvs-server {version} is listening on {addr} with the {engine} engine",
+        );
+        if !settings.needs_authentication() && !addr.ip().is_loopback() {
+            tracing::warn!(%addr, "every client that can reach {addr} may read and write without authentication");
+        }
     }
 }

@@ -1,0 +1,56 @@
+//! Provides the steps of a shutdown: detecting a failed engine, closing the connections, and choosing the result.
+
+use std::io;
+
+use kvs_engine::Error;
+use tokio::sync::Notify;
+
+use super::shared::Shared;
+use super::stop::{Stop, Urgency};
+use crate::data_dir::volume::{MISSING, Volume};
+use crate::error::ServerError;
+use crate::limits::{FATAL_CHECK, FATAL_DRAIN_DEADLINE, RUNTIME_END_DEADLINE};
+use crate::store::Store;
+
+/// Gives connections time to complete pending requests. No client may be accepted meanwhile.
+pub(super) async fn drain(shared: &Shared, has_failed: bool, stop: &Stop) {
+    let connections = &shared.connections;
+    connections.drain();
+    if has_failed {
+        let _ = tokio::time::timeout(FATAL_DRAIN_DEADLINE, connections.all_closed()).await;
+        return;
+    }
+    tokio::select! {
+        () = connections.all_closed() => return,
+        () = stop.requested(Urgency::Now) => {}
+        () = tokio::time::sleep(shared.limits().drain_deadline) => {}
+    }
+    // Connections are aborted before the engine is closed. A lost connection correctly tells the client that the
+    // outcome of its request is unknown.
+    if let open @ 1.. = connections.abort_all() {
+        tracing::warn!(connections = open, "closing connections that are still open");
+    }
+    let _ = tokio::time::timeout(RUNTIME_END_DEADLINE, connections.all_closed()).await;
+}
+
+/// The result with which the server exits. A missing file takes precedence over a failure of the engine, because a
+/// restart could create an empty store.
+pub(super) fn exit_result(volume: &Volume, engine: Result<(), Error>) -> Result<(), ServerError> {
+    let Some(file) = volume.state().missing.into_iter().next() else { return Ok(engine?) };
+    if let Err(error) = engine {
+        tracing::error!(%error, "the store failed while files were missing");
+    }
+    let cause = format!("{MISSING}; move it back, or restore a backup");
+    Err(ServerError::io(file.display().to_string(), io::Error::new(io::ErrorKind::InvalidData, cause)))
+}
+
+/// Waits until the engine reports that it has failed. Checks periodically, and at once after a request gets a fatal
+/// error.
+pub(super) async fn engine_failure(store: &dyn Store, fatal_error: &Notify) -> Error {
+    loop {
+        if let Some(error) = store.fatal() {
+            return error;
+        }
+        let _ = tokio::time::timeout(FATAL_CHECK, fatal_error.notified()).await;
+    }
+}
