@@ -127,7 +127,7 @@ pub const IDLE_WHEN_FULL: Duration = Duration::from_secs(300);
 pub const KEEPALIVE_IDLE: Duration = Duration::from_secs(120);
 /// TCP keepalive: the time between two probes.
 pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
-/// TCP keepalive: the number of probes without a response after which the connection is closed. A dead peer is found after 3
+/// TCP keepalive: the number of failed probes after which the connection is closed. A dead peer is found after 3
 /// minutes.
 pub const KEEPALIVE_PROBES: u32 = 3;
 /// How long a connection waits for memory from the memory pool before it gets the error `busy`.

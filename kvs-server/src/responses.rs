@@ -140,7 +140,8 @@ impl ResponseQueue {
         self.finish_after(number, reply, None);
     }
 
-    /// Completes a request. `group` has the times of the commit group that is being completed. A second reply is ignored.
+    /// Completes a request. `group` has the times of the commit group that is being completed. A second reply is
+    /// ignored.
     fn finish_after(&self, number: u64, reply: Reply, group: Option<CommitTimes>) {
         let mut state = self.lock();
         let Some((request, Progress::Running { began, value_bytes })) = state.request(number) else { return };

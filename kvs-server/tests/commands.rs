@@ -394,7 +394,7 @@ fn a_store_without_its_manifest_is_damaged() {
     for arguments in [&["verify"][..], &["repair"], &["dump"], &["backup", "--to", "b"]] {
         let (code, out, err) = run(here.path(), arguments);
         assert_eq!(code, Some(65), "{arguments:?}: {err}");
-        assert_names(&[out, err].concat(), &["MANIFEST", "missing"]);
+        assert_names(&[out, err].concat(), &["manifest", "missing"]);
     }
 }
 

@@ -13,7 +13,7 @@
 //! | index | a job began it | it was completed, if it needed no commit |
 //! | log | | the remaining time: the wait for the previous commit group, and the write of its own group |
 //! | sync | the fsync of its group began | the fsync ended |
-//! | response | the request was completed | its response was written, after earlier responses, if the client reads them |
+//! | response | the request was completed | its response was written, which waits for earlier responses and the client |
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
