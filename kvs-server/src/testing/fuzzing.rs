@@ -99,8 +99,8 @@ pub fn converse(guard: Guard, bytes: &[u8], piece_bytes: usize) -> Vec<u8> {
         let (_, read) = tokio::join!(sending, reader.read_to_end(&mut output));
         read.expect("a pipe in memory does not fail");
         drop((reader, writer));
-        let close_reason = serving.await.expect("a connection does not panic");
-        tracing::trace!(?close_reason, "a connection ended");
+        let ending = serving.await.expect("a connection does not panic");
+        tracing::trace!(?ending, "a connection ended");
         output
     })
 }
