@@ -8,13 +8,13 @@
 //! * values beyond the connection's allowance are kept only if the memory pool has room for them.
 
 pub(crate) mod activity;
+mod atomic_instant;
 pub(crate) mod commit_groups;
 pub(crate) mod pending;
 pub(crate) mod reply;
 pub(crate) mod watched;
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use std::time::Instant;
@@ -23,13 +23,14 @@ use futures::task::AtomicWaker;
 use kvs_engine::{Complete, Completion, Error, Outcome};
 use kvs_protocol::WireError;
 
+use crate::diagnostics::slowlog::Times;
 use crate::limits::TURN_BYTES;
 use crate::memory::{MemoryPool, MemoryReservation, too_many_bytes};
 use crate::operation::OperationName;
 
 use activity::ClientActivity;
-use commit_groups::{CommitGroup, CommitGroups};
-use pending::{PendingRequest, Times, WaitingRequests};
+use commit_groups::{CommitGroups, CommitTimes};
+use pending::{PendingRequest, WaitingRequests};
 use reply::{Reply, internal_error};
 use watched::Watched;
 
@@ -40,8 +41,6 @@ pub(crate) struct ResponseQueue {
     /// No further request begins while the values in the queue exceed this size, in bytes.
     max_value_bytes: usize,
     commit_groups: Arc<CommitGroups>,
-    /// Whether the server is shutting down.
-    draining: AtomicBool,
     /// Wakes the connection while it is idle.
     connection: AtomicWaker,
     pub(crate) activity: ClientActivity,
@@ -73,7 +72,6 @@ impl ResponseQueue {
             state: Mutex::new(State { requests: VecDeque::new(), returned: None, value_bytes: 0, memory }),
             max_value_bytes: output_bytes.min(TURN_BYTES),
             commit_groups,
-            draining: AtomicBool::default(),
             connection: AtomicWaker::default(),
             activity: ClientActivity::default(),
             watched: Watched::default(),
@@ -142,8 +140,9 @@ impl ResponseQueue {
         self.finish_after(number, reply, None);
     }
 
-    /// Completes a request. `group` is the commit group that is being completed. A second reply is ignored.
-    fn finish_after(&self, number: u64, reply: Reply, group: Option<CommitGroup>) {
+    /// Completes a request. `group` has the times of the commit group that is being completed. A second reply is
+    /// ignored.
+    fn finish_after(&self, number: u64, reply: Reply, group: Option<CommitTimes>) {
         let mut state = self.lock();
         let Some((request, Progress::Running { began, value_bytes })) = state.request(number) else { return };
         let (operation, began, reserved_bytes) = (request.operation, *began, *value_bytes);
@@ -192,16 +191,6 @@ impl ResponseQueue {
         self.lock().requests.shrink_to_fit();
     }
 
-    /// Notifies the connection that the server is shutting down.
-    pub(crate) fn drain_connection(&self) {
-        self.draining.store(true, Ordering::SeqCst);
-        self.connection.wake();
-    }
-
-    pub(crate) fn is_draining(&self) -> bool {
-        self.draining.load(Ordering::SeqCst)
-    }
-
     /// Wakes the connection, if it is idle.
     pub(crate) fn wake(&self) {
         self.connection.wake();
@@ -247,6 +236,6 @@ impl Complete for ResponseQueue {
         // If a panic drops the completion, the engine reports that the store is closing. That error would mislead the
         // client, so an internal error replaces it.
         let reply = if std::thread::panicking() { Reply::Refused(internal_error()) } else { Reply::Engine(result) };
-        self.finish_after(number, reply, self.commit_groups.current());
+        self.finish_after(number, reply, self.commit_groups.times());
     }
 }

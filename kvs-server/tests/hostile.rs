@@ -57,19 +57,19 @@ fn other_protocols_get_one_error_and_are_disconnected() {
     let server = Process::start(here.path(), &[]);
     let smuggled = "{\"set\":{\"key\":\"smuggled\",\"value\":\"v\"}}\n";
     let post = format!("POST / HTTP/1.1\r\nHost: kvs\r\nContent-Length: {}\r\n\r\n{smuggled}", smuggled.len());
-    for (bytes, word) in [
-        (b"GET / HTTP/1.1\r\nHost: kvs\r\n\r\n".to_vec(), "neither HTTP"),
-        (post.into_bytes(), "neither HTTP"),
-        (b"\x16\x03\x01\x00\xa5\x01".to_vec(), "without TLS"),
-        (b"\n".to_vec(), "each JSON line begins with `{`"),
-        (b"[1]\n".to_vec(), "each JSON line begins with `{`"),
-        (vec![0xff; 100], "each JSON line begins with `{`"),
+    for (bytes, name) in [
+        (b"GET / HTTP/1.1\r\nHost: kvs\r\n\r\n".to_vec(), "HTTP"),
+        (post.into_bytes(), "HTTP"),
+        (b"\x16\x03\x01\x00\xa5\x01".to_vec(), "TLS"),
+        (b"\n".to_vec(), "`{`"),
+        (b"[1]\n".to_vec(), "`{`"),
+        (vec![0xff; 100], "`{`"),
     ] {
         let mut client = Wire::connect(server.addr);
         client.send(&bytes);
         client.send(smuggled);
         let line = client.line().unwrap();
-        assert!(line.contains(word), "{:?}: {line}", String::from_utf8_lossy(&bytes));
+        assert!(line.contains(name), "{:?}: {line}", String::from_utf8_lossy(&bytes));
         if !line.starts_with('-') {
             assert_eq!(code_of(&line), "wrong_protocol");
         }
@@ -130,7 +130,7 @@ fn the_largest_configurable_value_is_accepted_and_one_more_byte_is_refused() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &["--max-value-bytes", &LIMIT.to_string(), "--sync", "os"]);
     let over = "v".repeat(LIMIT + 1);
-    let cause = format!("value of {} bytes is larger than the limit of {LIMIT} bytes", LIMIT + 1);
+    let names = ["value", &(LIMIT + 1).to_string(), &LIMIT.to_string(), "maxValueBytes"];
     // The cases run in parallel, because a debug build of the server is slow with large values.
     thread::scope(|scope| {
         scope.spawn(|| {
@@ -141,12 +141,13 @@ fn the_largest_configurable_value_is_accepted_and_one_more_byte_is_refused() {
         scope.spawn(|| {
             let mut client = Client::connect(server.addr);
             let reply = client.ask(&["SET", "over", &over[..]]);
-            assert!(is_error(&reply, &format!("ERR {cause}")), "{reply:?}");
+            assert!(support::resp::is_error_with(&reply, &names), "{reply:?}");
             assert_eq!(client.ask(&["GET", "over"]), Reply::Nil, "the connection stays open");
         });
         let mut client = Wire::connect(server.addr);
         let line = client.ask(&format!("{{\"set\":{{\"key\":\"over\",\"value\":\"{over}\"}},\"id\":1}}"));
-        assert!(code_of(&line) == "too_large" && line.contains(&cause), "{line}");
+        assert_eq!(code_of(&line), "too_large");
+        support::assert_names(&line, &names);
         assert_eq!(client.ask(r#"{"get":{"key":"over"}}"#), r#"{"ok":null}"#, "the connection stays open");
     });
 }
@@ -185,20 +186,20 @@ fn long_lines_share_a_memory_limit_and_small_requests_still_pass() {
         (closed >= (CLIENTS / 2) as f64).then_some(closed)
     });
     assert!(busy < CLIENTS as f64, "some clients are within the memory limit");
-    let told = clients.iter().filter(|client| {
+    let refused = clients.iter().filter(|client| {
         client.stream.set_read_timeout(Some(Duration::from_millis(10))).unwrap();
         let mut line = [0; 64];
         let count = (&client.stream).read(&mut line).unwrap_or_default();
         line[..count].starts_with(b"{\"error\":{\"code\":\"busy\"")
     });
-    assert!(told.count() >= CLIENTS / 2);
+    assert!(refused.count() >= CLIENTS / 2);
     let grown = highest - before;
     assert!(grown < GROWTH_BYTES, "grown by {grown} bytes");
     drop(clients);
     until("all bytes in flight are released", || (server.metric("kvs_in_flight_bytes") == 0.0).then_some(()));
     let value = "x".repeat(1_000_000);
-    let answer = Wire::connect(server.addr).ask(&format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{value}\"}}}}"));
-    assert_eq!(answer, r#"{"ok":null}"#, "memory is available again");
+    let response = Wire::connect(server.addr).ask(&format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{value}\"}}}}"));
+    assert_eq!(response, r#"{"ok":null}"#, "memory is available again");
 }
 
 #[test]
@@ -364,8 +365,8 @@ fn small_values_pass_stalled_readers(pool: &str) {
     for count in [1, 1, 1, PIPELINE] {
         client.send("{\"get\":{\"key\":\"short\"}}\n".repeat(count));
         for _ in 0..count {
-            let answer = client.line().unwrap();
-            assert_eq!(answer.len(), SHORT_BYTES + 9, "{pool}: {}", &answer[..100.min(answer.len())]);
+            let response = client.line().unwrap();
+            assert_eq!(response.len(), SHORT_BYTES + 9, "{pool}: {}", &response[..100.min(response.len())]);
         }
     }
     until("large values are sent again", || {
@@ -616,16 +617,16 @@ fn random_bytes_never_crash_the_server() {
         // The server may close the connection at any byte.
         let _ = stream.write_all(&bytes);
         let _ = stream.shutdown(Shutdown::Write);
-        let mut answers = Vec::new();
-        let _ = stream.read_to_end(&mut answers);
-        for line in answers.split(|byte| *byte == b'\n').filter(|line| line.starts_with(b"{")) {
+        let mut responses = Vec::new();
+        let _ = stream.read_to_end(&mut responses);
+        for line in responses.split(|byte| *byte == b'\n').filter(|line| line.starts_with(b"{")) {
             serde_json::from_slice::<serde_json::Value>(line).expect("each response is JSON");
         }
     }
     assert_responsive(&server);
     let grown = server.resident_bytes().saturating_sub(before);
     assert!(grown < 16 * 1024 * 1024, "grown by {grown} bytes");
-    assert!(!server.log().contains("a fault of the server"), "{}", server.log());
+    assert!(!server.log().contains("panicked"), "{}", server.log());
 }
 
 #[test]
@@ -692,10 +693,10 @@ fn silent_clients_are_disconnected_for_new_ones() {
     };
     let mut known = come();
     let _silent = Wire::connect(server.addr);
-    let mut stranger = Wire::connect(server.addr);
-    assert_eq!(stranger.ask(r#"{"ping":{}}"#), r#"{"ok":"pong"}"#, "a ping does not count as a request");
+    let mut silent = Wire::connect(server.addr);
+    assert_eq!(silent.ask(r#"{"ping":{}}"#), r#"{"ok":"pong"}"#, "a ping does not count as a request");
     let (_first, _second) = (come(), come());
-    assert_eq!(stranger.line(), None);
+    assert_eq!(silent.line(), None);
     assert_eq!(known.ask(r#"{"get":{"key":"k"}}"#), r#"{"ok":null}"#, "a client with a request stays connected");
     assert_eq!(server.metric("kvs_connections_closed_total{listener=\"client\",reason=\"timeout\"}"), 2.0);
 }

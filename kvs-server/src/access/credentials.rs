@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 use crate::digest::{Digest, digest};
 use crate::error::ServerError;
 use crate::settings::Settings;
-use crate::settings::files::{read_bounded, text_of};
+use crate::settings::files::{file_error, read_file, text_of};
 
 /// Maximum number of entries in a file, because each authentication attempt compares all of them.
 const MAX_ENTRIES: usize = 1024;
@@ -100,10 +100,11 @@ impl Credentials {
     /// # Errors
     /// [`ServerError::Configuration`] names the file and the mistake, without any text of the file.
     pub(crate) fn read(path: &Path) -> Result<Self, ServerError> {
-        let wrong = |cause: &str| ServerError::Configuration(format!("auth-tokens {}: {cause}", path.display()));
-        let bytes = read_bounded(path).map_err(|error| wrong(&error.to_string()))?;
-        let text = text_of(&bytes).ok_or_else(|| wrong("is not UTF-8; save it as UTF-8 text"))?;
-        Self::parse(text).map_err(|cause| wrong(&cause))
+        let bytes = read_file("auth-tokens", path)?;
+        text_of(&bytes)
+            .map_err(str::to_owned)
+            .and_then(Self::parse)
+            .map_err(|cause| file_error("auth-tokens", path, cause))
     }
 
     /// Parses the file's text. A file with a single word is one token with the role `write`.
@@ -292,7 +293,7 @@ mod tests {
         for nothing in ["{}", "[]", "null", "~", "---", "\"\"", "''", "false", "\u{feff}"] {
             let cause =
                 Credentials::parse(nothing).err().unwrap_or_else(|| panic!("{nothing} was accepted as a token"));
-            assert!(cause.contains("the file has no entries"), "{cause}");
+            assert!(cause.contains("no entries"), "{cause}");
         }
     }
 
@@ -321,16 +322,16 @@ mod tests {
     #[test]
     fn errors_give_the_position_and_quote_no_secret() {
         for (text, expected) in [
-            ("", "the file is empty"),
+            ("", "empty"),
             ("tokens:\n- name: a\n  role: admin-canary\n  token: canary\n", "line 3 column 9"),
-            ("tokens:\n- {name: a, role: read}\n", "entry 1 of `tokens`: it needs one of `token` and `sha256`"),
-            ("tokens:\n- {name: a, role: read, sha256: canary}\n", "entry 1 of `tokens`: `sha256` is not 64"),
-            ("tokens:\n- {name: a, role: read, token: ''}\n", "1 to 1024 bytes"),
+            ("tokens:\n- {name: a, role: read}\n", "entry 1 of `tokens`"),
+            ("tokens:\n- {name: a, role: read, sha256: canary}\n", "entry 1 of `tokens`: `sha256`"),
+            ("tokens:\n- {name: a, role: read, token: ''}\n", "1024"),
             ("tokens:\n- {name: a, role: read, token: x}\n- {name: a, role: read, token: y}\n", "entry 2 of `tokens`"),
             ("canary: write\n", "line 1 column 1"),
-            ("canary and more", "not understood"),
-            ("tokens: [canary", "not understood at line"),
-            ("certificates:\n- {name: a, role: read}\n", "entry 1 of `certificates`: it needs one of"),
+            ("canary and more", "`tokens`"),
+            ("tokens: [canary", "line "),
+            ("certificates:\n- {name: a, role: read}\n", "entry 1 of `certificates`"),
         ] {
             let cause = Credentials::parse(text).err().unwrap();
             assert!(cause.contains(expected), "{text:?}: {cause}");

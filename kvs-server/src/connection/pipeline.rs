@@ -10,9 +10,11 @@ use std::time::Instant;
 use kvs_protocol::resp::Reply as RespReply;
 use kvs_protocol::{Verb, WireError};
 
-use crate::operation::{OperationName, payload_bytes};
+use super::payload::payload_bytes;
+use crate::diagnostics::slowlog::Times;
+use crate::operation::OperationName;
 use crate::responses::ResponseQueue;
-use crate::responses::pending::{PendingRequest, ResponseFormat, Times, WaitingRequests};
+use crate::responses::pending::{PendingRequest, ResponseFormat, WaitingRequests};
 use crate::responses::reply::Reply;
 
 /// The memory that the queue entries of a pending request use, in bytes. It excludes the key and the value.
@@ -117,7 +119,7 @@ impl Pipeline {
         })
     }
 
-    /// Whether no pending request has begun, so that the first one may be answered at once.
+    /// Whether no pending request has begun, so that the first one may get its response at once.
     pub(super) fn are_all_waiting(&self) -> bool {
         self.len == self.waiting.len()
     }

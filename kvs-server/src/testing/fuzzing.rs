@@ -58,7 +58,8 @@ impl Bench {
         let labels = Labels { engine: EngineName::Kvs, pool, sync: SyncMode::Always };
         let metrics = Arc::new(Metrics::new(labels, 1));
         let limits = Limits::for_values(MAX_VALUE_BYTES);
-        let server_info = ServerInfo::new(labels, Instant::now(), Arc::clone(&metrics), 1, None);
+        let server_info =
+            ServerInfo { metrics: Arc::clone(&metrics), started: Instant::now(), threads: 1, store_id: None };
         let handler = Handler::new(Arc::new(engine.clone()), server_info, false).expect("the system can start threads");
         let pool = ChosenPool::open(pool, PoolOptions::new(1)).expect("one thread is within the limits");
         let shared = Shared::new(handler, pool, limits, metrics, Arc::default());
@@ -94,12 +95,12 @@ pub fn converse(guard: Guard, bytes: &[u8], piece_bytes: usize) -> Vec<u8> {
             }
             let _ = writer.shutdown().await;
         };
-        let mut answered = Vec::new();
-        let (_, read) = tokio::join!(sending, reader.read_to_end(&mut answered));
+        let mut output = Vec::new();
+        let (_, read) = tokio::join!(sending, reader.read_to_end(&mut output));
         read.expect("a pipe in memory does not fail");
         drop((reader, writer));
         let ending = serving.await.expect("a connection does not panic");
         tracing::trace!(?ending, "a connection ended");
-        answered
+        output
     })
 }

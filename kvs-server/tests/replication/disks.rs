@@ -31,9 +31,10 @@ fn disk_for(path: &Path) -> LoopMount {
 #[test]
 #[ignore = "slow; make test-long runs it"]
 fn three_members_stay_linearizable_while_a_disk_is_full() {
-    let folder = tempfile::tempdir().unwrap();
-    let disks: Vec<LoopMount> = (0..MEMBERS).map(|number| disk_for(&folder.path().join(number.to_string()))).collect();
-    let members = Members::start_in(folder, None);
+    let directory = tempfile::tempdir().unwrap();
+    let disks: Vec<LoopMount> =
+        (0..MEMBERS).map(|number| disk_for(&directory.path().join(number.to_string()))).collect();
+    let members = Members::start_in(directory, None);
     let large = "v".repeat(256 * 1024);
     work_during(&members, |histories| {
         for (role, place) in [("the leader", 0), ("a follower", 1)] {
@@ -66,9 +67,9 @@ fn three_members_stay_linearizable_while_a_disk_is_full() {
 #[test]
 #[ignore = "slow; make test-long runs it"]
 fn three_members_stay_linearizable_while_one_loses_power() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut disks: Vec<_> = (0..MEMBERS).map(|number| disk_for(&folder.path().join(number.to_string()))).collect();
-    let members = Members::start_in(folder, None);
+    let directory = tempfile::tempdir().unwrap();
+    let mut disks: Vec<_> = (0..MEMBERS).map(|number| disk_for(&directory.path().join(number.to_string()))).collect();
+    let members = Members::start_in(directory, None);
     work_during(&members, |histories| {
         // The leader loses power twice as often as a follower.
         for place in [0, 1, 0, 0, 2, 0] {
@@ -91,9 +92,9 @@ fn three_members_stay_linearizable_while_one_loses_power() {
 #[test]
 #[ignore = "slow; make test-long runs it"]
 fn a_member_without_space_for_a_copy_deletes_its_outdated_store() {
-    let folder = tempfile::tempdir().unwrap();
-    let _disk = disk_for(&folder.path().join("1"));
-    let members = Members::start_in(folder, None);
+    let directory = tempfile::tempdir().unwrap();
+    let _disk = disk_for(&directory.path().join("1"));
+    let members = Members::start_in(directory, None);
     let (mut client, large) = (Client::new(&members, 0), "v".repeat(128 * 1024));
     let mut write = |keys: std::ops::Range<u32>| {
         keys.for_each(|key| drop(client.ask(&json!({"set": {"key": (key % 1_000).to_string(), "value": large}}))));
@@ -105,7 +106,7 @@ fn a_member_without_space_for_a_copy_deletes_its_outdated_store() {
     write(0..2_500);
     members.start_one(1);
     let (status, log) = members.take(1).wait();
-    assert!(!status.success() && log.contains("a copy of the store needs"), "{log}");
+    assert!(!status.success() && crate::support::has_line_with(&log, &["copy", "bytes", "free"]), "{log}");
     members.start_one(1);
     members.wait_until_ready();
     members.catch_up();

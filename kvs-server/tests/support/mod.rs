@@ -73,6 +73,16 @@ pub fn assert_names(message: &str, names: &[&str]) {
     }
 }
 
+/// Whether a server's log reports a clean shutdown, after which all writes are durable.
+pub fn reports_clean_shutdown(log: &str) -> bool {
+    has_line_with(log, &["INFO", "durable"])
+}
+
+/// Whether one line of a log contains each of these names.
+pub fn has_line_with(log: &str, names: &[&str]) -> bool {
+    log.lines().any(|line| names.iter().all(|name| line.contains(name)))
+}
+
 /// A `kvs-server` command that does not inherit any `KVS_*` environment variable.
 pub fn command() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kvs-server"));
@@ -115,15 +125,15 @@ pub struct Process {
 
 impl Process {
     /// Starts a server in a directory, on free ports, and waits until it listens.
-    pub fn start(folder: &Path, arguments: &[&str]) -> Self {
+    pub fn start(directory: &Path, arguments: &[&str]) -> Self {
         let mut command = command();
-        command.current_dir(folder).args(["--addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0"]).args(arguments);
+        command.current_dir(directory).args(["--addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0"]).args(arguments);
         Self::spawn(&mut command)
     }
 
     /// Starts a server in a directory at this address, and waits until it listens.
-    pub fn start_at(folder: &Path, addr: &str) -> Self {
-        Self::spawn(command().current_dir(folder).args(["--addr", addr]))
+    pub fn start_at(directory: &Path, addr: &str) -> Self {
+        Self::spawn(command().current_dir(directory).args(["--addr", addr]))
     }
 
     /// Starts a server with this command, and waits until it listens.
