@@ -160,14 +160,14 @@ fn waiting_times_out_and_no_wait_skips_it() {
 
 #[test]
 fn errors_name_the_missing_permission_or_resource() {
-    for (line, part, right) in [
+    for (line, part, permission) in [
         ("status orders", "kvsstores", "`get` on kvsstores.kvs.aryavarth.io in namespace shop"),
         ("logs orders", "/pods?", "`list` on pods in namespace shop"),
     ] {
         let setup = Setup::new();
         setup.cluster.state().forbidden = Some(part);
         let outcome = setup.run(line);
-        assert!(outcome.assert_fails(8).contains(right), "{}", outcome.errors);
+        assert!(outcome.assert_fails(8).contains(permission), "{}", outcome.errors);
     }
     let setup = Setup::new();
     setup.cluster.state().store = None;
@@ -319,9 +319,9 @@ fn repair_prints_the_losses_and_writes_only_with_yes() {
     assert!(outcome.text().contains("key-05") && outcome.text().contains("\nsaved 21 keys; "), "{}", outcome.text());
     assert_eq!(flags(&setup.writes()), ["--dry-run", "--dry-run", "--replace"]);
 
-    setup.cluster.state().objects.insert(0, ("job-name", 200, ended("configuration: data.damaged is there already")));
+    setup.cluster.state().objects.insert(0, ("job-name", 200, ended("configuration: data.damaged already exists")));
     let outcome = setup.run("repair orders");
-    assert!(outcome.assert_fails(8).contains("data.damaged is there already"), "{}", outcome.errors);
+    assert!(outcome.assert_fails(8).contains("data.damaged already exists"), "{}", outcome.errors);
 }
 
 #[test]

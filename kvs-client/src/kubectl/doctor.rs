@@ -1,18 +1,18 @@
 //! `doctor`: finds the causes of a store's problems, and lists the root cause first.
 //!
-//! Most problems come from the conditions that the operator sets; this module adds the next command to type. It also
-//! detects problems that no condition can report: no operator is running, Kubernetes refuses a pod, the storage class
-//! does not exist, or a volume is full while the operator can't reach the server.
+//! The operator diagnoses a store and sets its conditions. This module prints the conditions, and adds the next command
+//! to type. The submodules detect problems that no condition can report.
 //!
 //! Invariants: [`diagnose`] and [`from_status`] do no I/O. Each finding has evidence and the next command to type.
-//! Objects that could not be read are listed, so that an empty result is not mistaken for a healthy store.
+//! Objects that could not be read are listed, so that an empty result is not mistaken for a healthy store. Messages
+//! are printed and never parsed: decisions depend on reasons and fields.
 
 mod crd;
 mod operator;
 #[cfg(test)]
 mod tests;
+mod unreported;
 
-use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::collect::Collected;
@@ -32,11 +32,11 @@ const EDIT: &str = "edit kvsstore";
 /// Returns the problems of a store, with the root cause first.
 pub(super) fn diagnose(collected: &Collected, id: &StoreName) -> Vec<Finding> {
     let store = &collected.store;
+    let reported = reported(store, id);
     // Problems that the operator can't detect come first, because they explain what the operator reports.
-    let unreported = [missing_class(collected), refused_pod(collected, id), full_volume(collected, id)];
-    let reported = [fault(store, id, collected.events.as_deref().unwrap_or_default()), refused_spec(store, id)];
-    let mut faults: Vec<Finding> = unreported.into_iter().chain(reported).flatten().collect();
-    faults.dedup_by(|later, first| later.cause == first.cause);
+    let mut faults = unreported::find(collected, id, !has_pods(store) && !wants_hibernation(store));
+    faults.retain(|fault| reported.iter().all(|known| known.cause != fault.cause));
+    faults.extend(reported);
     let management = crd::find(collected).into_iter().chain(operator::find(collected)).collect();
     let findings = in_order(store, id, management, faults);
     if findings.is_empty() { not_ready(store, id).into_iter().collect() } else { findings }
@@ -44,7 +44,12 @@ pub(super) fn diagnose(collected: &Collected, id: &StoreName) -> Vec<Finding> {
 
 /// Returns the problems that the store's own status reports.
 pub(super) fn from_status(store: &Value, id: &StoreName) -> Vec<Finding> {
-    in_order(store, id, Vec::new(), fault(store, id, &[]).into_iter().chain(refused_spec(store, id)).collect())
+    in_order(store, id, Vec::new(), reported(store, id))
+}
+
+/// Converts the conditions that report a problem to findings.
+fn reported(store: &Value, id: &StoreName) -> Vec<Finding> {
+    degraded(store, id).into_iter().chain(refused_spec(store, id)).collect()
 }
 
 /// Orders the findings. Faults usually come first. If the operator is not applying the spec, that finding comes first,
@@ -85,16 +90,11 @@ fn paused(store: &Value, id: &StoreName) -> Option<Finding> {
 }
 
 /// Converts the condition Degraded to a finding. The reason of the condition determines the suggested command.
-fn fault(store: &Value, id: &StoreName, events: &[Value]) -> Option<Finding> {
+fn degraded(store: &Value, id: &StoreName) -> Option<Finding> {
     let degraded = Condition::find(store, "Degraded").filter(|degraded| degraded.holds)?;
-    let poisoned = if degraded.reason == "ServerFailed" { poisoned_before(&degraded, events) } else { None };
-    let (reason, message) = match &poisoned {
-        Some(message) => ("StorePoisoned", message),
-        None => (degraded.reason.as_str(), &degraded.message),
-    };
+    let reason = degraded.reason.as_str();
     let (cause, next) = match reason {
-        "LogCorrupted" if can_replace_a_member(store) => (reason, replace_volume(id, message)),
-        "LogCorrupted" => (reason, format!("{} && {}", id.plugin("hibernate"), id.plugin("repair"))),
+        "LogCorrupted" => (reason, recover(store, id)),
         "StorePoisoned" | "ServerFailed" | "CrashLoop" => (reason, id.plugin("logs --previous")),
         "BackupDamaged" => (reason, id.kubectl("get kvsbackups")),
         "Unschedulable" => (reason, "kubectl describe nodes".to_owned()),
@@ -102,89 +102,55 @@ fn fault(store: &Value, id: &StoreName, events: &[Value]) -> Option<Finding> {
         "ImagePullFailed" => ("ImageMissing", id.kubectl_on(EDIT)),
         "NoStorageClass" => ("StorageClassMissing", "kubectl get storageclasses".to_owned()),
         "VolumeFull" | "WrongEngine" | "ConfigurationRefused" | "OutOfMemory" => (reason, id.kubectl_on(EDIT)),
-        "SecretMissing" | "SecretKeyMissing" | "TokenUnusable" => (reason, create_secret(store, id, message)),
-        "CertificateExpired" | "CertificateUnusable" | "CertificateMismatch" => {
-            (reason, create_secret(store, id, message))
-        }
+        "CertificateExpired" | "CertificateUnusable" | "CertificateMismatch" => (reason, create_certificate(store, id)),
+        "TokenUnusable" => (reason, create_token(store, id)),
+        // The token and the certificate share these reasons. TLSReady describes only the certificate.
+        "SecretMissing" | "SecretKeyMissing" => match Condition::find(store, "TLSReady") {
+            Some(tls) if tls.reason == reason => {
+                let evidence = format!("condition TLSReady: {}", tls.summary());
+                return Some(Finding::new(reason, tls.message, evidence, create_certificate(store, id)));
+            }
+            _ => (reason, create_token(store, id)),
+        },
         _ => (reason, id.kubectl_on("describe kvsstore")),
     };
-    Some(Finding::new(cause, message, format!("condition Degraded: {}", degraded.summary()), next))
+    Some(Finding::new(cause, &degraded.message, format!("condition Degraded: {}", degraded.summary()), next))
 }
 
-/// Whether a majority of members is ready. A majority has all data, so a damaged member can be replaced.
-fn can_replace_a_member(store: &Value) -> bool {
+/// The commands that recover from a damaged log. If a majority of the members serves, that majority has all data, so
+/// the damaged member gets a new volume and copies the data. Otherwise the log must be repaired.
+fn recover(store: &Value, id: &StoreName) -> String {
     let members = store["status"]["members"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let ready = members.iter().filter(|member| member["ready"] == true && member["role"].is_string()).count();
-    members.len() > 1 && ready * 2 > members.len()
+    let serving = members.iter().filter(|member| member["ready"] == true && member["role"].is_string()).count();
+    if members.len() <= 1 || serving * 2 <= members.len() {
+        return format!("{} && {}", id.plugin("hibernate"), id.plugin("repair"));
+    }
+    let unready: Vec<&Value> = members.iter().filter(|member| member["ready"] != true).collect();
+    // If several members are not ready, the user must insert the pod that the condition names.
+    let pod = if let [member] = unready[..] { member["name"].as_str().unwrap_or_default() } else { "POD" };
+    let delete_pvc = id.kubectl(&format!("delete pvc data-{pod} --wait=false"));
+    format!("{delete_pvc} && {}", id.kubectl(&format!("delete pod {pod}")))
 }
 
-/// The command that replaces the volume of the member named in a message. The member then copies the data from the
-/// other members.
-fn replace_volume(id: &StoreName, message: &str) -> String {
-    let pod = message.split(':').next().unwrap_or_default();
-    let delete_claim = id.kubectl(&format!("delete pvc data-{pod} --wait=false"));
-    format!("{delete_claim} && {}", id.kubectl(&format!("delete pod {pod}")))
-}
-
-/// Finds an event about a failed fsync since the store became degraded, and returns its message. A restarted server may
-/// not report this cause any more.
-fn poisoned_before(degraded: &Condition, events: &[Value]) -> Option<String> {
-    let since = degraded.since?;
-    let event = events.iter().find(|event| {
-        let times = [&event["eventTime"], &event["series"]["lastObservedTime"]];
-        let mut times = times.into_iter().filter_map(|time| time.as_str()?.parse::<Timestamp>().ok());
-        event["reason"] == "StorePoisoned" && times.any(|time| time >= since)
-    })?;
-    event["message"].as_str().map(str::to_owned)
-}
-
-/// The command that creates the Secret named in a message.
-fn create_secret(store: &Value, id: &StoreName, message: &str) -> String {
-    let NamedSecrets { certificate, token } = NamedSecrets::of(store);
-    match (token, certificate) {
-        (Some((name, key)), _) if message.contains(&format!("Secret {name}")) => {
-            id.kubectl(&format!("create secret generic {name} --from-file={key}=token.txt"))
-        }
-        (_, Some(_)) if store["spec"]["tls"]["issuerRef"]["name"].as_str().is_some_and(|name| !name.is_empty()) => {
-            id.kubectl_on("describe certificate")
-        }
-        // `create secret tls` has no option for the CA certificate, with which clients verify the server.
-        (_, Some(name)) => id.kubectl(&format!(
-            "create secret generic {name} --type=kubernetes.io/tls --from-file=tls.crt --from-file=tls.key --from-file=ca.crt"
-        )),
-        (_, None) => id.kubectl("get secrets"),
+/// The command that creates the Secret with the token.
+fn create_token(store: &Value, id: &StoreName) -> String {
+    match NamedSecrets::of(store).token {
+        Some((name, key)) => id.kubectl(&format!("create secret generic {name} --from-file={key}=token.txt")),
+        None => id.kubectl("get secrets"),
     }
 }
 
-/// Detects a running server that refuses writes, even if the operator can't reach the server.
-fn full_volume(collected: &Collected, id: &StoreName) -> Option<Finding> {
-    let server = collected.servers.iter().flatten().find(|server| server.status["readOnly"] == true)?;
-    let description = "the volume is full: writes are refused; raise spec.storage.size, or remove keys";
-    Some(Finding::new("VolumeFull", description, format!("{} is read-only", server.pod), id.kubectl_on(EDIT)))
-}
-
-/// Detects a pod that the API server refuses. Only an event of the StatefulSet has the reason.
-fn refused_pod(collected: &Collected, id: &StoreName) -> Option<Finding> {
-    let is_refusal =
-        |event: &&Value| event["reason"] == "FailedCreate" && event["involvedObject"]["kind"] == "StatefulSet";
-    let refusals = collected.events.iter().flatten().filter(is_refusal);
-    let last = refusals.max_by_key(|event| event["lastTimestamp"].as_str().unwrap_or_default())?;
-    let description = "Kubernetes refuses to create the pod because of a quota, a policy or a missing class";
-    let evidence = last["message"].as_str().unwrap_or_default();
-    (!has_pods(&collected.store) && !wants_hibernation(&collected.store))
-        .then(|| Finding::new("PodRefused", description, evidence, id.kubectl_on("describe statefulset")))
-}
-
-/// Detects a PVC that has no volume because its storage class does not exist.
-fn missing_class(collected: &Collected) -> Option<Finding> {
-    let classes = collected.classes.as_ref().ok()?;
-    let claim = collected.pvcs.iter().flatten().find(|claim| claim["spec"]["volumeName"].is_null())?;
-    let class = claim["spec"]["storageClassName"].as_str().filter(|class| !class.is_empty())?;
-    let description = "the storage class does not exist, so there is no volume; delete the store and its PVC, and create the store \
-                again with another class";
-    let evidence = format!("{} asks for storage class {class}, which does not exist", claim["metadata"]["name"]);
-    (!classes.iter().any(|found| found["metadata"]["name"] == class))
-        .then(|| Finding::new("StorageClassMissing", description, evidence, "kubectl get storageclasses".to_owned()))
+/// The command that creates the Secret with the certificate, or shows why cert-manager does not create it.
+fn create_certificate(store: &Value, id: &StoreName) -> String {
+    let has_issuer = store["spec"]["tls"]["issuerRef"]["name"].as_str().is_some_and(|name| !name.is_empty());
+    match NamedSecrets::of(store).certificate {
+        Some(_) if has_issuer => id.kubectl_on("describe certificate"),
+        // `create secret tls` has no option for the CA certificate, with which clients verify the server.
+        Some(name) => id.kubectl(&format!(
+            "create secret generic {name} --type=kubernetes.io/tls --from-file=tls.crt --from-file=tls.key --from-file=ca.crt"
+        )),
+        None => id.kubectl("get secrets"),
+    }
 }
 
 /// Detects a spec that the operator rejects, can't fulfil, or accepts with a security warning.

@@ -21,7 +21,7 @@ fn healthy() -> Collected {
         pvcs: Ok(vec![json!({"metadata": {"name": "data-orders-0"}, "spec": {"volumeName": "pv-1"}})]),
         events: Ok(Vec::new()),
         classes: Ok(vec![json!({"metadata": {"name": "fast"}})]),
-        crd: Err("no right".into()),
+        crd: Err("forbidden".into()),
         operators: Ok(vec![json!({
             "metadata": {"name": "kvs-operator", "namespace": "kvs-system"}, "status": {"availableReplicas": 2},
         })]),
@@ -71,7 +71,7 @@ fn log_corrupted(collected: &mut Collected) {
 
 fn certificate_expired(collected: &mut Collected) {
     collected.store["spec"]["tls"] = json!({"mode": "Server", "secretName": "cert"});
-    set(collected, "Degraded", "True", "CertificateExpired", "the certificate in Secret cert ended at 2026-02-28");
+    set(collected, "Degraded", "True", "CertificateExpired", "the certificate in Secret cert expired at 2026-02-28");
 }
 
 fn volume_full(collected: &mut Collected) {
@@ -88,8 +88,10 @@ fn pod_refused(collected: &mut Collected) {
         json!({"reason": "FailedCreate", "lastTimestamp": at, "message": message,
                "involvedObject": {"kind": "StatefulSet", "name": "orders"}})
     };
-    collected.events =
-        Ok(vec![event("2026-03-01T11:59:00Z", "exceeded quota: small"), event("2026-03-01T11:00:00Z", "of before")]);
+    collected.events = Ok(vec![
+        event("2026-03-01T11:59:00Z", "exceeded quota: small"),
+        event("2026-03-01T11:00:00Z", "an older refusal"),
+    ]);
     collected.store["status"]["replicas"] = 0.into();
 }
 
@@ -158,14 +160,46 @@ fn each_fault_gives_one_finding_with_a_next_command() {
 
 #[test]
 fn a_damaged_member_is_replaced_only_if_a_majority_is_ready() {
+    let next = |ready: &[bool]| {
+        let mut collected = healthy();
+        set(&mut collected, "Degraded", "True", "LogCorrupted", "any: text");
+        let member = |(ordinal, is_ready): (usize, &bool)| json!({"name": format!("orders-{ordinal}"), "ready": is_ready, "role": is_ready.then_some("Follower")});
+        collected.store["status"]["members"] = ready.iter().enumerate().map(member).collect();
+        find(&collected).remove(0).next
+    };
+    assert!(next(&[false, true, false]).contains("kubectl kvs repair"), "no other member may have the data");
+    let one = next(&[true, false, true]);
+    assert!(one.contains("delete pvc data-orders-1 --wait=false") && one.contains("delete pod orders-1"), "{one}");
+    let two = next(&[false, true, false, true, true]);
+    assert!(two.contains("delete pvc data-POD") && !two.contains("orders-"), "either member may be intact: {two}");
+}
+
+#[test]
+fn the_next_command_creates_the_secret_that_the_finding_describes() {
+    for (degraded, tls_ready, secret) in [
+        ("auth", ("True", "CertificateValid"), "auth"),
+        ("auth", ("False", "CertificateExpired"), "auth"),
+        ("auth-tls", ("False", "SecretMissing"), "auth-tls"),
+        ("auth", ("False", "SecretMissing"), "auth-tls"),
+    ] {
+        let mut collected = healthy();
+        secret_missing(&mut collected);
+        collected.store["spec"]["tls"] = json!({"mode": "Server", "secretName": "auth-tls"});
+        set(&mut collected, "Degraded", "True", "SecretMissing", &format!("Secret {degraded}"));
+        set(&mut collected, "TLSReady", tls_ready.0, tls_ready.1, "Secret auth-tls");
+        let [finding] = &find(&collected)[..] else { panic!("expected one finding") };
+        assert_eq!(finding.description, format!("Secret {secret}"));
+        assert!(finding.next.contains(&format!("create secret generic {secret} ")), "{finding:?}");
+    }
+}
+
+#[test]
+fn a_condition_replaces_the_doctors_own_finding_of_the_same_cause() {
     let mut collected = healthy();
-    log_corrupted(&mut collected);
-    let member = |is_ready: bool| json!({"ready": is_ready, "role": is_ready.then_some("Follower")});
-    collected.store["status"]["members"] = json!([member(false), member(true), member(false)]);
-    assert!(find(&collected)[0].next.contains("kubectl kvs repair"), "no other member may have the data");
-    collected.store["status"]["members"] = json!([member(false), member(true), member(true)]);
-    let next = &find(&collected)[0].next;
-    assert!(next.contains("delete pvc data-orders-0 --wait=false") && next.contains("delete pod orders-0"), "{next}");
+    volume_full(&mut collected);
+    set(&mut collected, "Degraded", "True", "VolumeFull", "PVC data-orders-0");
+    assert_eq!(causes(&collected), ["VolumeFull"]);
+    assert!(find(&collected)[0].description.contains("data-orders-0"));
 }
 
 #[test]
@@ -175,7 +209,7 @@ fn a_healthy_store_has_no_findings_and_unread_parts_are_listed() {
     let text = text(&collected, &[], &id());
     let lines: Vec<&str> = text.lines().collect();
     assert!(lines.len() == 2 && lines[0].starts_with("shop/orders: "), "{text}");
-    assert!(lines[1].contains("CRD") && lines[1].contains("no right"), "{text}");
+    assert!(lines[1].contains("CRD") && lines[1].contains("forbidden"), "{text}");
 }
 
 #[test]
@@ -203,15 +237,13 @@ fn a_failed_fsync_is_reported_from_events_after_a_restart() {
     let mut collected = healthy();
     set(&mut collected, "Degraded", "True", "ServerFailed", "orders-0: opening the log");
     let event = |at: &str, last: &str| {
-        Ok(vec![json!({"reason": "StorePoisoned", "message": "orders-0: a sync failed", "eventTime": at,
+        Ok(vec![json!({"reason": "StorePoisoned", "message": "orders-0: an fsync failed", "eventTime": at,
                        "series": {"lastObservedTime": last}})])
     };
     for (at, last) in [("11:58:00.5", "11:58:00.5"), ("11:40:00.5", "11:58:01.5")] {
         collected.events = event(&format!("2026-03-01T{at}Z"), &format!("2026-03-01T{last}Z"));
-        assert_eq!(
-            (causes(&collected), find(&collected)[0].description.as_str()),
-            (vec!["StorePoisoned".into()], "orders-0: a sync failed")
-        );
+        assert_eq!(causes(&collected), ["StorePoisoned", "ServerFailed"]);
+        assert_eq!(find(&collected)[0].description, "orders-0: an fsync failed");
     }
     collected.events = event("2026-03-01T11:40:00.5Z", "2026-03-01T11:40:00.5Z");
     assert_eq!(causes(&collected), ["ServerFailed"], "the event is older than the fault");
@@ -239,7 +271,7 @@ fn an_unprocessed_change_indicates_a_missing_operator() {
     collected.store["metadata"]["managedFields"] = json!([{"time": "2026-03-01T11:50:00Z"}]);
     assert_eq!(causes(&collected), ["StoreUnseen"], "the operator serves another namespace");
     assert_eq!(find(&collected)[0].next, "kubectl --namespace kvs-system logs deployment/kvs-operator");
-    (collected.operators, collected.leases) = (Err("no right".into()), Err("no right".into()));
+    (collected.operators, collected.leases) = (Err("forbidden".into()), Err("forbidden".into()));
     assert_eq!(causes(&collected), ["OperatorDown"]);
 }
 
@@ -249,6 +281,6 @@ fn an_unknown_reason_is_reported_unchanged() {
     set(&mut collected, "Degraded", "True", "NameTaken", "Service orders belongs to someone else");
     assert_eq!(causes(&collected), ["NameTaken"]);
     let mut collected = healthy();
-    set(&mut collected, "Ready", "False", "WaitingForMembers", "0/1 members answer");
+    set(&mut collected, "Ready", "False", "WaitingForMembers", "0/1 members are ready");
     assert_eq!(causes(&collected), ["NotReady"]);
 }

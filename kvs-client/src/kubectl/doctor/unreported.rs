@@ -1,0 +1,69 @@
+//! Detects problems that the conditions can't report, because the operator lacks the evidence. The operator may not
+//! read events or storage classes, and a NetworkPolicy may block its polls of a server.
+//!
+//! Invariant: no check here examines a pod. The operator explains why an existing pod does not run.
+
+use k8s_openapi::jiff::Timestamp;
+use serde_json::Value;
+
+use crate::cluster::Condition;
+use crate::kubectl::collect::Collected;
+use crate::kubectl::finding::Finding;
+use crate::kubernetes::StoreName;
+
+/// Returns the findings. `lacks_pods` is whether the store should have pods but has none.
+pub(super) fn find(collected: &Collected, id: &StoreName, lacks_pods: bool) -> Vec<Finding> {
+    let refused = refused_pod(collected, id).filter(|_| lacks_pods);
+    let findings = [missing_class(collected), refused, full_volume(collected, id), failed_fsync(collected, id)];
+    findings.into_iter().flatten().collect()
+}
+
+/// Detects a PVC that has no volume because its storage class does not exist.
+fn missing_class(collected: &Collected) -> Option<Finding> {
+    let classes = collected.classes.as_ref().ok()?;
+    let pvc = collected.pvcs.iter().flatten().find(|pvc| pvc["spec"]["volumeName"].is_null())?;
+    let class = pvc["spec"]["storageClassName"].as_str().filter(|class| !class.is_empty())?;
+    let description = "the storage class does not exist, so there is no volume; delete the store and its PVC, and create the store \
+                again with another class";
+    let evidence = format!("{} asks for storage class {class}, which does not exist", pvc["metadata"]["name"]);
+    (!classes.iter().any(|found| found["metadata"]["name"] == class))
+        .then(|| Finding::new("StorageClassMissing", description, evidence, "kubectl get storageclasses".to_owned()))
+}
+
+/// Detects a pod that the API server refuses. Only an event of the StatefulSet has the reason.
+fn refused_pod(collected: &Collected, id: &StoreName) -> Option<Finding> {
+    let is_refusal =
+        |event: &&Value| event["reason"] == "FailedCreate" && event["involvedObject"]["kind"] == "StatefulSet";
+    let refusals = collected.events.iter().flatten().filter(is_refusal);
+    let last = refusals.max_by_key(|event| event["lastTimestamp"].as_str().unwrap_or_default())?;
+    let description = "Kubernetes refuses to create the pod because of a quota, a policy or a missing class";
+    let evidence = last["message"].as_str().unwrap_or_default();
+    Some(Finding::new("PodRefused", description, evidence, id.kubectl_on("describe statefulset")))
+}
+
+/// Detects a running server that refuses writes, even if the operator can't reach the server.
+fn full_volume(collected: &Collected, id: &StoreName) -> Option<Finding> {
+    let server = collected.servers.iter().flatten().find(|server| server.status["readOnly"] == true)?;
+    let description = "the volume is full: writes are refused; raise spec.storage.size, or remove keys";
+    Some(Finding::new(
+        "VolumeFull",
+        description,
+        format!("{} is read-only", server.pod),
+        id.kubectl_on("edit kvsstore"),
+    ))
+}
+
+/// Finds the operator's event about a failed fsync during the current outage. The restarted server often can't open its
+/// data on that disk, and its error replaces the failed fsync in the condition.
+fn failed_fsync(collected: &Collected, id: &StoreName) -> Option<Finding> {
+    let degraded = Condition::find(&collected.store, "Degraded");
+    let since = degraded.filter(|degraded| degraded.holds && degraded.reason == "ServerFailed")?.since?;
+    let event = collected.events.iter().flatten().find(|event| {
+        let times = [&event["eventTime"], &event["series"]["lastObservedTime"]];
+        let mut times = times.into_iter().filter_map(|time| time.as_str()?.parse::<Timestamp>().ok());
+        event["reason"] == "StorePoisoned" && times.any(|time| time >= since)
+    })?;
+    let message = event["message"].as_str()?;
+    let evidence = format!("event StorePoisoned: {message}");
+    Some(Finding::new("StorePoisoned", message, evidence, id.plugin("logs --previous")))
+}
