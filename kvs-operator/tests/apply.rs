@@ -83,6 +83,22 @@ async fn the_first_apply_writes_six_objects_and_the_second_writes_nothing() {
     assert_eq!(fixture.server.writes(), [""; 0]);
 }
 
+/// A status that is newer than the observed pods would make the store Ready while its members are still listed as not
+/// ready. The next reconcile would then write the status of a store that looks idle.
+#[tokio::test]
+async fn an_apply_keeps_the_stateful_set_status_that_was_read_before_the_pods() {
+    for spec in ["{}", "{threadPool: {strategy: rayon}}"] {
+        let mut fixture = Fixture::applied("{}").await;
+        fixture.server.edit(SET, |set| set["status"] = json!({"replicas": 1, "readyReplicas": 0}));
+        fixture.observed.stateful_set = serde_json::from_value(fixture.server.get(SET).unwrap()).unwrap();
+        fixture.server.edit(SET, |set| set["status"]["readyReplicas"] = json!(1));
+        apply(&fixture.cluster, &valid(&store_with(spec)), &mut fixture.observed).await;
+        let observed = json!(fixture.observed.stateful_set);
+        assert_eq!(observed["status"]["readyReplicas"], 0, "{spec}");
+        assert_eq!(observed["spec"], fixture.server.get(SET).unwrap()["spec"], "{spec}");
+    }
+}
+
 #[tokio::test]
 async fn manual_changes_are_reverted() {
     let mut fixture = Fixture::applied("{}").await;

@@ -10,6 +10,7 @@ mod field_managers;
 mod object;
 mod outcome;
 
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 use kube::api::DynamicObject;
@@ -120,7 +121,11 @@ impl Applier<'_> {
         }
         self.outcome.changes.extend(change.map(|how| Change::Object { kind, name, how }));
         if let Some(set) = live.filter(|_| kind == ManagedKind::StatefulSet) {
-            self.observed.stateful_set = set.try_parse().ok();
+            // Keep the status that was read before the pods. With a newer status, the store could become Ready while
+            // its observed pods are not ready.
+            let before = self.observed.stateful_set.take().filter(|before| before.uid() == set.uid());
+            let status = before.and_then(|before| before.status);
+            self.observed.stateful_set = set.try_parse().ok().map(|set| StatefulSet { status, ..set });
         }
         Ok(())
     }
