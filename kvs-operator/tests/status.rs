@@ -92,14 +92,14 @@ fn claim(capacity: &str, metadata: &str) -> PersistentVolumeClaim {
 }
 
 /// The error for a write with this status code.
-fn answered(code: u16) -> Error {
-    let answer = serde_json::json!({"status": "Failure", "message": format!("webhook at port {code}"), "code": code});
-    let source = kube::Error::Api(serde_json::from_value(answer).unwrap());
+fn api_error(code: u16) -> Error {
+    let response = serde_json::json!({"status": "Failure", "message": format!("webhook at port {code}"), "code": code});
+    let source = kube::Error::Api(serde_json::from_value(response).unwrap());
     Error::Api { action: "applying ConfigMap shop/orders-config".into(), source: Box::new(source) }
 }
 
 fn failed(code: u16) -> Outcome {
-    Outcome { failure: Some(answered(code)), ..Outcome::default() }
+    Outcome { failure: Some(api_error(code)), ..Outcome::default() }
 }
 
 #[test]
@@ -186,6 +186,17 @@ fn a_corrupt_log_degrades_the_store_and_is_reported_once() {
 }
 
 #[test]
+fn a_waiting_member_does_not_hide_the_fault_of_another_member() {
+    let restarted = with_server(1, "{terminated: {exitCode: 137}}");
+    let mut corrupt = with_server(1, "{terminated: {exitCode: 1, message: 'corruption: 1.log'}}");
+    corrupt.metadata.name = Some("orders-1".into());
+    let observed = Observed { pods: vec![restarted, corrupt], ..scaled(3, 2, 0, 2) };
+    let status = reported(&store_with("{replicas: 3}"), &observed, &Outcome::default(), 1).status;
+    assert_eq!(condition(&status, "Degraded"), ("True", "LogCorrupted", 1));
+    assert!(message(&status, "Degraded").contains("orders-1"), "{status:?}");
+}
+
+#[test]
 fn a_single_kill_is_reported_with_its_signal_without_degrading_the_store() {
     let quiet = Outcome::default();
     let mut store = store_with("{}");
@@ -195,15 +206,15 @@ fn a_single_kill_is_reported_with_its_signal_without_degrading_the_store() {
     let killed = reported(&store, &observed, &quiet, 2);
     assert_eq!(condition(&killed.status, "Degraded").0, "False");
     assert_eq!(events(&killed), [(EventType::Normal, "WaitingForMembers")]);
-    let words = killed.events[0].note.as_str();
-    assert!(["0/1", "orders-0", "signal 9"].iter().all(|part| words.contains(part)), "{words}");
-    assert_eq!([message(&killed.status, "Ready"), message(&killed.status, "Available")], [words; 2]);
+    let note = killed.events[0].note.as_str();
+    assert!(["0/1", "orders-0", "signal 9"].iter().all(|part| note.contains(part)), "{note}");
+    assert_eq!([message(&killed.status, "Ready"), message(&killed.status, "Available")], [note; 2]);
     // A node may report that the pod is not ready before it reports why.
     let silent = Observed { pods: vec![with_server(0, "{running: {}}")], ..cluster(0, 1) };
     store.status = Some(reported(&store, &silent, &quiet, 2).status);
     assert!(!message(store.status.as_ref().unwrap(), "Ready").contains("orders-0"), "no cause is known yet");
     let known = reported(&store, &observed, &quiet, 3);
-    assert_eq!(known.events.iter().map(|event| &event.note[..]).collect::<Vec<_>>(), [words]);
+    assert_eq!(known.events.iter().map(|event| &event.note[..]).collect::<Vec<_>>(), [note]);
     store.status = Some(known.status);
     assert!(reported(&store, &observed, &quiet, 4).events.is_empty());
 }
@@ -227,10 +238,10 @@ fn scheduling_and_readiness_gates_are_reported_without_degrading_the_store() {
 fn a_full_volume_is_reported_until_it_has_free_space() {
     let quiet = Outcome::default();
     let mut store = store_with("{storage: {size: 64Mi}}");
-    let well = Observed { pods: vec![ready_pod()], claims: vec![claim("64Mi", "")], ..cluster(1, 1) };
-    let mut full = well.clone();
+    let healthy = Observed { pods: vec![ready_pod()], claims: vec![claim("64Mi", "")], ..cluster(1, 1) };
+    let mut full = healthy.clone();
     full.reports.full_volumes = vec!["orders-0".into()];
-    store.status = Some(reported(&store, &well, &quiet, 1).status);
+    store.status = Some(reported(&store, &healthy, &quiet, 1).status);
 
     let actual = reported(&store, &full, &quiet, 2);
     assert_eq!(condition(&actual.status, "Degraded"), ("True", "VolumeFull", 2));
@@ -239,7 +250,7 @@ fn a_full_volume_is_reported_until_it_has_free_space() {
     assert_eq!(condition(&actual.status, "Progressing").1, "Stopped");
     assert_eq!(events(&actual), [(EventType::Warning, "VolumeFull")]);
     let note = &actual.events[0].note;
-    assert!(note.contains("64Mi of PVC data-orders-0") && note.contains("spec.storage.size"), "{note}");
+    assert!(["64Mi", "data-orders-0", "spec.storage.size"].iter().all(|name| note.contains(name)), "{note}");
     store.status = Some(actual.status);
     assert!(reported(&store, &full, &quiet, 3).events.is_empty());
 
@@ -253,6 +264,18 @@ fn a_full_volume_is_reported_until_it_has_free_space() {
     let grown = reported(&store, &full, &quiet, 6);
     assert_eq!(condition(&grown.status, "Degraded"), ("False", "AsExpected", 6));
     assert_eq!(events(&grown), [(EventType::Normal, "VolumeGrown"), (EventType::Normal, "Ready")]);
+}
+
+#[test]
+fn a_refused_expansion_names_the_setting_of_the_storage_class() {
+    let resized = |code| {
+        let outcome = Outcome { growth_failure: Some(api_error(code)), ..Outcome::default() };
+        let status = reported(&store_with("{}"), &cluster(1, 1), &outcome, 1).status;
+        let has_advice = message(&status, "StorageResized").contains("allowVolumeExpansion");
+        (condition(&status, "StorageResized").1.to_owned(), has_advice)
+    };
+    assert_eq!(resized(403), ("GrowthRefused".into(), true));
+    assert_eq!(resized(503), ("Growing".into(), false));
 }
 
 #[test]

@@ -110,7 +110,9 @@ fn conditions<'a>(
 ) -> (Conditions<'a>, bool) {
     let StatusInput { store, validation, observed, outcome, is_crd_outdated, now } = *input;
     let (valid, is_former_leaving) = (validation.ok(), outcome.waits_for_former_store());
-    let cause = own.pods.iter().find_map(|pod| explain(pod, claim_of(pod, &own.claims)));
+    let causes = own.pods.iter().filter_map(|pod| explain(pod, claim_of(pod, &own.claims)));
+    // A pod that only waits must not hide the fault of another pod.
+    let cause = causes.min_by_key(|cause| cause.effect == Effect::Waits);
     let fault = fault(input, own, cause.as_ref());
     let accepted = accepted(validation, outcome);
     let (resized, is_expanding) = match valid {

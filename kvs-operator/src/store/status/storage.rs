@@ -12,13 +12,10 @@ use crate::runtime::reporter::Event;
 /// The condition, and whether a volume is being expanded.
 pub(super) fn resized(size: &str, claims: &[PersistentVolumeClaim], failure: Option<&Error>) -> (ConditionValue, bool) {
     if let Some(error) = failure {
-        let mut message = error.to_string();
-        if message.contains("must support resize") {
-            message.push_str("; set allowVolumeExpansion: true in the storage class");
-        }
+        let advice = "check that the storage class has allowVolumeExpansion: true";
         return match error.is_refusal() {
-            true => (ConditionValue::no("GrowthRefused", message).warn(), false),
-            false => (ConditionValue::no("Growing", message), true),
+            true => (ConditionValue::no("GrowthRefused", format!("{error}; {advice}")).warn(), false),
+            false => (ConditionValue::no("Growing", error.to_string()), true),
         };
     }
     if claims.is_empty() {
