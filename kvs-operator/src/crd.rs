@@ -29,7 +29,8 @@ mod update;
 mod values_schema;
 
 use k8s_openapi::api::core::v1::LocalObjectReference;
-use kube::{CustomResource, KubeSchema};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::{CustomResource, KubeSchema, ResourceExt};
 use kvs_protocol::names::EngineName;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -223,6 +224,39 @@ pub struct KvsStoreSpec {
     /// Managed, or Paused to stop the operator from changing the store's objects. The status stays current.
     #[serde(default)]
     pub reconcile_policy: ReconcilePolicy,
+}
+
+impl KvsStore {
+    /// The conditions of the status; empty if the store has no status yet.
+    pub(crate) fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |status| &status.conditions)
+    }
+
+    /// Whether a condition of the status is True.
+    #[must_use]
+    pub fn has(&self, condition: ConditionType) -> bool {
+        find_condition(self.conditions(), condition).is_some_and(|found| found.status == "True")
+    }
+
+    /// Whether the desired state is Running and the store serves requests.
+    #[must_use]
+    pub fn is_available(&self) -> bool {
+        self.spec.desired_state == DesiredState::Running && self.has(ConditionType::Available)
+    }
+
+    /// Whether the store names this backup in `spec.bootstrap` and has not restored it yet.
+    #[must_use]
+    pub fn awaits(&self, backup: &KvsBackup) -> bool {
+        let has_begun = self.status.as_ref().is_some_and(|status| status.restored.is_some());
+        let Some(bootstrap) = self.spec.bootstrap.as_ref().filter(|_| !has_begun) else { return false };
+        let is_named = bootstrap.backup_ref.as_ref().is_some_and(|named| named.name == backup.name_any());
+        let path = backup.status.as_ref().and_then(|status| status.path.as_ref());
+        let is_there = bootstrap.persistent_volume_claim.as_ref().is_some_and(|directory| {
+            directory.claim_name == backup.spec.target.persistent_volume_claim.claim_name
+                && Some(&directory.path) == path
+        });
+        self.namespace() == backup.namespace() && (is_named || is_there)
+    }
 }
 
 /// Image pull policy. Defaults to Always for the tag `latest` or no tag, otherwise to IfNotPresent.

@@ -1,11 +1,9 @@
 //! Defines `spec.bootstrap`, which names the backup that a new store is restored from. The doc comments become
 //! descriptions in the CRD.
 
-use kube::{KubeSchema, ResourceExt};
+use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
-use super::{KvsBackup, KvsStore};
 
 /// Initial data of a new store.
 #[derive(KubeSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
@@ -48,20 +46,4 @@ pub struct BackupDirectory {
         "path must be a directory inside of the volume, without '.' and '..'"
     ))]
     pub path: String,
-}
-
-impl KvsStore {
-    /// Whether the store names this backup in `spec.bootstrap` and has not restored it yet.
-    #[must_use]
-    pub fn awaits(&self, backup: &KvsBackup) -> bool {
-        let has_begun = self.status.as_ref().is_some_and(|status| status.restored.is_some());
-        let Some(bootstrap) = self.spec.bootstrap.as_ref().filter(|_| !has_begun) else { return false };
-        let is_named = bootstrap.backup_ref.as_ref().is_some_and(|named| named.name == backup.name_any());
-        let path = backup.status.as_ref().and_then(|status| status.path.as_ref());
-        let is_there = bootstrap.persistent_volume_claim.as_ref().is_some_and(|directory| {
-            directory.claim_name == backup.spec.target.persistent_volume_claim.claim_name
-                && Some(&directory.path) == path
-        });
-        self.namespace() == backup.namespace() && (is_named || is_there)
-    }
 }

@@ -26,9 +26,7 @@ pub(super) fn definition<K: CustomResourceExt>() -> Value {
         "app.kubernetes.io/name": "kvs-operator",
         "app.kubernetes.io/part-of": "aryavarth-kvs",
     });
-    let schema = &mut value["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
-    tidy(schema);
-    without_defaults(&mut schema["properties"]["status"]);
+    tidy(&mut value["spec"]["versions"][0]["schema"]["openAPIV3Schema"]);
     value
 }
 
@@ -51,15 +49,15 @@ fn tidy(value: &mut Value) {
     }
 }
 
-/// Removes every `default` of a schema.
-fn without_defaults(schema: &mut Value) {
-    if let Value::Object(fields) = schema {
-        // A property may be called `default`. Then its value is a schema, which has a type.
-        if fields.get("default").is_some_and(|default| default.get("type").is_none()) {
-            fields.remove("default");
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_status_has_a_default() {
+        for crd in [definition::<KvsStore>(), definition::<KvsBackup>(), definition::<KvsBackupSchedule>()] {
+            let status = crd.pointer("/spec/versions/0/schema/openAPIV3Schema/properties/status").unwrap().to_string();
+            assert!(!status.contains("\"default\":"), "{status}");
         }
-        fields.values_mut().for_each(without_defaults);
-    } else if let Value::Array(items) = schema {
-        items.iter_mut().for_each(without_defaults);
     }
 }

@@ -127,6 +127,8 @@ pub struct Member {
     pub name: String,
     /// Whether the pod is ready.
     #[serde(default)]
+    // Omits the default from the CRD. The operator always writes this field.
+    #[schemars(skip_serializing_if = "std::ops::Not::not")]
     pub ready: bool,
     /// Role in a store with several members: Leader, Follower or Learner. The leader orders the writes. A learner is
     /// still copying the data and does not vote.
@@ -221,23 +223,4 @@ impl ConditionType {
 #[must_use]
 pub fn find_condition(conditions: &[Condition], condition: ConditionType) -> Option<&Condition> {
     conditions.iter().find(|candidate| candidate.type_ == condition.as_str())
-}
-
-impl super::KvsStore {
-    /// The conditions of the status; empty if the store has no status yet.
-    pub(crate) fn conditions(&self) -> &[Condition] {
-        self.status.as_ref().map_or(&[], |status| &status.conditions)
-    }
-
-    /// Whether a condition of the status is True.
-    #[must_use]
-    pub fn has(&self, condition: ConditionType) -> bool {
-        find_condition(self.conditions(), condition).is_some_and(|found| found.status == "True")
-    }
-
-    /// Whether the desired state is Running and the store serves requests.
-    #[must_use]
-    pub fn is_available(&self) -> bool {
-        self.spec.desired_state == super::DesiredState::Running && self.has(ConditionType::Available)
-    }
 }
