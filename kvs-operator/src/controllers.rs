@@ -51,6 +51,7 @@ pub async fn run(
     metrics.count_stores_of(stores.clone());
     metrics.count_backups_of(backups.clone(), schedules.clone());
 
+    // The observer needs the first two watches, which report whether the cluster has these optional kinds.
     let kinds = [
         ManagedKind::Certificate.resource(),
         ManagedKind::PodMonitor.resource(),

@@ -99,7 +99,8 @@ fn of_scheduling(pod: &Pod) -> Option<Problem> {
         return Some(Problem::waits("SchedulingGated", message));
     }
     let message = message_of(pod, "PodScheduled", "Unschedulable")?;
-    // The scheduler also reports Unschedulable for a few seconds while a PVC waits to be bound, which is normal.
+    // The scheduler also reports Unschedulable for a few seconds while a PVC waits to be bound, which is normal. Only
+    // the scheduler's message identifies this case.
     let waits_for_claim = message.contains("unbound immediate PersistentVolumeClaims");
     (!waits_for_claim)
         .then(|| Problem::degrades("Unschedulable", format!("{name}: no node can run the pod: {message}")))

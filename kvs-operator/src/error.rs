@@ -134,11 +134,8 @@ fn describe(error: &kube::Error) -> String {
             field => format!("{field}: {}", cause.message),
         })
         .collect();
-    let mut text = if causes.is_empty() { status.message.clone() } else { Vec::from_iter(causes).join("; ") };
-    if let Some((end, _)) = text.char_indices().nth(MESSAGE_LIMIT) {
-        text.truncate(end);
-    }
-    text
+    let text = if causes.is_empty() { status.message.clone() } else { Vec::from_iter(causes).join("; ") };
+    text.chars().take(MESSAGE_LIMIT).collect()
 }
 
 /// Makes one call to the API server, within [`CALL_LIMIT`].
@@ -168,12 +165,12 @@ mod tests {
 
     #[test]
     fn rejections_are_reported_at_once_server_errors_after_retries_and_conflicts_never() {
-        let news = |error: Error| [0, 1, 2, 9].map(|before| error.is_reportable(before));
-        assert_eq!(news(with_status(403)), [true; 4]);
-        for passing in [with_status(500), with_status(503), Error::TimedOut { action: "applying".into() }] {
-            assert_eq!(news(passing), [false, false, true, true]);
+        let reported = |error: Error| [0, 1, 2, 9].map(|before| error.is_reportable(before));
+        assert_eq!(reported(with_status(403)), [true; 4]);
+        for transient in [with_status(500), with_status(503), Error::TimedOut { action: "applying".into() }] {
+            assert_eq!(reported(transient), [false, false, true, true]);
         }
-        assert_eq!((news(with_status(409)), news(with_status(429))), ([false; 4], [false; 4]));
+        assert_eq!((reported(with_status(409)), reported(with_status(429))), ([false; 4], [false; 4]));
     }
 
     #[test]

@@ -79,9 +79,9 @@ fn ended(kind: &str) -> serde_json::Value {
 }
 
 /// The client's report of a backup in this directory.
-fn report_of(folder: &str) -> Report {
+fn report_of(directory: &str) -> Report {
     let (files, bytes, last_sequence, sha256) = (3, 4096, 17, "ab".repeat(32));
-    let backup = BackupReport { folder: format!("/backups/orders/{folder}"), files, bytes, last_sequence, sha256 };
+    let backup = BackupReport { folder: format!("/backups/orders/{directory}"), files, bytes, last_sequence, sha256 };
     Report { backup, store_id: Some("1111".into()), made_at: None, kept: Vec::new() }
 }
 
@@ -133,26 +133,27 @@ fn certificate(has_authorities: bool) -> Certificate {
 fn each_missing_prerequisite_has_its_own_reason() {
     let monday = monday();
     let no_claim = Prerequisites { has_claim: false, ..prerequisites(serving("{}")) };
-    let no_authority = Prerequisites {
+    let no_ca = Prerequisites {
         secrets: Secrets { token: None, certificate: Some(Ok(certificate(false))) },
         ..prerequisites(serving("{tls: {mode: Server, secretName: orders-tls}}"))
     };
-    let asleep = prerequisites(serving("{desiredState: Hibernated}"));
-    for (prerequisites, reason, words, is_final) in [
-        (Prerequisites::default(), "StoreMissing", "KvsStore orders", false),
-        (no_claim, "ClaimMissing", "PersistentVolumeClaim backups", false),
-        (asleep, "StoreHibernated", "KvsStore orders", false),
-        (prerequisites(serving("{image: 'a b'}")), "StoreRefused", "SpecAccepted", false),
-        (prerequisites(support::store_with("{}")), "StoreNotAvailable", "KvsStore orders", false),
-        (no_authority, "NoAuthorities", "Secret orders-tls has no ca.crt", false),
-        (prerequisites(serving("{engine: sled}")), "EngineHasNoBackup", "engine sled", true),
+    let hibernated = prerequisites(serving("{desiredState: Hibernated}"));
+    for (prerequisites, reason, names, is_final) in [
+        (Prerequisites::default(), "StoreMissing", &["KvsStore orders"][..], false),
+        (no_claim, "ClaimMissing", &["PersistentVolumeClaim backups"], false),
+        (hibernated, "StoreHibernated", &["KvsStore orders"], false),
+        (prerequisites(serving("{image: 'a b'}")), "StoreRefused", &["SpecAccepted"], false),
+        (prerequisites(support::store_with("{}")), "StoreNotAvailable", &["KvsStore orders"], false),
+        (no_ca, "NoAuthorities", &["Secret orders-tls", "ca.crt"], false),
+        (prerequisites(serving("{engine: sled}")), "EngineHasNoBackup", &["sled"], true),
     ] {
         let observed = observed(prerequisites);
         let step = plan(&observed, &monday);
         assert!(matches!((&step, is_final), (Step::Wait(_), false) | (Step::Refuse(_), true)), "{reason}: {step:?}");
         let (status, event) = status::report(&monday, &observed, &step, now());
         assert_eq!(status.conditions[0].reason, reason);
-        assert!(status.conditions[0].message.contains(words), "{}", status.conditions[0].message);
+        let message = &status.conditions[0].message;
+        assert!(names.iter().all(|name| message.contains(name)), "{message}");
         assert_eq!(status.is_final(), is_final, "{reason}");
         assert!(event.unwrap().severity == EventType::Warning, "{reason}");
         let again = KvsBackup { status: Some(status.clone()), ..monday.clone() };
@@ -245,7 +246,7 @@ fn a_store_and_its_bootstrap_backup_do_not_deadlock() {
     assert_eq!(state_of(&monday, &found_nothing), ("BackupNotFound".into(), false));
     let other = support::store_with("{bootstrap: {backupRef: {name: sunday}}}");
     assert!(
-        matches!(plan(&observed(prerequisites(other)), &monday), Step::Wait(obstacle) if obstacle.reason == "StoreNotAvailable")
+        matches!(plan(&observed(prerequisites(other)), &monday), Step::Wait(problem) if problem.reason == "StoreNotAvailable")
     );
 }
 

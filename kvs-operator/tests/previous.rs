@@ -40,7 +40,8 @@ fn pod_templates_match_those_of_the_previous_operator() {
     for directory in stores() {
         let store = support::store(&text(&directory, "store.yaml"));
         let mut valid = validate(&store, &settings).unwrap();
-        // One of the stores has more members than the current version allows.
+        // The fixture `three-members` has the default spec, because version 0.1.0 accepted only one member. Its
+        // StatefulSet was built for three members without replication.
         valid.members = if directory.ends_with("three-members") { 3 } else { 1 };
         let before: StatefulSet = serde_yaml::from_str(&text(&directory, "stateful-set.yaml")).unwrap();
         let template = |set: &StatefulSet| serde_yaml::to_string(&set.spec.as_ref().unwrap().template).unwrap();

@@ -91,13 +91,11 @@ impl<'a> Conditions<'a> {
 
     /// Adds a condition, and its event if the condition changed.
     pub(crate) fn set(&mut self, name: &str, value: ConditionValue) {
-        let ConditionValue { status, reason, mut message, event } = value;
+        let ConditionValue { status, reason, message, event } = value;
         let as_text = |status: bool| if status { "True" } else { "False" };
         let (status, opposite) = (status.map_or("Unknown", as_text), status.map(|status| as_text(!status)));
         // A message can contain user input of any length.
-        if let Some((end, _)) = message.char_indices().nth(MESSAGE_LIMIT) {
-            message.truncate(end);
-        }
+        let message: String = message.chars().take(MESSAGE_LIMIT).collect();
         let previous = self.previous.iter().find(|previous| previous.type_ == name);
         let same_status = previous.filter(|previous| previous.status == status);
         let same_reason = same_status.filter(|previous| previous.reason == reason);

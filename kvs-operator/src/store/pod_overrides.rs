@@ -244,16 +244,16 @@ mod tests {
 
     #[test]
     fn maps_and_keyed_lists_are_merged_and_other_lists_replaced() {
-        let overlay = check(
+        let overrides = check(
             "{metadata: {labels: {team: shop}, annotations: {a.example/b: c}}, spec: {hostAliases: [{ip: 10.0.0.1}], \
              tolerations: [{key: y}], runtimeClassName: gvisor, volumes: [{name: scratch, emptyDir: {}}], containers: [\
              {name: kvs-server, env: [{name: A, value: '2'}, {name: B, value: ''}], volumeMounts: [{name: scratch, mountPath: /tmp}]}, \
              {name: proxy, image: p, ports: [{containerPort: 8080}], tty: false}]}}",
         )
         .unwrap();
-        let laid = overlay.apply_to(template());
-        assert_eq!(laid.metadata.unwrap().labels.unwrap().len(), 2);
-        let spec = laid.spec.unwrap();
+        let merged = overrides.apply_to(template());
+        assert_eq!(merged.metadata.unwrap().labels.unwrap().len(), 2);
+        let spec = merged.spec.unwrap();
         assert_eq!(spec.tolerations.unwrap()[0].key.as_deref(), Some("y"));
         assert_eq!(spec.containers.len(), 2);
         let [server, proxy] = &spec.containers[..] else { panic!("two containers") };

@@ -245,9 +245,9 @@ fn certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
 }
 
 /// Whether each of these certificates is usable as a CA for client certificates.
-fn can_verify_clients(authorities: Vec<CertificateDer<'static>>) -> bool {
+fn can_verify_clients(certificates: Vec<CertificateDer<'static>>) -> bool {
     let mut roots = RootCertStore::empty();
-    authorities.into_iter().all(|authority| roots.add(authority).is_ok())
+    certificates.into_iter().all(|certificate| roots.add(certificate).is_ok())
 }
 
 /// Whether a certificate is valid for a DNS name.

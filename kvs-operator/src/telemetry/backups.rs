@@ -152,9 +152,9 @@ mod tests {
         };
         assert_eq!(cluster.backups(Event::Apply(of_day(21, "old"))), [0, 1, 0, 0, 0]);
         assert_eq!(cluster.backups(Event::Apply(of_day(22, "new"))), [0, 1, 0, 0, 1]);
-        let mut by_hand = of_day(20, "older");
-        by_hand.labels_mut().clear();
-        assert_eq!(cluster.backups(Event::Apply(by_hand)), [0, 2, 0, 0, 1], "no schedule removes it");
+        let mut manual = of_day(20, "older");
+        manual.labels_mut().clear();
+        assert_eq!(cluster.backups(Event::Apply(manual)), [0, 2, 0, 0, 1], "no schedule removes it");
         assert_eq!(cluster.backups(Event::Delete(of_day(21, "old"))), [0, 2, 0, 0, 0]);
     }
 
@@ -170,12 +170,12 @@ mod tests {
         assert_eq!(cluster.schedules("2026-11-22T02:05:10Z", success), [1, 0, 0, 0]);
         assert_eq!(cluster.schedules("2026-11-24T01:59:59Z", None), [1, 0, 0, 0], "one missed backup");
         assert_eq!(cluster.schedules("2026-11-24T02:00:00Z", None), [0, 1, 0, 0], "two missed backups");
-        let hourly = Some(Event::Apply(schedule("nightly", "0 * 30 2 *", false, None)));
-        assert_eq!(cluster.schedules("2026-11-24T02:00:00Z", hourly), [0, 0, 0, 1], "this date does not exist");
-        let asleep = Some(Event::Apply(schedule("nightly", "0 2 * * *", true, None)));
-        assert_eq!(cluster.schedules("2026-11-24T02:00:00Z", asleep), [0, 0, 1, 0]);
-        let neither = Some(Event::Apply(schedule("nightly", "0 * 30 2 *", true, None)));
-        assert_eq!(cluster.schedules("2026-11-24T02:00:00Z", neither), [0, 0, 1, 0], "it is suspended");
+        let impossible = Some(Event::Apply(schedule("nightly", "0 * 30 2 *", false, None)));
+        assert_eq!(cluster.schedules("2026-11-24T02:00:00Z", impossible), [0, 0, 0, 1], "this date does not exist");
+        let suspended = Some(Event::Apply(schedule("nightly", "0 2 * * *", true, None)));
+        assert_eq!(cluster.schedules("2026-11-24T02:00:00Z", suspended), [0, 0, 1, 0]);
+        let invalid = Some(Event::Apply(schedule("nightly", "0 * 30 2 *", true, None)));
+        assert_eq!(cluster.schedules("2026-11-24T02:00:00Z", invalid), [0, 0, 1, 0], "it is suspended");
         let gone = Some(Event::Delete(schedule("nightly", "0 2 * * *", true, None)));
         assert_eq!(cluster.schedules("2026-11-24T02:00:00Z", gone), [0, 0, 0, 0]);
     }

@@ -188,36 +188,36 @@ mod tests {
     fn each_store_is_counted_once_until_it_is_deleted() {
         let (reader, mut writer) = reflector::store();
         let mut collector = StoreCollector::new(reader);
-        let mut tell = |event| {
+        let mut count_after = |event| {
             writer.apply_watcher_event(&event);
             collector.count(at(0)).states.map(|(_, count)| count)
         };
-        assert_eq!(tell(Event::Apply(store("orders", &[]))), [0, 0, 1, 0, 0]);
-        assert_eq!(tell(Event::Apply(store("carts", &UP))), [1, 0, 1, 0, 0]);
-        assert_eq!(tell(Event::Apply(store("orders", &UP))), [2, 0, 0, 0, 0]);
-        assert_eq!(tell(Event::Delete(store("orders", &UP))), [1, 0, 0, 0, 0]);
+        assert_eq!(count_after(Event::Apply(store("orders", &[]))), [0, 0, 1, 0, 0]);
+        assert_eq!(count_after(Event::Apply(store("carts", &UP))), [1, 0, 1, 0, 0]);
+        assert_eq!(count_after(Event::Apply(store("orders", &UP))), [2, 0, 0, 0, 0]);
+        assert_eq!(count_after(Event::Delete(store("orders", &UP))), [1, 0, 0, 0, 0]);
     }
 
     #[test]
     fn outages_are_timed_separately_for_each_store() {
         let (reader, mut writer) = reflector::store();
         let mut collector = StoreCollector::new(reader);
-        let mut tell = |second, stores: &[(&str, Conditions<'_>)]| {
+        let mut count_after = |second, stores: &[(&str, Conditions<'_>)]| {
             for (name, conditions) in stores {
                 writer.apply_watcher_event(&Event::Apply(store(name, conditions)));
             }
             let waiting = collector.count(at(second)).not_ready.into_iter();
             waiting.map(|(time, [_, name])| format!("{name} {}", time.as_secs())).collect::<Vec<_>>()
         };
-        assert_eq!(tell(0, &[("a", &DOWN), ("b", &UP)]), ["a 0"]);
-        assert_eq!(tell(60, &[]), ["a 60"]);
-        assert_eq!(tell(100, &[("a", &UP), ("b", &DOWN)]), ["b 0"], "another store is unavailable");
-        assert_eq!(tell(160, &[("a", &DOWN), ("b", &UP)]), ["a 0"], "a second outage of the first store");
-        assert_eq!(tell(300, &[("b", &DOWN)]), ["a 140", "b 0"], "the longest outage comes first");
-        assert_eq!(tell(400, &[("a", &UP), ("b", &UP)]), [""; 0]);
-        assert_eq!(tell(500, &[("c", &DOWN)]), ["c 0"], "a new store");
-        assert_eq!(tell(560, &[]), ["c 60"]);
-        assert_eq!(tell(550, &[]), ["c 50"], "the clock was set back");
+        assert_eq!(count_after(0, &[("a", &DOWN), ("b", &UP)]), ["a 0"]);
+        assert_eq!(count_after(60, &[]), ["a 60"]);
+        assert_eq!(count_after(100, &[("a", &UP), ("b", &DOWN)]), ["b 0"], "another store is unavailable");
+        assert_eq!(count_after(160, &[("a", &DOWN), ("b", &UP)]), ["a 0"], "a second outage of the first store");
+        assert_eq!(count_after(300, &[("b", &DOWN)]), ["a 140", "b 0"], "the longest outage comes first");
+        assert_eq!(count_after(400, &[("a", &UP), ("b", &UP)]), [""; 0]);
+        assert_eq!(count_after(500, &[("c", &DOWN)]), ["c 0"], "a new store");
+        assert_eq!(count_after(560, &[]), ["c 60"]);
+        assert_eq!(count_after(550, &[]), ["c 50"], "the clock was set back");
     }
 
     #[test]

@@ -8,11 +8,11 @@
   before: *monday
   spec: {storeRef: {name: orders}, target: {persistentVolumeClaim: {claimName: elsewhere}}}
   reject: a KvsBackup is one run and can't be changed; create another one
-- title: a folder that comes later
+- title: a directory is added
   before: *monday
   spec: {storeRef: {name: orders}, target: {persistentVolumeClaim: {claimName: backups, path: orders}}}
   reject: a KvsBackup is one run and can't be changed; create another one
-- title: others that it replaces come later
+- title: backups to replace are added
   before: *monday
   spec: {storeRef: {name: orders}, target: {persistentVolumeClaim: {claimName: backups}}, replaces: [sunday]}
   reject: a KvsBackup is one run and can't be changed; create another one

@@ -17,7 +17,7 @@
   spec: {threadPool: {strategy: inline, size: 2}}
   reject: threadPool.size has no meaning for naive
 - {title: no workers, spec: {threadPool: {strategy: rayon, size: 0}}, reject: size, by: schema}
-- {title: more workers than there may be, spec: {threadPool: {strategy: rayon, size: 1025}}, reject: size, by: schema}
+- {title: too many workers, spec: {threadPool: {strategy: rayon, size: 1025}}, reject: size, by: schema}
 - {title: three replicas, spec: {replicas: 3}, accept: true}
 - title: two replicas
   spec: {replicas: 2}
@@ -25,51 +25,51 @@
 - title: three replicas of sled
   spec: {engine: sled, replicas: 3}
   reject: replicas may be above 1 only when engine is kvs; sled has no replication
-- title: three replicas that forget
+- title: three replicas without an fsync of each write
   spec: {replicas: 3, engineConfig: {syncPolicy: {mode: os}}}
   reject: replicas may be above 1 only when engineConfig.syncPolicy.mode is always
-- {title: a store that sleeps, spec: {desiredState: Hibernated}, accept: true}
-- {title: a store that nobody looks after, spec: {reconcilePolicy: Paused}, accept: true}
+- {title: a hibernated store, spec: {desiredState: Hibernated}, accept: true}
+- {title: a paused store, spec: {reconcilePolicy: Paused}, accept: true}
 - {title: a state that does not exist, spec: {desiredState: Stopped}, reject: desiredState, by: schema}
 - {title: a policy that does not exist, spec: {reconcilePolicy: Never}, reject: reconcilePolicy, by: schema}
 - title: no replicas
   spec: {replicas: 0}
   reject: "replicas must be 1, 3 or 5; to stop a store and keep its data, set desiredState: Hibernated"
 - {title: a compaction threshold, spec: {engineConfig: {compactionThreshold: 4Mi}}, accept: true}
-- title: a compaction threshold of nothing
+- title: a compaction threshold of zero
   spec: {engineConfig: {compactionThreshold: "0"}}
   reject: engineConfig.compactionThreshold must be a positive quantity of bytes, such as 1Mi
-- title: a compaction threshold that is no quantity
+- title: an invalid compaction threshold
   spec: {engineConfig: {compactionThreshold: often}}
   reject: engineConfig.compactionThreshold must be a positive quantity of bytes, such as 1Mi
 - title: a compaction threshold for sled
   spec: {engine: sled, engineConfig: {compactionThreshold: 4Mi}}
   reject: engineConfig.compactionThreshold may be set only when engine is kvs; sled compacts by itself
-- {title: sync at each write, spec: {engineConfig: {syncPolicy: {mode: always}}}, accept: true}
-- {title: sync by the system, spec: {engineConfig: {syncPolicy: {mode: os}}}, accept: true}
-- {title: sync at an interval, spec: {engineConfig: {syncPolicy: {mode: interval, intervalMilliseconds: 50}}}, accept: true}
+- {title: an fsync of each write, spec: {engineConfig: {syncPolicy: {mode: always}}}, accept: true}
+- {title: fsyncs by the operating system, spec: {engineConfig: {syncPolicy: {mode: os}}}, accept: true}
+- {title: fsyncs at an interval, spec: {engineConfig: {syncPolicy: {mode: interval, intervalMilliseconds: 50}}}, accept: true}
 - title: an interval that is missing
   spec: {engineConfig: {syncPolicy: {mode: interval}}}
   reject: "syncPolicy.intervalMilliseconds belongs to mode interval: give both or neither"
-- title: an interval that has no meaning
+- title: an interval for another mode
   spec: {engineConfig: {syncPolicy: {mode: always, intervalMilliseconds: 50}}}
   reject: "syncPolicy.intervalMilliseconds belongs to mode interval: give both or neither"
 - {title: a small volume, spec: {storage: {size: 64Mi}}, accept: true}
-- {title: a volume class, spec: {storage: {storageClassName: fast}}, accept: true}
-- {title: data that goes with its store, spec: {storage: {retentionPolicy: {whenDeleted: Delete}}}, accept: true}
-- {title: a volume of no size, spec: {storage: {size: "0"}}, reject: "storage.size must be a positive quantity, such as 1Gi"}
-- {title: a size that is no quantity, spec: {storage: {size: lots}}, reject: "storage.size must be a positive quantity, such as 1Gi"}
+- {title: a storage class, spec: {storage: {storageClassName: fast}}, accept: true}
+- {title: a PVC that is deleted with its store, spec: {storage: {retentionPolicy: {whenDeleted: Delete}}}, accept: true}
+- {title: a volume of size zero, spec: {storage: {size: "0"}}, reject: "storage.size must be a positive quantity, such as 1Gi"}
+- {title: an invalid size, spec: {storage: {size: lots}}, reject: "storage.size must be a positive quantity, such as 1Gi"}
 - {title: a negative size, spec: {storage: {size: -1Gi}}, reject: "storage.size must be a positive quantity, such as 1Gi"}
-- title: resources in words and numbers
+- title: resources as strings and numbers
   spec: {resources: {requests: {cpu: 250m, memory: 64Mi}, limits: {cpu: 2, memory: 1Gi}}}
   accept: true
-- {title: memory that is no quantity, spec: {resources: {limits: {memory: much}}}, reject: memory, by: schema}
-- {title: a service for the outside, spec: {service: {type: LoadBalancer, annotations: {a.example/b: "true"}}}, accept: true}
-- {title: a service on each node, spec: {service: {type: NodePort}}, accept: true}
-- {title: a service of no type that exists, spec: {service: {type: ExternalName}}, reject: type, by: schema}
+- {title: an invalid amount of memory, spec: {resources: {limits: {memory: much}}}, reject: memory, by: schema}
+- {title: an external Service, spec: {service: {type: LoadBalancer, annotations: {a.example/b: "true"}}}, accept: true}
+- {title: a NodePort Service, spec: {service: {type: NodePort}}, accept: true}
+- {title: an unknown Service type, spec: {service: {type: ExternalName}}, reject: type, by: schema}
 - {title: logging, spec: {logging: {level: debug, format: json}}, accept: true}
 - {title: a level that does not exist, spec: {logging: {level: loud}}, reject: level, by: schema}
-- {title: an image of one's own, spec: {image: "host:5000/kvs-server:1", imagePullPolicy: Never}, accept: true}
+- {title: a custom image, spec: {image: "host:5000/kvs-server:1", imagePullPolicy: Never}, accept: true}
 - {title: an image without a name, spec: {image: ""}, reject: image, by: schema}
 - {title: the longest name, name: a23456789-123456789-123456789-123456789-12345678, spec: {}, accept: true}
 - title: a name that is too long
@@ -85,16 +85,16 @@
   spec: {}
   reject: metadata.name must begin with a letter and hold only a-z, 0-9 and '-', because a Service has this name
 # Authentication.
-- {title: no authentication in words, spec: {auth: {mode: None}}, accept: true}
+- {title: authentication is explicitly disabled, spec: {auth: {mode: None}}, accept: true}
 - {title: a token, spec: {auth: {mode: Token, tokenSecretRef: {name: t, key: token}}}, accept: true}
-- title: a token without its place
+- title: a token without a Secret
   spec: {auth: {mode: Token}}
   reject: "auth.tokenSecretRef is required when auth.mode is Token: name a Secret of this namespace and a key of it"
 - {title: authentication without a mode, spec: {auth: {}}, reject: mode, by: schema}
-- {title: authentication by a word that does not exist, spec: {auth: {mode: Password}}, reject: mode, by: schema}
+- {title: an unknown authentication mode, spec: {auth: {mode: Password}}, reject: mode, by: schema}
 - {title: a token without a key, spec: {auth: {mode: Token, tokenSecretRef: {name: t}}}, reject: key, by: schema}
-- {title: a key that no Secret can have, spec: {auth: {mode: Token, tokenSecretRef: {name: t, key: a/b}}}, reject: key, by: schema}
-- {title: no TLS in words, spec: {tls: {mode: Disabled}}, accept: true}
+- {title: an invalid key of a Secret, spec: {auth: {mode: Token, tokenSecretRef: {name: t, key: a/b}}}, reject: key, by: schema}
+- {title: TLS is explicitly disabled, spec: {tls: {mode: Disabled}}, accept: true}
 - title: a token in a Secret of another namespace
   spec: {auth: {mode: Token, tokenSecretRef: {name: ../../shop/secrets/t, key: token}}}
   reject: name
@@ -104,9 +104,9 @@
   reject: secretName
   by: schema
 - {title: TLS with a Secret, spec: {tls: {mode: Server, secretName: s}}, accept: true}
-- {title: TLS on both sides with a Secret, spec: {tls: {mode: Mutual, secretName: s}}, accept: true}
+- {title: mutual TLS with a Secret, spec: {tls: {mode: Mutual, secretName: s}}, accept: true}
 - {title: TLS from cert-manager, spec: {tls: {mode: Server, issuerRef: {name: i}}}, accept: true}
-- {title: TLS from an issuer of the cluster, spec: {tls: {mode: Mutual, issuerRef: {name: i, kind: ClusterIssuer, group: g.example}}}, accept: true}
+- {title: TLS from a ClusterIssuer, spec: {tls: {mode: Mutual, issuerRef: {name: i, kind: ClusterIssuer, group: g.example}}}, accept: true}
 - title: TLS without a source
   spec: {tls: {mode: Server}}
   reject: tls needs exactly one of secretName (a Secret with tls.crt and tls.key) and issuerRef (of cert-manager)
@@ -114,65 +114,65 @@
   spec: {tls: {mode: Mutual, secretName: s, issuerRef: {name: i}}}
   reject: tls needs exactly one of secretName
 - {title: TLS of a mode that does not exist, spec: {tls: {mode: Client, secretName: s}}, reject: mode, by: schema}
-- {title: an issuer of no kind that exists, spec: {tls: {mode: Server, issuerRef: {name: i, kind: Authority}}}, reject: kind, by: schema}
+- {title: an unknown kind of issuer, spec: {tls: {mode: Server, issuerRef: {name: i, kind: Authority}}}, reject: kind, by: schema}
 # Network access.
 - {title: no network policy, spec: {networkPolicy: {mode: Disabled}}, accept: true}
-- title: clients of every sort
+- title: every kind of client
   spec: {networkPolicy: {clients: [{podSelector: {}}, {namespaceSelector: {matchLabels: {a: b}}}, {podSelector: {}, namespaceSelector: {}}, {ipBlock: {cidr: 10.0.0.0/8, except: [10.1.0.0/16]}}]}}
   accept: true
-- title: a client that is nobody
+- title: an empty client
   spec: {networkPolicy: {clients: [{}]}}
   reject: each of networkPolicy.clients needs either ipBlock, or podSelector, namespaceSelector or both
-- title: a client that is pods and addresses
+- title: a client with both pods and addresses
   spec: {networkPolicy: {clients: [{ipBlock: {cidr: 10.0.0.0/8}, podSelector: {}}]}}
   reject: each of networkPolicy.clients needs either ipBlock, or podSelector, namespaceSelector or both
-- {title: a network policy of no mode that exists, spec: {networkPolicy: {mode: Open}}, reject: mode, by: schema}
+- {title: an unknown mode of the network policy, spec: {networkPolicy: {mode: Open}}, reject: mode, by: schema}
 - {title: a service with a port, spec: {service: {port: 4443, internalTrafficPolicy: Local}}, accept: true}
-- {title: a service for clients whose address matters, spec: {service: {type: LoadBalancer, externalTrafficPolicy: Local, loadBalancerSourceRanges: [10.0.0.0/8]}}, accept: true}
+- {title: a Service that preserves client addresses, spec: {service: {type: LoadBalancer, externalTrafficPolicy: Local, loadBalancerSourceRanges: [10.0.0.0/8]}}, accept: true}
 - {title: a port that does not exist, spec: {service: {port: 65536}}, reject: port, by: schema}
-- title: traffic from outside to an inner service
+- title: an external traffic policy for a ClusterIP Service
   spec: {service: {externalTrafficPolicy: Local}}
   reject: service.externalTrafficPolicy needs service.type NodePort or LoadBalancer
-- title: ranges of a load balancer that is none
+- title: source ranges without a load balancer
   spec: {service: {type: NodePort, loadBalancerSourceRanges: [10.0.0.0/8]}}
   reject: service.loadBalancerSourceRanges needs service.type LoadBalancer
 # The pod template.
-- {title: no budget for drains, spec: {disruption: {budget: Disabled}}, accept: true}
-- {title: a budget of no sort that exists, spec: {disruption: {budget: Always}}, reject: budget, by: schema}
-- title: where the pods run
+- {title: no PodDisruptionBudget, spec: {disruption: {budget: Disabled}}, accept: true}
+- {title: an unknown mode of the PodDisruptionBudget, spec: {disruption: {budget: Always}}, reject: budget, by: schema}
+- title: scheduling settings
   spec: {scheduling: {spread: Required, topologyKey: zone, nodeSelector: {disk: fast}, tolerations: [{key: k, operator: Exists}], affinity: {nodeAffinity: {}}, topologySpreadConstraints: [{maxSkew: 1, topologyKey: z, whenUnsatisfiable: DoNotSchedule, labelSelector: {matchLabels: {a: b}}}], priorityClassName: high}}
   accept: true
 - {title: a spread that does not exist, spec: {scheduling: {spread: Always}}, reject: spread, by: schema}
-- {title: a toleration of no effect that exists, spec: {scheduling: {tolerations: [{effect: Never}]}}, reject: effect, by: schema}
+- {title: an unknown effect of a toleration, spec: {scheduling: {tolerations: [{effect: Never}]}}, reject: effect, by: schema}
 - {title: a constraint without its topology, spec: {scheduling: {topologySpreadConstraints: [{maxSkew: 1, whenUnsatisfiable: DoNotSchedule}]}}, reject: topologyKey, by: schema}
-- title: an overlay
+- title: pod overrides
   spec: {podTemplate: {metadata: {labels: {a: b}, annotations: {c: d}}, spec: {containers: [{name: proxy, image: p}], volumes: [{name: s, emptyDir: {}}]}}}
   accept: true
-- {title: an overlay that is a word, spec: {podTemplate: {spec: proxy}}, reject: spec, by: schema}
-- {title: a rollout that waits, spec: {update: {strategy: OnDelete, rollout: Paused}}, accept: true}
-- {title: a strategy of updates that does not exist, spec: {update: {strategy: AllAtOnce}}, reject: strategy, by: schema}
+- {title: pod overrides that are a string, spec: {podTemplate: {spec: proxy}}, reject: spec, by: schema}
+- {title: a paused rollout, spec: {update: {strategy: OnDelete, rollout: Paused}}, accept: true}
+- {title: an unknown update strategy, spec: {update: {strategy: AllAtOnce}}, reject: strategy, by: schema}
 - {title: monitoring, spec: {monitoring: {podMonitor: Enabled, labels: {release: prometheus}}}, accept: true}
-- {title: a monitor of no sort that exists, spec: {monitoring: {podMonitor: Maybe}}, reject: podMonitor, by: schema}
+- {title: an unknown mode of the PodMonitor, spec: {monitoring: {podMonitor: Maybe}}, reject: podMonitor, by: schema}
 # The memory of the engine.
 - {title: a cache for sled, spec: {engine: sled, engineConfig: {cacheCapacity: 256Mi}}, accept: true}
 - title: a cache for kvs
   spec: {engineConfig: {cacheCapacity: 256Mi}}
   reject: engineConfig.cacheCapacity may be set only when engine is sled; kvs leaves its cache to the system
-- title: a cache that holds nothing
+- title: a cache that is too small
   spec: {engine: sled, engineConfig: {cacheCapacity: 1Ki}}
   reject: engineConfig.cacheCapacity must be a quantity of 1Mi to 1Ti, such as 256Mi
-- title: a cache that is no quantity
+- title: an invalid cache capacity
   spec: {engine: sled, engineConfig: {cacheCapacity: large}}
   reject: engineConfig.cacheCapacity must be a quantity of 1Mi to 1Ti, such as 256Mi
-- {title: a store that begins with a backup, spec: {bootstrap: {backupRef: {name: monday}}}, accept: true}
-- title: a store of sled that begins with a backup
+- {title: a bootstrap from a backup, spec: {bootstrap: {backupRef: {name: monday}}}, accept: true}
+- title: a bootstrap for sled
   spec: {engine: sled, bootstrap: {backupRef: {name: monday}}}
   reject: bootstrap may be set only when engine is kvs; sled has no backup
-- {title: a store that begins with a directory, spec: {bootstrap: {persistentVolumeClaim: {claimName: backups, path: orders/monday-1a2b3c4d}}}, accept: true}
-- title: a beginning with nothing
+- {title: a bootstrap from a directory, spec: {bootstrap: {persistentVolumeClaim: {claimName: backups, path: orders/monday-1a2b3c4d}}}, accept: true}
+- title: an empty bootstrap
   spec: {bootstrap: {}}
   reject: bootstrap must have either backupRef or persistentVolumeClaim
-- title: a beginning with two backups
+- title: a bootstrap with two sources
   spec: {bootstrap: {backupRef: {name: monday}, persistentVolumeClaim: {claimName: backups, path: orders/monday-1a2b3c4d}}}
   reject: bootstrap must have either backupRef or persistentVolumeClaim
 - title: a backup outside of the volume
@@ -181,4 +181,4 @@
 - {title: a volume without a directory, spec: {bootstrap: {persistentVolumeClaim: {claimName: backups}}}, reject: path, by: schema}
 - {title: a backup without a name, spec: {bootstrap: {backupRef: {name: ""}}}, reject: name, by: schema}
 - {title: a backup of another namespace, spec: {bootstrap: {backupRef: {name: ../../b/kvsbackups/x}}}, reject: name, by: schema}
-- {title: a backup with a name that none has, spec: {bootstrap: {backupRef: {name: not a name}}}, reject: name, by: schema}
+- {title: an invalid backup name, spec: {bootstrap: {backupRef: {name: not a name}}}, reject: name, by: schema}

@@ -1,6 +1,6 @@
 # The API server's validation of a changed KvsStore. The format is that of create.yaml; `before` is the existing spec.
 - {title: nothing changes, before: {}, spec: {}, accept: true}
-- {title: the default that was meant is written out, before: {}, spec: {engine: kvs, replicas: 1}, accept: true}
+- {title: a default is set explicitly, before: {}, spec: {engine: kvs, replicas: 1}, accept: true}
 - title: another engine
   before: {engine: kvs}
   spec: {engine: sled}
@@ -11,7 +11,7 @@
   reject: engine is immutable
 - {title: another strategy, before: {threadPool: {strategy: rayon, size: 2}}, spec: {threadPool: {strategy: naive}}, accept: true}
 - {title: a larger volume, before: {storage: {size: 1Gi}}, spec: {storage: {size: 2Gi}}, accept: true}
-- {title: the same size in other words, before: {storage: {size: 1Gi}}, spec: {storage: {size: 1024Mi}}, accept: true}
+- {title: the same size in another notation, before: {storage: {size: 1Gi}}, spec: {storage: {size: 1024Mi}}, accept: true}
 - title: a smaller volume
   before: {storage: {size: 2Gi}}
   spec: {storage: {size: 1Gi}}
@@ -24,11 +24,11 @@
   before: {storage: {storageClassName: fast}}
   spec: {storage: {storageClassName: slow}}
   reject: storage.storageClassName is immutable; set it when you create the store
-- title: a class that comes later
+- title: a storage class is added
   before: {}
   spec: {storage: {storageClassName: fast}}
   reject: storage.storageClassName is immutable; set it when you create the store
-- title: a class that is taken away
+- title: the storage class is removed
   before: {storage: {storageClassName: fast}}
   spec: {}
   reject: storage.storageClassName is immutable; set it when you create the store
@@ -38,31 +38,31 @@
 - {title: another sync policy, before: {}, spec: {engineConfig: {syncPolicy: {mode: os}}}, accept: true}
 - {title: another image, before: {}, spec: {image: "kvs-server:2"}, accept: true}
 - {title: another service type, before: {service: {type: LoadBalancer}}, spec: {}, accept: true}
-- {title: a token is asked for, before: {}, spec: {auth: {mode: Token, tokenSecretRef: {name: t, key: token}}}, accept: true}
-- {title: a token is no longer asked for, before: {auth: {mode: Token, tokenSecretRef: {name: t, key: token}}}, spec: {}, accept: true}
+- {title: a token is added, before: {}, spec: {auth: {mode: Token, tokenSecretRef: {name: t, key: token}}}, accept: true}
+- {title: the token is removed, before: {auth: {mode: Token, tokenSecretRef: {name: t, key: token}}}, spec: {}, accept: true}
 - {title: TLS is turned on, before: {}, spec: {tls: {mode: Server, secretName: s}}, accept: true}
 - {title: cert-manager takes over, before: {tls: {mode: Server, secretName: s}}, spec: {tls: {mode: Server, issuerRef: {name: i}}}, accept: true}
-- title: the certificate's source is taken away
+- title: the certificate's source is removed
   before: {tls: {mode: Server, secretName: s}}
   spec: {tls: {mode: Server}}
   reject: tls needs exactly one of secretName
 - {title: another port, before: {service: {port: 4443}}, spec: {service: {port: 4444}}, accept: true}
-- title: an inner service again, with words of an outer one
+- title: the Service becomes ClusterIP, with words of an outer one
   before: {service: {type: LoadBalancer, externalTrafficPolicy: Local}}
   spec: {service: {externalTrafficPolicy: Local}}
   reject: service.externalTrafficPolicy needs service.type NodePort or LoadBalancer
 - {title: a rollout is paused, before: {}, spec: {update: {rollout: Paused}}, accept: true}
-- {title: an overlay is taken away, before: {podTemplate: {spec: {hostNetwork: true}}}, spec: {}, accept: true}
-- {title: a beginning stays, before: {bootstrap: {backupRef: {name: monday}}}, spec: {bootstrap: {backupRef: {name: monday}}, logging: {level: debug}}, accept: true}
-- title: a beginning that comes later
+- {title: pod overrides are removed, before: {podTemplate: {spec: {hostNetwork: true}}}, spec: {}, accept: true}
+- {title: the bootstrap is unchanged, before: {bootstrap: {backupRef: {name: monday}}}, spec: {bootstrap: {backupRef: {name: monday}}, logging: {level: debug}}, accept: true}
+- title: a bootstrap is added
   before: {}
   spec: {bootstrap: {backupRef: {name: monday}}}
   reject: bootstrap is immutable; set it when you create the store
-- title: another beginning
+- title: another bootstrap
   before: {bootstrap: {backupRef: {name: monday}}}
   spec: {bootstrap: {backupRef: {name: tuesday}}}
   reject: bootstrap is immutable; set it when you create the store
-- title: a beginning that is taken away
+- title: the bootstrap is removed
   before: {bootstrap: {backupRef: {name: monday}}}
   spec: {}
   reject: bootstrap is immutable; set it when you create the store
