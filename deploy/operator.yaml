@@ -1,5 +1,5 @@
 # Made by deploy/generate; change its source instead.
-# The operator of Aryavarth KVS for people without Helm:
+# The operator of Aryavarth KVS for installations without Helm:
 #
 #   kubectl apply --server-side -f deploy/crds.yaml -f deploy/operator.yaml
 #
@@ -13,7 +13,7 @@ metadata:
     app.kubernetes.io/part-of: aryavarth-kvs
     pod-security.kubernetes.io/enforce: restricted
 ---
-# A drain leaves one, which leads.
+# Keeps one operator running during a node drain.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -26,13 +26,13 @@ metadata:
     app.kubernetes.io/part-of: aryavarth-kvs
 spec:
   minAvailable: 1
-  # One that is not ready does no work either, and holds no drain up.
+  # A pod that is not ready can't reconcile, so it must not block a drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       app.kubernetes.io/name: kvs-operator
       app.kubernetes.io/instance: kvs-operator
-    # Not the pod of a self-test, which does no work.
+    # Exclude the pod of the self-test.
     matchExpressions:
       - {key: app.kubernetes.io/component, operator: DoesNotExist}
 ---
@@ -46,10 +46,10 @@ metadata:
     app.kubernetes.io/instance: kvs-operator
     app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/part-of: aryavarth-kvs
-# The pod asks for its token itself.
+# The operator's pod enables the token in its own spec.
 automountServiceAccountToken: false
 ---
-# Who may edit a namespace may do so with its KvsStores, their backups and schedules.
+# Adds KvsStores, their backups and their schedules to the built-in role edit.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -69,7 +69,7 @@ rules:
     resources: [kvsstores/scale]
     verbs: [get, update, patch]
 ---
-# Who may view a namespace may do so with its KvsStores, their backups and schedules.
+# Adds KvsStores, their backups and their schedules to the built-in role view.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -85,7 +85,7 @@ rules:
     resources: [kvsstores, kvsbackups, kvsbackupschedules]
     verbs: ["get","list","watch"]
 ---
-# The operator reads a Secret only by the name in a store's spec, never lists or changes Secrets, and grants no rights. It deletes backups that a
+# The operator reads a Secret only by the name in a store's spec, never lists or changes Secrets, and grants no permissions. It deletes backups that a
 # newer one has replaced, and PodDisruptionBudgets, NetworkPolicies, Certificates and PodMonitors that a store no longer needs.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -125,7 +125,7 @@ rules:
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
     verbs: [get, list, watch, create, patch, delete]
-  # The cluster need not know these two kinds.
+  # The CRDs of these two kinds are optional.
   - apiGroups: [cert-manager.io]
     resources: [certificates]
     verbs: [get, list, watch, create, patch, delete]
@@ -169,7 +169,7 @@ subjects:
     name: kvs-operator
     namespace: kvs-system
 ---
-# Who of several operators works. A create can't be limited to a name, so this is a Role of the operator's own namespace.
+# For leader election. `create` can't be limited to a name, so this Role is limited to the operator's namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -219,7 +219,7 @@ metadata:
     app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/part-of: aryavarth-kvs
 spec:
-  # One works, the others stand by: a Lease decides. So an old one and a new one may be there together.
+  # Only the holder of the Lease reconciles, so an old and a new pod may run at the same time.
   replicas: 2
   strategy:
     type: RollingUpdate
@@ -241,7 +241,7 @@ spec:
       serviceAccountName: kvs-operator
       automountServiceAccountToken: true
       enableServiceLinks: false
-      # The operator ends within 10 s of SIGTERM, and gives its Lease back.
+      # The operator releases its Lease and exits within 10 s of SIGTERM.
       terminationGracePeriodSeconds: 15
       securityContext:
         runAsNonRoot: true
@@ -296,7 +296,7 @@ spec:
             capabilities:
               drop: [ALL]
           terminationMessagePolicy: FallbackToLogsOnError
-      # On two nodes where there are two, so that a node's end leaves one that stands by.
+      # Spread the pods across nodes, so that a standby survives the failure of a node.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname

@@ -1,15 +1,15 @@
-{{/* Names pass toYaml wherever they stand alone: a release may be called 1 or on, which are no texts in YAML. */}}
+{{/* A name that is a whole YAML value is quoted with toYaml, because YAML does not read a release name such as 1 or on as a string. */}}
 
-{{/* Any value may be null, a map of values too: it counts as not said, and where something must be said it is the default.
+{{/* Any value or map of values may be null, which counts as unset. A required value then has its default.
 Parentheses, as in (.Values.crds).keep, let the map be missing. */}}
 
-{{/* The chart's name, or what the person calls it. */}}
+{{/* The chart's name, or nameOverride. */}}
 {{- define "kvs-operator.name" -}}
 {{- default .Chart.Name .Values.nameOverride | trunc 63 | trimAll "-." }}
 {{- end }}
 
-{{/* The name of every object: the release's, with the chart's where the release's does not hold it. At most 48
-characters, so that what is added to it fits, and no dash where it was cut. */}}
+{{/* The name of every object: the release's name, followed by the chart's name unless the release's name contains it.
+The result has at most 48 characters, so that suffixes fit, and does not end with a dash. */}}
 {{- define "kvs-operator.fullname" -}}
 {{- if .Values.fullnameOverride }}
 {{- .Values.fullnameOverride | trunc 48 | trimAll "-." }}
@@ -20,7 +20,7 @@ characters, so that what is added to it fits, and no dash where it was cut. */}}
 {{- end }}
 {{- end }}
 
-{{/* What selects the operator's pod. It can't change, so it holds no version. */}}
+{{/* The labels that select the operator's pods. A selector is immutable, so they contain no version. */}}
 {{- define "kvs-operator.selectorLabels" -}}
 app.kubernetes.io/name: {{ include "kvs-operator.name" . | toYaml }}
 app.kubernetes.io/instance: {{ .Release.Name | toYaml }}
@@ -37,7 +37,7 @@ app.kubernetes.io/part-of: aryavarth-kvs
 {{- end }}
 {{- end }}
 
-{{/* The same, and those of one object, which win: (dict "labels" .Values.podLabels "root" $). */}}
+{{/* The common labels, overridden by the labels of one object: (dict "labels" .Values.podLabels "root" $). */}}
 {{- define "kvs-operator.labelsWith" -}}
 {{- merge (dict) (default dict .labels) (fromYaml (include "kvs-operator.labels" .root)) | toYaml }}
 {{- end }}
@@ -64,7 +64,7 @@ app.kubernetes.io/part-of: aryavarth-kvs
 {{- end }}
 {{- end }}
 
-{{/* Other charts write a Secret of `global` as a name alone. */}}
+{{/* The image pull Secrets. Other charts write the Secrets in `global` as plain names. */}}
 {{- define "kvs-operator.pullSecrets" -}}
 {{- $secrets := list }}
 {{- range concat (default list (get (default dict .Values.global) "imagePullSecrets")) (default list .Values.imagePullSecrets) }}

@@ -1,7 +1,7 @@
 {{- if and (ne (.Values.rbac).create false) (ne (.Values.rbac).aggregate false) (empty .Values.watchNamespace) }}
 {{- range $role, $verbs := dict "view" (list "get" "list" "watch") "edit" (list "create" "update" "patch" "delete" "deletecollection") }}
 ---
-# Who may {{ $role }} a namespace may do so with its KvsStores, their backups and schedules.
+# Adds KvsStores, their backups and their schedules to the built-in role {{ $role }}.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -6,7 +6,7 @@ metadata:
   labels:
     {{- include "kvs-operator.labels" . | nindent 4 }}
 spec:
-  # One works, the others stand by: a Lease decides. So an old one and a new one may be there together.
+  # Only the holder of the Lease reconciles, so an old and a new pod may run at the same time.
   replicas: {{ .Values.replicas }}
   strategy:
     type: RollingUpdate
@@ -28,7 +28,7 @@ spec:
       serviceAccountName: {{ include "kvs-operator.serviceAccountName" . | toYaml }}
       automountServiceAccountToken: true
       enableServiceLinks: false
-      # The operator ends within 10 s of SIGTERM, and gives its Lease back.
+      # The operator releases its Lease and exits within 10 s of SIGTERM.
       terminationGracePeriodSeconds: 15
       {{- with include "kvs-operator.pullSecrets" . }}
       {{- . | nindent 6 }}
@@ -75,7 +75,7 @@ spec:
           securityContext:
             {{- include "kvs-operator.containerSecurity" . | nindent 12 }}
           terminationMessagePolicy: FallbackToLogsOnError
-      # On two nodes where there are two, so that a node's end leaves one that stands by.
+      # Spread the pods across nodes, so that a standby survives the failure of a node.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname

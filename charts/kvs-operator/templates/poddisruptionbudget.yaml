@@ -1,5 +1,5 @@
 {{- if gt (int .Values.replicas) 1 }}
-# A drain leaves one, which leads.
+# Keeps one operator running during a node drain.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -9,12 +9,12 @@ metadata:
     {{- include "kvs-operator.labels" . | nindent 4 }}
 spec:
   minAvailable: 1
-  # One that is not ready does no work either, and holds no drain up.
+  # A pod that is not ready can't reconcile, so it must not block a drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       {{- include "kvs-operator.selectorLabels" . | nindent 6 }}
-    # Not the pod of a self-test, which does no work.
+    # Exclude the pod of the self-test.
     matchExpressions:
       - {key: app.kubernetes.io/component, operator: DoesNotExist}
 {{- end }}

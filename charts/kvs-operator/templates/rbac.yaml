@@ -1,6 +1,6 @@
 {{- if ne (.Values.rbac).create false }}
 {{- $namespaced := not (empty .Values.watchNamespace) }}
-# The operator reads a Secret only by the name in a store's spec, never lists or changes Secrets, and grants no rights. It deletes backups that a
+# The operator reads a Secret only by the name in a store's spec, never lists or changes Secrets, and grants no permissions. It deletes backups that a
 # newer one has replaced, and PodDisruptionBudgets, NetworkPolicies, Certificates and PodMonitors that a store no longer needs.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ ternary "Role" "ClusterRole" $namespaced }}
@@ -40,7 +40,7 @@ rules:
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
     verbs: [get, list, watch, create, patch, delete]
-  # The cluster need not know these two kinds.
+  # The CRDs of these two kinds are optional.
   - apiGroups: [cert-manager.io]
     resources: [certificates]
     verbs: [get, list, watch, create, patch, delete]
@@ -84,7 +84,7 @@ subjects:
     name: {{ include "kvs-operator.serviceAccountName" . | toYaml }}
     namespace: {{ .Release.Namespace | toYaml }}
 ---
-# Who of several operators works. A create can't be limited to a name, so this is a Role of the operator's own namespace.
+# For leader election. `create` can't be limited to a name, so this Role is limited to the operator's namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -10,6 +10,6 @@ metadata:
   annotations:
     {{- toYaml . | nindent 4 }}
   {{- end }}
-# The pod asks for its token itself.
+# The operator's pod enables the token in its own spec.
 automountServiceAccountToken: false
 {{- end }}

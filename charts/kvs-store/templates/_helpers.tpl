@@ -2,7 +2,7 @@
 {{- default .Release.Name .Values.name }}
 {{- end }}
 
-{{/* The chart's labels; one that the values say as well is theirs. */}}
+{{/* The chart's labels. A label in the values overrides the chart's label of the same key. */}}
 {{- define "kvs-store.labels" -}}
 {{- $own := dict "helm.sh/chart" (printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | trimAll "-.") }}
 {{- $_ := set $own "app.kubernetes.io/version" .Chart.AppVersion }}
@@ -11,7 +11,7 @@
 {{- merge (dict) (default dict .Values.labels) $own | toYaml }}
 {{- end }}
 
-{{/* The test's image: the store's own, or the one of this chart's version. Any value may be null, which counts as not said. */}}
+{{/* The test's image: the store's image, or the image of this chart's version. Any value may be null, which counts as unset. */}}
 {{- define "kvs-store.testImage" -}}
 {{- $image := default dict (.Values.test).image }}
 {{- $registry := default $image.registry (get (default dict .Values.global) "imageRegistry") }}

@@ -36,8 +36,8 @@ pub fn everything(api: &Api, scale: u32, range: &str) -> Result<Asked, Error> {
         for panel in dashboard.panels {
             for (expression, _) in panel.queries {
                 let query = dashboard.filled_in(expression, range);
-                let answer = api.query(&query)?;
-                let has_number = answer.iter().any(|series| series.points.iter().any(|(_, value)| value.is_finite()));
+                let result = api.query(&query)?;
+                let has_number = result.iter().any(|series| series.points.iter().any(|(_, value)| value.is_finite()));
                 let place = format!("dashboard {}, {}", dashboard.name, panel.title);
                 asked.note(&place, &query, has_number || panel.may_be_empty);
             }

@@ -232,9 +232,9 @@ impl Api {
     /// [`Error::Io`], [`Error::Answer`].
     pub fn scrape_errors(&self) -> Result<Vec<String>, Error> {
         let text = self.get("/api/v1/targets?state=active")?;
-        let answer: Value = serde_json::from_str(&text)
+        let response: Value = serde_json::from_str(&text)
             .map_err(|error| Error::Answer { question: "targets".to_owned(), answer: error.to_string() })?;
-        let targets = answer["data"]["activeTargets"].as_array().cloned().unwrap_or_default();
+        let targets = response["data"]["activeTargets"].as_array().cloned().unwrap_or_default();
         if targets.is_empty() {
             return Ok(vec!["no target is known yet".to_owned()]);
         }
@@ -247,11 +247,11 @@ impl Api {
     fn series(&self, question: &str, path: &str) -> Result<Vec<Series>, Error> {
         let refused = |answer: String| Error::Answer { question: question.to_owned(), answer };
         let text = self.get(path)?;
-        let answer: Value = serde_json::from_str(&text).map_err(|error| refused(format!("{error}: {text}")))?;
-        if answer["status"] != "success" {
-            return Err(refused(answer["error"].to_string()));
+        let response: Value = serde_json::from_str(&text).map_err(|error| refused(format!("{error}: {text}")))?;
+        if response["status"] != "success" {
+            return Err(refused(response["error"].to_string()));
         }
-        let data = &answer["data"];
+        let data = &response["data"];
         let point = |point: &Value| Some((point[0].as_f64()?, point[1].as_str()?.parse().ok()?));
         if data["resultType"] == "scalar" {
             let points = point(&data["result"]).into_iter().collect();

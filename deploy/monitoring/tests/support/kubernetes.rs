@@ -221,7 +221,7 @@ fn respond(mut stream: TcpStream, state: &Mutex<State>) -> std::io::Result<()> {
     let bytes = text.len();
     write!(
         stream,
-        "HTTP/1.1 {code} Answer\r\nContent-Type: application/json\r\nContent-Length: {bytes}\r\nConnection: close\r\n\r\n{text}"
+        "HTTP/1.1 {code} Response\r\nContent-Type: application/json\r\nContent-Length: {bytes}\r\nConnection: close\r\n\r\n{text}"
     )
 }
 
