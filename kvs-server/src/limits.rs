@@ -90,6 +90,9 @@ pub const MAX_NUMBERED_CURSORS: usize = 1024;
 /// Memory that a connection may use without a reservation, in bytes. Idle connections and those with small requests
 /// stay below this allowance.
 pub const CONNECTION_ALLOWANCE_BYTES: usize = 16 * 1024;
+/// Replaces [`MAX_PIPELINE_BYTES`] while the memory pool is full. About 30 small requests fit, and their responses
+/// share one write to the socket. With a write for each response, 200 clients that read nothing would occupy a core.
+pub(crate) const FULL_POOL_PIPELINE_BYTES: usize = CONNECTION_ALLOWANCE_BYTES / 2;
 /// Memory that all connections together may use beyond their allowances, in bytes. This memory is called the *bytes in
 /// flight*. The value is a quarter of a small pod's memory.
 pub const MIN_IN_FLIGHT_BYTES: usize = 64 * 1024 * 1024;

@@ -45,7 +45,7 @@ impl MemoryPool {
         self.used_bytes() >= self.limit_bytes() / 8 * 7
     }
 
-    /// Whether the pool is used up. Each connection then has one request at a time.
+    /// Whether the pool is used up. Each connection then has only a few requests at a time.
     pub(crate) fn is_full(&self) -> bool {
         self.used_bytes() >= self.limit_bytes()
     }

@@ -308,8 +308,7 @@ fn large_responses_are_bounded(pool: &str) {
         let (_, text) = server.admin("/metrics");
         let series = "kvs_request_errors_total{code=\"busy\"} ";
         let refused: f64 = text.lines().find_map(|line| line.strip_prefix(series))?.parse().unwrap();
-        // Under memory pressure, the server runs one request per client at a time, so each refused client causes about
-        // one error.
+        // Each refused client causes at least one error.
         (refused >= CLIENTS as f64 / 5.0).then_some(())
     });
     let grown = highest.max(server.resident_bytes()) - before;

@@ -13,7 +13,7 @@ use super::client::Client;
 use super::pipeline::Pipeline;
 use super::reader::RequestReader;
 use super::writer::ResponseWriter;
-use crate::limits::CONNECTION_ALLOWANCE_BYTES;
+use crate::limits::{CONNECTION_ALLOWANCE_BYTES, FULL_POOL_PIPELINE_BYTES};
 use crate::memory::MemoryReservation;
 use crate::responses::ResponseQueue;
 
@@ -71,16 +71,16 @@ impl Buffers {
     }
 
     /// Whether another request may be accepted. A client that has not authenticated must read each response before its
-    /// next request is accepted. The same rule applies to all clients while the memory pool is full.
+    /// next request is accepted. While the memory pool is full, all clients must read after each small batch.
     pub(super) fn may_accept_request(&self) -> bool {
-        let is_limited = self.client.session.is_unauthenticated() || self.memory.pool().is_full();
-        let max_requests = if is_limited { 1 } else { self.client.limits.pipeline_requests };
-        let must_read = is_limited && !self.writer.output.is_empty();
+        let limits = &self.client.limits;
+        let (is_unauthenticated, is_full) = (self.client.session.is_unauthenticated(), self.memory.pool().is_full());
+        let max_requests = if is_unauthenticated { 1 } else { limits.pipeline_requests };
+        let max_bytes =
+            if is_full { limits.pipeline_bytes.min(FULL_POOL_PIPELINE_BYTES) } else { limits.pipeline_bytes };
+        let must_read = (is_unauthenticated || is_full) && !self.writer.output.is_empty();
         let follows_backup = self.writer.is_sending_backup() || self.pipeline.ends_with_backup();
-        !must_read
-            && !follows_backup
-            && self.pipeline.len() < max_requests
-            && self.pipeline.bytes() < self.client.limits.pipeline_bytes
+        !must_read && !follows_backup && self.pipeline.len() < max_requests && self.pipeline.bytes() < max_bytes
     }
 
     /// Reserves the memory by which the next read grows the input buffer. Returns `false` if the pool has no room.

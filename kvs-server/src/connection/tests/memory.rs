@@ -2,8 +2,8 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, mpsc};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -88,19 +88,35 @@ async fn unread_responses_are_bounded_over_all_connections() {
     }
 }
 
-/// Without any memory beyond its allowance, a connection has one request at a time.
+/// Passes each write of the server to a channel.
+struct Writes(mpsc::Sender<Vec<u8>>);
+
+impl AsyncWrite for Writes {
+    fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.0.send(bytes.to_vec()).unwrap();
+        Poll::Ready(Ok(bytes.len()))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+}
+
+/// Large batches would need memory from the pool, and a write for each response would cost too much CPU time.
 #[tokio::test]
-async fn a_pipeline_gets_responses_while_the_memory_pool_is_full() {
+async fn a_pipeline_gets_responses_in_small_batches_while_the_memory_pool_is_full() {
     const REQUESTS: usize = 200;
     let server = server_with(Limits { in_flight_bytes: 0, ..Limits::for_values(1024) }, None);
-    let (mut client, stream) = tokio::io::duplex(64 * 1024);
-    let serving = tokio::spawn(connection_of(&server, stream).serve());
-    client.write_all("{\"ping\":{}}\n".repeat(REQUESTS).as_bytes()).await.unwrap();
-    client.shutdown().await.unwrap();
-    let mut responses = String::new();
-    client.read_to_string(&mut responses).await.unwrap();
-    assert_eq!(responses, "{\"ok\":\"pong\"}\n".repeat(REQUESTS));
-    assert_eq!(serving.await.unwrap(), CloseReason::Client);
+    let requests = io::Cursor::new("{\"ping\":{}}\n".repeat(REQUESTS));
+    let (sender, writes) = mpsc::channel();
+    assert_eq!(connection_of(&server, tokio::io::join(requests, Writes(sender))).serve().await, CloseReason::Client);
+    let writes: Vec<Vec<u8>> = writes.try_iter().collect();
+    assert_eq!(writes.concat(), "{\"ok\":\"pong\"}\n".repeat(REQUESTS).as_bytes());
+    assert!((5..=20).contains(&writes.len()), "{} writes", writes.len());
 }
 
 #[tokio::test]
