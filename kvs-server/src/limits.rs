@@ -211,6 +211,22 @@ pub(crate) const fn transfer_time(bytes: usize) -> Duration {
     Duration::from_secs((bytes / SLOWEST_RATE_BYTES) as u64)
 }
 
+#[doc(hidden)]
+#[deprecated = "the server has no such limit"]
+pub const MAX_HELD_READS: usize = 64;
+#[doc(hidden)]
+#[deprecated = "the server has no such limit"]
+pub const LONG_RECORDS: usize = 4;
+#[doc(hidden)]
+#[deprecated = "the server has no such limit"]
+pub const LONG_VALUE_BYTES: usize = 64 * 1024;
+#[doc(hidden)]
+#[deprecated = "the server has no such limit"]
+pub const IN_FLIGHT_PAUSE: Duration = Duration::from_millis(100);
+#[doc(hidden)]
+#[deprecated = "the server has no such limit"]
+pub const IN_FLIGHT_REFUSALS: usize = 16;
+
 /// The configured limits of one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {

@@ -4,6 +4,7 @@ mod access;
 mod access_matrix;
 mod admin;
 mod against_redis;
+mod aliases;
 #[path = "../../kvs-engine/tests/support/before_each.rs"]
 mod before_each;
 mod command_line;
