@@ -1,7 +1,10 @@
 //! Defines the requests that a client sends. In JSON, a request is one line, such as
 //! `{"set":{"key":"k","value":"v"},"id":7}`.
 //!
-//! Invariants: each request has one verb, and only one encoding. The module `decode` has the rules for decoding.
+//! There is one parser: `decode` reads the outer object, `body` the object of the verb, and `options` the values in it.
+//! `fast_path` skips the parser for a plain `get` or `set`.
+//!
+//! Invariant: each request has one verb, and only one encoding.
 
 mod batch_input;
 mod body;
@@ -13,9 +16,10 @@ mod name;
 mod options;
 mod token;
 mod update;
+mod verb;
 mod visitors;
 
-use crate::resp::Pattern;
+use crate::response::Response;
 
 pub use batch_input::BatchInput;
 pub(crate) use body::decode_set;
@@ -23,7 +27,8 @@ pub use id::RequestId;
 pub(crate) use id::write_id;
 pub use name::VerbName;
 pub use token::Token;
-pub use update::{Action, Expected, Expiry, ExpiryCondition, Update};
+pub use update::{Action, Condition, Expected, Expiry, ExpiryCondition, Update};
+pub use verb::{Change, Verb};
 
 /// A request of a client, with the id that the response repeats.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,166 +39,35 @@ pub struct Request {
     pub id: Option<RequestId>,
 }
 
-/// The operation that a client requests. Keys and values are bytes.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Verb {
-    /// Returns `"pong"` after the responses to all earlier requests.
-    Ping,
-    /// Authenticates the client.
-    Auth {
-        /// The token that identifies the client.
-        token: Token,
-    },
-    /// Returns the value of a key, or null.
-    Get {
-        /// The key.
-        key: Vec<u8>,
-    },
-    /// Returns whether a key has a value.
-    Exists {
-        /// The key.
-        key: Vec<u8>,
-    },
-    /// Returns the length of a key's value in bytes, or null.
-    Length {
-        /// The key.
-        key: Vec<u8>,
-    },
-    /// Stores a value, and replaces an older one.
-    Set {
-        /// The key.
-        key: Vec<u8>,
-        /// The value.
-        value: Vec<u8>,
-    },
-    /// Stores a value atomically if the condition holds. In JSON, this is a `set` with `if` or `old`.
-    SetIf {
-        /// The key.
-        key: Vec<u8>,
-        /// The value.
-        value: Vec<u8>,
-        /// The condition.
-        condition: Condition,
-        /// If true, the response is the old value, or null for a missing key. If false, the response is whether the
-        /// value was stored.
-        old: bool,
-    },
-    /// Reads and removes a key atomically. Returns its value, or null if the key does not exist.
-    Take {
-        /// The key.
-        key: Vec<u8>,
-    },
-    /// Removes a key, which must exist.
-    Remove {
-        /// The key.
-        key: Vec<u8>,
-    },
-    /// Applies all changes in order and atomically. After a crash, either all changes are stored or none. If a change
-    /// has a condition, the response says whether the batch was applied.
-    Batch(Vec<Change>),
-    /// Returns one page of the entries whose keys begin with a prefix, in no particular order.
-    Scan {
-        /// The prefix of the keys; empty for all keys.
-        prefix: Vec<u8>,
-        /// The cursor of the previous page; `None` begins the scan.
-        cursor: Option<String>,
-        /// Maximum number of entries, 1 to [`MAX_PAGE_ENTRIES`](crate::limits::MAX_PAGE_ENTRIES); `None` lets the
-        /// server choose.
-        limit: Option<u32>,
-        /// Whether to return the values, too.
-        values: bool,
-        /// Whether cursors are decimal numbers, which Redis clients need. JSON requests can't set this.
-        numbered: bool,
-    },
-    /// Returns the number of keys.
-    Count,
-    /// Removes every key that begins with a prefix.
-    Clear {
-        /// The prefix; empty for all keys.
-        prefix: Vec<u8>,
-    },
-    /// Reads and changes a key atomically. In JSON, this is `add`, `expire`, `ttl`, or a `set` or `rm` with options.
-    Update(Box<Update>),
-    /// Runs data verbs in order and atomically. A verb that fails changes nothing. JSON clients use a conditional
-    /// [`Batch`](Self::Batch) instead.
-    Transaction {
-        /// Keys with their expected state. If a condition fails, nothing is changed, and the response is `false`.
-        conditions: Vec<(Vec<u8>, Expected)>,
-        /// The verbs to run. In an `EXEC`, a script is a nested transaction.
-        verbs: Vec<Verb>,
-        /// True for `EXEC`, which requires that the connection's watched keys are unchanged, and continues after a verb
-        /// fails. False for a script, which stops at the first error.
-        watched: bool,
-    },
-    /// Watches keys for the next transaction of the connection. Only RESP has this.
-    Watch {
-        /// The keys.
-        keys: Vec<Vec<u8>>,
-    },
-    /// Stops watching all keys. Only RESP has this.
-    Unwatch,
-    /// Removes all keys that match a pattern, and returns their number. Only RESP has this.
-    ClearMatching {
-        /// The pattern.
-        pattern: Pattern,
-    },
-    /// Returns all keys that match a pattern. Only RESP has this.
-    Keys {
-        /// The pattern.
-        pattern: Pattern,
-    },
-    /// Returns information about the server.
-    Info {
-        /// The name of one section; `None` for all sections.
-        section: Option<String>,
-    },
-    /// Streams a backup of the store as a sequence of responses.
-    Backup,
-}
-
-/// The condition for storing a value.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Condition {
-    /// Always store the value.
-    Always,
-    /// The key has no value; `"if":"missing"`.
-    Missing,
-    /// The key has a value; `"if":"present"`.
-    Present,
-}
-
-impl From<Condition> for Expected {
-    fn from(condition: Condition) -> Self {
-        match condition {
-            Condition::Always => Self::Anything,
-            Condition::Missing => Self::Missing,
-            Condition::Present => Self::Present,
+impl Request {
+    /// Decodes one line, without its line end.
+    ///
+    /// # Errors
+    /// The error response, with the request's id if the id could be read. The code is `InvalidRequest`, `TooLarge`,
+    /// `UnknownVerb` or `Malformed`. After `Malformed`, the caller must close the connection and add that fact to the
+    /// message.
+    pub fn decode(line: &[u8]) -> Result<Self, Response> {
+        match fast_path::decode(line) {
+            Some(verb) => Ok(Self { verb, id: None }),
+            None => decode::parse(line).map(|(verb, id)| Self { verb, id }),
         }
     }
-}
 
-/// One change of a batch. In a batch, removing a missing key is not an error.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Change {
-    /// Stores a value.
-    Set {
-        /// The key.
-        key: Vec<u8>,
-        /// The value.
-        value: Vec<u8>,
-    },
-    /// Removes a key.
-    Remove {
-        /// The key.
-        key: Vec<u8>,
-    },
-    /// Stores a value that expires, or changes a key on a condition. The action is [`Action::Set`] or
-    /// [`Action::Remove`]. If a condition of a batch does not hold, none of its changes is applied.
-    Update(Box<Update>),
+    /// Appends the request as one line, including the line end. A verb that exists only in RESP is encoded as a request
+    /// that the server refuses.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        encode::write_request(out, &self.verb, self.id.as_ref());
+    }
 }
 
 impl From<Verb> for Request {
     fn from(verb: Verb) -> Self {
         Self { verb, id: None }
+    }
+}
+
+impl From<Update> for Request {
+    fn from(update: Update) -> Self {
+        Verb::from(update).into()
     }
 }

@@ -1,4 +1,4 @@
-//! Decodes requests.
+//! Decodes the outer object of a request, which holds the verb and the id, and the changes of a batch.
 //!
 //! Invariants:
 //! * unknown, missing and repeated fields are refused, also next to an `id`;
@@ -16,9 +16,8 @@ use serde::Deserialize;
 use serde::de::{Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use super::body::{Body, cause_of};
-use super::fast_path;
 use super::visitors::{STRING, Seed, next_name, put, quoted, visit_line};
-use super::{Action, Change, Condition, Expiry, Request, RequestId, Update, Verb, VerbName};
+use super::{Action, Change, Condition, Expiry, RequestId, Update, Verb, VerbName};
 use crate::error_code::ErrorCode;
 use crate::limits::MAX_BATCH_CHANGES;
 use crate::response::{Response, WireError};
@@ -26,41 +25,26 @@ use crate::response::{Response, WireError};
 /// The error for an invalid element of a batch.
 const NO_CHANGE: &str = "a change in a batch is `{\"set\":{..}}` or `{\"rm\":{..}}`";
 
-impl Request {
-    /// Decodes one line, without its line end.
-    ///
-    /// # Errors
-    /// The error response, with the request's id if the id could be read. The code is [`ErrorCode::InvalidRequest`],
-    /// [`ErrorCode::TooLarge`], [`ErrorCode::UnknownVerb`] or [`ErrorCode::Malformed`]. After `Malformed`, the caller
-    /// must close the connection and add that fact to the message.
-    pub fn decode(line: &[u8]) -> Result<Self, Response> {
-        match fast_path::decode(line) {
-            Some(verb) => Ok(Self { verb, id: None }),
-            None => Self::parse(line),
+/// Decodes a line into the verb and the id of a request, or returns the error response.
+pub(super) fn parse(line: &[u8]) -> Result<(Verb, Option<RequestId>), Response> {
+    let envelope =
+        visit_line(line, EnvelopeVisitor { is_change: false }).map_err(|error| error_response(&error, line))?;
+    let Envelope { verb, id, unknown, changes } = envelope;
+    let (code, message) = match (verb, unknown) {
+        (Some(_), None) if changes > MAX_BATCH_CHANGES => {
+            (ErrorCode::TooLarge, format!("batch of {changes} changes is larger than the limit of {MAX_BATCH_CHANGES}"))
         }
-    }
-
-    /// Decodes a line with the JSON parser.
-    pub(super) fn parse(line: &[u8]) -> Result<Self, Response> {
-        let envelope =
-            visit_line(line, EnvelopeVisitor { is_change: false }).map_err(|error| error_response(&error, line))?;
-        let Envelope { verb, id, unknown, changes } = envelope;
-        let (code, message) = match (verb, unknown) {
-            (Some(_), None) if changes > MAX_BATCH_CHANGES => (
-                ErrorCode::TooLarge,
-                format!("batch of {changes} changes is larger than the limit of {MAX_BATCH_CHANGES}"),
-            ),
-            (Some(verb), None) => return Ok(Self { verb, id }),
-            (Some(_), Some(word)) => (ErrorCode::InvalidRequest, format!("unknown field {}", quoted(&word))),
-            (None, Some(word)) => {
-                (ErrorCode::UnknownVerb, format!("unknown verb {}; use one of {}", quoted(&word), verbs()))
-            }
-            (None, None) => (ErrorCode::InvalidRequest, format!("a request has no verb; use one of {}", verbs())),
-        };
-        Err(Response { body: Err(WireError { code, message }), id })
-    }
+        (Some(verb), None) => return Ok((verb, id)),
+        (Some(_), Some(word)) => (ErrorCode::InvalidRequest, format!("unknown field {}", quoted(&word))),
+        (None, Some(word)) => {
+            (ErrorCode::UnknownVerb, format!("unknown verb {}; use one of {}", quoted(&word), verbs()))
+        }
+        (None, None) => (ErrorCode::InvalidRequest, format!("a request has no verb; use one of {}", verbs())),
+    };
+    Err(Response { body: Err(WireError { code, message }), id })
 }
 
+// This block is apart from its type, because the parser depends on the type.
 impl Change {
     /// Decodes a single change on a line, in the format of a batch.
     ///
@@ -68,8 +52,8 @@ impl Change {
     /// The mistake in the line.
     pub fn decode(line: &[u8]) -> Result<Self, String> {
         let no_change = || "want {\"set\":{\"key\":\"..\",\"value\":\"..\"}} or {\"rm\":{\"key\":\"..\"}}".to_owned();
-        match Request::decode(line) {
-            Ok(Request { verb, id: None }) => Self::of(verb).ok_or_else(no_change),
+        match parse(line) {
+            Ok((verb, None)) => Self::of(verb).ok_or_else(no_change),
             // For an unknown verb, the list of all verbs would mislead, because most verbs are not changes.
             Ok(_) | Err(Response { body: Err(WireError { code: ErrorCode::UnknownVerb, .. }), .. }) => Err(no_change()),
             Err(response) => Err(response.body.err().map_or_else(String::new, |error| error.message)),

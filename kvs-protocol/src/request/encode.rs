@@ -1,113 +1,95 @@
 //! Encodes requests as lines of JSON.
 
-use super::{Action, Change, Condition, Expected, Expiry, Request, Update, Verb, VerbName, write_id};
+use super::{Action, Change, Condition, Expected, Expiry, RequestId, Update, Verb, VerbName, write_id};
 use crate::text;
 
 /// The verb of a request that has no JSON form. The server refuses it as unknown.
 const NOT_IN_JSON: &str = "resp";
 
-impl Request {
-    /// Appends the request as one line, including the line end. A verb that exists only in RESP is encoded as a request
-    /// that the server refuses.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        if let Verb::Batch(changes) = &self.verb {
-            out.extend_from_slice(b"{\"batch\":[");
-            for (position, change) in changes.iter().enumerate() {
-                if position > 0 {
-                    out.push(b',');
-                }
-                change.encode(out);
-                out.extend_from_slice(b"}}");
-            }
-            out.push(b']');
-        } else {
-            self.verb.encode(out);
-            out.push(b'}');
-        }
-        write_id(out, self.id.as_ref());
-        out.extend_from_slice(b"}\n");
-    }
+/// Appends a request as one line, including the line end.
+pub(super) fn write_request(out: &mut Vec<u8>, verb: &Verb, id: Option<&RequestId>) {
+    write_verb(out, verb);
+    out.push(if matches!(verb, Verb::Batch(_)) { b']' } else { b'}' });
+    write_id(out, id);
+    out.extend_from_slice(b"}\n");
 }
 
-impl Change {
-    /// Appends the change as JSON, without the two closing braces.
-    fn encode(&self, out: &mut Vec<u8>) {
-        match self {
-            Self::Set { key, value } => write_set(out, key, value),
-            Self::Remove { key } => write_first_field(out, VerbName::Remove, "key", key),
-            Self::Update(update) => update.encode(out),
+/// Appends `{"verb":{"field":..`, or `{"batch":[..`, without the closing characters.
+fn write_verb(out: &mut Vec<u8>, verb: &Verb) {
+    let name = verb.name();
+    match verb {
+        Verb::Ping | Verb::Count | Verb::Backup | Verb::Info { section: None } => write_name(out, name.as_str()),
+        Verb::Transaction { .. } | Verb::Watch { .. } | Verb::Unwatch => write_name(out, NOT_IN_JSON),
+        Verb::Keys { .. } | Verb::ClearMatching { .. } => write_name(out, NOT_IN_JSON),
+        Verb::Info { section: Some(section) } => write_first_field(out, name, "section", section.as_bytes()),
+        Verb::Auth { token } => write_first_field(out, name, "token", token.as_bytes()),
+        Verb::Clear { prefix } if prefix.is_empty() => write_name(out, name.as_str()),
+        Verb::Clear { prefix } => write_first_field(out, name, "prefix", prefix),
+        Verb::Get { key } | Verb::Exists { key } | Verb::Length { key } | Verb::Take { key } | Verb::Remove { key } => {
+            write_first_field(out, name, "key", key);
         }
-    }
-}
-
-impl Verb {
-    /// Appends the verb as `{"verb":{"field":..`, without the two closing braces. [`Request::encode`] handles batches,
-    /// which have an array instead of the inner object.
-    fn encode(&self, out: &mut Vec<u8>) {
-        let name = self.name();
-        match self {
-            Self::Ping | Self::Count | Self::Backup | Self::Batch(_) | Self::Info { section: None } => {
-                write_verb(out, name.as_str());
+        Verb::Batch(changes) => write_batch(out, changes),
+        Verb::Update(update) => write_update(out, update),
+        Verb::Set { key, value } => write_set(out, key, value),
+        Verb::SetIf { key, value, condition, old } => {
+            write_set(out, key, value);
+            write_condition(out, &(*condition).into());
+            // A set with neither `if` nor `old` would be decoded as a plain set, whose response is null.
+            if *old || *condition == Condition::Always {
+                out.extend_from_slice(if *old { b",\"old\":true" } else { b",\"old\":false" });
             }
-            Self::Transaction { .. } | Self::Watch { .. } | Self::Unwatch => write_verb(out, NOT_IN_JSON),
-            Self::Keys { .. } | Self::ClearMatching { .. } => write_verb(out, NOT_IN_JSON),
-            Self::Info { section: Some(section) } => write_first_field(out, name, "section", section.as_bytes()),
-            Self::Auth { token } => write_first_field(out, name, "token", token.as_bytes()),
-            Self::Clear { prefix } if prefix.is_empty() => write_verb(out, name.as_str()),
-            Self::Clear { prefix } => write_first_field(out, name, "prefix", prefix),
-            Self::Get { key }
-            | Self::Exists { key }
-            | Self::Length { key }
-            | Self::Take { key }
-            | Self::Remove { key } => write_first_field(out, name, "key", key),
-            Self::Update(update) => update.encode(out),
-            Self::Set { key, value } => write_set(out, key, value),
-            Self::SetIf { key, value, condition, old } => {
-                write_set(out, key, value);
-                write_condition(out, &(*condition).into());
-                // A set with neither `if` nor `old` would be decoded as a plain set, whose response is null.
-                if *old || *condition == Condition::Always {
-                    out.extend_from_slice(if *old { b",\"old\":true" } else { b",\"old\":false" });
-                }
+        }
+        Verb::Scan { prefix, cursor, limit, values, numbered: _ } => {
+            write_first_field(out, name, "prefix", prefix);
+            if let Some(cursor) = cursor {
+                out.extend_from_slice(b",\"cursor\":");
+                text::write_string(out, cursor);
             }
-            Self::Scan { prefix, cursor, limit, values, numbered: _ } => {
-                write_first_field(out, name, "prefix", prefix);
-                if let Some(cursor) = cursor {
-                    out.extend_from_slice(b",\"cursor\":");
-                    text::write_string(out, cursor);
-                }
-                if let Some(limit) = limit {
-                    out.extend_from_slice(format!(",\"limit\":{limit}").as_bytes());
-                }
-                if !values {
-                    out.extend_from_slice(b",\"values\":false");
-                }
+            if let Some(limit) = limit {
+                out.extend_from_slice(format!(",\"limit\":{limit}").as_bytes());
+            }
+            if !values {
+                out.extend_from_slice(b",\"values\":false");
             }
         }
     }
 }
 
-impl Update {
-    /// Appends the update as JSON, without the two closing braces.
-    fn encode(&self, out: &mut Vec<u8>) {
-        let Self { key, condition, action } = self;
-        match action {
-            Action::Set { value, .. } => write_set(out, key, value),
-            Action::AddDecimal { .. } | Action::Append { .. } => return write_verb(out, NOT_IN_JSON),
-            _ => write_first_field(out, self.name(), "key", key),
+/// Appends `{"batch":[` and the changes.
+fn write_batch(out: &mut Vec<u8>, changes: &[Change]) {
+    out.extend_from_slice(b"{\"batch\":[");
+    for (position, change) in changes.iter().enumerate() {
+        if position > 0 {
+            out.push(b',');
         }
-        write_condition(out, condition);
-        match action {
-            Action::Add { by } => out.extend_from_slice(format!(",\"by\":{by}").as_bytes()),
-            Action::Expire { expiry: Expiry::Never, .. } => out.extend_from_slice(b",\"ttlMs\":null"),
-            Action::Set { expiry, .. } | Action::Expire { expiry, .. } => write_expiry(out, *expiry),
-            _ => {}
+        match change {
+            Change::Set { key, value } => write_set(out, key, value),
+            Change::Remove { key } => write_first_field(out, VerbName::Remove, "key", key),
+            Change::Update(update) => write_update(out, update),
         }
+        out.extend_from_slice(b"}}");
+    }
+}
+
+/// Appends an update, without the two closing braces.
+fn write_update(out: &mut Vec<u8>, update: &Update) {
+    let Update { key, condition, action } = update;
+    match action {
+        Action::Set { value, .. } => write_set(out, key, value),
+        Action::AddDecimal { .. } | Action::Append { .. } => return write_name(out, NOT_IN_JSON),
+        _ => write_first_field(out, update.name(), "key", key),
+    }
+    write_condition(out, condition);
+    match action {
+        Action::Add { by } => out.extend_from_slice(format!(",\"by\":{by}").as_bytes()),
+        Action::Expire { expiry: Expiry::Never, .. } => out.extend_from_slice(b",\"ttlMs\":null"),
+        Action::Set { expiry, .. } | Action::Expire { expiry, .. } => write_expiry(out, *expiry),
+        _ => {}
     }
 }
 
 /// Appends `{"verb":{`.
-fn write_verb(out: &mut Vec<u8>, verb: &str) {
+fn write_name(out: &mut Vec<u8>, verb: &str) {
     out.extend_from_slice(b"{\"");
     out.extend_from_slice(verb.as_bytes());
     out.extend_from_slice(b"\":{");
@@ -115,7 +97,7 @@ fn write_verb(out: &mut Vec<u8>, verb: &str) {
 
 /// Appends `{"verb":{"field":..`.
 fn write_first_field(out: &mut Vec<u8>, verb: VerbName, field: &str, bytes: &[u8]) {
-    write_verb(out, verb.as_str());
+    write_name(out, verb.as_str());
     text::write_field(out, field, bytes);
 }
 

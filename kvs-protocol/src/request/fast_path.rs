@@ -24,7 +24,7 @@ pub(super) fn decode(line: &[u8]) -> Option<Verb> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Request;
+    use crate::request::decode::parse;
 
     #[test]
     fn only_plain_gets_and_sets_take_the_fast_path() {
@@ -78,7 +78,7 @@ mod tests {
             for line in [text, get, set] {
                 if let Some(verb) = decode(line.as_bytes()) {
                     decoded += 1;
-                    assert_eq!(Request::parse(line.as_bytes()), Ok(Request { verb, id: None }), "{line}");
+                    assert_eq!(parse(line.as_bytes()), Ok((verb, None)), "{line}");
                 }
             }
         }

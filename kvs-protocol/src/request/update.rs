@@ -1,5 +1,7 @@
 //! Defines updates, which read and change one key atomically. Counters, expiry, compare-and-set and locks use updates.
 
+use super::name::VerbName;
+
 /// Changes a key if the condition holds, in one atomic step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Update {
@@ -9,6 +11,19 @@ pub struct Update {
     pub condition: Expected,
     /// The change to apply.
     pub action: Action,
+}
+
+impl Update {
+    /// The name of the JSON verb with the same access rules.
+    pub(super) const fn name(&self) -> VerbName {
+        match self.action {
+            Action::Set { .. } => VerbName::Set,
+            Action::Remove => VerbName::Remove,
+            Action::Add { .. } | Action::AddDecimal { .. } | Action::Append { .. } => VerbName::Add,
+            Action::Expire { .. } => VerbName::Expire,
+            Action::ReadExpiry => VerbName::Ttl,
+        }
+    }
 }
 
 /// The state that a key must have for a request to take effect.
@@ -22,6 +37,27 @@ pub enum Expected {
     Present,
     /// This value; `"if":{"is":"value"}`.
     Value(Vec<u8>),
+}
+
+/// The condition of [`Verb::SetIf`](super::Verb::SetIf).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Condition {
+    /// Always store the value.
+    Always,
+    /// The key has no value; `"if":"missing"`.
+    Missing,
+    /// The key has a value; `"if":"present"`.
+    Present,
+}
+
+impl From<Condition> for Expected {
+    fn from(condition: Condition) -> Self {
+        match condition {
+            Condition::Always => Self::Anything,
+            Condition::Missing => Self::Missing,
+            Condition::Present => Self::Present,
+        }
+    }
 }
 
 /// The change that an update applies to a key.
@@ -97,16 +133,4 @@ pub enum ExpiryCondition {
     Earlier,
     /// The key expires, and the new expiry is earlier.
     PresentAndEarlier,
-}
-
-impl From<Update> for super::Verb {
-    fn from(update: Update) -> Self {
-        Self::Update(Box::new(update))
-    }
-}
-
-impl From<Update> for super::Request {
-    fn from(update: Update) -> Self {
-        super::Verb::from(update).into()
-    }
 }
