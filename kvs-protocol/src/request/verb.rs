@@ -2,7 +2,7 @@
 
 use super::name::VerbName;
 use super::token::Token;
-use super::update::{Condition, Update};
+use super::update::{Condition, Expected, Update};
 use crate::resp::Pattern;
 
 /// The operation that a client requests. Keys and values are bytes.
