@@ -29,7 +29,7 @@ impl Checksums {
     /// The text of the checksum file, for a backup whose directory has this name.
     #[must_use]
     pub fn to_text(&self, directory: &str) -> String {
-        self.0.iter().map(|(name, sum)| format!("{sum}  {directory}/{name}\n")).collect()
+        self.0.iter().map(|(name, checksum)| format!("{checksum}  {directory}/{name}\n")).collect()
     }
 
     /// Parses the text of a checksum file. The name of the directory is ignored, because a backup may have been moved.
@@ -37,17 +37,17 @@ impl Checksums {
     /// # Errors
     /// The number of the first invalid line.
     pub fn parse(text: &str) -> Result<Self, usize> {
-        let mut sums = BTreeMap::new();
+        let mut checksums = BTreeMap::new();
         for (number, line) in text.lines().enumerate() {
-            let parsed = line.split_once("  ").and_then(|(sum, path)| Some((sum, path.rsplit_once('/')?.1)));
+            let parsed = line.split_once("  ").and_then(|(checksum, path)| Some((checksum, path.rsplit_once('/')?.1)));
             match parsed {
-                Some((sum, name)) if is_sha256(sum) && !name.is_empty() && !sums.contains_key(name) => {
-                    sums.insert(name.to_owned(), sum.to_owned());
+                Some((checksum, name)) if is_sha256(checksum) && !name.is_empty() && !checksums.contains_key(name) => {
+                    checksums.insert(name.to_owned(), checksum.to_owned());
                 }
                 _ => return Err(number + 1),
             }
         }
-        Ok(Self(sums))
+        Ok(Self(checksums))
     }
 }
 
@@ -85,10 +85,10 @@ mod tests {
     #[test]
     fn checksums_round_trip_and_invalid_lines_are_refused() {
         let (one, two) = ("0".repeat(64), "9f".repeat(32));
-        let sums = Checksums([("MANIFEST".to_owned(), one.clone()), ("1.log".to_owned(), two.clone())].into());
-        let text = sums.to_text("monday");
+        let checksums = Checksums([("MANIFEST".to_owned(), one.clone()), ("1.log".to_owned(), two.clone())].into());
+        let text = checksums.to_text("monday");
         assert_eq!(text, format!("{two}  monday/1.log\n{one}  monday/MANIFEST\n"));
-        assert_eq!(Checksums::parse(&text), Ok(sums));
+        assert_eq!(Checksums::parse(&text), Ok(checksums));
         assert_eq!(Checksums::parse(""), Ok(Checksums::default()));
         for wrong in [
             "x".to_owned(),

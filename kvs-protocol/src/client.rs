@@ -29,7 +29,7 @@ pub enum ClientError {
     #[error("the connection failed: {0}")]
     Io(#[from] io::Error),
     /// The server closed the connection before it responded. It may or may not have applied the request.
-    #[error("the server closed the connection before it answered")]
+    #[error("the server closed the connection before it responded")]
     ConnectionClosed,
     /// The response is invalid: the server is not Aryavarth KVS, or has an incompatible version.
     #[error("the peer is not an Aryavarth KVS server: {0}")]

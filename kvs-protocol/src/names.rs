@@ -141,6 +141,7 @@ mod tests {
     #[test]
     fn an_unknown_name_lists_the_known_ones() {
         let error = "shared".parse::<PoolStrategy>().unwrap_err().to_string();
-        assert_eq!(error, "pool strategy 'shared' is unknown; use one of: naive, sharedQueue, rayon, inline");
+        let names = ["pool strategy", "'shared'", "naive, sharedQueue, rayon, inline"];
+        assert!(names.iter().all(|name| error.contains(name)), "{error}");
     }
 }

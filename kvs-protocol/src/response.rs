@@ -176,7 +176,7 @@ impl TryFrom<Fields> for Response {
 
     fn try_from(fields: Fields) -> Result<Self, &'static str> {
         let body = match fields {
-            Fields { ok: Some(answer), ok64: None, error: None, .. } => Ok(answer),
+            Fields { ok: Some(result), ok64: None, error: None, .. } => Ok(result),
             Fields { ok: None, ok64: Some(Base64(bytes)), error: None, .. } => Ok(Answer::Bytes(bytes)),
             Fields { ok: None, ok64: None, error: Some(error), .. } => Err(error),
             _ => return Err("a response has exactly one of `ok`, `ok64` and `error`"),
@@ -200,7 +200,7 @@ struct ObjectFields {
 }
 
 impl ObjectFields {
-    fn into_answer(self) -> serde_json::Result<Answer> {
+    fn into_result(self) -> serde_json::Result<Answer> {
         let no_others = self.others.is_empty();
         Ok(match (self.entries, self.cursor, self.file, self.data64, self.end) {
             (Some(entries), cursor, ..) => Answer::Page(Page { entries, cursor }),
@@ -242,7 +242,7 @@ impl<'de> Deserialize<'de> for Answer {
             }
 
             fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Answer, A::Error> {
-                ObjectFields::deserialize(MapAccessDeserializer::new(map))?.into_answer().map_err(A::Error::custom)
+                ObjectFields::deserialize(MapAccessDeserializer::new(map))?.into_result().map_err(A::Error::custom)
             }
 
             fn visit_str<E: Error>(self, text: &str) -> Result<Answer, E> {

@@ -85,7 +85,7 @@ async fn the_response_to_a_cancelled_call_never_reaches_the_next_call() {
     let mut client = Client::new(ours);
     tokio::select! {
         biased;
-        answer = client.get("first") => panic!("a response before the server sent one: {answer:?}"),
+        value = client.get("first") => panic!("a response before the server sent one: {value:?}"),
         () = tokio::task::yield_now() => {}
     }
     theirs.write_all(b"{\"ok\":\"first\"}\n").await.unwrap();

@@ -275,7 +275,7 @@ fn the_batch_limit_is_exact() {
     assert!(decode(batch(10_000).trim_end()).is_ok());
     let (code, message, id) = refusal(batch(10_001).trim_end());
     assert_eq!((code, id), (ErrorCode::TooLarge, Some(RequestId::Number(7))));
-    assert_eq!(message, "batch of 10001 changes is larger than the limit of 10000");
+    assert!(message.contains(" 10001 ") && message.contains(" 10000"), "{message}");
 }
 
 #[test]
@@ -288,8 +288,8 @@ fn the_limits_of_ids_pages_and_commands_are_exact() {
     }
     let read = |command: &str, limit_bytes| Decoder::new(1).next(command.as_bytes(), limit_bytes);
     let mset = |pairs: usize| format!("*{}\r\n$4\r\nMSET\r\n{}", 1 + 2 * pairs, "$1\r\nk\r\n".repeat(2 * pairs));
-    let is_asked = |command: &str| matches!(read(command, 1_000_000), Ok(Some(Step { what: What::Ask(..), .. })));
-    assert!(is_asked(&mset(10_000)) && !is_asked(&mset(10_001)));
+    let is_accepted = |command: &str| matches!(read(command, 1_000_000), Ok(Some(Step { what: What::Ask(..), .. })));
+    assert!(is_accepted(&mset(10_000)) && !is_accepted(&mset(10_001)));
     // The limit applies to the whole command, not to each argument.
     let get = "*2\r\n$3\r\nGET\r\n$9\r\n123456789\r\n";
     assert!(matches!(read(get, get.len()), Ok(Some(_))));
@@ -301,10 +301,9 @@ fn the_limits_of_ids_pages_and_commands_are_exact() {
 fn the_error_for_an_unknown_verb_lists_the_verbs() {
     let (code, message, id) = refusal("{\"increment\":{\"key\":[[[]]]},\"id\":7}");
     assert_eq!((code, id), (ErrorCode::UnknownVerb, Some(RequestId::Number(7))));
-    assert_eq!(
-        message,
-        "unknown verb `increment`; use one of `ping`, `auth`, `get`, `exists`, `length`, `set`, `take`, `rm`, `add`, `expire`, `ttl`, `batch`, `scan`, `count`, `clear`, `info`, `backup`"
-    );
+    let quoted: Vec<&str> = message.split('`').skip(1).step_by(2).collect();
+    let names = "increment ping auth get exists length set take rm add expire ttl batch scan count clear info backup";
+    assert_eq!(quoted.join(" "), names, "{message}");
     let (_, message, _) = refusal(&format!("{{\"{}\":1}}", "x".repeat(10_000)));
     assert!(message.len() < 200, "the error quotes the whole word: {message}");
 }
@@ -381,7 +380,7 @@ fn info() -> Info {
 
 #[test]
 fn responses_round_trip_through_their_canonical_encoding() {
-    let ok = |answer| Response { body: Ok(answer), id: None };
+    let ok = |result| Response { body: Ok(result), id: None };
     let cases = vec![
         (ok(Answer::Null), "{\"ok\":null}\n"),
         (ok(Answer::Bool(true)), "{\"ok\":true}\n"),

@@ -210,7 +210,7 @@ mod tests {
 
     #[test]
     fn requests_and_formats_stay_small() {
-        assert!(size_of::<Verb>() <= 64 && size_of::<Reply>() <= 40, "a copy of them is made for each request");
+        assert!(size_of::<Verb>() <= 64 && size_of::<Reply>() <= 40, "each request copies both");
     }
 
     #[test]

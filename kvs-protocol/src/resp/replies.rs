@@ -48,14 +48,14 @@ impl Replies {
         match (reply, body) {
             (Reply::Tally { is_last }, body) => self.count(is_last, body, out),
             (Reply::Nothing, _) => {}
-            (Reply::Steps(steps), Ok(answer)) => self.steps(*steps, answer, out),
+            (Reply::Steps(steps), Ok(result)) => self.steps(*steps, result, out),
             (Reply::Expiry(_), Err(WireError { code: ErrorCode::KeyNotFound, .. })) => write_integer(out, -2),
             (Reply::Element { of }, body) => self.element(of, body, out),
             (Reply::Authenticated | Reply::Greeting { has_token: true, .. }, Err(error)) => {
                 write_auth_error(out, &error)
             }
             (_, Err(error)) => write_error(out, &error),
-            (Reply::Value, Ok(answer)) => self.write_value(out, &answer),
+            (Reply::Value, Ok(result)) => self.write_value(out, &result),
             (Reply::Word(word), Ok(_)) => write_word(out, word),
             (Reply::Authenticated, Ok(_)) => write_word(out, "OK"),
             (Reply::Raw(raw), Ok(_)) => self.version.write_resp3(out, &raw),
@@ -90,11 +90,11 @@ impl Replies {
             (Reply::Number | Reply::Size, Ok(Answer::Bytes(value))) => write_integer(out, value.len()),
             (Reply::Number, Ok(_)) => write_integer(out, 0),
             (Reply::Found, Ok(Answer::Bool(false))) => self.version.write_null(out),
-            (Reply::Either(yes, no), Ok(answer)) => {
-                let text = if answer == Answer::Bool(true) { yes } else { no };
+            (Reply::Either(yes, no), Ok(result)) => {
+                let text = if result == Answer::Bool(true) { yes } else { no };
                 self.version.write_resp3(out, text.as_bytes());
             }
-            (Reply::Range(first, last), Ok(answer)) => write_bulk(out, part(&answer, first, last)),
+            (Reply::Range(first, last), Ok(result)) => write_bulk(out, part(&result, first, last)),
             (Reply::Expiry(clock), Ok(Answer::Expiry(Some(time)))) => write_integer(out, clock.number(time)),
             // A missing key.
             (Reply::Expiry(_), Ok(Answer::Bool(false))) => write_integer(out, -2),
@@ -106,7 +106,7 @@ impl Replies {
                 let key = page.entries.iter().min_by_key(|entry| RandomState::new().hash_one(&entry.key));
                 self.encode_value(key.map(|entry| &entry.key[..]), out);
             }
-            (Reply::Local(reply), Ok(answer)) => self.encode(*reply, Ok(answer), out),
+            (Reply::Local(reply), Ok(result)) => self.encode(*reply, Ok(result), out),
             (Reply::Aborted, Ok(_)) => {
                 write_error_line(out, "EXECABORT", "Transaction discarded because of previous errors.");
             }
@@ -119,7 +119,7 @@ impl Replies {
                 write_bulk(out, info_text(&info, &sections).as_bytes())
             }
             (Reply::Keyspace, Ok(Answer::Number(keys))) => write_bulk(out, keyspace(keys).as_bytes()),
-            (_, Ok(answer)) => self.write_value(out, &answer),
+            (_, Ok(result)) => self.write_value(out, &result),
         }
     }
 
@@ -132,8 +132,8 @@ impl Replies {
     }
 
     /// Writes the results of a transaction, each in its own format.
-    fn steps(&mut self, steps: Steps, answer: Answer, out: &mut Vec<u8>) {
-        let Answer::All(answers) = answer else {
+    fn steps(&mut self, steps: Steps, result: Answer, out: &mut Vec<u8>) {
+        let Answer::All(results) = result else {
             return match (steps.length, self.version) {
                 (Some(_), Version::Two) => out.extend_from_slice(b"*-1\r\n"),
                 (Some(_), Version::Three) => self.version.write_null(out),
@@ -141,8 +141,8 @@ impl Replies {
             };
         };
         let wanted = steps.parts.iter().filter(|part| !matches!(part, Reply::Local(_))).count();
-        if let Some(Err(error)) = answers.last()
-            && answers.len() < wanted
+        if let Some(Err(error)) = results.last()
+            && results.len() < wanted
         {
             // A script stopped at an error.
             return write_error(out, error);
@@ -150,10 +150,10 @@ impl Replies {
         if let Some(length) = steps.length {
             write_array(out, length);
         }
-        let mut answers = answers.into_iter();
+        let mut results = results.into_iter();
         for part in steps.parts {
-            let answer = if matches!(part, Reply::Local(_)) { None } else { answers.next() };
-            self.encode(part, answer.unwrap_or(Ok(Answer::Null)), out);
+            let result = if matches!(part, Reply::Local(_)) { None } else { results.next() };
+            self.encode(part, result.unwrap_or(Ok(Answer::Null)), out);
         }
     }
 
@@ -170,14 +170,14 @@ impl Replies {
             return;
         }
         match body {
-            Ok(answer) => self.write_value(out, &answer),
+            Ok(result) => self.write_value(out, &result),
             Err(error) => write_error(out, &error),
         }
     }
 
     /// Writes a value as `$..`, or nil.
-    fn write_value(&self, out: &mut Vec<u8>, answer: &Answer) {
-        match answer {
+    fn write_value(&self, out: &mut Vec<u8>, result: &Answer) {
+        match result {
             Answer::Bytes(bytes) => self.encode_value(Some(bytes), out),
             Answer::Number(number) => write_integer(out, *number),
             Answer::Bool(truth) => write_integer(out, u64::from(*truth)),
@@ -203,8 +203,8 @@ impl Replies {
 }
 
 /// Returns the part of a value that GETRANGE selects with `first` and `last`.
-fn part(answer: &Answer, first: i64, last: i64) -> &[u8] {
-    let Answer::Bytes(value) = answer else { return &[] };
+fn part(result: &Answer, first: i64, last: i64) -> &[u8] {
+    let Answer::Bytes(value) = result else { return &[] };
     let length = i64::try_from(value.len()).unwrap_or(i64::MAX);
     let position = |position: i64| if position < 0 { (length.saturating_add(position)).max(0) } else { position };
     if first < 0 && last < 0 && first > last {
@@ -347,6 +347,10 @@ mod tests {
             (element(Some(2)), Ok(Answer::Null)),
             (element(None), refused()),
         ];
-        assert_eq!(encoded(replies), format!("{NOAUTH}*2\r\n$-1\r\n{NOAUTH}"), "one for all, or one for each");
+        assert_eq!(
+            encoded(replies),
+            format!("{NOAUTH}*2\r\n$-1\r\n{NOAUTH}"),
+            "only a refused first element replaces the array"
+        );
     }
 }
