@@ -22,7 +22,7 @@ pub use page::{Entry, Page};
 
 use crate::error_code::ErrorCode;
 use crate::request::{RequestId, write_id};
-use crate::text::{self, Base64};
+use crate::text::{self, Base64, write_serialized};
 
 /// The response to a request.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -113,27 +113,18 @@ impl Response {
             Ok(Answer::Bool(true) | Answer::All(_)) => out.extend_from_slice(b"{\"ok\":true"),
             Ok(Answer::Bool(false)) => out.extend_from_slice(b"{\"ok\":false"),
             Ok(Answer::Bytes(bytes)) => write_value(out, Some(bytes)),
-            Ok(Answer::Number(number)) => write_number(out, number),
-            Ok(Answer::Expiry(Some(TimeLeft { left_ms, .. }))) => write_number(out, left_ms),
+            Ok(Answer::Number(number)) => write_serialized(out, "ok", number),
+            Ok(Answer::Expiry(Some(TimeLeft { left_ms, .. }))) => write_serialized(out, "ok", left_ms),
             Ok(Answer::Page(page)) => {
                 out.extend_from_slice(b"{\"ok\":");
                 page.encode(out);
             }
-            Ok(Answer::Info(info)) => {
-                out.extend_from_slice(b"{\"ok\":");
-                serde_json::to_writer(&mut *out, info).expect("text and numbers always have a JSON form");
-            }
+            Ok(Answer::Info(info)) => write_serialized(out, "ok", info),
             Ok(Answer::Part(part)) => {
                 out.extend_from_slice(b"{\"ok\":");
                 part.encode(out);
             }
-            Err(WireError { code, message }) => {
-                out.extend_from_slice(b"{\"error\":{\"code\":\"");
-                out.extend_from_slice(code.as_str().as_bytes());
-                out.extend_from_slice(b"\",\"message\":");
-                text::write_string(out, message);
-                out.push(b'}');
-            }
+            Err(error) => write_serialized(out, "error", error),
         }
         write_id(out, self.id.as_ref());
         out.extend_from_slice(b"}\n");
@@ -149,11 +140,6 @@ fn write_value(out: &mut Vec<u8>, value: Option<&[u8]>) {
             text::write_field(out, "ok", bytes);
         }
     }
-}
-
-/// Appends a response with a number, without the closing brace.
-fn write_number(out: &mut Vec<u8>, number: impl fmt::Display) {
-    out.extend_from_slice(format!("{{\"ok\":{number}").as_bytes());
 }
 
 /// The JSON fields of a response. Unknown fields are ignored.
@@ -247,10 +233,6 @@ impl<'de> Deserialize<'de> for Answer {
 
             fn visit_str<E: Error>(self, text: &str) -> Result<Answer, E> {
                 Ok(Answer::Bytes(text.as_bytes().to_vec()))
-            }
-
-            fn visit_string<E: Error>(self, text: String) -> Result<Answer, E> {
-                Ok(Answer::Bytes(text.into_bytes()))
             }
         }
         deserializer.deserialize_any(Any)

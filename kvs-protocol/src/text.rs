@@ -7,6 +7,7 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use serde::Serialize;
 use serde::de::{Deserialize, Deserializer, Error, Visitor};
 
 /// Bytes that arrive as base64 (RFC 4648 section 4, with padding).
@@ -53,6 +54,12 @@ pub fn write_field(out: &mut Vec<u8>, name: &str, bytes: &[u8]) {
         out.extend_from_slice(b"64\":");
         write_base64(out, bytes);
     }
+}
+
+/// Appends `{"name":` and a value, without the closing brace.
+pub(crate) fn write_serialized(out: &mut Vec<u8>, name: &str, value: &impl Serialize) {
+    out.extend(["{\"", name, "\":"].into_iter().flat_map(str::bytes));
+    serde_json::to_writer(out, value).expect("text and numbers always have a JSON form");
 }
 
 /// Appends bytes as a JSON string in base64.

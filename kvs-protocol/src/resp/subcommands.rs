@@ -62,7 +62,7 @@ impl Subcommands {
             return What::Refuse(invalid(format!("wrong number of arguments for '{command}|{name}' command")));
         }
         let error = format!("unknown subcommand '{}'. Try {} HELP.", quoted(subcommand), command.to_ascii_uppercase());
-        match unsupported::find_subcommand(command, subcommand) {
+        match unsupported::find_subcommand(&format!("{command} {}", quoted(subcommand))) {
             Some((name, advice)) => What::Unsupported(Missing::command(name), invalid(format!("{error} {advice}"))),
             None => What::Refuse(invalid(error)),
         }

@@ -29,8 +29,11 @@ impl Missing {
     }
 }
 
+/// Names of commands, and the alternative to them.
+type Row = (&'static str, &'static str);
+
 /// Names in lower case, separated by spaces, and the alternative.
-const GROUPS: &[(&str, &str)] = &[
+const GROUPS: &[Row] = &[
     (
         "hset hget hgetall hmset hmget hdel hexists hincrby hincrbyfloat hkeys hlen hscan hsetnx hstrlen hvals hrandfield \
          hexpire hpexpire httl hpttl hpersist",
@@ -97,7 +100,7 @@ const GROUPS: &[(&str, &str)] = &[
 ];
 
 /// Unsupported subcommands of supported commands, separated by commas, and the alternative.
-const SUBCOMMANDS: &[(&str, &str)] = &[
+const SUBCOMMANDS: &[Row] = &[
     (
         "client caching,client getredir,client tracking,client trackinginfo",
         "The server does not report changed keys: let cached values expire soon.",
@@ -113,23 +116,19 @@ const SUBCOMMANDS: &[(&str, &str)] = &[
     ("script debug,script kill", "The server runs only known scripts, which end at once."),
 ];
 
-/// Finds a subcommand of `command`, ignoring case. Returns the full name, such as `client kill`, and the alternative.
-pub(super) fn find_subcommand(command: &str, name: &[u8]) -> Option<(&'static str, &'static str)> {
-    SUBCOMMANDS.iter().find_map(|(names, alternative)| {
-        let found = names.split(',').find(|known| {
-            let known = known.strip_prefix(command).and_then(|known| known.strip_prefix(' '));
-            known.is_some_and(|known| name.eq_ignore_ascii_case(known.as_bytes()))
-        });
-        found.map(|found| (found, *alternative))
-    })
+/// Finds a command by its name in upper or lower case. Returns its name and the alternative.
+pub(super) fn find(name: &[u8]) -> Option<Row> {
+    find_in(GROUPS, ' ', name)
 }
 
-/// Finds a command by its name in upper or lower case. Returns its name and the alternative.
-pub(super) fn find(name: &[u8]) -> Option<(&'static str, &'static str)> {
-    GROUPS.iter().find_map(|(names, alternative)| {
-        let found = names.split_ascii_whitespace().find(|known| name.eq_ignore_ascii_case(known.as_bytes()));
-        found.map(|found| (found, *alternative))
-    })
+/// Like [`find`], for a command with its subcommand, such as `client kill`.
+pub(super) fn find_subcommand(name: &str) -> Option<Row> {
+    find_in(SUBCOMMANDS, ',', name.as_bytes())
+}
+
+fn find_in(table: &[Row], separator: char, name: &[u8]) -> Option<Row> {
+    let mut rows = table.iter().flat_map(|(names, advice)| names.split(separator).map(|known| (known, *advice)));
+    rows.find(|(known, _)| name.eq_ignore_ascii_case(known.as_bytes()))
 }
 
 #[cfg(test)]

@@ -36,18 +36,12 @@ impl BackupPart {
     /// Appends the object.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         match self {
-            Self::File(name) => {
-                out.extend_from_slice(b"{\"file\":");
-                text::write_string(out, name);
-            }
+            Self::File(name) => text::write_serialized(out, "file", name),
             Self::Data(bytes) => {
                 out.extend_from_slice(b"{\"data64\":");
                 text::write_base64(out, bytes);
             }
-            Self::End(end) => {
-                out.extend_from_slice(b"{\"end\":");
-                serde_json::to_writer(&mut *out, end).expect("numbers always have a JSON form");
-            }
+            Self::End(end) => text::write_serialized(out, "end", end),
         }
         out.push(b'}');
     }
