@@ -1,7 +1,7 @@
 //! Classifies requests by whether they can be retried safely, and provides the advice for a request that got no
 //! response.
 
-use kvs_protocol::{Action, Change, Expected, Update, Verb};
+use kvs_protocol::{Action, Change, Expected, Verb};
 
 /// The result of sending a request twice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,26 +15,21 @@ pub(crate) enum Idempotency {
 }
 
 impl Idempotency {
-    /// Classifies a verb.
+    /// Classifies a verb. A verb that is not listed here is not idempotent, which is the safe default.
     pub(crate) fn of(verb: &Verb) -> Self {
         match verb {
             Verb::Get { .. } | Verb::Exists { .. } | Verb::Length { .. } | Verb::Scan { .. } => Self::ReadOnly,
             Verb::Ping | Verb::Auth { .. } | Verb::Count | Verb::Info { .. } | Verb::Backup => Self::ReadOnly,
-            Verb::Watch { .. } | Verb::Unwatch | Verb::Keys { .. } => Self::ReadOnly,
-            Verb::Batch(changes) if changes.iter().any(|change| matches!(change, Change::Update(_))) => {
-                Self::NotIdempotent
+            Verb::Set { .. } | Verb::Clear { .. } => Self::Idempotent,
+            Verb::Batch(changes) if !changes.iter().any(|change| matches!(change, Change::Update(_))) => {
+                Self::Idempotent
             }
-            Verb::Set { .. } | Verb::Batch(_) | Verb::Clear { .. } | Verb::ClearMatching { .. } => Self::Idempotent,
-            Verb::Update(update) => match **update {
-                Update { action: Action::ReadExpiry, .. } => Self::ReadOnly,
-                Update {
-                    condition: Expected::Anything, action: Action::Set { .. } | Action::Expire { .. }, ..
-                } => Self::Idempotent,
+            Verb::Update(update) => match (&update.condition, &update.action) {
+                (_, Action::ReadExpiry) => Self::ReadOnly,
+                (Expected::Anything, Action::Set { .. } | Action::Expire { .. }) => Self::Idempotent,
                 _ => Self::NotIdempotent,
             },
-            Verb::Remove { .. } | Verb::Take { .. } | Verb::SetIf { .. } | Verb::Transaction { .. } => {
-                Self::NotIdempotent
-            }
+            _ => Self::NotIdempotent,
         }
     }
 
@@ -43,7 +38,7 @@ impl Idempotency {
         !matches!(self, Self::NotIdempotent)
     }
 
-    /// Advice for a request that was sent but not answered.
+    /// Advice for a request that was sent but got no response.
     pub(crate) const fn advice(self) -> &'static str {
         match self {
             Self::ReadOnly => "try again",

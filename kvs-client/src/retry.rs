@@ -1,7 +1,9 @@
 //! Tracks the deadline of a command, and pauses between its attempts with exponential backoff.
 
 use std::io::IsTerminal as _;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use crate::output::print_info;
 
@@ -14,7 +16,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(crate) struct Retry {
     /// The whole time limit.
-    pub(crate) limit: Duration,
+    limit: Duration,
     deadline: Instant,
     pause: Duration,
     /// The last reason for waiting that was printed.
@@ -60,7 +62,7 @@ impl Retry {
 mod tests {
     use super::*;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn attempts_end_with_the_limit() {
         let mut retry = Retry::new(FIRST_PAUSE * 2);
         assert!(retry.pause().await);

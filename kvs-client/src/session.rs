@@ -16,6 +16,7 @@
 //! worked before is reopened. For a store, the client retries until the time limit, because Kubernetes replaces a pod
 //! that died.
 
+mod failure;
 // The tests need a store as their target.
 #[cfg(feature = "kubernetes")]
 #[cfg(test)]
@@ -32,6 +33,8 @@ use crate::error::Error;
 use crate::idempotency::Idempotency;
 use crate::retry::Retry;
 use crate::store::Store;
+
+use failure::{Effect, Failure, History, Next};
 
 /// The initial time to wait for a response through a forwarded port before looking for the pod again: if a node
 /// vanishes, its connections are not closed.
@@ -66,12 +69,10 @@ pub(crate) struct Session {
 struct Call<'a> {
     requests: &'a [Request],
     idempotency: Idempotency,
-    /// The answers to the first requests. Each attempt sends the remaining requests.
-    answers: &'a mut Vec<Answer>,
-    /// The time limit, which restarts with each answer.
+    /// The results of the first requests. Each attempt sends the remaining requests.
+    results: &'a mut Vec<Answer>,
+    /// The time limit, which restarts with each result.
     retry: Retry,
-    /// Whether the last attempt sent a request whose outcome is unknown.
-    is_in_doubt: bool,
 }
 
 impl Session {
@@ -133,73 +134,67 @@ impl Session {
 
     /// Sends a request and waits for its response. Retries if that is safe and useful.
     pub(crate) async fn call(&mut self, verb: Verb) -> Result<Answer, Error> {
-        let (idempotency, mut answers) = (Idempotency::of(&verb), Vec::new());
-        self.pipeline(&[verb.into()], idempotency, &mut answers).await?;
-        Ok(answers.remove(0))
+        let (idempotency, mut results) = (Idempotency::of(&verb), Vec::new());
+        self.pipeline(&[verb.into()], idempotency, &mut results).await?;
+        Ok(results.remove(0))
     }
 
-    /// Like [`call`](Self::call), for requests that are sent without waiting for each response. `answers` must be
-    /// empty. After an error, it holds the answers to the requests before the failed one.
+    /// Like [`call`](Self::call), for requests that are sent without waiting for each response. `results` must be
+    /// empty. After an error, it holds the results of the requests before the failed one.
     pub(crate) async fn pipeline(
         &mut self,
         requests: &[Request],
         idempotency: Idempotency,
-        answers: &mut Vec<Answer>,
+        results: &mut Vec<Answer>,
     ) -> Result<(), Error> {
-        let mut call = Call { requests, idempotency, answers, retry: Retry::new(self.timeout), is_in_doubt: false };
-        let (mut previous_error, mut may_be_applied) = (None, false);
-        let error = loop {
-            self.drop_stale_connection(idempotency);
-            let (is_reused, answered) = (self.connection.is_some(), call.answers.len());
-            let Err(error) = self.attempt(&mut call).await else { return Ok(()) };
-            // A request that was refused or not sent can be retried, even if it is not idempotent.
-            let is_repeatable = idempotency.is_repeatable() || !call.is_in_doubt;
-            let is_change_in_doubt = call.is_in_doubt && idempotency != Idempotency::ReadOnly;
+        let mut call = Call { requests, idempotency, results, retry: Retry::new(self.timeout) };
+        let mut history = History::default();
+        while let Err(failure) = self.attempt(&mut call).await {
+            if let Error::Cluster(error) = &failure.error
+                && error.is_interruption()
+            {
+                call.retry.announce(&error.to_string());
+            }
+            match self.next_step(&failure) {
+                Next::Reconnect => history.record(failure, Next::Reconnect),
+                Next::Pause if call.retry.pause().await => history.record(failure, Next::Pause),
+                Next::Pause | Next::GiveUp => return Err(history.into_error(failure)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Decides whether another attempt is safe and can succeed.
+    fn next_step(&self, failure: &Failure) -> Next {
+        if failure.effect == Effect::UnknownFinal {
+            return Next::GiveUp;
+        }
+        match &failure.error {
             // A server closes a connection that is idle, so a connection that has worked is reopened at once.
-            let has_worked = is_reused || call.answers.len() > answered;
-            let reopens = has_worked && is_repeatable && matches!(error, Error::Broken { .. });
-            if !reopens && !self.pause_for_retry(&error, is_repeatable, &mut call.retry).await {
-                // If the last attempt only ran out of time, the previous error is more informative.
-                let is_mere_timeout = matches!(error, Error::Timeout { .. }) && !is_change_in_doubt;
-                // If the last attempt is in doubt, its error already says that the change may have been applied.
-                may_be_applied &= !is_change_in_doubt;
-                break previous_error.filter(|_| is_mere_timeout).unwrap_or(error);
-            }
-            may_be_applied |= is_change_in_doubt;
-            previous_error = Some(error).filter(|_| !reopens);
-        };
-        Err(if may_be_applied { Error::AfterSending(Box::new(error)) } else { error })
-    }
-
-    /// Pauses before the next attempt. Returns `false` if another attempt is not safe or can't succeed in time.
-    async fn pause_for_retry(&self, error: &Error, is_repeatable: bool, retry: &mut Retry) -> bool {
-        let should_retry = match error {
+            Error::Broken { .. } if failure.has_worked => Next::Reconnect,
+            // Kubernetes replaces the pod of a store, but a server at a plain address may never come back.
+            Error::Broken { .. } | Error::Timeout { .. } if self.is_store() => Next::Pause,
             Error::Refused { error, .. } => match error.code {
-                ErrorCode::Busy | ErrorCode::NoLeader => true,
-                ErrorCode::OutcomeUnknown | ErrorCode::Timeout => is_repeatable,
-                // Kubernetes replaces the pod of a store, but a server at a plain address may never come back.
-                ErrorCode::ShuttingDown => self.is_store(),
-                _ => false,
+                ErrorCode::Busy | ErrorCode::NoLeader | ErrorCode::OutcomeUnknown | ErrorCode::Timeout => Next::Pause,
+                ErrorCode::ShuttingDown if self.is_store() => Next::Pause,
+                _ => Next::GiveUp,
             },
-            Error::Broken { .. } | Error::Timeout { .. } => self.is_store() && is_repeatable,
-            Error::Cluster(error) if error.is_interruption() => {
-                retry.announce(&error.to_string());
-                true
-            }
+            Error::Cluster(error) if error.is_interruption() => Next::Pause,
             // After a response, the store's name is known to be correct.
-            Error::Cluster(error) => self.last_response.is_some() && error.may_be_temporary(),
-            _ => false,
-        };
-        should_retry && retry.pause().await
+            Error::Cluster(error) if error.may_be_temporary() && self.last_response.is_some() => Next::Pause,
+            _ => Next::GiveUp,
+        }
     }
 
-    /// Sends the requests that have no answer yet, and receives all their responses. Returns the first refusal, or else
-    /// the failure of the connection.
-    async fn attempt(&mut self, call: &mut Call<'_>) -> Result<(), Error> {
-        call.is_in_doubt = false;
-        let mut connection = self.take_or_connect(call.idempotency, call.retry.left()).await?;
+    /// Sends the requests that have no result yet, and receives all their responses. The error of a failure is the
+    /// first refusal, or else the error of the connection.
+    async fn attempt(&mut self, call: &mut Call<'_>) -> Result<(), Failure> {
+        self.drop_stale_connection(call.idempotency);
+        let mut has_worked = self.connection.is_some();
+        let connected = self.take_or_connect(call.idempotency, call.retry.left()).await;
+        let mut connection = connected.map_err(|error| Failure { error, effect: Effect::Unchanged, has_worked })?;
         let Connection { sender, receiver, place, opened } = &mut connection;
-        let (requests, began) = (&call.requests[call.answers.len()..], Instant::now());
+        let (requests, began) = (&call.requests[call.results.len()..], Instant::now());
         let (mut is_sent, mut refusal) = (false, None);
         let sending = async {
             // If sending fails, the server may have sent the reason before it closed the connection, so keep receiving.
@@ -219,9 +214,10 @@ impl Session {
                 self.last_response = Some(Instant::now());
                 match response.body {
                     _ if refusal.is_some() => {}
-                    Ok(answer) => {
-                        call.answers.push(answer);
+                    Ok(result) => {
+                        call.results.push(result);
                         call.retry.restart();
+                        has_worked = true;
                     }
                     Err(error) => refusal = Some(error),
                 }
@@ -234,8 +230,6 @@ impl Session {
             never = sending => never,
             received = receiving => received,
         };
-        let is_unknown = refusal.as_ref().is_some_and(|error| error.code == ErrorCode::OutcomeUnknown);
-        call.is_in_doubt = received.is_err() || is_unknown;
         let place = place.clone();
         if is_sent && received.is_ok() && !refusal.as_ref().is_some_and(is_closing) {
             self.connection = Some(connection);
@@ -244,10 +238,15 @@ impl Session {
                 self.forwarded_timeout = self.forwarded_timeout.min(FORWARDED_RESPONSE_TIMEOUT);
             }
         }
-        match refusal {
-            Some(error) => Err(Error::Refused { place, error }),
-            None => received.map_err(|error| self.with_hint(error)),
-        }
+        let (error, effect) = match (refusal, received) {
+            (None, Ok(())) => return Ok(()),
+            (Some(error), Ok(())) if error.code != ErrorCode::OutcomeUnknown => {
+                (Error::Refused { place, error }, Effect::Unchanged)
+            }
+            (Some(error), _) => (Error::Refused { place, error }, Effect::unknown(call.idempotency)),
+            (None, Err(error)) => (self.with_hint(error), Effect::unknown(call.idempotency)),
+        };
+        Err(Failure { error, effect, has_worked })
     }
 
     /// Waits until the next response on a connection counts as lost: the time limit has expired, or another pod should

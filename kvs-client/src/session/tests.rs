@@ -139,7 +139,7 @@ async fn the_tls_hint_is_omitted_once_the_server_has_responded() {
     assert!(matches!(&error, Error::Broken { cause, .. } if !cause.contains("--tls-ca")), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_forwarded_timeout_doubles_after_each_timeout() {
     let mut session = with_lost_store();
     session.forwarded_timeout = Duration::from_millis(10);
@@ -154,7 +154,7 @@ fn set() -> Verb {
     Verb::Set { key: b"k".to_vec(), value: b"v".to_vec() }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_write_is_not_resent_to_a_stalled_server() {
     let (mut session, theirs) = with_one_connection().await;
     session.forwarded_timeout = Duration::from_millis(10);
@@ -214,7 +214,28 @@ async fn the_error_reports_that_an_earlier_attempt_may_have_been_applied() {
     assert!(is_about_kubeconfig(&error), "{error}");
 }
 
-#[tokio::test]
+/// The pod of a store fails in each way that leaves the outcome unknown. A second attempt would fail with another
+/// error: it needs a new connection, or it gets no response.
+#[tokio::test(start_paused = true)]
+async fn a_change_that_is_not_idempotent_is_sent_only_once_if_its_outcome_is_unknown() {
+    let unknown = "{\"error\":{\"code\":\"outcome_unknown\",\"message\":\"words\"}}\n";
+    for (response, code) in [(None, "broken"), (Some(""), "timeout"), (Some(unknown), "outcome_unknown")] {
+        let (mut session, theirs) = with_one_connection().await;
+        let serving = tokio::spawn(async move {
+            let mut lines = BufReader::new(theirs).lines();
+            assert!(lines.next_line().await.unwrap().is_some());
+            lines.get_mut().write_all(response?.as_bytes()).await.unwrap();
+            lines.next_line().await.unwrap()
+        });
+        let error = session.call(Verb::Remove { key: b"k".to_vec() }).await.unwrap_err();
+        assert_eq!(error.as_json()["error"]["code"], code, "{error}");
+        assert!(!matches!(error, Error::AfterSending(_)), "{error}");
+        drop(session);
+        assert_eq!(serving.await.unwrap(), None, "{code}: no second request arrived");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_import_resends_nothing_to_a_stalled_server() {
     const LINES: usize = 3_000;
     let directory = tempfile::tempdir().unwrap();
@@ -227,16 +248,16 @@ async fn an_import_resends_nothing_to_a_stalled_server() {
     let theirs = connect(&mut session, 32 * 1024).await;
     let serving = tokio::spawn(async move {
         let (reader, mut writer) = tokio::io::split(theirs);
-        let (mut lines, mut taken) = (BufReader::new(reader).lines(), Vec::new());
+        let (mut lines, mut received) = (BufReader::new(reader).lines(), Vec::new());
         while let Ok(Some(line)) = lines.next_line().await {
             // The first request is a ping.
-            if taken.len() == 1 {
+            if received.len() == 1 {
                 tokio::time::sleep(Duration::from_secs(1)).await;
             }
-            taken.push(line);
+            received.push(line);
             writer.write_all(b"{\"ok\":null}\n").await.unwrap();
         }
-        taken
+        received
     });
     let flags = ImportFlags { file: Some(file), ..ImportFlags::default() };
     crate::import::run(&mut session, flags, Output::Text).await.unwrap();
@@ -294,7 +315,7 @@ async fn the_response_to_a_cancelled_call_never_reaches_a_later_call() {
     let mut session = Session::new(target, Duration::from_secs(60));
     let get = |key: &str| Verb::Get { key: key.into() };
     let given_up = tokio::time::timeout(Duration::from_millis(50), session.call(get("first"))).await;
-    assert!(given_up.is_err(), "the first answer is late");
+    assert!(given_up.is_err(), "the first response is late");
     assert_eq!(session.call(get("second")).await.unwrap(), Answer::Bytes(b"second".to_vec()));
     assert_eq!(session.call(get("third")).await.unwrap(), Answer::Bytes(b"third".to_vec()));
 }
