@@ -105,7 +105,7 @@ impl RedisSource {
                 _ => return Err(self.connection.unexpected("STRLEN")),
             }
         }
-        let types = self.connection.all(others.into_iter()).await?.into_iter().filter_map(Reply::into_bytes);
+        let types = self.connection.all(others).await?.into_iter().filter_map(Reply::into_bytes);
         // A key that was deleted after the scan has the type `none`.
         kinds.extend(types.filter(|kind| kind != b"none").map(|kind| String::from_utf8_lossy(&kind).into_owned()));
         kinds.into_iter().for_each(|kind| *self.skipped.entry(kind).or_default() += 1);
@@ -127,7 +127,7 @@ impl RedisSource {
 
 /// Lists the other databases that have keys. The list is empty if the Redis user lacks the permission for INFO.
 async fn other_databases(connection: &mut RedisConnection, own: u32) -> Result<Vec<String>, Error> {
-    let info = connection.all([vec![&b"INFO"[..], b"keyspace"]].into_iter()).await?;
+    let info = connection.all([vec![&b"INFO"[..], b"keyspace"]]).await?;
     let [Reply::Bytes(info)] = &info[..] else { return Ok(Vec::new()) };
     let info = String::from_utf8_lossy(info);
     let numbers = info.lines().filter_map(|line| Some(line.strip_prefix("db")?.split_once(':')?.0));
@@ -136,18 +136,13 @@ async fn other_databases(connection: &mut RedisConnection, own: u32) -> Result<V
 
 async fn connect(address: &RedisAddress, flags: &RedisFlags, limit: Duration) -> Result<RedisConnection, Error> {
     let place = format!("Redis at {}", address.address);
-    let tls = match address.is_tls {
-        true => Some(ClientTls::from_files(&flags.redis_tls_ca, None).map_err(|error| {
-            Error::Security(format!("TLS with {place}: {error}; name its CA with --redis-tls-ca FILE"))
-        })?),
-        false => None,
+    let unusable = |error| Error::Security(format!("TLS with {place}: {error}; name its CA with --redis-tls-ca FILE"));
+    let (tls, advice) = match address.is_tls {
+        true => (Some(ClientTls::from_files(&flags.redis_tls_ca, None)), "check --from-redis and --redis-tls-ca"),
+        false => (None, "check --from-redis, and whether Redis runs there"),
     };
-    let options = ConnectOptions { tls, token: None };
+    let options = ConnectOptions { tls: tls.transpose().map_err(unusable)?, token: None };
     let connecting = async { options.secure(address.address.connect().await?, &address.address.host).await };
-    let advice = match address.is_tls {
-        true => "check --from-redis and --redis-tls-ca",
-        false => "check --from-redis, and whether Redis runs there",
-    };
     match tokio::time::timeout(limit, connecting).await {
         Ok(Ok(stream)) => Ok(RedisConnection::new(Box::new(stream), place, limit)),
         Ok(Err(cause)) => Err(Error::Broken { place, cause: cause.to_string(), advice }),

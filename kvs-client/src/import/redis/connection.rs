@@ -1,4 +1,5 @@
-//! Sends commands to a Redis server and parses its replies, as a minimal RESP client.
+//! Sends commands to a Redis server and parses its replies, as a minimal RESP client. `kvs_protocol::resp` has the
+//! opposite direction: it parses only commands, which are flat arrays of strings.
 //!
 //! Invariants: every exchange has a time limit. After an error of the stream, the connection is unusable.
 
@@ -12,6 +13,9 @@ use crate::error::Error;
 
 /// The maximum length of a line in a reply, in bytes. This limit does not apply to values, which have a length prefix.
 const MAX_LINE_BYTES: u64 = 64 * 1024;
+/// The maximum number of nested arrays in a reply, so that the recursive parser can't exhaust the stack. The reply to
+/// SCAN has two.
+const MAX_DEPTH: u32 = 8;
 
 /// A reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,14 +53,17 @@ impl RedisConnection {
 
     /// Sends a command, and returns its reply. An error reply becomes an `Err`.
     pub(super) async fn one(&mut self, command: &[&[u8]]) -> Result<Reply, Error> {
-        match self.all([command.to_vec()].into_iter()).await?.pop() {
+        match self.all([command.to_vec()]).await?.pop() {
             Some(Reply::Error(text)) => Err(self.refused(&text)),
             reply => Ok(reply.unwrap_or(Reply::Nothing)),
         }
     }
 
     /// Sends commands in one pipeline, and returns their replies.
-    pub(super) async fn all<'a>(&mut self, commands: impl Iterator<Item = Vec<&'a [u8]>>) -> Result<Vec<Reply>, Error> {
+    pub(super) async fn all<'a>(
+        &mut self,
+        commands: impl IntoIterator<Item = Vec<&'a [u8]>>,
+    ) -> Result<Vec<Reply>, Error> {
         let (mut sent, mut count) = (Vec::new(), 0);
         for command in commands {
             write_command(&mut sent, &command);
@@ -67,7 +74,7 @@ impl RedisConnection {
             self.stream.flush().await?;
             let mut replies = Vec::with_capacity(count);
             while replies.len() < count {
-                replies.push(read_reply(&mut self.stream).await?);
+                replies.push(read_reply(&mut self.stream, 0).await?);
             }
             Ok(replies)
         };
@@ -101,7 +108,8 @@ fn write_command(out: &mut Vec<u8>, words: &[&[u8]]) {
     }
 }
 
-async fn read_reply(stream: &mut BufReader<impl Stream>) -> io::Result<Reply> {
+/// Reads a reply that is inside `depth` arrays.
+async fn read_reply(stream: &mut BufReader<impl Stream>, depth: u32) -> io::Result<Reply> {
     let mut line = Vec::new();
     (&mut *stream).take(MAX_LINE_BYTES).read_until(b'\n', &mut line).await?;
     if line.is_empty() {
@@ -128,10 +136,10 @@ async fn read_reply(stream: &mut BufReader<impl Stream>) -> io::Result<Reply> {
             }
             Reply::Bytes(bytes)
         }
-        "*" => {
+        "*" if depth < MAX_DEPTH => {
             let mut replies = Vec::new();
             for _ in 0..number()? {
-                replies.push(Box::pin(read_reply(stream)).await?);
+                replies.push(Box::pin(read_reply(stream, depth + 1)).await?);
             }
             Reply::Array(replies)
         }
@@ -144,14 +152,14 @@ mod tests {
     use super::*;
 
     async fn ask(replies: &[u8]) -> Result<Vec<Reply>, Error> {
-        let (ours, mut theirs) = tokio::io::duplex(1024);
+        let (ours, mut theirs) = tokio::io::duplex(1024 * 1024);
         theirs.write_all(replies).await.unwrap();
         let mut connection = RedisConnection::new(Box::new(ours), "here".into(), Duration::from_secs(60));
-        let answered = connection.all([vec![&b"GET"[..], b"k"], vec![b"PING"]].into_iter()).await;
+        let result = connection.all([vec![&b"GET"[..], b"k"], vec![b"PING"]]).await;
         let mut sent = vec![0; 34];
         theirs.read_exact(&mut sent).await.unwrap();
         assert_eq!(sent, b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n*1\r\n$4\r\nPING\r\n");
-        answered
+        result
     }
 
     #[tokio::test]
@@ -166,5 +174,11 @@ mod tests {
         for wrong in [&b"HTTP/1.1 400 Bad Request\r\n"[..], b"$1\r\nabc", b":x\r\n", b"\n", b"\xff\r\n"] {
             assert_eq!(ask(wrong).await.unwrap_err().exit_code(), 3, "{}", wrong.escape_ascii());
         }
+    }
+
+    #[tokio::test]
+    async fn deeply_nested_arrays_are_an_error_and_do_not_overflow_the_stack() {
+        let nested = b"*1\r\n".repeat(100_000);
+        assert_eq!(ask(&nested).await.unwrap_err().exit_code(), 3);
     }
 }
