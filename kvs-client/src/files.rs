@@ -1,12 +1,21 @@
-//! Writes and renames files so that each one is either complete or absent, even after a crash.
+//! Provides the file operations that backups, exports and checkpoints share. A file that is written or renamed here is
+//! either complete or absent, even after a crash.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write as _};
+use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
+
+/// The maximum length of a file name on Linux, in bytes.
+const MAX_NAME_BYTES: usize = 255;
+
+/// Whether a name is a plain file name, so that it can't refer to a path outside the directory.
+pub(crate) fn is_plain_name(name: &str) -> bool {
+    !name.is_empty() && name.len() <= MAX_NAME_BYTES && !matches!(name, "." | "..") && !name.contains(['/', '\0'])
+}
 
 /// Appends a suffix to the name of a path.
 pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
@@ -22,8 +31,15 @@ pub(crate) fn parent_of(path: &Path) -> &Path {
 }
 
 /// Makes the names in a directory durable with an fsync.
-pub(crate) fn sync(directory: &Path) -> io::Result<()> {
+pub(crate) fn fsync(directory: &Path) -> io::Result<()> {
     File::open(directory).and_then(|directory| directory.sync_all())
+}
+
+/// Reads a file, or only its first `max_bytes` bytes if it is longer.
+pub(crate) fn read_at_most(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(max_bytes).read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 /// Writes a file under a temporary name, and renames it once it is durable.
@@ -43,7 +59,7 @@ pub(crate) fn rename_new(from: &Path, to: &Path) -> io::Result<()> {
         Err(Errno::INVAL | Errno::NOSYS) => fs::rename(from, to)?,
         renamed => renamed?,
     }
-    sync(parent_of(to))
+    fsync(parent_of(to))
 }
 
 /// Removes a file, if it exists.

@@ -5,7 +5,6 @@
 //! file is complete or absent, even after a crash. A checkpoint is refused if it belongs to another store or if the
 //! data has changed since.
 
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -93,11 +92,7 @@ impl Checkpoint {
 }
 
 fn read(path: &Path) -> Result<Option<State>, Error> {
-    let text = fs::metadata(path).and_then(|metadata| match metadata.len() {
-        0..=MAX_BYTES => fs::read(path),
-        _ => Err(io::Error::other("too long for a checkpoint")),
-    });
-    match text {
+    match files::read_at_most(path, MAX_BYTES) {
         Ok(text) => serde_json::from_slice(&text).map(Some).map_err(|error| {
             let name = path.display();
             Error::Data(format!("{name} is not a checkpoint of this program: {error}; remove {name} to start again"))
@@ -128,6 +123,8 @@ fn check_same_work(path: &Path, found: State, first: State) -> Result<State, Err
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn open(directory: &Path, what: &str, place: &str, id: Option<&str>) -> Result<Checkpoint, String> {

@@ -4,22 +4,21 @@
 //! lies beside the new backup is ever removed.
 
 use std::fs::{self, File};
-use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _};
+use std::io::{self, BufRead as _, BufReader, Seek as _};
 use std::path::Path;
 
-use jiff::Timestamp;
 use kvs_protocol::backup_record::{BackupReport, CHECKSUMS_SUFFIX, Checksums, MAX_CHECKSUMS_BYTES, to_hex};
 use ring::digest::{Context, SHA256, digest};
 use serde::Serialize;
 
 use super::job::{self, LIST_NAME};
 use crate::error::{Error, cannot_read, cannot_write};
-use crate::files::{ignore_missing, parent_of, remove as remove_file, sync, with_suffix};
+use crate::files::{self, fsync, ignore_missing, is_plain_name, parent_of, read_at_most, with_suffix};
 
 /// The size of a read, in bytes.
 const CHUNK_BYTES: usize = 1024 * 1024;
-/// The maximum length of a file name on Linux, in bytes.
-const MAX_NAME_BYTES: usize = 255;
+/// The size of the first three fields of a file list, in bytes.
+const LIST_HEAD_BYTES: u64 = 34;
 /// The suffix of a backup that is being removed.
 const REMOVING_SUFFIX: &str = ".removing";
 
@@ -46,19 +45,16 @@ impl CompletedBackup {
 
     /// Verifies and reports a backup that exists already.
     pub(super) fn existing(directory: &Path) -> Result<Self, Error> {
-        let made_at = job::made_at(directory).and_then(|time| Timestamp::try_from(time).ok());
-        let made_at = made_at.and_then(|time| Timestamp::from_second(time.as_second()).ok());
-        Ok(Self { made_at: made_at.map(|time| time.to_string()), ..Self::new(report(directory)?, directory) })
+        let made_at = job::made_at(directory).map(|time| time.strftime("%FT%TZ").to_string());
+        Ok(Self { made_at, ..Self::new(report(directory)?, directory) })
     }
 }
 
 /// Verifies an existing backup and returns its report. The last sequence number is read from the backup's file list.
 pub(super) fn report(directory: &Path) -> Result<BackupReport, Error> {
     let path = with_suffix(directory, CHECKSUMS_SUFFIX);
-    let mut text = String::new();
-    let read = File::open(&path).and_then(|file| file.take(MAX_CHECKSUMS_BYTES).read_to_string(&mut text));
-    read.map_err(|error| cannot_read(&path, &error))?;
-    let checksums = Checksums::parse(&text)
+    let text = read_at_most(&path, MAX_CHECKSUMS_BYTES).map_err(|error| cannot_read(&path, &error))?;
+    let checksums = Checksums::parse(&String::from_utf8_lossy(&text))
         .map_err(|line| Error::Data(format!("{}: line {line} is not a checksum", path.display())))?;
     let (mut bytes, mut last_sequence) = (0, 0);
     for (name, wanted) in &checksums.0 {
@@ -75,16 +71,16 @@ pub(super) fn report(directory: &Path) -> Result<BackupReport, Error> {
     }
     Ok(BackupReport {
         folder: directory.display().to_string(),
-        files: u64::try_from(checksums.0.len()).expect("a count fits 64 bits"),
+        files: checksums.0.len() as u64,
         bytes,
         last_sequence,
-        sha256: to_hex(digest(&SHA256, text.as_bytes()).as_ref()),
+        sha256: to_hex(digest(&SHA256, &text).as_ref()),
     })
 }
 
 /// Removes the backup `name` from the directory that also contains the backup `new`. Succeeds if no such backup exists.
 pub(super) fn remove(new: &Path, name: &str) -> Result<(), Error> {
-    if !is_plain(name) || new.file_name() == Some(name.as_ref()) {
+    if !is_plain_name(name) || new.file_name() == Some(name.as_ref()) {
         return Err(Error::Usage(format!("--remove {name}: want the name of another directory beside the backup")));
     }
     let old = parent_of(new).join(name);
@@ -96,11 +92,11 @@ pub(super) fn remove(new: &Path, name: &str) -> Result<(), Error> {
             return Err(Error::Data(format!("--remove {name}: {old} is not a backup, and was not changed")));
         }
         fs::rename(&old, &removing).map_err(|error| cannot_write(&old, &error))?;
-        sync(parent_of(new)).map_err(|error| cannot_write(&old, &error))?;
+        fsync(parent_of(new)).map_err(|error| cannot_write(&old, &error))?;
     }
-    remove_file(&checksums).map_err(|error| cannot_write(&checksums, &error))?;
+    files::remove(&checksums).map_err(|error| cannot_write(&checksums, &error))?;
     ignore_missing(fs::remove_dir_all(&removing)).map_err(|error| cannot_write(&removing, &error))?;
-    sync(parent_of(new)).map_err(|error| cannot_write(&old, &error))
+    fsync(parent_of(new)).map_err(|error| cannot_write(&old, &error))
 }
 
 /// Whether a backup of this name exists beside the new backup, and its storeId is missing or different.
@@ -108,11 +104,6 @@ pub(super) fn is_of_another_store(new: &Path, name: &str, store_id: Option<&str>
     let old = parent_of(new).join(name);
     let is_same = store_id.is_some() && job::store_id(&old).as_deref() == store_id;
     old.exists() && !is_same
-}
-
-/// Whether a name is a plain file name, so that it can't refer to a path outside the directory.
-pub(super) fn is_plain(name: &str) -> bool {
-    !name.is_empty() && name.len() <= MAX_NAME_BYTES && !matches!(name, "." | "..") && !name.contains(['/', '\0'])
 }
 
 /// The SHA-256 and the size of a file.
@@ -129,8 +120,7 @@ fn checksum_of(path: &Path) -> io::Result<(String, u64)> {
 /// Reads the sequence number from a backup's file list. The number is the third field of the first line, in hexadecimal
 /// digits (see FORMAT.md).
 fn sequence_of(list: &Path) -> io::Result<u64> {
-    let mut head = String::new();
-    File::open(list)?.take(34).read_to_string(&mut head)?;
+    let head = String::from_utf8_lossy(&read_at_most(list, LIST_HEAD_BYTES)?).into_owned();
     let sequence = head.split(' ').nth(2).and_then(|digits| u64::from_str_radix(digits, 16).ok());
     sequence.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "its first line is invalid"))
 }

@@ -6,15 +6,14 @@
 //! Invariants: if an earlier KvsBackup of the same name left a backup, that backup is reported and never changed. With
 //! [`SAME_STORE`], an old backup is removed only if it has the same storeId as the new backup.
 
-use std::fs::{self, File};
-use std::io::Read as _;
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
+use jiff::Timestamp;
 use kvs_protocol::backup_record::CHECKSUMS_SUFFIX;
 use serde_json::Value;
 
-use crate::files::{parent_of, with_suffix};
+use crate::files::{parent_of, read_at_most, with_suffix};
 
 /// `true`: if an earlier KvsBackup of the same name made a complete backup, report that one instead of making another.
 pub(super) const REPORT_EXISTING: &str = "KVS_BACKUP_REPORT_EXISTING";
@@ -43,8 +42,8 @@ pub(super) fn earlier_backup(directory: &Path) -> Option<PathBuf> {
     let name = name_of(directory)?;
     let backups = fs::read_dir(parent_of(directory)).ok()?.filter_map(|entry| {
         let path = entry.ok()?.path();
-        let is_one = path != directory && name_of(&path) == Some(name) && path.join(LIST_NAME).is_file();
-        made_at(&path).filter(|_| is_one).map(|backup| (backup, path))
+        let is_earlier = path != directory && name_of(&path) == Some(name) && path.join(LIST_NAME).is_file();
+        made_at(&path).filter(|_| is_earlier).map(|time| (time, path))
     });
     backups.max().map(|(_, path)| path)
 }
@@ -57,15 +56,14 @@ fn name_of(directory: &Path) -> Option<&str> {
 }
 
 /// The time at which a backup was completed: the modification time of its checksum file, which is written last.
-pub(super) fn made_at(directory: &Path) -> Option<SystemTime> {
-    fs::metadata(with_suffix(directory, CHECKSUMS_SUFFIX)).ok()?.modified().ok()
+pub(super) fn made_at(directory: &Path) -> Option<Timestamp> {
+    fs::metadata(with_suffix(directory, CHECKSUMS_SUFFIX)).ok()?.modified().ok()?.try_into().ok()
 }
 
 /// The storeId of a backup, if the backup has one.
 pub(super) fn store_id(directory: &Path) -> Option<String> {
-    let mut text = String::new();
-    File::open(directory.join(IDENTITY_NAME)).ok()?.take(MAX_IDENTITY_BYTES).read_to_string(&mut text).ok()?;
-    let identity: Value = serde_json::from_str(&text).ok()?;
+    let text = read_at_most(&directory.join(IDENTITY_NAME), MAX_IDENTITY_BYTES).ok()?;
+    let identity: Value = serde_json::from_slice(&text).ok()?;
     identity["storeId"].as_str().map(str::to_owned)
 }
 
