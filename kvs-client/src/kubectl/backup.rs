@@ -35,11 +35,11 @@ pub(super) async fn run(
     };
     let poll = async || {
         let backup = cluster.get(BACKUP, &name).await?;
-        let failure = match (outcome(&backup), existing(&backup)) {
-            (None, _) => return Ok(Err(progress(&backup))),
-            (Some(Ok(())), None) => return Ok(Ok(backup["status"].clone())),
-            (Some(Ok(())), Some(cause)) => format!("no new backup {place} was made: {cause}"),
-            (Some(Err(cause)), _) => format!("backup {place} failed: {cause}"),
+        let failure = match State::of(&backup) {
+            State::InProgress(progress) => return Ok(Err(progress)),
+            State::Made => return Ok(Ok(backup["status"].clone())),
+            State::Found(message) => format!("no new backup {place} was made: {message}"),
+            State::Failed(cause) => format!("backup {place} failed: {cause}"),
         };
         Err(ClusterError::WrongState(failure).into())
     };
@@ -69,26 +69,27 @@ fn name_at(store: &str, now: Timestamp) -> String {
     format!("{store}-{time}")
 }
 
-/// The result of a backup; `None` while it is in progress.
-pub(super) fn outcome(backup: &Value) -> Option<Result<(), String>> {
-    if Condition::find(backup, "Complete").is_some_and(|complete| complete.holds) {
-        return Some(Ok(()));
-    }
-    Condition::find(backup, "Failed").filter(|failed| failed.holds).map(|failed| Err(failed.summary()))
+/// The state of a KvsBackup. Each text is a description for the user.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum State {
+    InProgress(String),
+    /// A new backup is complete.
+    Made,
+    /// The volume already had a complete backup of this name.
+    Found(String),
+    Failed(String),
 }
 
-/// If the KvsBackup reused a backup that was already on the volume, returns the operator's message about it.
-fn existing(backup: &Value) -> Option<String> {
-    Condition::find(backup, "Complete").filter(|complete| complete.reason == "BackupFound").map(|found| found.message)
-}
-
-/// The progress of a backup.
-fn progress(backup: &Value) -> String {
-    let complete = Condition::find(backup, "Complete").map(|complete| complete.summary());
-    match complete.filter(|words| !words.is_empty()) {
-        Some(words) => words,
-        None if backup["status"]["startedAt"].is_string() => "its Job is running".to_owned(),
-        None => "the operator has not started it yet (is kvs-operator running?)".to_owned(),
+impl State {
+    pub(super) fn of(backup: &Value) -> Self {
+        match (Condition::find(backup, "Complete"), Condition::find(backup, "Failed")) {
+            (Some(complete), _) if complete.holds && complete.reason == "BackupFound" => Self::Found(complete.message),
+            (Some(complete), _) if complete.holds => Self::Made,
+            (_, Some(failed)) if failed.holds => Self::Failed(failed.summary()),
+            (Some(complete), _) if !complete.summary().is_empty() => Self::InProgress(complete.summary()),
+            _ if backup["status"]["startedAt"].is_string() => Self::InProgress("its Job is running".to_owned()),
+            _ => Self::InProgress("the operator has not started it yet (is kvs-operator running?)".to_owned()),
+        }
     }
 }
 
@@ -111,16 +112,13 @@ mod tests {
                 {"type": name, "status": status, "reason": "JobFailed", "message": "no space"},
             ]}})
         };
-        assert_eq!(outcome(&json!({})), None);
-        assert_eq!(outcome(&with("Complete", "True")), Some(Ok(())));
-        assert_eq!(outcome(&with("Failed", "True")), Some(Err("JobFailed: no space".into())));
-        assert_eq!(outcome(&with("Complete", "False")), None);
-        assert_eq!(existing(&with("Complete", "True")), None);
+        assert!(matches!(State::of(&json!({})), State::InProgress(text) if text.contains("kvs-operator")));
+        assert_eq!(State::of(&with("Complete", "True")), State::Made);
+        assert_eq!(State::of(&with("Failed", "True")), State::Failed("JobFailed: no space".into()));
+        assert_eq!(State::of(&with("Complete", "False")), State::InProgress("JobFailed: no space".into()));
         let found = json!({"status": {"conditions": [
             {"type": "Complete", "status": "True", "reason": "BackupFound", "message": "of May"},
         ]}});
-        assert_eq!((outcome(&found), existing(&found)), (Some(Ok(())), Some("of May".into())));
-        assert_eq!(progress(&with("Complete", "False")), "JobFailed: no space");
-        assert!(progress(&json!({})).contains("kvs-operator"));
+        assert_eq!(State::of(&found), State::Found("of May".into()));
     }
 }

@@ -85,8 +85,8 @@ impl Collected {
         });
         let (resource, group) = ("customresourcedefinitions", "apiextensions.k8s.io");
         let permission = Permission { verb: "get", resource, group, is_cluster_wide: true };
-        let definitions = Api::<CustomResourceDefinition>::all(client());
-        let crd = cluster.call(permission, definitions.get(CRD_NAME));
+        let crds = Api::<CustomResourceDefinition>::all(client());
+        let crd = cluster.call(permission, crds.get(CRD_NAME));
         let ((pods, servers), pvcs, events, classes, crd, operators, leases) = tokio::join!(
             pods_with_servers,
             part(cluster.list(cluster.api::<PersistentVolumeClaim>(), named(&format!("data-{name}-0")))),
@@ -116,9 +116,8 @@ impl Collected {
     /// The parts that could not be read, with the reasons.
     pub(super) fn unknown(&self) -> Vec<(&'static str, &str)> {
         let parts = self.parts().into_iter().filter_map(|(_, what, part)| Some((what, part.as_ref().err()?.as_str())));
-        let servers =
-            self.servers.iter().filter_map(|server| Some(("a server's status and metrics", server.as_ref().err()?)));
-        parts.chain(servers.map(|(what, why)| (what, why.as_str()))).collect()
+        let causes = self.servers.iter().filter_map(|server| server.as_ref().err());
+        parts.chain(causes.map(|cause| ("a server's status and metrics", cause.as_str()))).collect()
     }
 }
 
@@ -148,14 +147,14 @@ impl Server {
 async fn get(cluster: &Cluster, pod: &str, path: &str) -> Result<String, ClusterError> {
     let failed = |cause: String| ClusterError::Forward { pod: pod.to_owned(), cause };
     let mut stream = cluster.forward(pod, ADMIN_PORT).await?;
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     let talk = async {
         // HTTP/1.0: the response is not chunked and ends with the connection.
         stream.write_all(format!("GET {path} HTTP/1.0\r\nhost: {pod}\r\n\r\n").as_bytes()).await?;
-        (&mut stream).take(MAX_BYTES).read_to_end(&mut answer).await
+        (&mut stream).take(MAX_BYTES).read_to_end(&mut response).await
     };
     talk.await.map_err(|error| failed(error.to_string()))?;
-    let text = String::from_utf8_lossy(&answer);
+    let text = String::from_utf8_lossy(&response);
     match text.split_once("\r\n\r\n") {
         Some((head, body)) if head.split(' ').nth(1) == Some("200") => Ok(body.to_owned()),
         _ => Err(failed(format!("{path} responded with {:?}", text.lines().next().unwrap_or_default()))),

@@ -150,17 +150,10 @@ async fn run_job(cluster: &Cluster, id: &StoreName, job: Value, limit: Duration)
     let created = cluster.call(CREATE_JOB, jobs.create(&PostParams::default(), &job)).await?;
     let job = created.metadata.name.unwrap_or_default();
     let ours = format!("batch.kubernetes.io/job-name={job}");
-    let describe = format!(
-        "{} && {}",
-        id.kubectl(&format!("describe job {job}")),
-        id.kubectl(&format!("describe pods --selector {ours}"))
-    );
-    let again = id.plugin("repair");
-    let failed = |cause: &str| {
-        ClusterError::WrongState(format!(
-            "Job {job} failed: {cause}; `{describe}` shows details, `{again}` tries again"
-        ))
-    };
+    let describe_pods = id.kubectl(&format!("describe pods --selector {ours}"));
+    let describe = format!("{} && {describe_pods}", id.kubectl(&format!("describe job {job}")));
+    let advice = format!("`{describe}` shows details, `{}` tries again", id.plugin("repair"));
+    let failed = |cause: &str| ClusterError::WrongState(format!("Job {job} failed: {cause}; {advice}"));
     let poll = async || {
         // Read the Job first: once it has failed, the status of its pod is final.
         let has_failed = cluster.call(GET_JOB, jobs.get(&job)).await?.status.and_then(|status| status.failed);

@@ -5,7 +5,7 @@
 
 use serde_json::{Value, json};
 
-use super::backup::outcome;
+use super::backup::State;
 use crate::arguments::RestoreFlags;
 use crate::cluster::{BACKUP, Cluster, Condition, STORE};
 use crate::error::Error;
@@ -16,7 +16,7 @@ use crate::output::Output;
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags, output: Output) -> Result<(), Error> {
     let (namespace, name, from) = (&id.namespace, &id.name, &flags.from);
     let backup = cluster.get(BACKUP, from).await?;
-    if outcome(&backup) != Some(Ok(())) {
+    if !matches!(State::of(&backup), State::Made | State::Found(_)) {
         let cause = format!(
             "backup {namespace}/{from} is not complete, and a store created from it would never start; `kubectl \
              --namespace {namespace} get kvsbackups` lists the complete backups"

@@ -32,19 +32,19 @@ pub(super) fn text(store: &Value, id: &StoreName) -> String {
         Ok(ready) => format!("Ready, {}", ready.message),
         Err(why) => format!("not Ready, {why}"),
     };
-    let (asked, has) = (at("/status/storage/requested"), at("/status/storage/capacity"));
+    let (requested, capacity) = (at("/status/storage/requested"), at("/status/storage/capacity"));
     let mut lines = vec![
         format!("{id}: {summary}"),
         format!("version  {} ({})", at("/status/version"), at("/status/image")),
         format!("clients  {}", at("/status/endpoints/client")),
-        format!("storage  {asked} asked for, {has} there, class {}", at("/status/storage/storageClassName")),
+        format!("storage  {requested} asked for, {capacity} there, class {}", at("/status/storage/storageClassName")),
     ];
     for member in store["status"]["members"].as_array().into_iter().flatten() {
         let at = |field: &str| member[field].as_str().unwrap_or("-");
         let ready = if member["ready"] == true { "ready" } else { "not ready" };
-        let (node, claim, size) = (at("node"), at("volumeClaim"), at("volumeCapacity"));
+        let (node, pvc, size) = (at("node"), at("volumeClaim"), at("volumeCapacity"));
         let role = member["role"].as_str().map_or_else(String::new, |role| format!(" {}", role.to_lowercase()));
-        lines.push(format!("member   {} {ready}{role} on {node}, volume {claim} ({size})", at("name")));
+        lines.push(format!("member   {} {ready}{role} on {node}, volume {pvc} ({size})", at("name")));
     }
     for condition in store["status"]["conditions"].as_array().into_iter().flatten() {
         let kind = condition["type"].as_str().unwrap_or_default();
