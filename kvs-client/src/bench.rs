@@ -73,7 +73,8 @@ async fn measure(session: &mut Session, flags: &BenchFlags) -> Result<Stats, Err
     let stats = Rc::new(RefCell::new(Stats::new(begin + Duration::from_secs(flags.warmup)..end)));
     let mut workers = JoinSet::new();
     for (number, connection) in (0..).zip(connections) {
-        workers.spawn_local(Worker::new(flags, number, begin..end).run(connection, Rc::clone(&stats)));
+        let worker = Worker { flags: flags.clone(), number, time: begin..end };
+        workers.spawn_local(worker.run(connection, Rc::clone(&stats)));
     }
     let (place, limit) = (session.target_name(), session.timeout);
     let mut live_line = std::pin::pin!(draw_live_line(&stats));

@@ -1,7 +1,7 @@
 //! Generates the requests of a benchmark. The same flags give the same requests in each run.
 
 use kvs_protocol::limits::MAX_BATCH_CHANGES;
-use kvs_protocol::{Change, Request, Verb};
+use kvs_protocol::{Change, Verb};
 
 use crate::arguments::BenchFlags;
 
@@ -39,32 +39,15 @@ fn key(number: u64) -> Vec<u8> {
     format!("{PREFIX}{number:012}").into_bytes()
 }
 
-/// Generates reads and sets in the ratio of `--reads`, with uniformly distributed keys.
-pub(super) struct Requests {
-    random: Random,
-    reads_percent: u64,
-    keys: u64,
-    value: Vec<u8>,
-}
-
-impl Requests {
-    /// The endless sequence of a connection's requests.
-    pub(super) fn new(flags: &BenchFlags, connection: u64) -> Self {
-        Self {
-            random: Random(connection + 1),
-            reads_percent: flags.reads.into(),
-            keys: flags.keys,
-            value: value(flags),
-        }
-    }
-
-    /// The next request, and whether it is a read.
-    pub(super) fn next(&mut self) -> (Request, bool) {
-        let reads = self.random.below(100) < self.reads_percent;
-        let key = key(self.random.below(self.keys));
-        let verb = if reads { Verb::Get { key } } else { Verb::Set { key, value: self.value.clone() } };
-        (verb.into(), reads)
-    }
+/// The endless sequence of a connection's requests: reads and sets in the ratio of `--reads`, with uniformly
+/// distributed keys.
+pub(super) fn requests(flags: &BenchFlags, connection: u64) -> impl Iterator<Item = Verb> {
+    let (mut random, value) = (Random(connection + 1), value(flags));
+    std::iter::repeat_with(move || {
+        let reads = random.below(100) < flags.reads.into();
+        let key = key(random.below(flags.keys));
+        if reads { Verb::Get { key } } else { Verb::Set { key, value: value.clone() } }
+    })
 }
 
 /// A reproducible sequence of pseudorandom numbers: splitmix64 (Steele, Lea and Flood, 2014).
@@ -83,6 +66,7 @@ impl Random {
 
 #[cfg(test)]
 mod tests {
+    use kvs_protocol::Request;
     use kvs_protocol::limits::DEFAULT_MAX_FRAME_BYTES;
 
     use super::*;
@@ -95,8 +79,8 @@ mod tests {
     #[test]
     fn the_share_of_reads_matches_the_flag() {
         for percent in [0, 30, 100] {
-            let mut requests = Requests::new(&plan(percent, 1_000, 10), 0);
-            let reads = (0..10_000).filter(|_| requests.next().1).count();
+            let flags = plan(percent, 1_000, 10);
+            let reads = requests(&flags, 0).take(10_000).filter(|verb| matches!(verb, Verb::Get { .. })).count();
             assert!(reads.abs_diff(usize::from(percent) * 100) < 200, "{reads} of 10000 for {percent} %");
         }
     }

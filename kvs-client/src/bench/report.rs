@@ -3,17 +3,21 @@
 use hdrhistogram::Histogram;
 use serde_json::{Value, json};
 
-use super::stats::Stats;
+use super::stats::{Series, Stats};
 use crate::arguments::BenchFlags;
 
 /// The latency columns: name and quantile.
 const QUANTILES: [(&str, f64); 6] =
     [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("p99.9", 0.999), ("p99.99", 0.9999), ("max", 1.0)];
 
-/// The rows that have requests, each with the number of responses during the measurement.
-fn rows(stats: &Stats) -> impl Iterator<Item = (&'static str, &Histogram<u64>, u64)> {
-    let rows = [("get", &stats.reads, stats.answered_reads), ("set", &stats.sets, stats.answered_sets)];
-    rows.into_iter().filter(|(_, histogram, _)| !histogram.is_empty())
+/// The series that have requests, with their names.
+fn rows(stats: &Stats) -> impl Iterator<Item = (&'static str, &Series)> {
+    [("get", &stats.reads), ("set", &stats.sets)].into_iter().filter(|(_, series)| !series.latency.is_empty())
+}
+
+/// The number of responses per second of the measurement.
+fn per_second(flags: &BenchFlags, responses: u64) -> f64 {
+    responses as f64 / flags.duration as f64
 }
 
 /// The result as text.
@@ -30,14 +34,14 @@ pub(super) fn text(place: &str, flags: &BenchFlags, stats: &Stats) -> String {
         ),
         format!("{:>5} {:>10} {:>9}{columns}   (latency in ms)", "", "requests", "per s"),
     ];
-    let row =
-        |name: &str, requests: u64, answered| format!("{name:>5} {requests:>10} {:>9.0}", stats.per_second(answered));
-    for (name, histogram, answered) in rows(stats) {
-        let latencies =
-            QUANTILES.map(|(_, share)| format!(" {:>9.3}", histogram.value_at_quantile(share) as f64 / 1e6));
-        lines.push(row(name, histogram.len(), answered) + &latencies.concat());
+    let row = |name: &str, requests: u64, responses| {
+        format!("{name:>5} {requests:>10} {:>9.0}", per_second(flags, responses))
+    };
+    for (name, Series { latency, responses }) in rows(stats) {
+        let latencies = QUANTILES.map(|(_, share)| format!(" {:>9.3}", latency.value_at_quantile(share) as f64 / 1e6));
+        lines.push(row(name, latency.len(), *responses) + &latencies.concat());
     }
-    lines.push(row("all", stats.reads.len() + stats.sets.len(), stats.answered_reads + stats.answered_sets));
+    lines.push(row("all", stats.service.len(), stats.reads.responses + stats.sets.responses));
     lines.extend(stats.errors.iter().map(|(code, count)| format!("{count} requests failed: {code}")));
     if let unsent @ 1.. = stats.unsent {
         lines.push(format!("{unsent} requests were due and not sent: the server or this machine did not keep up"));
@@ -47,8 +51,9 @@ pub(super) fn text(place: &str, flags: &BenchFlags, stats: &Stats) -> String {
 
 /// The result as JSON. Latencies are in microseconds.
 pub(super) fn json(place: &str, flags: &BenchFlags, stats: &Stats) -> Value {
-    let latencies: Value = rows(stats).map(|(name, row, answered)| (name, latency(stats, row, answered))).collect();
-    let answered = stats.answered_reads + stats.answered_sets;
+    let row = |series: &Series| latency(&series.latency, per_second(flags, series.responses));
+    let latencies: Value = rows(stats).map(|(name, series)| (name, row(series))).collect();
+    let rate = per_second(flags, stats.reads.responses + stats.sets.responses);
     json!({
         "place": place,
         "loop": if flags.rate.is_some() { "open" } else { "closed" },
@@ -58,19 +63,18 @@ pub(super) fn json(place: &str, flags: &BenchFlags, stats: &Stats) -> Value {
         "reads_percent": flags.reads,
         "keys": flags.keys,
         "value_bytes": flags.value_bytes,
-        "seconds": stats.elapsed().as_secs_f64(),
-        "requests": stats.reads.len() + stats.sets.len(),
-        "requests_per_second": stats.per_second(answered),
+        "seconds": flags.duration as f64,
+        "requests": stats.service.len(),
+        "requests_per_second": rate,
         "latency_us": latencies,
-        "service_us": latency(stats, &stats.service, answered),
+        "service_us": latency(&stats.service, rate),
         "errors": stats.errors,
         "unsent": stats.unsent,
     })
 }
 
-fn latency(stats: &Stats, histogram: &Histogram<u64>, answered: u64) -> Value {
-    let (requests, rate, mean) = (histogram.len(), stats.per_second(answered), histogram.mean() / 1e3);
-    let mut object = json!({"requests": requests, "requests_per_second": rate, "mean": mean});
+fn latency(histogram: &Histogram<u64>, rate: f64) -> Value {
+    let mut object = json!({"requests": histogram.len(), "requests_per_second": rate, "mean": histogram.mean() / 1e3});
     for (name, quantile) in QUANTILES {
         object[name] = (histogram.value_at_quantile(quantile) as f64 / 1e3).into();
     }

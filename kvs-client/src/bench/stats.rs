@@ -21,22 +21,25 @@ pub(super) struct Sent {
     pub(super) reads: bool,
 }
 
+/// The results of the reads, or of the sets.
+#[derive(Clone)]
+pub(super) struct Series {
+    /// The latency from the time at which a request was due to its response, in nanoseconds.
+    pub(super) latency: Histogram<u64>,
+    /// The number of responses that arrived during the measurement. With an overloaded server, this includes responses
+    /// to requests of the warm-up.
+    pub(super) responses: u64,
+}
+
 /// Counts and latencies.
 #[derive(Clone)]
 pub(super) struct Stats {
     /// The time of the measurement. Requests that were due earlier belong to the warm-up.
     measured: Range<Instant>,
-    /// The latency of reads, from the scheduled time of the request to its response, in nanoseconds.
-    pub(super) reads: Histogram<u64>,
-    /// The latency of sets, from the scheduled time of the request to its response, in nanoseconds.
-    pub(super) sets: Histogram<u64>,
+    pub(super) reads: Series,
+    pub(super) sets: Series,
     /// The latency of all requests, from the time of sending to the response, in nanoseconds.
     pub(super) service: Histogram<u64>,
-    /// The number of responses to reads that arrived during the measurement. With an overloaded server, this includes
-    /// responses to requests of the warm-up.
-    pub(super) answered_reads: u64,
-    /// The number of sets that were answered during the measurement.
-    pub(super) answered_sets: u64,
     /// The latencies since the last progress line, from the scheduled time to the response, in nanoseconds.
     interval: Histogram<u64>,
     interval_begin: Instant,
@@ -51,11 +54,9 @@ impl Stats {
         let histogram = || Histogram::new_with_bounds(1, HIGHEST_NANOSECONDS, DIGITS).expect("the constants are valid");
         Self {
             measured,
-            reads: histogram(),
-            sets: histogram(),
+            reads: Series { latency: histogram(), responses: 0 },
+            sets: Series { latency: histogram(), responses: 0 },
             service: histogram(),
-            answered_reads: 0,
-            answered_sets: 0,
             interval: histogram(),
             interval_begin: Instant::now(),
             errors: BTreeMap::new(),
@@ -64,12 +65,12 @@ impl Stats {
     }
 
     /// Records a response.
-    pub(super) fn record(&mut self, Sent { due, sent, reads }: Sent, answered: Instant, error: Option<ErrorCode>) {
-        let latency = nanoseconds(answered - due);
+    pub(super) fn record(&mut self, Sent { due, sent, reads }: Sent, received: Instant, error: Option<ErrorCode>) {
+        let latency = nanoseconds(received - due);
         self.interval.saturating_record(latency);
-        if error.is_none() && self.measured.contains(&answered) {
-            let count = if reads { &mut self.answered_reads } else { &mut self.answered_sets };
-            *count += 1;
+        let series = if reads { &mut self.reads } else { &mut self.sets };
+        if error.is_none() && self.measured.contains(&received) {
+            series.responses += 1;
         }
         if !self.measured.contains(&due) {
             return;
@@ -78,18 +79,8 @@ impl Stats {
             *self.errors.entry(code.as_str()).or_default() += 1;
             return;
         }
-        if reads { &mut self.reads } else { &mut self.sets }.saturating_record(latency);
-        self.service.saturating_record(nanoseconds(answered - sent));
-    }
-
-    /// The duration of the measurement.
-    pub(super) fn elapsed(&self) -> Duration {
-        self.measured.end - self.measured.start
-    }
-
-    /// The rate of responses during the measurement.
-    pub(super) fn per_second(&self, answered: u64) -> f64 {
-        answered as f64 / self.elapsed().as_secs_f64()
+        series.latency.saturating_record(latency);
+        self.service.saturating_record(nanoseconds(received - sent));
     }
 
     /// Formats the figures of the last second as the progress line, and resets them for the next second.
@@ -120,10 +111,10 @@ mod tests {
         let mut stats = Stats::new(begin..begin + Duration::from_secs(1));
         let at = |milliseconds| begin + Duration::from_millis(milliseconds);
         for number in 0..100 {
-            // A stall of 100 ms: all requests that were due during the stall are sent and answered at its end.
+            // A stall of 100 ms: all requests that were due during the stall are sent and completed at its end.
             stats.record(Sent { due: at(number), sent: at(100), reads: true }, at(101), None);
         }
-        let (p50, service) = (stats.reads.value_at_quantile(0.5), stats.service.value_at_quantile(1.0));
+        let (p50, service) = (stats.reads.latency.value_at_quantile(0.5), stats.service.value_at_quantile(1.0));
         assert!((45_000_000..=55_000_000).contains(&p50), "{p50}");
         assert!(service < 1_100_000, "{service}");
     }
@@ -136,7 +127,7 @@ mod tests {
         stats.record(Sent { due: early, sent: early, reads: false }, begin, None);
         let error = Some(ErrorCode::Busy);
         stats.record(Sent { due: begin, sent: begin, reads: false }, begin, error);
-        assert_eq!((stats.sets.len(), stats.errors.get("busy"), stats.errors.len()), (0, Some(&1), 1));
+        assert_eq!((stats.sets.latency.len(), stats.errors.get("busy"), stats.errors.len()), (0, Some(&1), 1));
     }
 
     #[test]
@@ -144,9 +135,9 @@ mod tests {
         let begin = Instant::now();
         let at = |milliseconds| begin + Duration::from_millis(milliseconds);
         let mut stats = Stats::new(at(10)..at(20));
-        for (due, answered) in [(0, 9), (0, 10), (10, 19), (10, 20)] {
-            stats.record(Sent { due: at(due), sent: at(due), reads: true }, at(answered), None);
+        for (due, received) in [(0, 9), (0, 10), (10, 19), (10, 20)] {
+            stats.record(Sent { due: at(due), sent: at(due), reads: true }, at(received), None);
         }
-        assert_eq!((stats.answered_reads, stats.reads.len()), (2, 2));
+        assert_eq!((stats.reads.responses, stats.reads.latency.len()), (2, 2));
     }
 }

@@ -8,11 +8,11 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use kvs_protocol::ClientError;
+use kvs_protocol::{ClientError, Verb};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use super::plan::Requests;
+use super::plan;
 use super::stats::{Sent, Stats};
 use crate::arguments::BenchFlags;
 use crate::connection::{Connection, Sender, broken};
@@ -26,18 +26,14 @@ const TIMER_GRAIN: Duration = Duration::from_millis(2);
 
 /// The load of one connection.
 pub(super) struct Worker {
-    flags: BenchFlags,
+    pub(super) flags: BenchFlags,
     /// The number of the connection, from 0.
-    number: u64,
+    pub(super) number: u64,
     /// The time of the warm-up and the measurement.
-    time: Range<Instant>,
+    pub(super) time: Range<Instant>,
 }
 
 impl Worker {
-    pub(super) fn new(flags: &BenchFlags, number: u64, time: Range<Instant>) -> Self {
-        Self { flags: flags.clone(), number, time }
-    }
-
     /// Sends until the time is over, and receives all responses. Returns the number of sent requests.
     pub(super) async fn run(self, connection: Connection, stats: Rc<RefCell<Stats>>) -> Result<u64, Error> {
         let Connection { mut sender, mut receiver, place, .. } = connection;
@@ -61,7 +57,7 @@ impl Worker {
         window: &'a Semaphore,
         in_flight: UnboundedSender<(Sent, SemaphorePermit<'a>)>,
     ) -> Result<u64, ClientError> {
-        let (mut requests, mut count) = (Requests::new(&self.flags, self.number), 0);
+        let (mut requests, mut count) = (plan::requests(&self.flags, self.number), 0);
         loop {
             let due = self.due(count);
             // Requests are buffered until the sender has to wait.
@@ -77,8 +73,9 @@ impl Worker {
                 sender.flush().await?;
                 return Ok(count);
             }
-            let (request, reads) = requests.next();
-            sender.send(&request).await?;
+            let verb = requests.next().expect("the sequence is endless");
+            let reads = matches!(verb, Verb::Get { .. });
+            sender.send(&verb.into()).await?;
             // The receiver outlives this loop.
             let _ = in_flight.send((Sent { due: due.unwrap_or(now), sent: Instant::now(), reads }, permit));
             count += 1;
