@@ -11,7 +11,7 @@ use std::fmt::Write as _;
 const LONGEST_LINE_CHARACTERS: usize = 2_000;
 
 /// Whether this character can control a terminal or reorder the characters around it.
-pub(crate) fn is_dangerous(character: char) -> bool {
+fn is_dangerous(character: char) -> bool {
     character.is_control()
         || matches!(character,
             // Bidirectional marks, embeddings, overrides and isolates.
@@ -60,8 +60,7 @@ pub(crate) fn bytes(bytes: &[u8]) -> String {
 
 /// Whether bytes can be sent to a terminal unchanged: text of any number of lines.
 pub(crate) fn is_harmless(bytes: &[u8]) -> bool {
-    std::str::from_utf8(bytes)
-        .is_ok_and(|text| !text.chars().any(|character| is_dangerous(character) && !matches!(character, '\n' | '\t')))
+    std::str::from_utf8(bytes).is_ok_and(|text| lines(text) == text)
 }
 
 /// Escapes JSON. Outside of strings JSON is plain ASCII, so every dangerous character is inside a string.

@@ -108,11 +108,11 @@ impl Import {
     /// Stores all entries, up to the first error. Returns the reader's messages.
     async fn store_all(&mut self, session: &mut Session, mut batches: Batches) -> Result<Vec<String>, Error> {
         while let Some((requests, origins)) = batches.next().await {
-            let mut answers = Vec::new();
+            let mut results = Vec::new();
             // With `--if-missing` too, storing an entry twice leaves the same data.
-            let result = session.pipeline(&requests, Idempotency::Idempotent, &mut answers).await;
-            let stored = answers.len();
-            self.kept += answers.iter().filter(|answer| **answer == Answer::Bool(false)).count() as u64;
+            let result = session.pipeline(&requests, Idempotency::Idempotent, &mut results).await;
+            let stored = results.len();
+            self.kept += results.iter().filter(|result| **result == Answer::Bool(false)).count() as u64;
             if let Some(last) = origins[..stored].last() {
                 self.progress.count(stored as u64, last.end.bytes);
                 self.update_checkpoint(last.end)?;

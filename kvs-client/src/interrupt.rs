@@ -1,7 +1,5 @@
 //! Handles Ctrl-C. An interrupted command stops at once, reports the interruption, and exits with code 130.
 
-use std::future::Future;
-
 use crate::error::Error;
 
 /// Runs `work` until it completes or the user presses Ctrl-C. Every command can be repeated after an interruption.

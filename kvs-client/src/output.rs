@@ -71,7 +71,7 @@ impl Output {
     }
 
     /// Appends an entry of a scan to the output buffer.
-    pub(crate) fn entry(self, written: &mut Vec<u8>, Entry { key, value, expires_at_ms }: &Entry) {
+    pub(crate) fn entry(self, written: &mut Vec<u8>, entry @ Entry { key, value, .. }: &Entry) {
         match self {
             Self::Text => {
                 written.extend_from_slice(escape::bytes(key).as_bytes());
@@ -82,11 +82,9 @@ impl Output {
                 written.push(b'\n');
             }
             Self::Json => {
-                let mut object = entry_object(key, value.as_deref());
-                if let Some(time) = expires_at_ms {
-                    object["expiresAtMs"] = (*time).into();
-                }
-                written.extend_from_slice(escape::json(&object.to_string()).as_bytes());
+                let mut object = Vec::new();
+                entry.encode(&mut object);
+                written.extend_from_slice(escape::json(&String::from_utf8_lossy(&object)).as_bytes());
                 written.push(b'\n');
             }
             Self::Raw => {
@@ -150,7 +148,7 @@ pub(crate) fn is_redrawable(output: &impl IsTerminal) -> bool {
 
 /// Surrounds lines with the control sequences that turn line wrapping off and on again, so that the lines can be
 /// redrawn. The result is one string, so that an interruption can't leave wrapping turned off.
-pub(crate) fn cut(lines: &str) -> String {
+pub(crate) fn without_wrapping(lines: &str) -> String {
     format!("\x1b[?7l{lines}\x1b[?7h")
 }
 
@@ -161,7 +159,7 @@ static IS_REDRAWN: AtomicBool = AtomicBool::new(false);
 pub(crate) fn redraw(line: &str) {
     let mut terminal = io::stderr().lock();
     // Return to the first column, and clear the rest of a longer previous line.
-    let _ = write!(terminal, "\r\x1b[K{}", cut(line)).and_then(|()| terminal.flush());
+    let _ = write!(terminal, "\r\x1b[K{}", without_wrapping(line)).and_then(|()| terminal.flush());
     IS_REDRAWN.store(true, Ordering::Relaxed);
 }
 

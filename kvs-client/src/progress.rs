@@ -60,8 +60,7 @@ impl Progress {
 
     /// Resets the count and the clock.
     pub(crate) fn restart(&mut self) {
-        self.begin = Instant::now();
-        (self.keys, self.start, self.done) = (0, 0, 0);
+        *self = Self::new(self.verb, 0, self.total);
     }
 
     /// Shows the final count.

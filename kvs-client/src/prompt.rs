@@ -10,6 +10,7 @@ mod words;
 
 use std::ffi::OsString;
 use std::io::IsTerminal as _;
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,13 +56,6 @@ pub(crate) async fn run(mut session: Session, history: Option<PathBuf>, output: 
     }
 }
 
-/// What to do after a line.
-#[derive(Debug, PartialEq, Eq)]
-enum Next {
-    Line,
-    End,
-}
-
 struct Prompt {
     output: Output,
     /// The exit code of the first line that failed.
@@ -86,8 +80,8 @@ impl Prompt {
             editor = returned;
             match read? {
                 Read::Lines(lines) => match interruptible(self.lines(&lines, &mut *session.lock().await)).await {
-                    Ok(Next::Line) => {}
-                    Ok(Next::End) => return Ok(()),
+                    Ok(Continue(())) => {}
+                    Ok(Break(())) => return Ok(()),
                     Err(error @ Error::Interrupted) => {
                         self.fail(&error, self.output);
                         editor.discard_buffered_input()?;
@@ -102,13 +96,13 @@ impl Prompt {
     }
 
     /// Runs the lines that were typed or pasted together. Ctrl-C cancels all of them.
-    async fn lines(&mut self, lines: &[String], session: &mut Session) -> Result<Next, Error> {
+    async fn lines(&mut self, lines: &[String], session: &mut Session) -> Result<ControlFlow<()>, Error> {
         for line in lines {
-            if self.line(line, session).await? == Next::End {
-                return Ok(Next::End);
+            if self.line(line, session).await?.is_break() {
+                return Ok(Break(()));
             }
         }
-        Ok(Next::Line)
+        Ok(Continue(()))
     }
 
     /// Reads lines from a pipe or a file.
@@ -120,8 +114,8 @@ impl Prompt {
                 continue;
             };
             let error = match self.line(line, &mut session).await {
-                Ok(Next::Line) => continue,
-                Ok(Next::End) => break,
+                Ok(Continue(())) => continue,
+                Ok(Break(())) => break,
                 Err(error) => error,
             };
             // A closed output pipe is an error only if the remaining lines, which are skipped, contain a change.
@@ -135,16 +129,17 @@ impl Prompt {
         self.exit.map_or(Ok(()), |exit| Err(Error::Reported(exit)))
     }
 
-    /// Runs one line. Errors of the line are printed; only a failure to write the output is returned.
-    async fn line(&mut self, line: &str, session: &mut Session) -> Result<Next, Error> {
+    /// Runs one line, and returns `Break` if it ends the prompt. Errors of the line are printed; only a failure to write
+    /// the output is returned.
+    async fn line(&mut self, line: &str, session: &mut Session) -> Result<ControlFlow<()>, Error> {
         let parsed = match words::split(line) {
             Ok(words) if words.is_empty() => Ok(None),
-            Ok(words) if is_quit(&words) => return Ok(Next::End),
+            Ok(words) if is_quit(&words) => return Ok(Break(())),
             Ok(words) => PromptLine::parse(words),
             Err(cause) => Err(Error::Usage(cause)),
         };
         let parsed = parsed.inspect_err(|error| self.fail(error, self.output));
-        let Ok(Some(PromptLine { output, command })) = parsed else { return Ok(Next::Line) };
+        let Ok(Some(PromptLine { output, command })) = parsed else { return Ok(Continue(())) };
         let output = output.unwrap_or(self.output);
         // Raw output has no final newline. Add one on a terminal, because the editor would otherwise erase the last
         // line of the output.
@@ -155,7 +150,7 @@ impl Prompt {
             Err(error @ Error::Output(_)) => return Err(error),
             Err(error) => self.fail(&error, output),
         }
-        Ok(Next::Line)
+        Ok(Continue(()))
     }
 
     fn fail(&mut self, error: &Error, output: Output) {

@@ -25,13 +25,13 @@ impl Scan {
         Self { prefix, values, cursor: None, is_complete: false }
     }
 
-    /// Reads the next page, of at most `most` keys; `None` after the last one. A page can be empty although more pages
+    /// Reads the next page, of at most `limit` keys; `None` after the last one. A page can be empty although more pages
     /// follow.
-    pub(crate) async fn next_page(&mut self, session: &mut Session, most: u64) -> Result<Option<Vec<Entry>>, Error> {
+    pub(crate) async fn next_page(&mut self, session: &mut Session, limit: u64) -> Result<Option<Vec<Entry>>, Error> {
         if self.is_complete {
             return Ok(None);
         }
-        let limit = u32::try_from(most).unwrap_or(u32::MAX).clamp(1, MAX_PAGE_ENTRIES);
+        let limit = u32::try_from(limit).unwrap_or(u32::MAX).clamp(1, MAX_PAGE_ENTRIES);
         let (prefix, cursor) = (self.prefix.clone(), self.cursor.clone());
         let verb = Verb::Scan { prefix, cursor, limit: Some(limit), values: self.values, numbered: false };
         let Answer::Page(Page { entries, cursor }) = session.call(verb).await? else {
@@ -52,7 +52,7 @@ impl Scan {
         }
         let mut count = 0;
         while let Some(page) = self.next_page(session, u64::MAX).await? {
-            count += u64::try_from(page.len()).expect("a length fits 64 bits");
+            count += page.len() as u64;
         }
         Ok(count)
     }

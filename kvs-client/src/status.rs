@@ -1,5 +1,6 @@
 //! `status`: prints the address, the response time and the state of a server.
 
+mod format;
 mod slow;
 mod watch;
 
@@ -13,7 +14,7 @@ use crate::escape;
 use crate::output::Output;
 use crate::session::Session;
 
-use slow::plain;
+use format::plain;
 pub(crate) use slow::slow;
 pub(crate) use watch::watch;
 

@@ -60,7 +60,6 @@ pub(crate) enum Command {
     #[command(alias = "completions")]
     Completion {
         /// The shell
-        #[arg(value_name = "SHELL")]
         shell: Shell,
     },
     /// Print the manual page, or write one for each command into a directory

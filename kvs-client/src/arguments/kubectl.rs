@@ -87,7 +87,6 @@ impl KubectlCommand {
 #[derive(Debug, Clone, Args)]
 pub(crate) struct StoreFlags {
     /// The store's name
-    #[arg(value_name = "NAME")]
     pub(crate) name: String,
     /// The namespace; by default the namespace of the kubeconfig's context
     #[arg(long, short, value_name = "NAME", env = "KVS_NAMESPACE")]

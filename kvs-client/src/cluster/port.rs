@@ -65,11 +65,11 @@ mod tests {
     #[tokio::test]
     async fn a_failed_port_returns_buffered_bytes_and_then_its_error() {
         let (ours, mut theirs) = tokio::io::duplex(1024);
-        theirs.write_all(b"last words").await.unwrap();
+        theirs.write_all(b"last bytes").await.unwrap();
         let mut port = ForwardedPort::new(ours, Box::pin(async { Some("the pod is gone".to_owned()) }));
         let mut bytes = [0; 10];
         port.read_exact(&mut bytes).await.unwrap();
-        assert_eq!(&bytes, b"last words");
+        assert_eq!(&bytes, b"last bytes");
         for _ in 0..2 {
             assert_eq!(port.read(&mut bytes).await.unwrap_err().to_string(), "the pod is gone");
         }

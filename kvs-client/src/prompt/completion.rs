@@ -9,7 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::CommandFactory as _;
-use rustyline::completion::Pair;
+use rustyline::completion::{Completer, Pair};
+use rustyline::highlight::Highlighter;
+use rustyline::hint::Hinter;
+use rustyline::validate::Validator;
+use rustyline::{Context, Helper};
 use tokio::time::{Instant, timeout_at};
 
 use super::words;
@@ -94,7 +98,7 @@ impl Suggester {
     }
 
     /// The start of the last word in the line, and its completions.
-    pub(super) fn of(&self, line: &str) -> (usize, Vec<Pair>) {
+    fn of(&self, line: &str) -> (usize, Vec<Pair>) {
         let word = line.rsplit(char::is_whitespace).next().unwrap_or_default();
         let start = line.len() - word.len();
         let Some(before) = without_flags(&line[..start]) else { return (start, Vec::new()) };
@@ -127,6 +131,22 @@ impl Suggester {
         let none = (!is_certain && keys.is_empty()).then(|| note(NONE_YET));
         let more = (!is_certain || is_truncated).then(|| note(MORE));
         keys.iter().map(|key| suggestion(words::quoted(key))).chain(none).chain(more).collect()
+    }
+}
+
+impl Helper for Suggester {}
+impl Highlighter for Suggester {}
+impl Validator for Suggester {}
+
+impl Hinter for Suggester {
+    type Hint = String;
+}
+
+impl Completer for Suggester {
+    type Candidate = Pair;
+
+    fn complete(&self, line: &str, position: usize, _: &Context<'_>) -> rustyline::Result<(usize, Vec<Pair>)> {
+        Ok(self.of(&line[..position]))
     }
 }
 

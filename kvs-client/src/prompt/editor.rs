@@ -5,14 +5,10 @@ use std::path::PathBuf;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::termios::{OptionalActions, QueueSelector, tcflush, tcgetattr, tcsetattr};
-use rustyline::completion::{Completer, Pair};
 use rustyline::config::Configurer as _;
 use rustyline::error::ReadlineError;
-use rustyline::highlight::Highlighter;
-use rustyline::hint::Hinter;
 use rustyline::history::DefaultHistory;
-use rustyline::validate::Validator;
-use rustyline::{CompletionType, Config, Context, Helper};
+use rustyline::{CompletionType, Config};
 
 use super::completion::Suggester;
 use super::words;
@@ -131,20 +127,4 @@ fn discard_pending_input() -> io::Result<()> {
 
 fn terminal(error: &ReadlineError) -> Error {
     Error::Runtime(io::Error::other(format!("the terminal: {error}")))
-}
-
-impl Helper for Suggester {}
-impl Highlighter for Suggester {}
-impl Validator for Suggester {}
-
-impl Hinter for Suggester {
-    type Hint = String;
-}
-
-impl Completer for Suggester {
-    type Candidate = Pair;
-
-    fn complete(&self, line: &str, position: usize, _: &Context<'_>) -> rustyline::Result<(usize, Vec<Pair>)> {
-        Ok(self.of(&line[..position]))
-    }
 }

@@ -14,7 +14,7 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::watch::time;
+use super::format::{plain, time};
 use crate::error::Error;
 use crate::escape;
 use crate::output::Output;
@@ -56,11 +56,6 @@ fn text(place: &str, total: u64, requests: &[Value]) -> String {
     text
 }
 
-/// A JSON value as text; a string has no quotes.
-pub(super) fn plain(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
-}
-
 /// Formats a time in milliseconds since 1970 as date and time.
 fn at(milliseconds: &Value) -> String {
     let moment = milliseconds.as_i64().and_then(|milliseconds| Timestamp::from_millisecond(milliseconds).ok());
@@ -90,7 +85,7 @@ mod tests {
         );
         assert_eq!(lines.len(), 4);
         assert_eq!(lines[1].find("what"), lines[2].find("set"));
-        let end_of = |line: &str, word: &str| line.rfind(word).map(|place| place + word.len());
+        let end_of = |line: &str, word: &str| line.rfind(word).map(|start| start + word.len());
         assert_eq!(end_of(lines[1], "connection"), end_of(lines[2], " 12"));
         assert_eq!(end_of(lines[1], "request"), lines[2].find("  set"));
     }

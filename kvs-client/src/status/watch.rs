@@ -21,6 +21,7 @@ use jiff::Timestamp;
 use kvs_protocol::Info;
 use serde_json::{Value, json};
 
+use super::format::{size, time};
 use crate::error::Error;
 use crate::escape;
 use crate::output::{self, Output};
@@ -54,7 +55,7 @@ pub(crate) async fn watch(
             output.done(&activity)?;
         } else if redraws {
             let back = if round > 0 { format!("\x1b[{}A\x1b[J", text.lines().count()) } else { String::new() };
-            output::write(&[(back + &output::cut(&text)).as_bytes()])?;
+            output::write(&[(back + &output::without_wrapping(&text)).as_bytes()])?;
         } else {
             output::write(&[text.as_bytes()])?;
         }
@@ -151,43 +152,22 @@ fn buckets(info: &Info, field: &str) -> Buckets {
 /// The new observations in each bucket. After a restart of the server, its counters start at zero.
 fn difference(before: &Buckets, now: &Buckets) -> Buckets {
     let has_restarted = before.last().map(|last| last.1) > now.last().map(|last| last.1);
-    let was = |place: usize| if has_restarted { 0 } else { before.get(place).map_or(0, |(_, count)| *count) };
-    now.iter().enumerate().map(|(place, (bound, count))| (*bound, count.saturating_sub(was(place)))).collect()
+    let was = |index: usize| if has_restarted { 0 } else { before.get(index).map_or(0, |(_, count)| *count) };
+    now.iter().enumerate().map(|(index, (bound, count))| (*bound, count.saturating_sub(was(index)))).collect()
 }
 
 /// The quantile of a histogram, interpolated linearly within its bucket; `None` if the histogram is empty.
 fn quantile(buckets: &Buckets, share: f64) -> Option<f64> {
     let total = buckets.last().filter(|(_, total)| *total > 0)?.1;
     let rank = share * total as f64;
-    let place = buckets.iter().position(|(_, count)| *count as f64 >= rank)?;
-    let (lower, below) = if place == 0 { (0.0, 0) } else { buckets[place - 1] };
-    let (upper, count) = buckets[place];
+    let index = buckets.iter().position(|(_, count)| *count as f64 >= rank)?;
+    let (lower, below) = if index == 0 { (0.0, 0) } else { buckets[index - 1] };
+    let (upper, count) = buckets[index];
     if upper.is_infinite() {
         // The last bucket has no upper bound, so return its lower bound.
         return Some(lower);
     }
     Some(lower + (upper - lower) * (rank - below as f64) / (count - below).max(1) as f64)
-}
-
-/// Formats a duration with a suitable unit.
-pub(super) fn time(seconds: Option<f64>) -> String {
-    match seconds {
-        None => "-".to_owned(),
-        Some(seconds) if seconds >= 1.0 => format!("{seconds:.1} s"),
-        Some(seconds) if seconds >= 1e-3 => format!("{:.1} ms", seconds * 1e3),
-        Some(seconds) => format!("{:.1} us", seconds * 1e6),
-    }
-}
-
-fn size(bytes: Option<f64>) -> String {
-    let Some(mut bytes) = bytes else { return "-".to_owned() };
-    for unit in ["B", "kB", "MB", "GB"] {
-        if bytes < 1000.0 {
-            return if unit == "B" { format!("{bytes:.0} B") } else { format!("{bytes:.1} {unit}") };
-        }
-        bytes /= 1000.0;
-    }
-    format!("{bytes:.1} TB")
 }
 
 #[cfg(test)]
@@ -202,15 +182,9 @@ mod tests {
         assert_eq!(new, [(0.001, 50), (0.002, 99), (f64::INFINITY, 100)]);
         assert_eq!(quantile(&new, 0.5), Some(0.001));
         assert_eq!(quantile(&new, 0.99), Some(0.002));
-        assert_eq!(quantile(&new, 0.999), Some(0.002), "longer than the last bound");
+        assert_eq!(quantile(&new, 0.999), Some(0.002), "the quantile is above the last bound");
         assert_eq!(quantile(&difference(&now, &now), 0.5), None);
-        assert_eq!(difference(&now, &before), before, "the server has started again");
-    }
-
-    #[test]
-    fn times_and_sizes_are_short() {
-        assert_eq!([Some(0.000_08), Some(0.0123), Some(2.0), None].map(time), ["80.0 us", "12.3 ms", "2.0 s", "-"]);
-        assert_eq!([Some(0.0), Some(999.0), Some(4_100_000.0), None].map(size), ["0 B", "999 B", "4.1 MB", "-"]);
+        assert_eq!(difference(&now, &before), before, "the server has restarted");
     }
 
     /// Figures that the server does not report must not be shown as zero, which would look like data loss.

@@ -1,0 +1,41 @@
+//! Formats the values in the output of `status`. A missing figure is printed as `-`.
+
+use serde_json::Value;
+
+/// A JSON value as text; a string has no quotes.
+pub(super) fn plain(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+/// Formats a duration with a suitable unit.
+pub(super) fn time(seconds: Option<f64>) -> String {
+    match seconds {
+        None => "-".to_owned(),
+        Some(seconds) if seconds >= 1.0 => format!("{seconds:.1} s"),
+        Some(seconds) if seconds >= 1e-3 => format!("{:.1} ms", seconds * 1e3),
+        Some(seconds) => format!("{:.1} us", seconds * 1e6),
+    }
+}
+
+/// Formats a number of bytes with a suitable unit.
+pub(super) fn size(bytes: Option<f64>) -> String {
+    let Some(mut bytes) = bytes else { return "-".to_owned() };
+    for unit in ["B", "kB", "MB", "GB"] {
+        if bytes < 1000.0 {
+            return if unit == "B" { format!("{bytes:.0} B") } else { format!("{bytes:.1} {unit}") };
+        }
+        bytes /= 1000.0;
+    }
+    format!("{bytes:.1} TB")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_and_sizes_are_short() {
+        assert_eq!([Some(0.000_08), Some(0.0123), Some(2.0), None].map(time), ["80.0 us", "12.3 ms", "2.0 s", "-"]);
+        assert_eq!([Some(0.0), Some(999.0), Some(4_100_000.0), None].map(size), ["0 B", "999 B", "4.1 MB", "-"]);
+    }
+}
