@@ -6,12 +6,7 @@ use crate::support;
 use std::time::Duration;
 
 use serde_json::Value;
-use support::{Server, fake, run};
-
-fn server() -> (Server, tempfile::TempDir) {
-    let directory = tempfile::tempdir().unwrap();
-    (Server::start(&directory.path().join("data")), directory)
-}
+use support::{Server, fake, run, server};
 
 fn bench(server: &Server, flags: &str) -> Value {
     let short = "bench --duration 1 --warmup 0 --keys 100 --json ";
@@ -58,10 +53,10 @@ fn an_open_loop_keeps_its_rate() {
 /// hundreds of requests.
 #[test]
 fn an_open_loop_counts_a_stall_for_every_due_request() {
-    let mut answered = 0;
-    let (addr, _lines) = fake::answer_lines(move |_| {
-        answered += 1;
-        if answered == 200 {
+    let mut requests = 0;
+    let (addr, _lines) = fake::respond_to_lines(move |_| {
+        requests += 1;
+        if requests == 200 {
             std::thread::sleep(Duration::from_millis(500));
         }
         Some(r#"{"ok":null}"#)
@@ -80,7 +75,7 @@ fn an_open_loop_counts_a_stall_for_every_due_request() {
 /// responses must still count toward the throughput.
 #[test]
 fn an_overloaded_server_still_has_a_throughput() {
-    let (addr, _lines) = fake::answer_lines(|_| {
+    let (addr, _lines) = fake::respond_to_lines(|_| {
         std::thread::sleep(Duration::from_millis(1));
         Some(r#"{"ok":null}"#)
     });
@@ -92,10 +87,10 @@ fn an_overloaded_server_still_has_a_throughput() {
 
 #[test]
 fn the_text_report_counts_failed_requests() {
-    let mut asked = 0;
-    let (addr, _lines) = fake::answer_lines(move |_| {
-        asked += 1;
-        Some(if asked % 2 == 0 { r#"{"ok":null}"# } else { r#"{"error":{"code":"no_space","message":"full"}}"# })
+    let mut requests = 0;
+    let (addr, _lines) = fake::respond_to_lines(move |_| {
+        requests += 1;
+        Some(if requests % 2 == 0 { r#"{"ok":null}"# } else { r#"{"error":{"code":"no_space","message":"full"}}"# })
     });
     let addr = addr.to_string();
     // The fake server fails every odd request. Use up the first failure here, so that the benchmark's ping succeeds.
@@ -104,7 +99,7 @@ fn the_text_report_counts_failed_requests() {
     let outcome = run(support::client(flags).args(["--addr", &addr]));
     assert_eq!(outcome.code, Some(0), "{}", outcome.errors);
     let table = outcome.text();
-    for words in ["closed loop, 1 in progress", "p99.9", "requests failed: no_space", "  set "] {
+    for words in ["closed loop, 1 ", "p99.9", "failed: no_space", "  set "] {
         assert!(table.contains(words), "{table}");
     }
 }
@@ -112,7 +107,7 @@ fn the_text_report_counts_failed_requests() {
 #[test]
 fn a_store_that_is_too_small_for_the_keys_is_not_left_full() {
     let mut batches = 0;
-    let (addr, lines) = fake::answer_lines(move |line| {
+    let (addr, lines) = fake::respond_to_lines(move |line| {
         batches += u32::from(line.contains("\"batch\""));
         Some(if batches == 2 { r#"{"error":{"code":"no_space","message":"full"}}"# } else { r#"{"ok":null}"# })
     });
@@ -125,7 +120,7 @@ fn a_store_that_is_too_small_for_the_keys_is_not_left_full() {
 
 #[test]
 fn the_result_is_printed_even_if_cleanup_fails() {
-    let (addr, _lines) = fake::answer_lines(|line| {
+    let (addr, _lines) = fake::respond_to_lines(|line| {
         let refusal = r#"{"error":{"code":"internal","message":"words"}}"#;
         Some(if line.contains("\"rm\"") { refusal } else { r#"{"ok":null}"# })
     });

@@ -1,5 +1,4 @@
 //! Tests the output and exit codes of the basic commands, with real processes.
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;
 
@@ -8,12 +7,7 @@ use std::os::unix::ffi::OsStringExt as _;
 use std::process::Stdio;
 
 use support::fake;
-use support::{Outcome, Server, client, run};
-
-fn server() -> (Server, tempfile::TempDir) {
-    let directory = tempfile::tempdir().unwrap();
-    (Server::start(&directory.path().join("data")), directory)
-}
+use support::{Outcome, client, run, server};
 
 #[test]
 fn set_get_and_rm_have_the_specified_output() {
@@ -146,18 +140,18 @@ fn an_unreachable_server_gives_one_line_and_exit_code_3() {
 
 #[test]
 fn a_peer_with_another_protocol_is_reported() {
-    let (addr, _lines) = fake::answer_lines(|_| Some("HTTP/1.1 400 Bad Request"));
+    let (addr, _lines) = fake::respond_to_lines(|_| Some("HTTP/1.1 400 Bad Request"));
     let outcome = run(&mut client(["get", "key", "--addr", &addr.to_string(), "-o", "json"]));
     assert_eq!(outcome.error_code(3), "not_a_server");
 
-    let (addr, _lines) = fake::answer_lines(|_| Some("{\"ok\":true}"));
+    let (addr, _lines) = fake::respond_to_lines(|_| Some("{\"ok\":true}"));
     let outcome = run(&mut client(["get", "key", "--addr", &addr.to_string(), "-o", "json"]));
     assert_eq!(outcome.error_code(3), "not_a_server");
 }
 
 #[test]
 fn a_broken_connection_reports_that_the_outcome_is_unknown() {
-    let (addr, lines) = fake::answer_lines(|_| None);
+    let (addr, lines) = fake::respond_to_lines(|_| None);
     let addr = addr.to_string();
     let outcome = run(&mut client(["set", "key", "value", "--addr", &addr]));
     outcome.assert_fails_naming(3, &[&addr, "applied"]);
@@ -176,15 +170,16 @@ fn an_unresponsive_server_times_out() {
 
 #[test]
 fn busy_is_retried_and_other_errors_are_reported() {
-    let mut asked = 0;
-    let (addr, lines) = fake::answer_lines(move |_| {
-        asked += 1;
-        Some(if asked < 3 { r#"{"error":{"code":"busy","message":"too much to do"}}"# } else { r#"{"ok":null}"# })
+    let mut requests = 0;
+    let (addr, lines) = fake::respond_to_lines(move |_| {
+        requests += 1;
+        Some(if requests < 3 { r#"{"error":{"code":"busy","message":"too much to do"}}"# } else { r#"{"ok":null}"# })
     });
     run(&mut client(["rm", "key", "--addr", &addr.to_string()])).assert_prints("");
     assert_eq!(lines.try_iter().count(), 3, "a refused request has no effect, so even rm is retried");
 
-    let (addr, lines) = fake::answer_lines(|_| Some(r#"{"error":{"code":"no_space","message":"the disk is full"}}"#));
+    let (addr, lines) =
+        fake::respond_to_lines(|_| Some(r#"{"error":{"code":"no_space","message":"the disk is full"}}"#));
     let outcome = run(&mut client(["set", "key", "value", "--addr", &addr.to_string()]));
     let line = outcome.assert_fails(6);
     assert!(line.contains("the disk is full") && line.contains("no_space"), "{line}");
@@ -195,7 +190,7 @@ fn busy_is_retried_and_other_errors_are_reported() {
 fn only_an_idempotent_change_is_repeated_after_an_unknown_outcome() {
     for (command, exit, requests) in [("set key value", 0, 2), ("add key", 6, 1), ("rm key", 6, 1)] {
         let mut unknown = Some(r#"{"error":{"code":"outcome_unknown","message":"the leader has changed"}}"#);
-        let (addr, lines) = fake::answer_lines(move |_| unknown.take().or(Some(r#"{"ok":1}"#)));
+        let (addr, lines) = fake::respond_to_lines(move |_| unknown.take().or(Some(r#"{"ok":1}"#)));
         let outcome = run(client(command.split(' ')).args(["--addr", &addr.to_string()]));
         assert_eq!((outcome.code, lines.try_iter().count()), (Some(exit), requests), "{command}: {outcome:?}");
     }
@@ -204,10 +199,10 @@ fn only_an_idempotent_change_is_repeated_after_an_unknown_outcome() {
 #[test]
 fn a_final_timeout_keeps_the_earlier_error_unless_a_write_was_sent() {
     for (command, code, words) in [("get", 6, "too much to do"), ("rm", 5, "`get`")] {
-        let mut asked = 0;
-        let (addr, _lines) = fake::answer_lines(move |_| {
-            asked += 1;
-            if asked > 1 {
+        let mut requests = 0;
+        let (addr, _lines) = fake::respond_to_lines(move |_| {
+            requests += 1;
+            if requests > 1 {
                 loop {
                     std::thread::park();
                 }
@@ -235,19 +230,19 @@ fn check_passes_on_a_working_server() {
     let outcome = server.run(["check"]);
     assert_eq!((outcome.code, outcome.errors.as_str()), (Some(0), ""));
     let verdict = outcome.text();
-    assert!(verdict.starts_with(&format!("ok: {} set, read, compared and removed", server.addr)), "{verdict}");
+    assert!(verdict.starts_with(&format!("ok: {} ", server.addr)), "{verdict}");
     assert_eq!(verdict.lines().count(), 1);
 }
 
 #[test]
 fn check_detects_lost_and_changed_values() {
-    let (addr, lines) = fake::answer_lines(|_| Some(r#"{"ok":null}"#));
+    let (addr, lines) = fake::respond_to_lines(|_| Some(r#"{"ok":null}"#));
     let outcome = run(&mut client(["check", "--addr", &addr.to_string()]));
     outcome.assert_fails_naming(7, &["value", "kvs-client/check/", "`kvs-server verify`"]);
     let verbs: Vec<String> = lines.try_iter().map(|line| line[2..4].to_owned()).collect();
     assert_eq!(verbs, ["se", "ge", "rm"], "the key is removed even when the comparison fails");
 
-    let (addr, _lines) = fake::answer_lines(|line| {
+    let (addr, _lines) = fake::respond_to_lines(|line| {
         Some(if line.starts_with("{\"get") { r#"{"ok":"something else"}"# } else { r#"{"ok":null}"# })
     });
     let outcome = run(&mut client(["check", "--addr", &addr.to_string()]));

@@ -28,7 +28,7 @@ fn every_exit_code_is_reached() {
     let refusal = |code: &str| {
         let line = format!("{{\"error\":{{\"code\":\"{code}\",\"message\":\"words\"}}}}");
         let line: &'static str = line.leak();
-        fake::answer_lines(move |_| Some(line)).0.to_string()
+        fake::respond_to_lines(move |_| Some(line)).0.to_string()
     };
     let silent = fake::listen(|stream| {
         loop {
@@ -51,8 +51,9 @@ fn every_exit_code_is_reached() {
     for code in ["too_large", "invalid_request", "corruption"] {
         check(7, "words", &mut client(["set", "k", "v", "--addr", &refusal(code)]));
     }
-    let forgetful =
-        fake::answer_lines(|line| Some(if line.starts_with(r#"{"get""#) { r#"{"ok":"x"}"# } else { r#"{"ok":null}"# }));
+    let forgetful = fake::respond_to_lines(|line| {
+        Some(if line.starts_with(r#"{"get""#) { r#"{"ok":"x"}"# } else { r#"{"ok":null}"# })
+    });
     check(7, "`kvs-server verify`", &mut client(["check", "--addr", &forgetful.0.to_string()]));
     check(7, "/nonexistent", &mut client(["import", "/nonexistent", "--addr", &unused]));
     // A client that was built without Kubernetes support reports a different error, but also exits with 8.

@@ -42,9 +42,9 @@ fn strings_are_copied_with_expiry_and_other_types_are_counted() {
     commands.push_str("SET session \"\\xff\\x00\\n\" EX 1000\nSET \"*\" star\nHSET h a 1\nRPUSH l1 a\nRPUSH l2 a\n");
     redis.run(&commands);
     let addr = redis.addr.to_string();
-    let told = import(&server, &["--from-redis", &addr]);
-    assert!(told.starts_with(&format!("imported {} keys in ", KEYS + 202)), "{told}");
-    assert!(told.contains("kvs-client: 3 keys") && told.contains("1 hash, 2 list"), "{told}");
+    let messages = import(&server, &["--from-redis", &addr]);
+    assert!(messages.starts_with(&format!("imported {} keys in ", KEYS + 202)), "{messages}");
+    assert!(messages.contains("kvs-client: 3 keys") && messages.contains("1 hash, 2 list"), "{messages}");
     server.run(["count"]).assert_prints(&format!("{}\n", KEYS + 202));
     server.run(["get", "key/4711"]).assert_prints("value-4711\n");
     server.run(["ttl", "key/4711"]).assert_prints("never\n");
@@ -55,8 +55,8 @@ fn strings_are_copied_with_expiry_and_other_types_are_counted() {
     // A second run copies the changes. With --if-missing, it keeps the existing values.
     redis.run("SET key/1 newer\nSET another one");
     server.run(["set", "key/2", "written here"]).assert_prints("");
-    let told = import(&server, &["--from-redis", &addr, "--if-missing"]);
-    assert!(told.contains(&format!("kvs-client: {} ", KEYS + 202)), "{told}");
+    let messages = import(&server, &["--from-redis", &addr, "--if-missing"]);
+    assert!(messages.contains(&format!("kvs-client: {} ", KEYS + 202)), "{messages}");
     server.run(["get", "another"]).assert_prints("one\n");
     server.run(["get", "key/1"]).assert_prints("value-1\n");
     import(&server, &["--from-redis", &addr]);
@@ -74,8 +74,8 @@ fn user_password_and_database_come_from_the_address_a_file_or_a_variable() {
     redis.run(&format!("AUTH {PASSWORD}\nSET zero 0\nSELECT 3\nSET three 3"));
     let (addr, file) = (redis.addr, directory.path().join("password"));
     fs::write(&file, format!("{PASSWORD}\n")).unwrap();
-    let told = import(&server, &["--from-redis", &format!("redis://default:p%40ss%2fword@{addr}/3")]);
-    assert!(told.contains("database 0") && !told.contains("database 3"), "{told}");
+    let messages = import(&server, &["--from-redis", &format!("redis://default:p%40ss%2fword@{addr}/3")]);
+    assert!(messages.contains("database 0") && !messages.contains("database 3"), "{messages}");
     server.run(["scan"]).assert_prints("three\n");
     import(&server, &["--from-redis", &format!("redis://{addr}"), "--redis-password-file", file.to_str().unwrap()]);
     server.run(["get", "zero"]).assert_prints("0\n");
@@ -142,7 +142,7 @@ fn an_unreachable_or_non_redis_source_is_reported() {
     let unused = fake::unused_address().to_string();
     let outcome = server.run(["import", "--from-redis", &unused]);
     assert!(outcome.assert_fails(3).contains(&format!("Redis at {unused}")), "{outcome:?}");
-    let (other, _lines) = fake::answer_lines(|_| Some("HTTP/1.1 400 Bad Request"));
+    let (other, _lines) = fake::respond_to_lines(|_| Some("HTTP/1.1 400 Bad Request"));
     let outcome = server.run(["import", "--from-redis", &other.to_string()]);
     outcome.assert_fails_naming(3, &["Redis at ", "protocol"]);
     server.run(["import", "--from-redis", "http://host"]).assert_fails(2);

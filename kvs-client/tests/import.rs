@@ -13,13 +13,7 @@ use std::thread;
 use std::time::Duration;
 
 use kvs_protocol::{Answer, Client, Verb};
-use support::{Outcome, Server, TIMEOUT, client, fake, poll, run, until};
-
-/// A server, and a temporary directory for its data and the files of a test.
-fn server() -> (Server, tempfile::TempDir) {
-    let directory = tempfile::tempdir().unwrap();
-    (Server::start(&directory.path().join("data")), directory)
-}
+use support::{Outcome, Server, TIMEOUT, client, fake, poll, run, server, until};
 
 /// Reads the values of these keys in one pipeline.
 fn get_all(server: &Server, keys: impl Iterator<Item = Vec<u8>>) -> Vec<Option<Vec<u8>>> {
@@ -29,10 +23,10 @@ fn get_all(server: &Server, keys: impl Iterator<Item = Vec<u8>>) -> Vec<Option<V
         let stream = tokio::net::TcpStream::connect(server.addr).await.unwrap();
         Client::new(stream).pipeline(&requests).await.unwrap()
     });
-    let value = |answer| match answer {
+    let value = |result| match result {
         Answer::Null => None,
         Answer::Bytes(value) => Some(value),
-        other => panic!("a get was answered with {other:?}"),
+        other => panic!("a get returned {other:?}"),
     };
     responses.into_iter().map(|response| value(response.body.unwrap())).collect()
 }
@@ -239,11 +233,11 @@ fn a_missing_file_gives_one_error_line() {
 fn after_a_temporary_refusal_the_rest_is_sent_again_in_order() {
     for code in ["busy", "no_leader", "outcome_unknown"] {
         let refusal: &str = format!(r#"{{"error":{{"code":"{code}","message":"words"}}}}"#).leak();
-        let mut answered = 0;
-        let (addr, lines) = fake::answer_lines(move |_| {
-            answered += 1;
+        let mut requests = 0;
+        let (addr, lines) = fake::respond_to_lines(move |_| {
+            requests += 1;
             // The first request is a ping.
-            Some(if answered == 4 { refusal } else { r#"{"ok":null}"# })
+            Some(if requests == 4 { refusal } else { r#"{"ok":null}"# })
         });
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("keys.jsonl");
@@ -262,7 +256,7 @@ fn after_a_temporary_refusal_the_rest_is_sent_again_in_order() {
 fn import_with_refusals(codes: &'static [&str]) -> (Option<i32>, String) {
     let refusal = |code| &*format!(r#"{{"error":{{"code":"{code}","message":"words"}}}}"#).leak();
     let mut refusals = codes.iter().map(refusal);
-    let (addr, _lines) = fake::answer_lines(move |line| {
+    let (addr, _lines) = fake::respond_to_lines(move |line| {
         Some(if line.contains("ping") { None } else { refusals.next() }.unwrap_or(r#"{"ok":null}"#))
     });
     let directory = tempfile::tempdir().unwrap();

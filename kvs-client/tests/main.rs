@@ -1,7 +1,6 @@
 //! The crate's integration tests, with one module for each subject. They form a single program, so that it is linked
 //! only once.
 
-mod answers;
 mod bench;
 mod changes;
 mod command_line;
@@ -12,6 +11,7 @@ mod import;
 #[cfg(feature = "kubernetes")]
 mod kubectl;
 mod manual;
+mod output;
 mod readme;
 mod security;
 #[cfg(feature = "kubernetes")]

@@ -36,11 +36,11 @@ fn raw(server: &Server, keys: usize) -> Duration {
     let requests = lines(keys, "{\"set\":", "}");
     let begin = Instant::now();
     let stream = TcpStream::connect(server.addr).unwrap();
-    let mut answers = stream.try_clone().unwrap();
+    let mut responses = stream.try_clone().unwrap();
     let counting = thread::spawn(move || {
         let (mut left, mut bytes) = (keys, vec![0; 256 * 1024]);
         while left > 0 {
-            let count = answers.read(&mut bytes).unwrap();
+            let count = responses.read(&mut bytes).unwrap();
             assert!(count > 0, "the server closed the connection");
             left -= memchr::memchr_iter(b'\n', &bytes[..count]).count();
         }

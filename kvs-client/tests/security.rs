@@ -28,13 +28,13 @@ impl Certificates {
         let directory = tempfile::tempdir().unwrap();
         let mut params = CertificateParams::new(Vec::new()).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-        fs::write(directory.path().join("ca.crt"), authority.pem()).unwrap();
+        let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+        fs::write(directory.path().join("ca.crt"), ca.pem()).unwrap();
         for (name, hosts) in [("server", &["localhost", "127.0.0.1", "orders.shop.svc"][..]), ("client", &["somebody"])]
         {
             let hosts: Vec<String> = hosts.iter().map(|host| (*host).to_owned()).collect();
             let key = KeyPair::generate().unwrap();
-            let certificate = CertificateParams::new(hosts).unwrap().signed_by(&key, &authority).unwrap();
+            let certificate = CertificateParams::new(hosts).unwrap().signed_by(&key, &ca).unwrap();
             fs::write(directory.path().join(format!("{name}.crt")), certificate.pem()).unwrap();
             fs::write(directory.path().join(format!("{name}.key")), key.serialize_pem()).unwrap();
         }
@@ -136,9 +136,9 @@ fn the_token_is_absent_from_arguments_environment_and_output() {
         }
         let output = child.wait_with_output().unwrap();
         assert_eq!(output.status.code(), Some(5));
-        let said = [output.stdout, output.stderr].concat();
-        let said = String::from_utf8_lossy(&said);
-        assert!(said.contains("no response from") && !said.contains(CANARY), "{said}");
+        let printed = [output.stdout, output.stderr].concat();
+        let printed = String::from_utf8_lossy(&printed);
+        assert!(printed.contains("\"timeout\"") && !printed.contains(CANARY), "{printed}");
     }
 }
 
@@ -236,8 +236,8 @@ fn credentials_come_from_the_secrets_of_a_store() {
     });
     let cluster = cluster(&server, spec, directory.path());
     let text = |name: &str| fs::read_to_string(certificates.file(name)).unwrap();
-    let authority = fields([("ca.crt", text("ca.crt"))]);
-    cluster.state().secrets.insert("orders-tls".into(), authority);
+    let ca = fields([("ca.crt", text("ca.crt"))]);
+    cluster.state().secrets.insert("orders-tls".into(), ca);
     let kubeconfig = directory.path().join("kubeconfig");
     let ask = |arguments: &[&str]| run(client(arguments).args(["--store", STORE, "--kubeconfig"]).arg(&kubeconfig));
 

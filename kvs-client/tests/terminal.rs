@@ -1,6 +1,5 @@
 //! Tests the output on a terminal: the prompt, the progress bar, and the escaping of control characters from servers
 //! and values.
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;
 
@@ -10,16 +9,11 @@ use std::process::Command;
 use std::sync::mpsc;
 
 use support::terminal::Terminal;
-use support::{Server, client, fake, programs, run, until};
+use support::{client, fake, programs, run, server, until};
 
 /// The sequence that the prompt sends before it reads a line. It enables bracketed paste, which distinguishes pasted
 /// text from typed text.
 const BEGIN_EDITING: &str = "\u{1b}[?2004h";
-
-fn server() -> (Server, tempfile::TempDir) {
-    let directory = tempfile::tempdir().unwrap();
-    (Server::start(&directory.path().join("data")), directory)
-}
 
 #[test]
 fn a_prompt_runs_lines_completes_keys_and_keeps_its_history() {
@@ -83,29 +77,29 @@ fn pasted_lines_run_one_by_one() {
 
 #[test]
 fn an_interruption_discards_input_typed_ahead() {
-    let (asked, is_asked) = mpsc::channel();
-    let (let_go, held) = mpsc::channel::<()>();
-    let (addr, lines) = fake::answer_lines(move |line| {
+    let (arrival, arrived) = mpsc::channel();
+    let (release, held) = mpsc::channel::<()>();
+    let (addr, lines) = fake::respond_to_lines(move |line| {
         if !line.contains("\"count\"") {
             return Some(r#"{"ok":null}"#);
         }
-        let _ = asked.send(());
+        let _ = arrival.send(());
         let _ = held.recv();
         Some(r#"{"ok":16}"#)
     });
     let mut terminal = Terminal::start(&mut client(["repl", "--history", "", "--addr", &addr.to_string()]));
     terminal.wait_for("> ", 1);
     terminal.press("count\rrm b\r");
-    until("the first line is in progress", || is_asked.try_recv().ok());
+    until("the first line is in progress", || arrived.try_recv().ok());
     until("the line is interrupted", || {
-        let is_told = terminal.seen().contains("interrupted");
-        if !is_told {
+        let is_reported = terminal.seen().contains("interrupted");
+        if !is_reported {
             // Repeat the signal, because the client may not have installed its handler yet.
             terminal.interrupt();
         }
-        is_told.then_some(())
+        is_reported.then_some(())
     });
-    drop(let_go);
+    drop(release);
     // The history is still there.
     terminal.wait_for(BEGIN_EDITING, 2);
     terminal.press("\u{1b}[A\rquit\r");
@@ -121,7 +115,7 @@ fn completion_inserts_only_the_common_prefix_of_all_keys() {
     // First case: the second key arrives on a late page. Second case: the search ends before the scan is complete.
     for (last_page, completed) in [(10, "user/"), (u32::MAX, "us")] {
         let mut page = 0;
-        let (addr, lines) = fake::answer_lines(move |line| {
+        let (addr, lines) = fake::respond_to_lines(move |line| {
             if !line.contains("\"scan\"") {
                 return Some(r#"{"ok":null}"#);
             }
@@ -149,7 +143,7 @@ fn many_suggestions_are_truncated_without_a_confirmation() {
         let page: &'static str =
             format!("{{\"ok\":{{\"entries\":[{}],\"cursor\":{cursor}}}}}", entries.join(",")).leak();
         let (addr, _lines) =
-            fake::answer_lines(move |line| Some(if line.contains("\"scan\"") { page } else { r#"{"ok":null}"# }));
+            fake::respond_to_lines(move |line| Some(if line.contains("\"scan\"") { page } else { r#"{"ok":null}"# }));
         let mut terminal = Terminal::start(&mut client(["repl", "--history", "", "--addr", &addr.to_string()]));
         terminal.wait_for("> ", 1);
         terminal.press("get user/\t\t");
@@ -161,7 +155,7 @@ fn many_suggestions_are_truncated_without_a_confirmation() {
 /// Without a message, the user would conclude that no key matches.
 #[test]
 fn completion_reports_that_it_found_no_key_in_time() {
-    let (addr, _lines) = fake::answer_lines(|line| {
+    let (addr, _lines) = fake::respond_to_lines(|line| {
         Some(if line.contains("\"scan\"") { r#"{"ok":{"entries":[],"cursor":"x"}}"# } else { r#"{"ok":null}"# })
     });
     let mut terminal = Terminal::start(&mut client(["repl", "--history", "", "--addr", &addr.to_string()]));
@@ -291,8 +285,8 @@ fn a_full_output_device_is_reported_once() {
         fs::write(&lines, text).unwrap();
         let full = fs::File::options().write(true).open("/dev/full").unwrap();
         let outcome = run(server.client(["repl"]).stdin(fs::File::open(&lines).unwrap()).stdout(full));
-        let told = outcome.errors.matches("No space left on device").count();
-        assert_eq!((outcome.code, told), (Some(code), 1), "{text:?}: {}", outcome.errors);
+        let reports = outcome.errors.matches("No space left on device").count();
+        assert_eq!((outcome.code, reports), (Some(code), 1), "{text:?}: {}", outcome.errors);
     }
 }
 
@@ -353,8 +347,8 @@ fn an_export_to_a_terminal_has_no_bar_or_control_characters() {
         assert_eq!(terminal.wait().code(), Some(0));
         terminal.wait_for("exported 4000 keys in ", 1);
         let seen = terminal.seen();
-        let obeyed = seen.find(['\u{1b}', '\u{9b}']).map(|place| seen[place..].chars().take(20).collect::<String>());
-        assert!(seen.contains("31mxxx") && obeyed.is_none(), "{format}: {obeyed:?}");
+        let unescaped = seen.find(['\u{1b}', '\u{9b}']).map(|place| seen[place..].chars().take(20).collect::<String>());
+        assert!(seen.contains("31mxxx") && unescaped.is_none(), "{format}: {unescaped:?}");
     }
 }
 
@@ -367,7 +361,7 @@ fn messages_during_an_export_appear_below_the_bar() {
     };
     let (first, last) = (page("\"x\""), page("null"));
     let mut was_refused = false;
-    let (addr, _lines) = fake::answer_lines(move |line| {
+    let (addr, _lines) = fake::respond_to_lines(move |line| {
         Some(match line.contains("\"cursor\"") {
             _ if line.contains("\"count\"") => r#"{"ok":16}"#,
             true => {
@@ -459,17 +453,17 @@ fn control_characters_in_server_errors_are_escaped() {
     for (code, timeout) in [("no_space", "10"), ("busy", "5"), ("key_too_odd\\u001b[2J", "10")] {
         let line = format!("{{\"error\":{{\"code\":\"{code}\",\"message\":\"{HOSTILE}\"}}}}");
         let line: &'static str = line.leak();
-        let (addr, _lines) = fake::answer_lines(move |_| Some(line));
+        let (addr, _lines) = fake::respond_to_lines(move |_| Some(line));
         for format in ["text", "json"] {
             let outcome =
                 run(&mut client(["set", "k", "v", "--timeout", timeout, "-o", format, "--addr", &addr.to_string()]));
-            let said = outcome.assert_fails(6);
+            let printed = outcome.assert_fails(6);
             let harmful = |character: char| character.is_control() || character == '\u{202e}';
-            assert!(!said.contains(harmful) && said.contains("owned"), "{said:?}");
+            assert!(!printed.contains(harmful) && printed.contains("owned"), "{printed:?}");
         }
     }
     // An invalid response is not printed.
-    let (addr, _lines) = fake::answer_lines(|_| Some("\u{1b}]0;owned\u{7}"));
+    let (addr, _lines) = fake::respond_to_lines(|_| Some("\u{1b}]0;owned\u{7}"));
     let outcome = run(&mut client(["get", "k", "--addr", &addr.to_string()]));
     assert!(!outcome.assert_fails(3).contains('\u{1b}'), "{:?}", outcome.errors);
 }

@@ -12,12 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use support::{Server, fake, is_full, run, until};
-
-fn server() -> (Server, tempfile::TempDir) {
-    let directory = tempfile::tempdir().unwrap();
-    (Server::start(&directory.path().join("data")), directory)
-}
+use support::{Server, fake, is_full, run, server, until};
 
 fn arguments<'a>(verb: &'a str, file: &'a Path, more: &'a [&'a str]) -> Vec<&'a std::ffi::OsStr> {
     [verb.as_ref(), file.as_os_str()].into_iter().chain(more.iter().map(AsRef::as_ref)).collect()
@@ -142,7 +137,7 @@ fn a_file_created_during_an_export_is_not_replaced() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("all.jsonl");
     let made = file.clone();
-    let (addr, _sent) = fake::answer_lines(move |line| {
+    let (addr, _sent) = fake::respond_to_lines(move |line| {
         if line.contains("\"scan\"") {
             fs::write(&made, "precious").unwrap();
         }
@@ -185,35 +180,35 @@ fn a_killed_import_resumes_at_its_checkpoint() {
     const LINES: usize = 20_000;
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("keys.jsonl");
-    let note = directory.path().join("keys.jsonl.resume");
+    let checkpoint = directory.path().join("keys.jsonl.resume");
     let lines: String = (0..LINES).map(|number| format!("{{\"key\":\"{number}\",\"value\":\"v\"}}\n")).collect();
     fs::write(&file, lines).unwrap();
     // The server is so slow that the import takes a few seconds.
-    let (addr, sent) = fake::answer_lines(|_| {
+    let (addr, sent) = fake::respond_to_lines(|_| {
         std::thread::sleep(std::time::Duration::from_micros(100));
         Some(r#"{"ok":null}"#)
     });
     let mut command = support::client(arguments("import", &file, &["--resume"]));
     command.env("KVS_ADDR", addr.to_string()).stderr(Stdio::null());
     let mut child = command.spawn().unwrap();
-    until("a checkpoint is written", || note.exists().then_some(()));
+    until("a checkpoint is written", || checkpoint.exists().then_some(()));
     child.kill().unwrap();
     child.wait().unwrap();
-    let noted: serde_json::Value = serde_json::from_slice(&fs::read(&note).unwrap()).unwrap();
-    let noted = usize::try_from(noted["lines"].as_u64().unwrap()).unwrap();
-    assert!(noted > 0 && noted < LINES, "{noted}");
+    let saved: serde_json::Value = serde_json::from_slice(&fs::read(&checkpoint).unwrap()).unwrap();
+    let saved = usize::try_from(saved["lines"].as_u64().unwrap()).unwrap();
+    assert!(saved > 0 && saved < LINES, "{saved}");
     let before: Vec<String> = sent.try_iter().collect();
-    assert!(before.len() >= noted, "noted {noted} lines, sent {}", before.len());
+    assert!(before.len() >= saved, "the checkpoint has {saved} lines, but {} were sent", before.len());
 
     let outcome = run(command.stderr(Stdio::piped()));
     assert_eq!(outcome.code, Some(0), "{}", outcome.errors);
-    assert!(outcome.errors.contains(&format!("line {noted} ")), "{}", outcome.errors);
+    assert!(outcome.errors.contains(&format!("line {saved} ")), "{}", outcome.errors);
     let after: Vec<String> = sent.try_iter().collect();
-    let first = format!("{{\"set\":{{\"key\":\"{noted}\",");
+    let first = format!("{{\"set\":{{\"key\":\"{saved}\",");
     // Lines that the killed import had sent may come first.
     let start = after.iter().position(|line| line.starts_with(&first)).expect("the line after the checkpoint is sent");
-    assert_eq!(after.len() - start, LINES - noted, "every line after the checkpoint is sent once");
-    assert!(!note.exists(), "a complete import removes its checkpoint");
+    assert_eq!(after.len() - start, LINES - saved, "every line after the checkpoint is sent once");
+    assert!(!checkpoint.exists(), "a complete import removes its checkpoint");
 }
 
 /// An invalid line is the most common reason for an import to stop early.
@@ -250,10 +245,10 @@ fn resuming_a_large_import_announces_the_input_check() {
     import();
     let errors = import();
     assert!(errors.contains("line 2 ") && !errors.contains("checking"), "{errors}");
-    let note = directory.path().join("keys.csv.resume");
-    let mut noted: serde_json::Value = serde_json::from_slice(&fs::read(&note).unwrap()).unwrap();
-    noted["bytes"] = (1_u64 << 30).into();
-    fs::write(&note, noted.to_string()).unwrap();
+    let checkpoint = directory.path().join("keys.csv.resume");
+    let mut saved: serde_json::Value = serde_json::from_slice(&fs::read(&checkpoint).unwrap()).unwrap();
+    saved["bytes"] = (1_u64 << 30).into();
+    fs::write(&checkpoint, saved.to_string()).unwrap();
     let errors = import();
     assert!(errors.contains("checking") && errors.contains("changed"), "{errors}");
 }
@@ -288,9 +283,9 @@ fn a_checkpoint_of_another_store_at_the_same_address_is_rejected() {
     let file = directory.path().join("keys.csv");
     fs::write(&file, "key,value\na,1\nbroken\n").unwrap();
     let is_another = Arc::new(AtomicBool::new(false));
-    let told = Arc::clone(&is_another);
-    let (addr, _sent) = fake::answer_lines(move |line| {
-        Some(match (line.contains("\"info\""), told.load(Ordering::SeqCst)) {
+    let shared = Arc::clone(&is_another);
+    let (addr, _sent) = fake::respond_to_lines(move |line| {
+        Some(match (line.contains("\"info\""), shared.load(Ordering::SeqCst)) {
             (true, false) => r#"{"ok":{"server":{"storeId":"one"}}}"#,
             (true, true) => r#"{"ok":{"server":{"storeId":"another"}}}"#,
             (false, _) => r#"{"ok":null}"#,
@@ -313,11 +308,11 @@ fn a_killed_export_resumes_without_losing_entries() {
     fs::write(&input, (0..30_000).map(line).collect::<String>()).unwrap();
     assert_eq!(server.run(arguments("import", &input, &[])).code, Some(0));
     let file = directory.path().join("all.jsonl");
-    let note = directory.path().join("all.jsonl.resume");
+    let checkpoint = directory.path().join("all.jsonl.resume");
     let mut command = server.client(arguments("export", &file, &["--resume"]));
     for _ in 0..3 {
         let mut child = command.stderr(Stdio::null()).spawn().unwrap();
-        until("a checkpoint or the whole file is written", || (note.exists() || file.exists()).then_some(()));
+        until("a checkpoint or the whole file is written", || (checkpoint.exists() || file.exists()).then_some(()));
         child.kill().unwrap();
         child.wait().unwrap();
     }
@@ -325,30 +320,30 @@ fn a_killed_export_resumes_without_losing_entries() {
         // The resumed export must discard any data after the checkpoint.
         let partial = directory.path().join("all.jsonl.partial");
         let written = fs::read_to_string(&partial).unwrap();
-        fs::write(&partial, written + "{\"key\":\"behind the note\",\"value\":\"\"}\n").unwrap();
+        fs::write(&partial, written + "{\"key\":\"after the checkpoint\",\"value\":\"\"}\n").unwrap();
         let outcome = run(command.stderr(Stdio::piped()));
         assert_eq!(outcome.code, Some(0), "{}", outcome.errors);
     }
     assert!(sorted(&file) == sorted(&input));
-    assert!(!note.exists());
+    assert!(!checkpoint.exists());
 }
 
 /// A new export to the same file invalidates the checkpoint of the earlier export.
 #[test]
 fn a_new_export_deletes_the_old_checkpoint() {
-    let (addr, _sent) = fake::answer_lines(|line| {
+    let (addr, _sent) = fake::respond_to_lines(|line| {
         let page = r#"{"ok":{"entries":[{"key":"a","value":"1"}],"cursor":"x"}}"#;
         // The connection breaks after the first page.
         (!line.contains("\"cursor\"")).then_some(page)
     });
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("all.jsonl");
-    let note = directory.path().join("all.jsonl.resume");
-    fs::write(&note, "of another export").unwrap();
+    let checkpoint = directory.path().join("all.jsonl.resume");
+    fs::write(&checkpoint, "of another export").unwrap();
     let some = arguments("export", &file, &["--prefix", "user/"]);
     let outcome = run(support::client(some).args(["--addr", &addr.to_string()]));
     assert_eq!(outcome.code, Some(3), "{}", outcome.errors);
-    assert!(directory.path().join("all.jsonl.partial").exists() && !note.exists());
+    assert!(directory.path().join("all.jsonl.partial").exists() && !checkpoint.exists());
 }
 
 /// After a restart, a server rejects earlier cursors.
@@ -356,7 +351,7 @@ fn a_new_export_deletes_the_old_checkpoint() {
 fn a_stale_cursor_restarts_a_file_export_and_fails_a_pipe_export() {
     let server = || {
         let mut scans = 0;
-        let answers = fake::answer_lines(move |line| {
+        let (addr, _sent) = fake::respond_to_lines(move |line| {
             scans += u32::from(line.contains("\"scan\""));
             Some(match (line.contains("\"cursor\""), scans) {
                 _ if line.contains("\"count\"") => r#"{"ok":2}"#,
@@ -365,7 +360,7 @@ fn a_stale_cursor_restarts_a_file_export_and_fails_a_pipe_export() {
                 (false, _) => r#"{"ok":{"entries":[{"key":"a","value":"1"}],"cursor":"x"}}"#,
             })
         });
-        answers.0.to_string()
+        addr.to_string()
     };
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("all.jsonl");
@@ -391,9 +386,9 @@ fn the_checkpoint_never_passes_a_rejected_line() {
     let outcome = server.run(arguments("import", &file, &["--resume"]));
     assert_eq!(outcome.code, Some(7), "{}", outcome.errors);
     assert!(outcome.errors.contains("keys.jsonl:2: "), "{}", outcome.errors);
-    let note: serde_json::Value =
+    let checkpoint: serde_json::Value =
         serde_json::from_slice(&fs::read(directory.path().join("keys.jsonl.resume")).unwrap()).unwrap();
-    assert_eq!(note["lines"], 1);
+    assert_eq!(checkpoint["lines"], 1);
     let again = server.run(arguments("import", &file, &["--resume"]));
     assert!(again.errors.contains("keys.jsonl:2: "), "{}", again.errors);
 }

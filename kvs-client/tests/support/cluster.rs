@@ -154,7 +154,7 @@ async fn serve(mut stream: TcpStream, state: Arc<Mutex<State>>, cut: broadcast::
             if method != "GET" && !state.forbidden.is_some_and(|part| path.contains(part)) {
                 write(&mut state, &method, &path, &body);
             }
-            answer(&state, &method, &path)
+            respond(&state, &method, &path)
         };
         let body = body.as_str().map_or_else(|| body.to_string(), str::to_owned);
         let reply = format!(
@@ -210,7 +210,7 @@ fn is_silent(state: &Mutex<State>) -> bool {
     left == Some(0)
 }
 
-fn answer(state: &State, method: &str, path: &str) -> (u16, Value) {
+fn respond(state: &State, method: &str, path: &str) -> (u16, Value) {
     if state.forbidden.is_some_and(|part| path.contains(part)) {
         return (403, status(403, "Forbidden", &format!("user \"test\" cannot do this: {path}")));
     }

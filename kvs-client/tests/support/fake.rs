@@ -17,21 +17,21 @@ pub fn listen(mut serve: impl FnMut(TcpStream) + Send + 'static) -> SocketAddr {
     addr
 }
 
-/// Responds to each line with the result of `answer`; `None` closes the connection. The received lines are sent to the
+/// Responds to each line with the result of `respond`; `None` closes the connection. The received lines are sent to the
 /// returned channel.
-pub fn answer_lines(
-    mut answer: impl FnMut(&str) -> Option<&'static str> + Send + 'static,
+pub fn respond_to_lines(
+    mut respond: impl FnMut(&str) -> Option<&'static str> + Send + 'static,
 ) -> (SocketAddr, Receiver<String>) {
     let (sender, lines) = mpsc::channel();
     let addr = listen(move |stream| {
         let mut writer = stream.try_clone().unwrap();
         for line in BufReader::new(stream).lines() {
             let Ok(line) = line else { return };
-            let answer = answer(&line);
+            let response = respond(&line);
             let _ = sender.send(line);
-            let Some(answer) = answer else { return };
+            let Some(response) = response else { return };
             // Send the response in one write, as the real server does.
-            if writer.write_all(format!("{answer}\n").as_bytes()).is_err() {
+            if writer.write_all(format!("{response}\n").as_bytes()).is_err() {
                 return;
             }
         }

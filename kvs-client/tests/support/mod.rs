@@ -158,6 +158,12 @@ fn server_program() -> &'static Path {
     })
 }
 
+/// A server, and a temporary directory for its data and the files of a test.
+pub fn server() -> (Server, tempfile::TempDir) {
+    let directory = tempfile::tempdir().unwrap();
+    (Server::start(&directory.path().join("data")), directory)
+}
+
 /// A running `kvs-server`, killed when the test ends.
 pub struct Server {
     child: Child,

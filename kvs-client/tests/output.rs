@@ -9,12 +9,7 @@ use std::io::Write as _;
 use std::process::Stdio;
 
 use serde_json::{Value, json};
-use support::{Outcome, Server, client, run};
-
-fn server() -> (Server, tempfile::TempDir) {
-    let directory = tempfile::tempdir().unwrap();
-    (Server::start(&directory.path().join("data")), directory)
-}
+use support::{Outcome, Server, client, run, server};
 
 fn with_input(server: &Server, arguments: &[&str], input: &[u8]) -> Outcome {
     let mut command = server.client(arguments);
@@ -109,14 +104,15 @@ fn status_watch_shows_the_activity_of_each_interval() {
         server.run(["set", "k", "v"]).assert_prints("");
     }
     let seen = watching.wait_with_output().unwrap();
-    let looks: Vec<Value> =
+    let updates: Vec<Value> =
         String::from_utf8(seen.stdout).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    assert_eq!((seen.status.code(), looks.len()), (Some(0), 2));
-    let most =
-        |section: &str, field: &str| looks.iter().filter_map(|look| look[section][field].as_f64()).fold(0.0, f64::max);
-    assert!(most("requestsPerSecond", "done") > 0.0 && most("latencySeconds", "p99") > 0.0, "{looks:?}");
-    assert!(most("log", "writtenBytesPerSecond") > 0.0 && most("log", "syncsPerSecond") > 0.0, "{looks:?}");
-    assert_eq!(looks[1]["keys"], 1.0);
+    assert_eq!((seen.status.code(), updates.len()), (Some(0), 2));
+    let most = |section: &str, field: &str| {
+        updates.iter().filter_map(|update| update[section][field].as_f64()).fold(0.0, f64::max)
+    };
+    assert!(most("requestsPerSecond", "done") > 0.0 && most("latencySeconds", "p99") > 0.0, "{updates:?}");
+    assert!(most("log", "writtenBytesPerSecond") > 0.0 && most("log", "syncsPerSecond") > 0.0, "{updates:?}");
+    assert_eq!(updates[1]["keys"], 1.0);
     let text = server.run(["status", "--watch", "--count", "1"]);
     let text = text.text();
     assert!(text.lines().count() == 7 && text.contains("  compaction ") && !text.contains('\u{1b}'), "{text}");
@@ -129,8 +125,8 @@ fn the_slow_log_shows_the_duration_of_each_step() {
     // The value is so large that its write takes at least a millisecond, even on a fast disk.
     let value = "v".repeat(1_000_000);
     with_input(&server, &["set", "secret-key", "-"], value.as_bytes()).assert_prints("");
-    let answer = objects(&server.run(["status", "--slow", "-o", "json"])).remove(0);
-    let request = answer["requests"].as_array().unwrap().iter().find(|one| one["op"] == "set").unwrap();
+    let slow_log = objects(&server.run(["status", "--slow", "-o", "json"])).remove(0);
+    let request = slow_log["requests"].as_array().unwrap().iter().find(|one| one["op"] == "set").unwrap();
     let times = ["queueUs", "indexUs", "logUs", "syncUs", "answerUs"].map(|part| request[part].as_u64().unwrap());
     let took = request["tookUs"].as_u64().unwrap();
     assert!(took >= 1_000 && times.iter().sum::<u64>().abs_diff(took) <= 5 && times[3] > 0, "{request}");
