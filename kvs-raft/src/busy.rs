@@ -29,7 +29,7 @@ impl Default for BusyKeys {
 
 impl BusyKeys {
     /// Marks an operation as in progress until the returned guard is dropped.
-    pub(crate) fn begin(&self, operation: &Operation) -> Write {
+    pub(crate) fn begin(&self, operation: &Operation) -> BusyGuard {
         let counter = match operation {
             Operation::Set { key, .. }
             | Operation::SetIf { key, .. }
@@ -42,7 +42,7 @@ impl BusyKeys {
         // A queued read makes its key busy, but does not count as a write.
         let count = if matches!(operation, Operation::Get { .. }) { 1 } else { ONE_WRITE };
         self.0[counter].fetch_add(count, Ordering::AcqRel);
-        Write { keys: self.clone(), counter }
+        BusyGuard { keys: self.clone(), counter }
     }
 
     /// Whether no operation on this key is in progress.
@@ -51,7 +51,7 @@ impl BusyKeys {
     }
 
     /// A number that changes with each write of this key.
-    pub(crate) fn writes_so_far(&self, key: &[u8]) -> u64 {
+    pub(crate) fn write_count(&self, key: &[u8]) -> u64 {
         self.counters(key).iter().map(|counter| counter >> 32).sum()
     }
 
@@ -60,14 +60,14 @@ impl BusyKeys {
     }
 }
 
-/// The guard of an operation in progress.
+/// Keeps the key of an operation busy until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Write {
+pub(crate) struct BusyGuard {
     keys: BusyKeys,
     counter: usize,
 }
 
-impl Drop for Write {
+impl Drop for BusyGuard {
     fn drop(&mut self) {
         self.keys.0[self.counter].fetch_sub(1, Ordering::AcqRel);
     }

@@ -13,7 +13,7 @@ use openraft::BasicNode;
 use crate::group_id::GroupId;
 use crate::machine;
 use crate::node::Node;
-use crate::store::GROUP;
+use crate::store::GROUP_KEY;
 
 /// Founds the group if this member is the founder. The error tells the user what to fix.
 pub(crate) async fn found(node: &Node) -> Result<(), String> {
@@ -52,7 +52,7 @@ pub(crate) async fn found(node: &Node) -> Result<(), String> {
 async fn found_as_only_voter(node: &Node) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let metadata = node.own.local.metadata();
     let store = node.frontend.store.get();
-    store.set(GROUP, GroupId::new(metadata.former_group.as_ref()).0)?;
+    store.set(GROUP_KEY, GroupId::new(metadata.former_group.as_ref()).0)?;
     // Fsync first, so that a power failure can't bring back the log position of a former group.
     machine::sync_store(&store)?;
     Ok(node.raft.initialize(BTreeMap::from([(metadata.node, BasicNode::new(&node.own.address))])).await?)

@@ -9,9 +9,9 @@ use openraft::RaftMetrics;
 use tokio::sync::Notify;
 
 use crate::leadership::Leadership;
-use crate::queue::{Queue, Read};
-use crate::state::POSITION;
-use crate::status::votes;
+use crate::queue::{DirectRead, Queue};
+use crate::state::POSITION_KEY;
+use crate::status::is_voter;
 use crate::store::CurrentStore;
 use crate::types::Types;
 
@@ -33,31 +33,31 @@ impl Frontend {
     }
 
     /// Submits an operation. The leader reads a key directly from its store if no write of the key is in progress. All
-    /// other operations are queued. A read of `POSITION` is always queued, because every write changes that key. If its
-    /// disk is full, the leader refuses operations that need more space.
+    /// other operations are queued. A read of `POSITION_KEY` is always queued, because every write changes that key. If
+    /// its disk is full, the leader refuses operations that need more space.
     pub(crate) fn enqueue(self: &Arc<Self>, operation: Operation, completion: Completion) {
         if self.store.local.failure().is_some() {
             return completion.complete(Err(Error::NoLeader));
         }
         let store = self.store.get();
-        let Some(term) = self.leadership.term() else { return self.queue.push(&operation, 0, completion) };
+        let Some(term) = self.leadership.leader_term() else { return self.queue.push(&operation, 0, completion) };
         if let Operation::Get { key } = &operation
-            && key != POSITION
-            && self.leadership.reads_in(term)
+            && key != POSITION_KEY
+            && self.leadership.allows_direct_reads(term)
             && self.queue.busy.is_idle(key)
         {
-            let writes = self.queue.busy.writes_so_far(key);
+            let write_count = self.queue.busy.write_count(key);
             let (frontend, key, unconfirmed) = (Arc::clone(self), key.clone(), Arc::clone(&self.unconfirmed));
-            let read = move |result| frontend.has_read(Read { term, key, writes, result, completion, unconfirmed });
-            return store.submit(operation, Completion::call(read));
+            let read = move |result| DirectRead { term, key, write_count, result, completion, unconfirmed };
+            return store.submit(operation, Completion::call(move |result| frontend.confirm_later(read(result))));
         }
-        if !frees_space(&operation) && !self.has_space() {
+        if !is_allowed_on_full_disk(&operation) && !self.has_space() {
             return completion.complete(Err(Error::NoSpace));
         }
-        self.queue.push(&operation, read_bytes(&store, &operation), completion);
+        self.queue.push(&operation, stored_bytes(&store, &operation), completion);
     }
 
-    fn has_read(&self, read: Read) {
+    fn confirm_later(&self, read: DirectRead) {
         if let Err(error @ Error::Corruption { .. }) = read.result {
             // This member exits. The client can retry on the next leader, which has an intact value.
             self.store.local.fail(error);
@@ -77,17 +77,17 @@ impl Frontend {
 
     /// Whether this member has caught up, is a voter and has not failed.
     pub(crate) fn is_ready(&self, metrics: &RaftMetrics<Types>) -> bool {
-        let is_voter = votes(metrics.membership_config.membership(), metrics.id);
-        is_voter && self.leadership.has_joined() && self.store.local.failure().is_none()
+        let members = metrics.membership_config.membership();
+        is_voter(members, metrics.id) && self.leadership.has_joined() && self.store.local.failure().is_none()
     }
 
     /// Whether this member is the leader and accepts operations.
     pub(crate) fn accepts_operations(&self) -> bool {
-        self.leadership.term().is_some() && !self.queue.is_closed() && self.store.local.failure().is_none()
+        self.leadership.leader_term().is_some() && !self.queue.is_closed() && self.store.local.failure().is_none()
     }
 }
 
-fn frees_space(operation: &Operation) -> bool {
+fn is_allowed_on_full_disk(operation: &Operation) -> bool {
     match operation {
         Operation::Get { .. } | Operation::Remove { .. } | Operation::Take { .. } => true,
         Operation::Batch(mutations) => mutations.iter().all(|mutation| matches!(mutation, Mutation::Remove { .. })),
@@ -96,7 +96,7 @@ fn frees_space(operation: &Operation) -> bool {
 }
 
 /// The size of the stored values that an operation may read or rewrite, in bytes.
-fn read_bytes(store: &KvStore, operation: &Operation) -> usize {
+fn stored_bytes(store: &KvStore, operation: &Operation) -> usize {
     match operation {
         Operation::Set { .. } | Operation::Remove { .. } | Operation::Batch(_) => 0,
         operation => operation.keys().into_iter().map(|key| store.value_bytes_at_most(key)).sum(),

@@ -23,7 +23,7 @@ const LINGER: Duration = Duration::from_millis(100);
 pub(crate) async fn when_full(node: Arc<Node>) {
     loop {
         sleep(SPACE_CHECK).await;
-        if node.frontend.leadership.term().is_none() || node.frontend.has_space() {
+        if node.frontend.leadership.leader_term().is_none() || node.frontend.has_space() {
             continue;
         }
         let Some(next) = successor(&node).await else { continue };
@@ -39,9 +39,9 @@ pub(crate) async fn before_stop(node: &Node) {
     let handed_over = async {
         let next = successor(node).await?;
         node.transfer_leader(next).await.ok()?;
-        let own = *node.raft.node_id();
+        let own_id = *node.raft.node_id();
         let mut metrics = node.raft.metrics();
-        metrics.wait_until(|metrics| metrics.current_leader.is_some_and(|leader| leader != own)).await.ok()?;
+        metrics.wait_until(|metrics| metrics.current_leader.is_some_and(|leader| leader != own_id)).await.ok()?;
         sleep(LINGER).await;
         while node.has_forwarded_operations() {
             sleep(LINGER).await;
@@ -58,11 +58,12 @@ async fn successor(node: &Node) -> Option<u64> {
     let metrics = node.raft.metrics().borrow_watched().clone();
     let members = metrics.membership_config.membership();
     let voters = members.voter_ids().filter(|voter| *voter != metrics.id && has_caught_up(&metrics, *voter));
-    let asked = voters.map(|voter| async move {
+    let candidates = voters.map(|voter| async move {
         let address = &members.get_node(&voter)?.addr;
         let hello =
             node.own.request_hello(address).await.ok().filter(|hello| hello.node == voter && hello.has_space)?;
-        Some((hello.members.contains(address), voter))
+        let stays_in_group = hello.members.contains(address);
+        Some((stays_in_group, voter))
     });
-    join_all(asked).await.into_iter().flatten().max().map(|(_, voter)| voter)
+    join_all(candidates).await.into_iter().flatten().max().map(|(_, voter)| voter)
 }

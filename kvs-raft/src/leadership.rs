@@ -23,12 +23,12 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(crate) struct Leadership {
     /// The term in which this member was elected; 0 if it is not the leader.
-    elected: AtomicU64,
+    elected_term: AtomicU64,
     /// The last term in which this member began to transfer leadership.
-    handed_over: AtomicU64,
+    handed_over_term: AtomicU64,
     /// The term and the index of the last applied entry.
-    applied: AtomicU64,
-    index: AtomicU64,
+    applied_term: AtomicU64,
+    applied_index: AtomicU64,
     /// When the last message of the leader arrived; `None` if none has arrived.
     last_heartbeat: Mutex<Option<Instant>>,
     has_joined: AtomicBool,
@@ -36,20 +36,20 @@ pub(crate) struct Leadership {
 
 impl Leadership {
     /// Records the last entry that this member applied.
-    pub(crate) fn applied(&self, term: u64, index: u64) {
-        self.index.store(index, Ordering::Release);
-        self.applied.store(term, Ordering::Release);
+    pub(crate) fn record_applied(&self, term: u64, index: u64) {
+        self.applied_index.store(index, Ordering::Release);
+        self.applied_term.store(term, Ordering::Release);
     }
 
     /// The index of the last entry that this member applied.
-    pub(crate) fn index(&self) -> u64 {
-        self.index.load(Ordering::Acquire)
+    pub(crate) fn applied_index(&self) -> u64 {
+        self.applied_index.load(Ordering::Acquire)
     }
 
     /// Records a message from the leader, with the leader's commit index.
     pub(crate) fn record_heartbeat(&self, committed: u64) {
         *self.last_heartbeat.locked() = Some(Instant::now());
-        self.has_joined.fetch_or(self.index() + MAX_LAG_ENTRIES >= committed, Ordering::Relaxed);
+        self.has_joined.fetch_or(self.applied_index() + MAX_LAG_ENTRIES >= committed, Ordering::Relaxed);
     }
 
     /// Whether the member has caught up with its group at some time after its start.
@@ -63,28 +63,29 @@ impl Leadership {
     }
 
     /// Records the term in which this member is the leader; `None` if it is not the leader.
-    pub(crate) fn elected(&self, term: Option<u64>) {
+    pub(crate) fn record_election(&self, term: Option<u64>) {
         if term.is_some() {
+            // A leader has all committed entries, so it counts as caught up.
             self.record_heartbeat(0);
         }
-        self.elected.store(term.unwrap_or(0), Ordering::Release);
+        self.elected_term.store(term.unwrap_or(0), Ordering::Release);
     }
 
     /// The term in which this member is the leader; `None` until it has applied an entry of that term.
-    pub(crate) fn term(&self) -> Option<u64> {
-        let elected = self.elected.load(Ordering::Acquire);
-        (elected != 0 && self.applied.load(Ordering::Acquire) == elected).then_some(elected)
+    pub(crate) fn leader_term(&self) -> Option<u64> {
+        let elected = self.elected_term.load(Ordering::Acquire);
+        (elected != 0 && self.applied_term.load(Ordering::Acquire) == elected).then_some(elected)
     }
 
     /// Sends all further reads of this term through the log, because direct reads can't be confirmed after a leadership
     /// transfer.
-    pub(crate) fn end_reads(&self) {
-        self.handed_over.store(self.elected.load(Ordering::Acquire), Ordering::Release);
+    pub(crate) fn disable_direct_reads(&self) {
+        self.handed_over_term.store(self.elected_term.load(Ordering::Acquire), Ordering::Release);
     }
 
     /// Whether reads in this term may access the store directly.
-    pub(crate) fn reads_in(&self, term: u64) -> bool {
-        self.handed_over.load(Ordering::Acquire) != term
+    pub(crate) fn allows_direct_reads(&self, term: u64) -> bool {
+        self.handed_over_term.load(Ordering::Acquire) != term
     }
 }
 
@@ -97,7 +98,7 @@ mod tests {
     fn a_member_has_joined_only_when_it_has_caught_up() {
         let leadership = |applied: u64| {
             let leadership = Leadership::default();
-            leadership.applied(1, applied);
+            leadership.record_applied(1, applied);
             leadership.record_heartbeat(5_000);
             (leadership.has_recent_heartbeat(), leadership.has_joined())
         };

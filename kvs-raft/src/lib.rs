@@ -21,7 +21,7 @@ mod log_compaction;
 #[cfg_attr(test, path = "simulation/machine.rs")]
 mod machine;
 mod member;
-mod members;
+mod membership;
 mod node;
 mod peers;
 mod queue;

@@ -18,7 +18,7 @@ use crate::types::{LogId, Vote};
 
 /// The subdirectory of the data directory that has the replication's files.
 pub(crate) const DIRECTORY: &str = "raft";
-pub(crate) const NAME: &str = "member.json";
+pub(crate) const METADATA_FILE: &str = "member.json";
 
 /// The content of `member.json`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,7 +81,7 @@ impl LocalState {
     /// # Errors
     /// I/O errors, and `InvalidData` if the file is damaged.
     pub(crate) fn open(directory: PathBuf) -> io::Result<Self> {
-        let path = directory.join(NAME);
+        let path = directory.join(METADATA_FILE);
         let metadata = match fs::read(&path) {
             Ok(bytes) => serde_json::from_slice(&bytes)
                 .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, format!("{}: {error}", path.display())))?,
@@ -137,9 +137,9 @@ impl LocalState {
         }
     }
 
-    /// Passes on the result of a read from the store or the log. Calls [`fail`](Self::fail) if the result reports
-    /// corruption.
-    pub(crate) fn checked<T>(&self, result: kvs_engine::Result<T>) -> kvs_engine::Result<T> {
+    /// Returns the result of a read from the store or the log unchanged. Calls [`fail`](Self::fail) if the result
+    /// reports corruption.
+    pub(crate) fn fail_on_corruption<T>(&self, result: kvs_engine::Result<T>) -> kvs_engine::Result<T> {
         if let Err(error @ Error::Corruption { .. }) = &result {
             self.fail(error.clone());
         }
@@ -154,11 +154,11 @@ impl LocalState {
         let mut metadata = self.metadata.locked();
         let mut changed = metadata.clone();
         change(&mut changed);
-        let new = self.directory.join(format!("{NAME}.new"));
+        let new = self.directory.join(format!("{METADATA_FILE}.new"));
         let mut text = serde_json::to_vec(&changed)?;
         text.push(b'\n');
         write_file(&new, &text)?.sync_all()?;
-        fs::rename(&new, self.directory.join(NAME))?;
+        fs::rename(&new, self.directory.join(METADATA_FILE))?;
         File::open(&self.directory)?.sync_all()?;
         *metadata = changed;
         Ok(())

@@ -1,4 +1,5 @@
-//! Stores a member's Raft log on disk in a [`FramedLog`], and caches the newest entries in memory.
+//! Stores a member's Raft log on disk in a [`FramedLog`], and caches the newest entries in memory. Raft indexes start
+//! at 0 and the sequences of a `FramedLog` start at 1, so an entry's sequence is its index plus one.
 //!
 //! Invariant: an entry and a vote are durable before they are reported to openraft.
 
@@ -22,7 +23,7 @@ use crate::tasks::sleep;
 use crate::types::{Entry, LogId, Types, Vote};
 
 /// Size of the cache of the newest entries, in bytes. Followers that keep up are served from this cache alone.
-const RECENT_BYTES: usize = 4 * 1024 * 1024;
+const CACHE_BYTES: usize = 4 * 1024 * 1024;
 /// Maximum size of the entries that are read or sent together, in bytes.
 const CHUNK_BYTES: usize = 1024 * 1024;
 /// Time between two attempts to append while the disk is full.
@@ -33,24 +34,24 @@ const DISK_FULL_RETRY: Duration = Duration::from_millis(200);
 pub(crate) struct RaftLog {
     log: FramedLog,
     local: Arc<LocalState>,
-    recent: Arc<Mutex<Recent>>,
+    cache: Arc<Mutex<EntryCache>>,
 }
 
 /// The cache of the newest entries. Their indexes are consecutive.
 #[derive(Default)]
-struct Recent {
+struct EntryCache {
     entries: VecDeque<Entry>,
     bytes: usize,
 }
 
-impl Recent {
+impl EntryCache {
     fn push(&mut self, entry: Entry) {
         if self.entries.back().is_some_and(|last| last.log_id.index() + 1 != entry.log_id.index()) {
             *self = Self::default();
         }
         self.bytes += bytes_of(&entry);
         self.entries.push_back(entry);
-        while self.bytes > RECENT_BYTES
+        while self.bytes > CACHE_BYTES
             && let Some(oldest) = self.entries.pop_front()
         {
             self.bytes -= bytes_of(&oldest);
@@ -78,7 +79,7 @@ fn bytes_of(entry: &Entry) -> usize {
 
 impl RaftLog {
     pub(crate) fn new(log: FramedLog, local: Arc<LocalState>) -> Self {
-        Self { log, local, recent: Arc::default() }
+        Self { log, local, cache: Arc::default() }
     }
 
     /// One chunk of the entries in `start..end`. It has at least one entry unless the range is empty.
@@ -86,12 +87,12 @@ impl RaftLog {
         if start >= end {
             return Ok(Vec::new());
         }
-        if let Some(entries) = self.recent.locked().read(start, end) {
+        if let Some(entries) = self.cache.locked().read(start, end) {
             return Ok(entries);
         }
         let records = usize::try_from(end - start).unwrap_or(usize::MAX);
         let lines = self.log.read_appended(start + 1, ReadLimits { records, bytes: CHUNK_BYTES });
-        let lines = self.local.checked(lines).map_err(io::Error::other)?;
+        let lines = self.local.fail_on_corruption(lines).map_err(io::Error::other)?;
         lines.into_iter().map(|line| entry::decode(line.sequence - 1, &line.payload)).collect()
     }
 
@@ -110,7 +111,7 @@ impl RaftLog {
     }
 
     /// Limits a range to the entries in the log. Returns the first index and the exclusive end.
-    fn ends_of(&self, range: &impl RangeBounds<u64>) -> (u64, u64) {
+    fn clamp(&self, range: &impl RangeBounds<u64>) -> (u64, u64) {
         let start = match range.start_bound() {
             Bound::Included(start) => *start,
             Bound::Excluded(before) => before + 1,
@@ -159,7 +160,7 @@ impl RaftLogReader<Types> for RaftLog {
     where
         R: RangeBounds<u64> + Clone + std::fmt::Debug + OptionalSend,
     {
-        let (start, end) = self.ends_of(&range);
+        let (start, end) = self.clamp(&range);
         let log = &*self;
         let chunks = stream::try_unfold(start, move |start| async move {
             let chunk = log.read(start, end)?;
@@ -214,7 +215,7 @@ impl RaftLogStorage<Types> for RaftLog {
         for entry in entries {
             self.begin_at(entry.log_id.index())?;
             self.append_line(&entry::encode(&entry)).await?;
-            self.recent.locked().push(entry);
+            self.cache.locked().push(entry);
         }
         let durable =
             move |result: kvs_engine::Result<u64>| callback.io_completed(result.map(drop).map_err(io::Error::other));
@@ -222,7 +223,7 @@ impl RaftLogStorage<Types> for RaftLog {
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        *self.recent.locked() = Recent::default();
+        *self.cache.locked() = EntryCache::default();
         self.log.truncate_after(last.map_or(0, |last| last.index() + 1)).map_err(io::Error::other)
     }
 

@@ -20,18 +20,18 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Compacts the log periodically. Runs until the member stops.
 pub(crate) async fn compact_log(node: Arc<Node>) {
-    let (earlier_bytes, mut compacted_at) = (node.frontend.log.stats().disk_bytes, 0);
+    let (initial_bytes, mut appended_at_last_compaction) = (node.frontend.log.stats().disk_bytes, 0);
     loop {
         sleep(CHECK_INTERVAL).await;
-        let appended = earlier_bytes + node.frontend.log.stats().appended_bytes;
+        let appended = initial_bytes + node.frontend.log.stats().appended_bytes;
         // Keep more entries while a member receives a snapshot, because it needs all entries that follow the snapshot.
         // Always limit the log to a quarter of the free space, so that the store has space to grow.
         let limit = if member_needs_snapshot(&node) { MAX_LOG_BYTES } else { LOG_BYTES };
         let limit = limit.min(node.own.local.free_bytes() / 4).max(1);
-        if appended - compacted_at < limit {
+        if appended - appended_at_last_compaction < limit {
             continue;
         }
-        compacted_at = appended;
+        appended_at_last_compaction = appended;
         let previous = node.raft.metrics().borrow_watched().snapshot;
         let compacted = async {
             if let Some(previous) = previous {

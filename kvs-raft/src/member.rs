@@ -38,7 +38,7 @@ pub struct Group {
     pub is_founded: bool,
 }
 
-/// The files and the address of a member.
+/// The open files and the listener of a member that has not yet joined its group.
 pub(crate) struct Member {
     pub(crate) frontend: Arc<Frontend>,
     pub(crate) own: Arc<OwnConfig>,

@@ -16,7 +16,7 @@ use crate::log::RaftLog;
 use crate::peers::Hello;
 use crate::peers::client::Peers;
 use crate::peers::connection::OwnConfig;
-use crate::queue::{PendingBatch, Read};
+use crate::queue::{DirectRead, PendingBatch};
 use crate::state::State;
 use crate::tasks::{sleep, timeout};
 use crate::types::{Batch, Callback, Proposal, Types};
@@ -36,7 +36,7 @@ pub(crate) struct Node {
     pub(crate) forwarded: Arc<()>,
 }
 
-/// The leader of the group.
+/// The leader of the group: this member (`Here`), another member (`There`), or none that this member can use.
 pub(crate) enum Leader {
     Here,
     There { node: u64, address: String },
@@ -110,12 +110,12 @@ impl Node {
 
     /// The state that this member reports to other members.
     pub(crate) fn hello(&self) -> Hello {
-        let (has_group, leads, learners) = {
+        let (has_group, voters, learners) = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();
-            let leads = matches!(leader(&metrics), Leader::Here) && self.frontend.accepts_operations();
+            let is_leader = matches!(leader(&metrics), Leader::Here) && self.frontend.accepts_operations();
             let members = metrics.membership_config.membership();
-            let voters = members.voter_ids().filter(|_| leads).collect();
+            let voters = members.voter_ids().filter(|_| is_leader).collect();
             (metrics.last_log_index.is_some() || metrics.current_term > 0, voters, members.learner_ids().collect())
         };
         Hello {
@@ -125,7 +125,7 @@ impl Node {
             has_data: self.frontend.store.get().stats().keys > 0 || self.own.local.metadata().former_group.is_some(),
             has_space: self.frontend.has_space(),
             members: self.own.members.clone(),
-            leads,
+            voters,
             learners,
         }
     }
@@ -137,7 +137,7 @@ impl Node {
 
     /// Waits until all direct reads are confirmed, and then transfers leadership to `next`.
     pub(crate) async fn transfer_leader(&self, next: u64) -> Result<(), String> {
-        self.frontend.leadership.end_reads();
+        self.frontend.leadership.disable_direct_reads();
         while self.frontend.has_unconfirmed_reads() {
             sleep(Duration::from_millis(1)).await;
         }
@@ -165,9 +165,9 @@ impl Node {
                 }
                 (metrics.current_leader == Some(metrics.id)).then_some(metrics.current_term)
             };
-            self.frontend.leadership.elected(elected);
+            self.frontend.leadership.record_election(elected);
             if metrics.changed().await.is_err() {
-                return self.frontend.leadership.elected(None);
+                return self.frontend.leadership.record_election(None);
             }
         }
     }
@@ -180,13 +180,13 @@ impl Node {
             max_value_bytes: options.limits.value_bytes,
             operations: batch.operations.iter().map(|operation| &**operation).collect(),
         });
-        let (queue, ticket) = (Arc::clone(&self.frontend.queue), self.frontend.queue.send(batch));
+        let (queue, sent) = (Arc::clone(&self.frontend.queue), self.frontend.queue.mark_sent(batch));
         let callback = Callback(Box::new(move |result: openraft::raft::ClientWriteResult<Types>| {
-            let Some(batch) = ticket.take() else { return };
+            let Some(batch) = sent.take() else { return };
             match result {
                 Ok(response) => batch.complete(response.data.of_operations),
                 // The entry was not appended, because this member is not the leader.
-                Err(ClientWriteError::ForwardToLeader(_)) => queue.put_back(batch),
+                Err(ClientWriteError::ForwardToLeader(_)) => queue.requeue(batch),
                 Err(_) => batch.fail(&Error::OutcomeUnknown),
             }
         }));
@@ -195,15 +195,17 @@ impl Node {
         }
     }
 
-    /// Completes direct reads, after a majority has confirmed that this member is still the leader.
+    /// Completes direct reads, after a majority has confirmed that this member is still the leader. If the confirmation
+    /// fails, a read of an unchanged key is retried through the log.
     pub(crate) async fn confirm_reads(self: Arc<Self>) {
         while let Some(reads) = self.frontend.queue.next_reads().await {
             let confirmed = timeout(CONFIRM_TIMEOUT, self.raft.get_read_linearizer(ReadPolicy::ReadIndex)).await;
-            let term = confirmed.ok().and_then(Result::ok).map(|read| **read.read_log_id().committed_leader_id());
-            for Read { term: read_in, key, writes, result, completion, unconfirmed } in reads {
-                if term == Some(read_in) {
+            let confirmed_term =
+                confirmed.ok().and_then(Result::ok).map(|read| **read.read_log_id().committed_leader_id());
+            for DirectRead { term: read_term, key, write_count, result, completion, unconfirmed } in reads {
+                if confirmed_term == Some(read_term) {
                     completion.complete(result);
-                } else if self.frontend.queue.busy.writes_so_far(&key) == writes {
+                } else if self.frontend.queue.busy.write_count(&key) == write_count {
                     self.frontend.queue.push(&Operation::Get { key }, 0, completion);
                 } else {
                     // Fail the read instead of retrying it, because a retry could return the value of a write that the

@@ -42,7 +42,8 @@ pub(crate) struct Hello {
     /// The list of members in the member's configuration.
     pub(crate) members: Vec<String>,
     /// The node ids of the voters if the member is the leader; otherwise empty.
-    pub(crate) leads: Vec<u64>,
+    #[serde(rename = "leads")]
+    pub(crate) voters: Vec<u64>,
     /// The node ids of the learners.
     pub(crate) learners: Vec<u64>,
 }

@@ -1,5 +1,8 @@
 //! Queues client operations for the Raft thread, and groups them into batches. Each batch becomes one log entry.
-//! The queue also times out batches that were sent, and holds reads until the leader has confirmed its role.
+//!
+//! A batch is first *queued*. It is *sent* once this member has proposed it or has forwarded it to the leader. A sent
+//! batch completes, times out, or is requeued. The queue also holds direct reads until a majority has confirmed the
+//! leader.
 //!
 //! Invariant: operations leave the queue in the order of their arrival.
 
@@ -12,7 +15,7 @@ use openraft::Instant as _;
 use serde_json::value::{RawValue, to_raw_value};
 use tokio::sync::Notify;
 
-use crate::busy::{BusyKeys, Write};
+use crate::busy::{BusyGuard, BusyKeys};
 use crate::lock::Lock as _;
 use crate::tasks::Instant;
 
@@ -24,12 +27,12 @@ const MAX_BYTES: usize = 256 * 1024;
 #[derive(Debug)]
 pub(crate) struct PendingBatch {
     pub(crate) operations: Vec<Box<RawValue>>,
-    waiting: Vec<(Completion, Write)>,
+    completions: Vec<(Completion, BusyGuard)>,
     bytes: usize,
     /// Whether the batch is read-only, and so can be retried safely.
-    pub(crate) only_reads: bool,
-    pub(crate) since: Instant,
-    /// Whether the batch was put back, because an attempt to send it found no leader.
+    pub(crate) is_read_only: bool,
+    pub(crate) created_at: Instant,
+    /// Whether the batch was requeued, because an attempt to send it found no leader.
     pub(crate) is_requeued: bool,
     /// The position of the batch in the order of arrival.
     number: u64,
@@ -39,10 +42,10 @@ impl PendingBatch {
     fn new(number: u64) -> Self {
         Self {
             operations: Vec::new(),
-            waiting: Vec::new(),
+            completions: Vec::new(),
             bytes: 0,
-            only_reads: true,
-            since: Instant::now(),
+            is_read_only: true,
+            created_at: Instant::now(),
             is_requeued: false,
             number,
         }
@@ -50,16 +53,16 @@ impl PendingBatch {
 
     /// Completes each operation with its result.
     pub(crate) fn complete(self, results: Vec<Result<Outcome>>) {
-        for ((completion, write), result) in self.waiting.into_iter().zip(results) {
+        for ((completion, guard), result) in self.completions.into_iter().zip(results) {
             // Release the key first, because the client may send its next request immediately.
-            drop(write);
+            drop(guard);
             completion.complete(result);
         }
     }
 
     /// Completes all operations with the same error.
     pub(crate) fn fail(self, error: &Error) {
-        let results = self.waiting.iter().map(|_| Err(error.clone())).collect();
+        let results = self.completions.iter().map(|_| Err(error.clone())).collect();
         self.complete(results);
     }
 }
@@ -67,22 +70,22 @@ impl PendingBatch {
 /// A batch that was proposed or forwarded. Either the response or the timeout takes the batch and completes it,
 /// whichever comes first.
 #[derive(Debug, Clone)]
-pub(crate) struct Ticket(Arc<Mutex<Option<PendingBatch>>>);
+pub(crate) struct SentBatch(Arc<Mutex<Option<PendingBatch>>>);
 
-impl Ticket {
+impl SentBatch {
     /// Takes the batch to complete it; `None` if it was already taken.
     pub(crate) fn take(&self) -> Option<PendingBatch> {
         self.0.locked().take()
     }
 }
 
-/// The result of a direct read. It may be returned once a majority confirms that this member is still the leader of
-/// `term`.
-pub(crate) struct Read {
+/// The result of a read from the leader's store that bypassed the log. It may be returned once a majority confirms that
+/// this member is still the leader of `term`.
+pub(crate) struct DirectRead {
     pub(crate) term: u64,
     pub(crate) key: Vec<u8>,
-    /// The write count of the key before the read; see [`BusyKeys::writes_so_far`].
-    pub(crate) writes: u64,
+    /// The write count of the key before the read; see [`BusyKeys::write_count`].
+    pub(crate) write_count: u64,
     pub(crate) result: Result<Outcome>,
     pub(crate) completion: Completion,
     /// Counts this read as unconfirmed until it is dropped.
@@ -92,9 +95,9 @@ pub(crate) struct Read {
 #[derive(Default)]
 struct State {
     batches: VecDeque<PendingBatch>,
-    reads: Vec<Read>,
+    reads: Vec<DirectRead>,
     /// The batches that were proposed or forwarded, oldest first.
-    sent: VecDeque<(Instant, Ticket)>,
+    sent: VecDeque<(Instant, SentBatch)>,
     next_number: u64,
     is_closed: bool,
 }
@@ -108,12 +111,12 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
-    /// Adds an operation. `more_bytes` is the size of the stored values that the operation may read or rewrite. Call
+    /// Adds an operation. `stored_bytes` is the size of the stored values that the operation may read or rewrite. Call
     /// [`wake`](Self::wake) afterwards.
-    pub(crate) fn push(&self, operation: &Operation, more_bytes: usize, completion: Completion) {
+    pub(crate) fn push(&self, operation: &Operation, stored_bytes: usize, completion: Completion) {
         // Serialize outside the lock, because serializing is the slowest step.
         let text = to_raw_value(operation).expect("keys, values and numbers can be written as JSON");
-        let write = self.busy.begin(operation);
+        let guard = self.busy.begin(operation);
         let mut state = self.state.locked();
         if state.is_closed {
             drop(state);
@@ -126,14 +129,14 @@ impl Queue {
             state.batches.push_back(batch);
         }
         let batch = state.batches.back_mut().expect("a batch was added above");
-        batch.bytes += text.get().len() + more_bytes;
-        batch.only_reads &= matches!(operation, Operation::Get { .. });
+        batch.bytes += text.get().len() + stored_bytes;
+        batch.is_read_only &= matches!(operation, Operation::Get { .. });
         batch.operations.push(text);
-        batch.waiting.push((completion, write));
+        batch.completions.push((completion, guard));
     }
 
     /// Puts a batch back at its original position, after a change of the leader.
-    pub(crate) fn put_back(&self, mut batch: PendingBatch) {
+    pub(crate) fn requeue(&self, mut batch: PendingBatch) {
         batch.is_requeued = true;
         let mut state = self.state.locked();
         if state.is_closed {
@@ -146,13 +149,13 @@ impl Queue {
         self.wake();
     }
 
-    /// Makes the Raft thread take the queued batches.
+    /// Wakes the Raft thread, which then takes the queued batches.
     pub(crate) fn wake(&self) {
         self.batch_arrived.notify_one();
     }
 
     /// Waits for the next batch; `None` once the queue is closed.
-    pub(crate) async fn next(&self) -> Option<PendingBatch> {
+    pub(crate) async fn next_batch(&self) -> Option<PendingBatch> {
         self.wait_for(&self.batch_arrived, |state| state.batches.pop_front()).await
     }
 
@@ -170,30 +173,31 @@ impl Queue {
         }
     }
 
-    /// Registers a batch as sent, so that [`expire`](Self::expire) can time it out.
-    pub(crate) fn send(&self, batch: PendingBatch) -> Ticket {
-        let ticket = Ticket(Arc::new(Mutex::new(Some(batch))));
-        self.state.locked().sent.push_back((Instant::now(), ticket.clone()));
-        ticket
+    /// Starts the timeout of a batch that the caller is about to propose or forward.
+    pub(crate) fn mark_sent(&self, batch: PendingBatch) -> SentBatch {
+        let sent = SentBatch(Arc::new(Mutex::new(Some(batch))));
+        self.state.locked().sent.push_back((Instant::now(), sent.clone()));
+        sent
     }
 
     /// Fails the batches that were sent more than `time_limit` ago. This happens if the majority is lost or the leader
     /// hangs.
-    pub(crate) fn expire(&self, time_limit: Duration) {
+    pub(crate) fn fail_timed_out(&self, time_limit: Duration) {
         let mut expired = Vec::new();
         {
             let mut state = self.state.locked();
-            while state.sent.front().is_some_and(|(since, _)| since.elapsed() > time_limit) {
-                expired.extend(state.sent.pop_front().and_then(|(_, ticket)| ticket.take()));
+            while state.sent.front().is_some_and(|(sent_at, _)| sent_at.elapsed() > time_limit) {
+                expired.extend(state.sent.pop_front().and_then(|(_, sent)| sent.take()));
             }
         }
         for batch in expired {
-            let error = if batch.only_reads { Error::NoLeader } else { Error::OutcomeUnknown };
+            let error = if batch.is_read_only { Error::NoLeader } else { Error::OutcomeUnknown };
             batch.fail(&error);
         }
     }
 
-    pub(crate) fn push_read(&self, read: Read) {
+    /// Holds a direct read until [`next_reads`](Self::next_reads) takes it for confirmation.
+    pub(crate) fn push_read(&self, read: DirectRead) {
         let mut state = self.state.locked();
         if state.is_closed {
             drop(state);
@@ -205,7 +209,7 @@ impl Queue {
     }
 
     /// Waits for reads and takes all of them; `None` once the queue is closed.
-    pub(crate) async fn next_reads(&self) -> Option<Vec<Read>> {
+    pub(crate) async fn next_reads(&self) -> Option<Vec<DirectRead>> {
         let take = |state: &mut State| (!state.reads.is_empty()).then(|| std::mem::take(&mut state.reads));
         self.wait_for(&self.read_arrived, take).await
     }
@@ -215,12 +219,12 @@ impl Queue {
     }
 
     /// Fails all sent batches with `OutcomeUnknown`. Call this after the member has stopped.
-    pub(crate) fn end(&self) {
-        let sent = std::mem::take(&mut self.state.locked().sent);
-        sent.into_iter().filter_map(|(_, ticket)| ticket.take()).for_each(|batch| batch.fail(&Error::OutcomeUnknown));
+    pub(crate) fn fail_sent(&self) {
+        let batches = std::mem::take(&mut self.state.locked().sent);
+        batches.into_iter().filter_map(|(_, sent)| sent.take()).for_each(|batch| batch.fail(&Error::OutcomeUnknown));
     }
 
-    /// Refuses all queued and all future operations.
+    /// Fails all queued and all future operations with `Closed`. Sent batches can still complete.
     pub(crate) fn close(&self) {
         let (batches, reads) = {
             let mut state = self.state.locked();

@@ -12,7 +12,7 @@ use futures::future::join_all;
 
 use crate::peers::Hello;
 use crate::peers::connection::OwnConfig;
-use crate::store::new_name;
+use crate::store::random_store_name;
 use crate::tasks::{sleep, timeout};
 
 /// How long the other members may take to elect a leader.
@@ -35,7 +35,7 @@ pub(crate) async fn discard_if_replaceable(own: &OwnConfig) -> io::Result<bool> 
         return Ok(false);
     }
     tracing::warn!("this member deletes its data, and gets a copy of the store from the leader");
-    own.local.leave_group(Some(new_name()), None)?;
+    own.local.leave_group(Some(random_store_name()), None)?;
     Ok(true)
 }
 
@@ -45,9 +45,9 @@ async fn others_have_majority(own: &OwnConfig) -> bool {
     let hellos: Vec<_> =
         join_all(others.map(|address| own.request_hello(address))).await.into_iter().flatten().collect();
     let node = own.local.metadata().node;
-    let has_this_member = |hello: &&Hello| hello.leads.contains(&node) || hello.learners.contains(&node);
+    let has_this_member = |hello: &&Hello| hello.voters.contains(&node) || hello.learners.contains(&node);
     hellos.iter().filter(has_this_member).any(|leader| {
-        let responding = hellos.iter().filter(|hello| leader.leads.contains(&hello.node)).count();
-        responding > leader.leads.len() / 2
+        let responding = hellos.iter().filter(|hello| leader.voters.contains(&hello.node)).count();
+        responding > leader.voters.len() / 2
     })
 }

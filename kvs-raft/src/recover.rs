@@ -16,7 +16,7 @@ use kvs_engine::{Error, Result};
 use openraft::RaftLogReader as _;
 
 use crate::leadership::Leadership;
-use crate::local_state::{DIRECTORY, NAME};
+use crate::local_state::{DIRECTORY, METADATA_FILE};
 use crate::log::RaftLog;
 use crate::machine;
 use crate::state::State;
@@ -31,7 +31,7 @@ const LEAVE_MARKER: &str = "LEAVE";
 /// I/O errors, and `NotFound` if the directory does not belong to a member.
 pub fn leave_at_next_start(data: &Path) -> io::Result<()> {
     let directory = data.join(DIRECTORY);
-    File::open(directory.join(NAME))?;
+    File::open(directory.join(METADATA_FILE))?;
     kvs_engine::storage::write_file(&directory.join(LEAVE_MARKER), b"")?.sync_all()?;
     File::open(directory)?.sync_all()
 }

@@ -19,7 +19,7 @@ use crate::machine::Listener;
 use crate::member::{Group, Member};
 use crate::node::{Leader, Node, leader};
 use crate::run::run;
-use crate::state::{POSITION, Position, RESERVED};
+use crate::state::{POSITION_KEY, Position, RESERVED_PREFIX};
 use crate::status::{Metrics, Status};
 
 /// How long a scan waits for this member to apply the newest entries, and the polling interval.
@@ -77,7 +77,7 @@ impl ReplicatedStore {
             Leader::There { .. } => frontend.leadership.has_recent_heartbeat(),
             Leader::Unknown => false,
         };
-        Status::of(metrics, has_leader, last_entry(&frontend.log))
+        Status::new(metrics, has_leader, last_entry(&frontend.log))
     }
 
     /// Whether clients should use this member: it is a voter, has caught up, has not failed and is not being removed.
@@ -90,17 +90,17 @@ impl ReplicatedStore {
     /// Waits until this member has applied the earlier writes: all acknowledged writes, and all writes submitted to
     /// this member.
     fn catch_up(&self) -> Result<()> {
-        let (completion, waiter) = mpsc::channel();
-        let read = Operation::Get { key: POSITION.to_vec() };
-        self.shared.frontend.enqueue(read, Completion::call(move |result| drop(completion.send(result))));
+        let (sender, receiver) = mpsc::channel();
+        let read = Operation::Get { key: POSITION_KEY.to_vec() };
+        self.shared.frontend.enqueue(read, Completion::call(move |result| drop(sender.send(result))));
         self.kick();
-        let Outcome::Value(Some(position)) = waiter.recv().map_err(|_| Error::Closed)?? else { return Ok(()) };
+        let Outcome::Value(Some(position)) = receiver.recv().map_err(|_| Error::Closed)?? else { return Ok(()) };
         let position: Position = serde_json::from_slice(&position)
             .map_err(|error| Error::io("reading the leader's position", io::Error::from(error)))?;
         let begin = Instant::now();
         // Wait for the entry after `position` too. That entry contains the read, and may also contain writes that were
         // submitted before the read.
-        while self.shared.frontend.leadership.index() <= position.index {
+        while self.shared.frontend.leadership.applied_index() <= position.index {
             if begin.elapsed() > CATCH_UP_TIMEOUT {
                 return Err(Error::NoLeader);
             }
@@ -112,15 +112,15 @@ impl ReplicatedStore {
     /// Reads the store of this member.
     fn read<T>(&self, read: impl FnOnce(&KvStore) -> Result<T>) -> Result<T> {
         let store = &self.shared.frontend.store;
-        store.local.checked(read(&store.get()))
+        store.local.fail_on_corruption(read(&store.get()))
     }
 
     /// Refuses operations that are too large, or that access a reserved key.
     fn check(&self, operation: &Operation) -> Result<()> {
         self.shared.frontend.store.options.limits.check_operation(operation)?;
         let is_reserved = match operation {
-            Operation::Get { key } | Operation::Set { key, .. } => key.starts_with(RESERVED),
-            operation => operation.keys().iter().any(|key| key.starts_with(RESERVED)),
+            Operation::Get { key } | Operation::Set { key, .. } => key.starts_with(RESERVED_PREFIX),
+            operation => operation.keys().iter().any(|key| key.starts_with(RESERVED_PREFIX)),
         };
         if is_reserved {
             return Err(Error::WrongValue { reason: "keys that begin with \\0raft/ belong to the replication" });
@@ -174,7 +174,7 @@ impl KvsEngine for ReplicatedStore {
     fn scan(&self, scan: &Scan) -> Result<Page> {
         self.catch_up()?;
         let mut page = self.read(|store| store.scan(scan))?;
-        page.entries.retain(|entry| !entry.key.starts_with(RESERVED));
+        page.entries.retain(|entry| !entry.key.starts_with(RESERVED_PREFIX));
         Ok(page)
     }
 

@@ -12,7 +12,7 @@ use crate::node::{Leader, Node};
 use crate::peers::forward::Forwarder;
 use crate::peers::server;
 use crate::tasks::{Task, sleep};
-use crate::{hand_over, log_compaction, members};
+use crate::{hand_over, log_compaction, membership};
 
 /// How long operations wait for a leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -21,7 +21,7 @@ const RESULT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a member without a leader checks for a new leader.
 const LEADER_CHECK: Duration = Duration::from_millis(2);
 /// How often pending operations are checked for a timeout.
-const EXPIRY_CHECK: Duration = Duration::from_millis(250);
+const TIMEOUT_CHECK: Duration = Duration::from_millis(250);
 
 /// Serves clients and other members until the member is asked to stop.
 pub(crate) async fn run(node: Arc<Node>, listener: Listener) {
@@ -29,9 +29,9 @@ pub(crate) async fn run(node: Arc<Node>, listener: Listener) {
         Task::spawn(server::accept(listener, Arc::clone(&node))),
         Task::spawn(Arc::clone(&node).watch_leader()),
         Task::spawn(Arc::clone(&node).confirm_reads()),
-        Task::spawn(members::converge(Arc::clone(&node))),
+        Task::spawn(membership::converge(Arc::clone(&node))),
         Task::spawn(log_compaction::compact_log(Arc::clone(&node))),
-        Task::spawn(expire(Arc::clone(&node))),
+        Task::spawn(fail_timed_out(Arc::clone(&node))),
         Task::spawn(hand_over::when_full(Arc::clone(&node))),
         Task::spawn(stop_on_request(Arc::clone(&node))),
     ];
@@ -40,21 +40,21 @@ pub(crate) async fn run(node: Arc<Node>, listener: Listener) {
     if let Err(error) = node.raft.shutdown().await {
         tracing::error!(%error, "the replication did not stop cleanly");
     }
-    node.frontend.queue.end();
+    node.frontend.queue.fail_sent();
 }
 
 /// Proposes each batch if this member is the leader, and otherwise forwards it. Runs until the queue is closed.
 async fn pass_to_leader(node: &Node) {
     let mut forwarder = Forwarder::new(Arc::clone(&node.own), Arc::clone(&node.frontend.queue), node.raft.metrics());
-    while let Some(batch) = node.frontend.queue.next().await {
-        if node.own.local.failure().is_some() || batch.is_requeued && batch.since.elapsed() > LEADER_TIMEOUT {
+    while let Some(batch) = node.frontend.queue.next_batch().await {
+        if node.own.local.failure().is_some() || (batch.is_requeued && batch.created_at.elapsed() > LEADER_TIMEOUT) {
             batch.fail(&Error::NoLeader);
             continue;
         }
         if batch.is_requeued {
             sleep(LEADER_CHECK).await;
         }
-        let left = match node.leader() {
+        let sent = match node.leader() {
             Leader::Here => {
                 node.propose(batch).await;
                 continue;
@@ -62,18 +62,18 @@ async fn pass_to_leader(node: &Node) {
             Leader::There { node, address } => forwarder.send(node, &address, batch).await,
             Leader::Unknown => Err(batch),
         };
-        if let Err(batch) = left {
-            node.frontend.queue.put_back(batch);
+        if let Err(batch) = sent {
+            node.frontend.queue.requeue(batch);
         }
     }
 }
 
 /// Fails the operations whose results have timed out.
-async fn expire(node: Arc<Node>) {
+async fn fail_timed_out(node: Arc<Node>) {
     loop {
-        sleep(EXPIRY_CHECK).await;
+        sleep(TIMEOUT_CHECK).await;
         let has_leader = !matches!(node.leader(), Leader::Unknown);
-        node.frontend.queue.expire(if has_leader { RESULT_TIMEOUT } else { LEADER_TIMEOUT });
+        node.frontend.queue.fail_timed_out(if has_leader { RESULT_TIMEOUT } else { LEADER_TIMEOUT });
     }
 }
 

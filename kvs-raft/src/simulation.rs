@@ -31,7 +31,7 @@ const CLIENTS: usize = 4;
 const ROUNDS: usize = 6;
 /// The clients switch to another key after this many operations, which bounds the search of the linearizability
 /// checker.
-const OPERATIONS_OF_KEY: u64 = 40;
+const OPERATIONS_PER_KEY: u64 = 40;
 const ADD_ONE: kvs_engine::Action = kvs_engine::Action::Add { by: 1 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,7 +46,7 @@ enum Fault {
     LogCompaction,
     LostDisk,
     Damage,
-    OtherList,
+    MemberListChange,
 }
 
 /// The faults that can be injected at any time.
@@ -66,7 +66,7 @@ struct History {
     faults: RefCell<Vec<Fault>>,
 }
 
-fn below(limit: usize) -> usize {
+fn random_below(limit: usize) -> usize {
     usize::try_from(random()).unwrap() % limit
 }
 
@@ -75,15 +75,15 @@ async fn wait_up_to(milliseconds: u64) {
 }
 
 impl History {
-    fn of(seed: u64) -> Self {
+    fn run(seed: u64) -> Self {
         let history = Self::default();
         simulate(seed, async {
-            let servers = Servers::new([1, 3, 3, 5][below(4)]);
-            let clients = join_all((0..CLIENTS).map(|_| history.work(&servers)));
-            join(clients, history.disturb(&servers)).await;
+            let servers = Servers::new([1, 3, 3, 5][random_below(4)]);
+            let clients = join_all((0..CLIENTS).map(|_| history.run_client(&servers)));
+            join(clients, history.inject_faults(&servers)).await;
             let keys: Vec<u64> = history.events.borrow().keys().copied().collect();
             for key in keys {
-                while !history.act(&servers, 0, key, Operation::Get { key: key.to_string().into() }).await {
+                while !history.run_operation(&servers, 0, key, Operation::Get { key: key.to_string().into() }).await {
                     wait_up_to(100).await;
                 }
             }
@@ -100,12 +100,12 @@ impl History {
 
     /// Sends random operations to random members. Half of the keys are counters, so that a write that is applied twice
     /// changes the result.
-    async fn work(&self, servers: &Servers) {
+    async fn run_client(&self, servers: &Servers) {
         while !self.is_over.get() {
             let number = self.operations.replace(self.operations.get() + 1);
-            let (name, value) = (number / OPERATIONS_OF_KEY, number.to_string().into_bytes());
+            let (name, value) = (number / OPERATIONS_PER_KEY, number.to_string().into_bytes());
             let key = name.to_string().into_bytes();
-            let operation = match below(5) {
+            let operation = match random_below(5) {
                 0 | 1 => Operation::Get { key },
                 _ if name.is_multiple_of(2) => {
                     Operation::Update { key, condition: Expected::Anything, action: ADD_ONE }
@@ -115,23 +115,23 @@ impl History {
                 _ => Operation::Take { key },
             };
             // Some operations go to a server that has left the group.
-            let machine = below(if below(50) == 0 { MACHINES } else { servers.listed.get() });
-            self.act(servers, machine, name, operation).await;
+            let machine = random_below(if random_below(50) == 0 { MACHINES } else { servers.listed.get() });
+            self.run_operation(servers, machine, name, operation).await;
             wait_up_to(60).await;
         }
     }
 
     /// Runs and records an operation. Returns whether the operation had a result.
-    async fn act(&self, servers: &Servers, machine: usize, key: u64, operation: Operation) -> bool {
+    async fn run_operation(&self, servers: &Servers, machine: usize, key: u64, operation: Operation) -> bool {
         let tick = || self.clock.replace(self.clock.get() + 1);
         let called = tick();
-        let outcome = match servers.ask(machine, operation.clone()).await {
+        let outcome = match servers.execute(machine, operation.clone()).await {
             Some(Ok(outcome)) => Some(outcome),
             Some(Err(Error::NoLeader | Error::Closed)) => return false,
             Some(Err(Error::OutcomeUnknown)) | None => None,
             Some(Err(error)) => panic!("{operation:?}: {error}"),
         };
-        let is_answered = outcome.is_some();
+        let has_result = outcome.is_some();
         let action = match (operation, outcome) {
             (Operation::Get { .. }, None) => return false,
             (Operation::Get { .. }, Some(Outcome::Value(value))) => Action::Got(value),
@@ -146,43 +146,44 @@ impl History {
             other => panic!("{other:?}"),
         };
         // Without a result, the operation can take effect at any later time.
-        let answered = if is_answered { tick() } else { u64::MAX };
-        let event = Event { called, answered, step: vec![("key", action)], optional: !is_answered };
+        let answered = if has_result { tick() } else { u64::MAX };
+        let event = Event { called, answered, step: vec![("key", action)], optional: !has_result };
         self.events.borrow_mut().entry(key).or_default().push(event);
-        is_answered
+        has_result
     }
 
     /// Injects faults in rounds, and heals them after each round.
-    async fn disturb(&self, servers: &Servers) {
+    async fn inject_faults(&self, servers: &Servers) {
         for _ in 0..ROUNDS {
             for machine in 0..MACHINES {
                 servers.start(machine).await;
             }
-            if below(2) == 0 {
+            if random_below(2) == 0 {
                 // Inject at most one of these three faults per round, because two of them could destroy a majority. The
                 // faults in `FAULTS` are then injected while the group is still recovering.
-                servers.settle().await;
-                let faults = [Fault::OtherList, Fault::LostDisk, Fault::Damage];
-                self.cause(servers, faults[below(if servers.listed.get() > 1 { 3 } else { 1 })]).await;
+                servers.wait_until_stable().await;
+                let faults = [Fault::MemberListChange, Fault::LostDisk, Fault::Damage];
+                self.inject(servers, faults[random_below(if servers.listed.get() > 1 { 3 } else { 1 })]).await;
             }
             wait_up_to(1_500).await;
-            for _ in 0..=below(3) {
-                self.cause(servers, FAULTS[below(FAULTS.len())]).await;
-                wait_up_to([10, 1_500][below(2)]).await;
+            for _ in 0..=random_below(3) {
+                self.inject(servers, FAULTS[random_below(FAULTS.len())]).await;
+                wait_up_to([10, 1_500][random_below(2)]).await;
             }
             machine::cut(BTreeSet::new());
         }
-        servers.settle().await;
+        servers.wait_until_stable().await;
         self.is_over.set(true);
     }
 
-    async fn cause(&self, servers: &Servers, fault: Fault) {
+    async fn inject(&self, servers: &Servers, fault: Fault) {
         self.faults.borrow_mut().push(fault);
-        let victim = servers.leader().filter(|_| below(3) > 0).unwrap_or_else(|| below(servers.listed.get()));
+        let victim =
+            servers.leader().filter(|_| random_below(3) > 0).unwrap_or_else(|| random_below(servers.listed.get()));
         let cut = |is_cut: &dyn Fn(usize, usize) -> bool| {
-            let ways = (0..MACHINES).flat_map(|from| (0..MACHINES).map(move |to| (from, to)));
+            let routes = (0..MACHINES).flat_map(|from| (0..MACHINES).map(move |to| (from, to)));
             machine::cut(
-                ways.filter(|(from, to)| is_cut(*from, *to)).map(|(from, to)| (address(from), address(to))).collect(),
+                routes.filter(|(from, to)| is_cut(*from, *to)).map(|(from, to)| (address(from), address(to))).collect(),
             );
         };
         match fault {
@@ -195,7 +196,7 @@ impl History {
             }
             Fault::PowerLossOfAll => drop(join_all((0..MACHINES).map(|machine| servers.cut_power(machine))).await),
             Fault::Isolation => cut(&|from, to| from == victim || to == victim),
-            Fault::RandomCuts => cut(&|_, _| below(3) == 0),
+            Fault::RandomCuts => cut(&|_, _| random_below(3) == 0),
             Fault::LogCompaction => (0..MACHINES).for_each(|machine| servers.compact_log(machine)),
             Fault::LostDisk => {
                 servers.lose_disk(victim).await;
@@ -205,11 +206,11 @@ impl History {
                 servers.damage(victim).await;
                 servers.start(victim).await;
             }
-            Fault::OtherList => {
+            Fault::MemberListChange => {
                 let others: Vec<usize> = [1, 3, 5].into_iter().filter(|size| *size != servers.listed.get()).collect();
-                servers.listed.set(others[below(2)]);
+                servers.listed.set(others[random_below(2)]);
                 // In half of the cases, one server keeps the old member list for a while.
-                let outdated = below(2 * MACHINES);
+                let outdated = random_below(2 * MACHINES);
                 for machine in (0..MACHINES).filter(|machine| *machine != outdated) {
                     servers.stop(machine).await;
                     servers.start(machine).await;
@@ -233,31 +234,31 @@ impl Drop for Seed {
 #[test]
 fn results_are_linearizable_under_random_faults() {
     if let Ok(seed) = std::env::var("KVS_SEED") {
-        return drop(History::of(seed.parse().unwrap()));
+        return drop(History::run(seed.parse().unwrap()));
     }
     let seeds = if std::env::var("KVS_TORTURE").is_ok_and(|form| form == "full") { SEEDS_IN_FULL } else { SEEDS };
-    let (next, found) = (AtomicU64::new(0), Mutex::new((0, BTreeMap::<Fault, u64>::new())));
+    let (next, totals) = (AtomicU64::new(0), Mutex::new((0, BTreeMap::<Fault, u64>::new())));
     let run_seeds = || {
         while let seed = Seed(next.fetch_add(1, Ordering::Relaxed))
             && seed.0 < seeds
         {
-            let history = History::of(seed.0);
-            let (answered, faults) = &mut *found.lock().unwrap();
-            *answered += history.events.take().values().flatten().filter(|event| !event.optional).count() as u64;
+            let history = History::run(seed.0);
+            let (results, faults) = &mut *totals.lock().unwrap();
+            *results += history.events.take().values().flatten().filter(|event| !event.optional).count() as u64;
             history.faults.take().into_iter().for_each(|fault| *faults.entry(fault).or_default() += 1);
         }
     };
     let cores = thread::available_parallelism().unwrap().get();
     thread::scope(|scope| (0..cores).for_each(|_| drop(scope.spawn(run_seeds))));
-    let (answered, faults) = found.into_inner().unwrap();
-    eprintln!("{seeds} histories, {answered} results, {faults:?}");
+    let (results, faults) = totals.into_inner().unwrap();
+    eprintln!("{seeds} histories, {results} results, {faults:?}");
     assert_eq!(faults.len(), FAULTS.len() + 3, "each fault happened");
-    assert!(answered > 200 * seeds, "the members served between the faults");
+    assert!(results > 200 * seeds, "the members served between the faults");
 }
 
 #[test]
 fn the_same_seed_reproduces_the_same_history() {
-    let [first, again, other] = [1, 1, 2].map(|seed| format!("{:?}", History::of(seed)));
+    let [first, again, other] = [1, 1, 2].map(|seed| format!("{:?}", History::run(seed)));
     assert!(first == again && first != other);
 }
 
@@ -271,12 +272,12 @@ fn no_operation_fails_during_a_rolling_restart() {
             // Count the requests in progress, because a real server completes them before it stops its Raft member.
             let in_progress = [0; 3].map(Cell::new);
             let add = Operation::Update { key: b"sum".into(), condition: Expected::Anything, action: ADD_ONE };
-            let work = async || {
+            let run_client = async || {
                 while !is_over.get() {
-                    let machine = below(3);
+                    let machine = random_below(3);
                     if stopping.get() != Some(machine) {
                         in_progress[machine].update(|count| count + 1);
-                        let result = servers.ask(machine, add.clone()).await;
+                        let result = servers.execute(machine, add.clone()).await;
                         assert!(matches!(result, Some(Ok(_))), "{result:?}");
                         in_progress[machine].update(|count| count - 1);
                         sum.update(|sum| sum + 1);
@@ -286,20 +287,20 @@ fn no_operation_fails_during_a_rolling_restart() {
             };
             let restart = async {
                 for _ in 0..4 {
-                    let machine = servers.leader().filter(|_| below(4) > 0).unwrap_or_else(|| below(3));
+                    let machine = servers.leader().filter(|_| random_below(4) > 0).unwrap_or_else(|| random_below(3));
                     stopping.set(Some(machine));
                     while in_progress[machine].get() > 0 {
                         wait_up_to(2).await;
                     }
                     servers.stop(machine).await;
-                    servers.settle().await;
+                    servers.wait_until_stable().await;
                     wait_up_to(200).await;
                 }
                 is_over.set(true);
             };
-            servers.settle().await;
-            join(join_all((0..CLIENTS).map(|_| work())), restart).await;
-            assert_eq!(servers.ask(0, add).await, Some(Ok(Outcome::Number(sum.get() + 1))));
+            servers.wait_until_stable().await;
+            join(join_all((0..CLIENTS).map(|_| run_client())), restart).await;
+            assert_eq!(servers.execute(0, add).await, Some(Ok(Outcome::Number(sum.get() + 1))));
         });
     }
 }
@@ -316,7 +317,7 @@ fn a_new_group_survives_the_loss_of_its_leader_as_soon_as_its_members_are_ready(
                 sleep(Duration::from_micros(100)).await;
             }
             servers.kill(0).await;
-            let read = servers.ask(1, Operation::Get { key: b"key".into() }).await;
+            let read = servers.execute(1, Operation::Get { key: b"key".into() }).await;
             assert_eq!(read, Some(Ok(Outcome::Value(None))));
         });
     }
@@ -326,5 +327,5 @@ fn a_new_group_survives_the_loss_of_its_leader_as_soon_as_its_members_are_ready(
 /// own snapshot.
 #[test]
 fn a_snapshot_is_never_ahead_of_the_applied_entries() {
-    History::of(456);
+    History::run(456);
 }

@@ -40,7 +40,7 @@ impl Snapshot {
             let directory = store.new_directory()?;
             // The copy is verified, so no damage reaches another member.
             let copied = KvStore::clone(&store.get()).backup_linked(directory.path(), &[IDENTITY]);
-            store.local.checked(copied).map_err(io::Error::other)?;
+            store.local.fail_on_corruption(copied).map_err(io::Error::other)?;
             Ok(directory)
         })
         .await

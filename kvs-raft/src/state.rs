@@ -26,11 +26,11 @@ use crate::tasks::sleep;
 use crate::types::{Batch, Entry, LogId, Results, StoredMembership, Types};
 
 /// The prefix of the keys that are reserved for the replication. Clients can't read or change these keys.
-pub(crate) const RESERVED: &[u8] = b"\0raft/";
+pub(crate) const RESERVED_PREFIX: &[u8] = b"\0raft/";
 /// The key of the [`Position`].
-pub(crate) const POSITION: &[u8] = GROUP_KEYS[1];
+pub(crate) const POSITION_KEY: &[u8] = GROUP_KEYS[1];
 /// The key of the [`StoredMembers`].
-const MEMBERS: &[u8] = GROUP_KEYS[0];
+const MEMBERS_KEY: &[u8] = GROUP_KEYS[0];
 /// Time between two attempts to apply an entry while the disk is full.
 const DISK_FULL_RETRY: Duration = Duration::from_millis(200);
 
@@ -63,7 +63,7 @@ pub(crate) struct State {
 }
 
 fn read<T: for<'a> Deserialize<'a>>(store: &CurrentStore, key: &[u8]) -> io::Result<Option<T>> {
-    let value = store.local.checked(store.get().get(key)).map_err(io::Error::other)?;
+    let value = store.local.fail_on_corruption(store.get().get(key)).map_err(io::Error::other)?;
     Ok(value.map(|value| serde_json::from_slice(&value)).transpose()?)
 }
 
@@ -76,7 +76,7 @@ impl State {
     /// # Errors
     /// I/O errors of the store.
     pub(crate) fn open(store: Arc<CurrentStore>, leadership: Arc<Leadership>) -> io::Result<Self> {
-        let last_membership = match read(&store, MEMBERS)? {
+        let last_membership = match read(&store, MEMBERS_KEY)? {
             Some(StoredMembers { term, index, members }) => {
                 StoredMembership::new(Some(LogId::new_term_index(term, index)), members.try_into()?)
             }
@@ -90,10 +90,10 @@ impl State {
     }
 
     fn read_position(&mut self) -> io::Result<()> {
-        self.position = read(&self.store, POSITION)?;
+        self.position = read(&self.store, POSITION_KEY)?;
         if let Some(Position { term, index, at }) = self.position {
             self.store.options.clock.advance_to(at);
-            self.leadership.applied(term, index);
+            self.leadership.record_applied(term, index);
         }
         Ok(())
     }
@@ -110,7 +110,7 @@ impl State {
         }
         if self.position.is_some_and(|position| index <= position.index) {
             // The store already contains this entry, because its snapshot was newer than the snapshot's metadata.
-            self.leadership.applied(term, index);
+            self.leadership.record_applied(term, index);
             return Ok(Results::default());
         }
         let at = self.position.map_or(0, |position| position.at);
@@ -125,22 +125,22 @@ impl State {
                     operations
                 }
                 EntryPayload::Membership(members) => {
-                    vec![set(MEMBERS, &StoredMembers { term, index, members: members.into() })]
+                    vec![set(MEMBERS_KEY, &StoredMembers { term, index, members: members.into() })]
                 }
                 EntryPayload::Blank => Vec::new(),
             };
-            operations.push(set(POSITION, &position));
+            operations.push(set(POSITION_KEY, &position));
             match self.store.get().apply(operations, position.at, limits) {
                 Err(Error::NoSpace | Error::TooManyFiles) => sleep(DISK_FULL_RETRY).await,
-                applied => break self.store.local.checked(applied).map_err(io::Error::other)?,
+                applied => break self.store.local.fail_on_corruption(applied).map_err(io::Error::other)?,
             }
         };
         self.position = Some(position);
         // Advance the local clock to the group's time. Otherwise a member with a slow clock could give a new key an
         // expiry time that has already passed for the group.
         self.store.options.clock.advance_to(position.at);
-        self.leadership.applied(term, index);
-        // The last result belongs to the write of `POSITION`.
+        self.leadership.record_applied(term, index);
+        // The last result belongs to the write of `POSITION_KEY`.
         results.pop();
         Ok(Results { of_operations: results })
     }

@@ -58,14 +58,14 @@ pub struct MemberStatus {
 
 /// Whether a member is in every set of voters. During a membership change, a decision needs a majority of both the old
 /// and the new voters, so a new voter does not count yet.
-pub(crate) fn votes(members: &Membership, node: u64) -> bool {
+pub(crate) fn is_voter(members: &Membership, node: u64) -> bool {
     let sets = members.get_joint_config();
     !sets.is_empty() && sets.iter().all(|voters| voters.contains(&node))
 }
 
 impl Status {
-    /// `has_leader` is whether a majority can reach the leader. `last` is the last log entry of this member.
-    pub(crate) fn of(metrics: &Metrics, has_leader: bool, last: Option<LogId>) -> Self {
+    /// `has_leader` is whether a majority can reach the leader. `last_entry` is this member's last log entry.
+    pub(crate) fn new(metrics: &Metrics, has_leader: bool, last_entry: Option<LogId>) -> Self {
         let metrics = metrics.borrow_watched();
         let members = metrics.membership_config.membership();
         let end = metrics.last_log_index.map_or(0, |index| index + 1);
@@ -92,13 +92,13 @@ impl Status {
                 .filter(|_| has_leader)
                 .and_then(|node| Some(members.get_node(&node)?.addr.clone())),
             term: metrics.current_term,
-            last_entry: last.map(|last| (**last.committed_leader_id(), last.index())),
+            last_entry: last_entry.map(|last| (**last.committed_leader_id(), last.index())),
             spare_members,
             members: members
                 .nodes()
                 .map(|(node, at)| MemberStatus {
                     address: at.addr.clone(),
-                    votes: votes(members, *node),
+                    votes: is_voter(members, *node),
                     missing_entries: missing(node),
                 })
                 .collect(),

@@ -16,13 +16,13 @@ use crate::local_state::LocalState;
 use crate::machine::{self, random};
 
 /// The prefix of the directory names of received stores.
-const PREFIX: &str = "store-";
+const STORE_PREFIX: &str = "store-";
 /// The key of the [`GroupId`]. The founder writes it, and the other members receive it in their first snapshot.
-pub(crate) const GROUP: &[u8] = GROUP_KEYS[2];
+pub(crate) const GROUP_KEY: &[u8] = GROUP_KEYS[2];
 
 /// A random directory name for a new store.
-pub(crate) fn new_name() -> String {
-    format!("{PREFIX}{:013x}", random())
+pub(crate) fn random_store_name() -> String {
+    format!("{STORE_PREFIX}{:013x}", random())
 }
 
 /// The open store, with the paths and options for opening its replacement.
@@ -46,7 +46,7 @@ impl CurrentStore {
         let failed = |error| Error::io(format!("reading {}", raft.display()), error);
         for entry in fs::read_dir(raft).map_err(failed)? {
             let name = entry.map_err(failed)?.file_name().to_string_lossy().into_owned();
-            if name.starts_with(PREFIX) && Some(&name) != current.as_ref() {
+            if name.starts_with(STORE_PREFIX) && Some(&name) != current.as_ref() {
                 fs::remove_dir_all(raft.join(name)).map_err(failed)?;
             }
         }
@@ -64,8 +64,8 @@ impl CurrentStore {
 
     /// The id of the group in the store; `None` if the store has no id or can't be read.
     pub(crate) fn group(&self) -> Option<GroupId> {
-        let name = self.local.checked(self.get().get(GROUP)).ok()??;
-        Some(GroupId(String::from_utf8_lossy(&name).into_owned()))
+        let id = self.local.fail_on_corruption(self.get().get(GROUP_KEY)).ok()??;
+        Some(GroupId(String::from_utf8_lossy(&id).into_owned()))
     }
 
     /// Creates an empty directory for an incoming or outgoing snapshot.
@@ -73,7 +73,7 @@ impl CurrentStore {
     /// # Errors
     /// I/O errors.
     pub(crate) fn new_directory(&self) -> io::Result<TemporaryDirectory> {
-        let directory = self.raft.join(new_name());
+        let directory = self.raft.join(random_store_name());
         kvs_engine::storage::create_directory(&directory, &self.raft)?;
         Ok(TemporaryDirectory(Some(directory)))
     }
@@ -88,14 +88,14 @@ impl CurrentStore {
         let store = KvStore::open_with(&directory, self.options.clone())?;
         File::open(&self.raft).and_then(|directory| directory.sync_all()).map_err(failed)?;
         let name = directory.file_name().map(|name| name.to_string_lossy().into_owned());
-        let before = self.local.metadata().store;
+        let old_name = self.local.metadata().store;
         self.local.change(|metadata| (metadata.store, metadata.needs_rebuild) = (name, false)).map_err(failed)?;
         received.keep();
         let old = self.current.swap(Arc::new(store));
         // Ignore an error from closing, because the old store is deleted next. The next start removes any remaining
         // files.
         let _ = old.close();
-        let removed = match before {
+        let removed = match old_name {
             None => KvStore::remove_from(&self.data),
             Some(name) => fs::remove_dir_all(self.raft.join(name)).map_err(failed),
         };

@@ -55,7 +55,7 @@ impl Members {
     }
 
     /// Three members. The first member starts with an existing, unreplicated store.
-    pub(crate) fn over(data: impl FnOnce(&KvStore)) -> Self {
+    pub(crate) fn with_existing_store(data: impl FnOnce(&KvStore)) -> Self {
         let mut members = Self::new(3);
         let store = KvStore::open(members.data(0)).unwrap();
         data(&store);
@@ -96,9 +96,9 @@ impl Members {
     }
 
     /// Restarts the current leader until member `number` becomes the leader.
-    pub(crate) fn let_lead(&mut self, number: usize) {
+    pub(crate) fn make_leader(&mut self, number: usize) {
         for _ in 0..100 {
-            self.wait_until_complete();
+            self.wait_until_all_vote();
             if self.leader() == number {
                 return;
             }
@@ -107,17 +107,17 @@ impl Members {
             let other = (0..3).find(|other| ![leader, number].contains(other)).unwrap_or(leader);
             if other != leader && leader != number {
                 self.stop(other);
-                with_leader(|| self.store(number).set("newest", "value"));
+                retry(|| self.store(number).set("newest", "value"));
                 self.stop(leader);
                 self.open(other);
                 self.open(leader);
             }
         }
-        panic!("member {number} never leads");
+        panic!("member {number} did not become the leader");
     }
 
     /// Waits until all members are voters.
-    pub(crate) fn wait_until_complete(&self) {
+    pub(crate) fn wait_until_all_vote(&self) {
         wait_for("all members vote", || {
             let mut states = self.stores.iter().flatten().map(ReplicatedStore::status);
             states.all(|status| {
@@ -145,7 +145,7 @@ pub(crate) fn wait_for(what: &str, is_done: impl Fn() -> bool) {
 }
 
 /// Retries an operation while the members have no leader. On a busy machine, the leader can change at any time.
-pub(crate) fn with_leader<T>(mut act: impl FnMut() -> Result<T>) -> T {
+pub(crate) fn retry<T>(mut act: impl FnMut() -> Result<T>) -> T {
     let begin = Instant::now();
     loop {
         match act() {

@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 use kvs_engine::{Error, KvsEngine as _};
 use kvs_raft::leave_at_next_start;
 
-use crate::group::{Members, wait_for, with_leader};
+use crate::group::{Members, retry, wait_for};
 
 const VALUE: &[u8] = b"the value that is damaged";
 
 /// Three members with one key. The first member's store is directly in its data directory.
 fn with_a_key() -> Members {
-    let members = Members::over(|store| store.set("key", VALUE).unwrap());
-    members.wait_until_complete();
+    let members = Members::with_existing_store(|store| store.set("key", VALUE).unwrap());
+    members.wait_until_all_vote();
     members
 }
 
@@ -34,7 +34,7 @@ fn damage(directory: &Path) -> PathBuf {
 /// Restarts the first member, as a supervisor would, until the member has deleted the damaged file. Then checks that
 /// the member has the value in its own store. On a busy machine, several restarts may be needed, because the member can
 /// time out before it reaches a majority.
-fn is_rebuilt(members: &mut Members, damaged: &Path) {
+fn assert_is_rebuilt(members: &mut Members, damaged: &Path) {
     let own = members.addresses[0].clone();
     for attempt in 0.. {
         assert!(attempt < 5, "the member keeps its damaged data");
@@ -46,14 +46,14 @@ fn is_rebuilt(members: &mut Members, damaged: &Path) {
         opened.iter().for_each(|()| members.stop(0));
     }
     wait_for("the member is back", || members.store(0).is_ready());
-    members.let_lead(0);
-    assert_eq!(with_leader(|| members.store(0).get("key")).as_deref(), Some(VALUE));
+    members.make_leader(0);
+    assert_eq!(retry(|| members.store(0).get("key")).as_deref(), Some(VALUE));
 }
 
 #[test]
 fn a_member_that_finds_damage_refuses_to_serve_and_is_rebuilt_at_its_next_start() {
     let mut members = with_a_key();
-    members.let_lead(0);
+    members.make_leader(0);
     let file = damage(&members.data(0));
     wait_for("the member reads the record", || {
         let read = members.store(0).get("key");
@@ -66,8 +66,8 @@ fn a_member_that_finds_damage_refuses_to_serve_and_is_rebuilt_at_its_next_start(
     assert_eq!(members.store(0).set("other", "value"), Err(Error::NoLeader));
     assert!(!members.store(0).is_ready());
     members.stop(0);
-    assert_eq!(with_leader(|| members.store(1).get("key")).as_deref(), Some(VALUE));
-    is_rebuilt(&mut members, &file);
+    assert_eq!(retry(|| members.store(1).get("key")).as_deref(), Some(VALUE));
+    assert_is_rebuilt(&mut members, &file);
 }
 
 #[test]
@@ -81,14 +81,14 @@ fn damaged_data_is_deleted_only_while_the_other_members_have_a_majority() {
     assert!(matches!(members.try_open_at(0, &own), Err(Error::Corruption { .. })));
     assert!(file.exists());
     members.open(1);
-    with_leader(|| members.store(1).set("other", "value"));
-    is_rebuilt(&mut members, &file);
+    retry(|| members.store(1).set("other", "value"));
+    assert_is_rebuilt(&mut members, &file);
 }
 
 #[test]
 fn a_damaged_leader_sends_no_snapshot_to_a_new_member() {
     let mut members = with_a_key();
-    members.let_lead(0);
+    members.make_leader(0);
     members.stop(1);
     damage(&members.data(0));
     fs::remove_dir_all(members.data(1)).unwrap();
@@ -96,7 +96,7 @@ fn a_damaged_leader_sends_no_snapshot_to_a_new_member() {
     // On a busy machine, the third member may become the leader before the snapshot transfer begins.
     wait_for("the leader reads its store", || members.store(0).fatal().is_some() || members.store(1).is_ready());
     if members.store(1).stats().keys > 0 {
-        assert_eq!(with_leader(|| members.store(1).scan(&Default::default())).entries[0].value.as_deref(), Some(VALUE));
+        assert_eq!(retry(|| members.store(1).scan(&Default::default())).entries[0].value.as_deref(), Some(VALUE));
     }
     assert_eq!(members.store(1).fatal(), None);
 }
@@ -104,9 +104,9 @@ fn a_damaged_leader_sends_no_snapshot_to_a_new_member() {
 #[test]
 fn recover_founds_a_new_group_and_returning_former_members_do_not_serve() {
     let mut members = Members::start(3);
-    members.wait_until_complete();
-    (0..100).for_each(|number| with_leader(|| members.store(2).set(format!("{number}"), "value")));
-    with_leader(|| members.store(2).count());
+    members.wait_until_all_vote();
+    (0..100).for_each(|number| retry(|| members.store(2).set(format!("{number}"), "value")));
+    retry(|| members.store(2).count());
     (0..3).for_each(|number| members.stop(number));
     let away = |number: usize| members.directory.path().join(format!("away {number}"));
     let away = [away(0), away(1)];
@@ -114,8 +114,8 @@ fn recover_founds_a_new_group_and_returning_former_members_do_not_serve() {
     leave_at_next_start(&members.data(2)).unwrap();
     members.is_founded = true;
     (0..3).for_each(|number| members.open(number));
-    members.wait_until_complete();
-    assert_eq!(with_leader(|| members.store(0).count()), 100);
+    members.wait_until_all_vote();
+    assert_eq!(retry(|| members.store(0).count()), 100);
 
     for (number, away) in away.iter().enumerate() {
         members.stop(number);
@@ -123,24 +123,24 @@ fn recover_founds_a_new_group_and_returning_former_members_do_not_serve() {
         fs::rename(away, members.data(number)).unwrap();
     }
     (0..2).for_each(|number| members.open(number));
-    wait_for("a former member ends", || (0..2).any(|number| members.store(number).fatal().is_some()));
-    let ended = usize::from(members.store(0).fatal().is_none());
-    assert_eq!(members.store(ended).set("key", "lost"), Err(Error::NoLeader));
+    wait_for("a former member fails", || (0..2).any(|number| members.store(number).fatal().is_some()));
+    let failed = usize::from(members.store(0).fatal().is_none());
+    assert_eq!(members.store(failed).set("key", "lost"), Err(Error::NoLeader));
     // Simulate the exit of the failed member's process.
-    members.stop(ended);
-    assert!(members.store(1 - ended).set("key", "lost").is_err());
+    members.stop(failed);
+    assert!(members.store(1 - failed).set("key", "lost").is_err());
 }
 
 #[test]
 fn a_store_without_keys_can_be_recovered() {
     let mut members = Members::start(3);
-    members.wait_until_complete();
+    members.wait_until_all_vote();
     (0..3).for_each(|number| members.stop(number));
     (0..2).for_each(|number| fs::remove_dir_all(members.data(number)).unwrap());
     leave_at_next_start(&members.data(2)).unwrap();
     members.is_founded = true;
     (0..3).for_each(|number| members.open(number));
-    with_leader(|| members.store(0).set("key", "value"));
+    retry(|| members.store(0).set("key", "value"));
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn no_empty_store_is_created_after_all_members_lose_their_data() {
     let mut members = Members::new(3);
     members.is_founded = true;
     (0..3).for_each(|number| members.open(number));
-    wait_for("the first member ends", || members.store(0).fatal().is_some());
+    wait_for("the first member fails", || members.store(0).fatal().is_some());
     assert_eq!(members.store(1).get("key"), Err(Error::NoLeader));
 }
 
@@ -159,5 +159,5 @@ fn founding_restarts_after_a_crash_between_the_vote_and_the_first_entry() {
     fs::create_dir_all(&raft).unwrap();
     fs::write(raft.join("member.json"), r#"{"node":7,"vote":{"term":1,"node":7,"won":true}}"#).unwrap();
     (0..3).for_each(|number| members.open(number));
-    with_leader(|| members.store(1).set("key", "value"));
+    retry(|| members.store(1).set("key", "value"));
 }

@@ -74,8 +74,8 @@ fn unexpected_response<E: From<Unreachable<Types>>>() -> E {
     Unreachable::from_string("an unexpected response").into()
 }
 
-type Appended = Result<StreamAppendResult<Types>, RPCError<Types>>;
-type Appending<'a> = Pin<Box<dyn Stream<Item = Appended> + Send + 'a>>;
+type AppendResult = Result<StreamAppendResult<Types>, RPCError<Types>>;
+type AppendResults<'a> = Pin<Box<dyn Stream<Item = AppendResult> + Send + 'a>>;
 
 impl RaftNetworkV2<Types> for Peer {
     type SnapshotData = Snapshot;
@@ -96,16 +96,16 @@ impl RaftNetworkV2<Types> for Peer {
         &'a mut self,
         requests: S,
         _: RPCOption,
-    ) -> Pin<Box<dyn Future<Output = Result<Appending<'a>, RPCError<Types>>> + Send + 'a>>
+    ) -> Pin<Box<dyn Future<Output = Result<AppendResults<'a>, RPCError<Types>>> + Send + 'a>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
             let connection = self.connect().await.map_err(|error| Unreachable::new(&error))?;
-            let (connection, back) = (Some(connection), &mut self.connection);
-            let appends = Appends { requests, is_ended: false, connection, back, sent: VecDeque::new() };
+            let (connection, idle_connection) = (Some(connection), &mut self.connection);
+            let appends = Appends { requests, has_sent_all: false, connection, idle_connection, sent: VecDeque::new() };
             // The stream ends after an error, and after an append that the member has rejected.
-            let responses: Appending<'a> = Box::pin(stream::try_unfold(Some(appends), |appends| async move {
+            let responses: AppendResults<'a> = Box::pin(stream::try_unfold(Some(appends), |appends| async move {
                 let Some(mut appends) = appends else { return Ok(None) };
                 let result = appends.next().await.map_err(|error| Unreachable::new(&error))?;
                 let rest = matches!(result, Some(Ok(_))).then_some(appends);
@@ -169,10 +169,11 @@ impl RaftNetworkV2<Types> for Peer {
 /// The pipelined appends to one member. On drop, the connection returns to its [`Peer`] if no response is outstanding.
 struct Appends<'a, S> {
     requests: S,
-    is_ended: bool,
+    has_sent_all: bool,
     /// `None` after an error, and while a request is being written.
     connection: Option<Connection>,
-    back: &'a mut Option<Connection>,
+    /// The field of the [`Peer`] to which the connection returns.
+    idle_connection: &'a mut Option<Connection>,
     /// One item for each append that waits for its response. An item has the id of the preceding entry, and the id of
     /// the last entry.
     sent: VecDeque<(Option<LogId>, Option<LogId>)>,
@@ -181,7 +182,7 @@ struct Appends<'a, S> {
 impl<S> Drop for Appends<'_, S> {
     fn drop(&mut self) {
         if self.sent.is_empty() {
-            *self.back = self.connection.take();
+            *self.idle_connection = self.connection.take();
         }
     }
 }
@@ -191,7 +192,7 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<'_, S> {
     async fn next(&mut self) -> io::Result<Option<StreamAppendResult<Types>>> {
         let (connection, sent) = (&mut self.connection, &mut self.sent);
         loop {
-            let may_send = !self.is_ended && sent.len() < APPENDS_IN_FLIGHT;
+            let may_send = !self.has_sent_all && sent.len() < APPENDS_IN_FLIGHT;
             if sent.is_empty() && !may_send {
                 return Ok(None);
             }
@@ -210,7 +211,7 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<'_, S> {
                     };
                 }
                 request = self.requests.next(), if may_send => match request {
-                    None => self.is_ended = true,
+                    None => self.has_sent_all = true,
                     Some(request) => {
                         let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
                         sent.push_back((request.prev_log_id, last));

@@ -58,7 +58,7 @@ impl Connection {
     ) -> io::Result<(Self, Hello)> {
         let opening = async {
             let stream = machine::connect(address, time_limit).await?;
-            let mut connection = Self::of(own.security.connect(stream).await?);
+            let mut connection = Self::new(own.security.connect(stream).await?);
             match connection.call(&Request::Hello { version: VERSION }).await? {
                 Response::Hello(hello) => Ok((connection, hello)),
                 other => Err(unexpected(other)),
@@ -68,7 +68,7 @@ impl Connection {
     }
 
     /// Wraps an authenticated stream.
-    pub(super) fn of(stream: Box<dyn Link>) -> Self {
+    pub(super) fn new(stream: Box<dyn Link>) -> Self {
         let (reader, writer) = split(stream);
         Self { reader: BufReader::new(reader), writer, line: Vec::new() }
     }

@@ -17,7 +17,7 @@ use tokio::io::AsyncWriteExt as _;
 use super::Response;
 use super::connection::{Connection, OwnConfig, Reader, Writer, receive};
 use crate::lock::Lock as _;
-use crate::queue::{PendingBatch, Queue, Ticket};
+use crate::queue::{PendingBatch, Queue, SentBatch};
 use crate::status::Metrics;
 use crate::tasks::{Task, sleep, timeout};
 
@@ -33,45 +33,45 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// can be detected only by this timeout.
 const NETWORK_TIMEOUT: Duration = Duration::from_millis(800);
 
-/// The connection to the leader.
+/// Sends batches to the current leader, and reconnects when the leader changes.
 pub(crate) struct Forwarder {
     own: Arc<OwnConfig>,
     queue: Arc<Queue>,
     metrics: Metrics,
-    link: Option<Link>,
+    connection: Option<LeaderConnection>,
 }
 
-struct Link {
+struct LeaderConnection {
     leader: u64,
     writer: Writer,
-    sent: Arc<Mutex<Sent>>,
+    in_flight: Arc<Mutex<InFlight>>,
     _receiving: Task,
 }
 
-impl Drop for Link {
+impl Drop for LeaderConnection {
     fn drop(&mut self) {
-        self.sent.locked().end(false);
+        self.in_flight.locked().abort(false);
     }
 }
 
 /// The batches that wait for their responses.
-struct Sent {
-    batches: VecDeque<Ticket>,
+struct InFlight {
+    batches: VecDeque<SentBatch>,
     queue: Arc<Queue>,
     is_broken: bool,
-    /// Whether a batch was put back into the queue.
+    /// Whether a batch was requeued.
     has_requeued: bool,
 }
 
-impl Sent {
-    /// Puts refused and read-only batches back into the queue. All other batches fail with `OutcomeUnknown`. Returns
-    /// whether this call or an earlier call has put a batch back.
-    fn end(&mut self, are_refused: bool) -> bool {
+impl InFlight {
+    /// Marks the connection as broken, and requeues refused and read-only batches. All other batches fail with
+    /// `OutcomeUnknown`. Returns whether this call or an earlier call has requeued a batch.
+    fn abort(&mut self, were_refused: bool) -> bool {
         self.is_broken = true;
-        for batch in self.batches.drain(..).filter_map(|ticket| ticket.take()) {
-            if are_refused || batch.only_reads {
+        for batch in self.batches.drain(..).filter_map(|sent| sent.take()) {
+            if were_refused || batch.is_read_only {
                 self.has_requeued = true;
-                self.queue.put_back(batch);
+                self.queue.requeue(batch);
             } else {
                 batch.fail(&Error::OutcomeUnknown);
             }
@@ -82,60 +82,60 @@ impl Sent {
 
 impl Forwarder {
     pub(crate) fn new(own: Arc<OwnConfig>, queue: Arc<Queue>, metrics: Metrics) -> Self {
-        Self { own, queue, metrics, link: None }
+        Self { own, queue, metrics, connection: None }
     }
 
     /// Sends a batch to the leader. Returns the batch as the error if it can't be sent.
     pub(crate) async fn send(&mut self, leader: u64, address: &str, batch: PendingBatch) -> Result<(), PendingBatch> {
-        if let Some(link) = &self.link {
-            let mut sent = link.sent.locked();
-            if link.leader != leader && !sent.batches.is_empty() {
+        if let Some(connection) = &self.connection {
+            let mut in_flight = connection.in_flight.locked();
+            if connection.leader != leader && !in_flight.batches.is_empty() {
                 // Wait until the former leader has responded to the batches in progress, so that the batches stay in
                 // order.
                 return Err(batch);
             }
-            if link.leader != leader || sent.is_broken {
-                let has_requeued = sent.end(false);
-                drop(sent);
-                self.link = None;
+            if connection.leader != leader || in_flight.is_broken {
+                let has_requeued = in_flight.abort(false);
+                drop(in_flight);
+                self.connection = None;
                 if has_requeued {
                     // Requeued batches are older than this batch, and must be sent first.
                     return Err(batch);
                 }
             }
         }
-        if self.link.is_none() {
+        if self.connection.is_none() {
             match self.connect(leader, address).await {
-                Ok(link) => self.link = Some(link),
+                Ok(connection) => self.connection = Some(connection),
                 Err(error) => {
                     tracing::debug!(%error, leader, "the leader can't be reached");
                     return Err(batch);
                 }
             }
         }
-        let Some(link) = &mut self.link else { return Err(batch) };
+        let Some(connection) = &mut self.connection else { return Err(batch) };
         let mut line =
             serde_json::to_vec(&Submit { submit: &batch.operations }).expect("the operations are valid JSON");
         line.push(b'\n');
         {
-            let mut sent = link.sent.locked();
-            if sent.is_broken {
+            let mut in_flight = connection.in_flight.locked();
+            if in_flight.is_broken {
                 return Err(batch);
             }
-            sent.batches.push_back(self.queue.send(batch));
+            in_flight.batches.push_back(self.queue.mark_sent(batch));
         }
         let writing = async {
-            link.writer.write_all(&line).await?;
-            link.writer.flush().await
+            connection.writer.write_all(&line).await?;
+            connection.writer.flush().await
         };
         if !matches!(timeout(TIMEOUT, writing).await, Ok(Ok(()))) {
-            self.link = None;
+            self.connection = None;
         }
         Ok(())
     }
 
-    async fn connect(&mut self, leader: u64, address: &str) -> io::Result<Link> {
-        let (connection, hello) = tokio::select! {
+    async fn connect(&mut self, leader: u64, address: &str) -> io::Result<LeaderConnection> {
+        let (opened, hello) = tokio::select! {
             biased;
             opened = Connection::open(address, &self.own, Some(NETWORK_TIMEOUT)) => opened?,
             _ = self.metrics.wait_until(|metrics| metrics.current_leader != Some(leader)) => {
@@ -145,23 +145,23 @@ impl Forwarder {
         if hello.node != leader {
             return Err(io::Error::other(format!("the member at {address} is not the expected leader")));
         }
-        let Connection { reader, writer, .. } = connection;
-        let sent =
-            Sent { batches: VecDeque::new(), queue: Arc::clone(&self.queue), is_broken: false, has_requeued: false };
-        let sent = Arc::new(Mutex::new(sent));
+        let Connection { reader, writer, .. } = opened;
+        let queue = Arc::clone(&self.queue);
+        let in_flight = InFlight { batches: VecDeque::new(), queue, is_broken: false, has_requeued: false };
+        let in_flight = Arc::new(Mutex::new(in_flight));
         let mut metrics = self.metrics.clone();
         let replaced = async move {
             let _ = metrics.wait_until(|metrics| metrics.current_leader.is_some_and(|other| other != leader)).await;
             // A stopping leader still responds to the batches in progress.
             sleep(NETWORK_TIMEOUT).await;
         };
-        let receiving = Task::spawn(receive_all(reader, replaced, Arc::clone(&sent)));
-        Ok(Link { leader, writer, sent, _receiving: receiving })
+        let receiving = Task::spawn(receive_all(reader, replaced, Arc::clone(&in_flight)));
+        Ok(LeaderConnection { leader, writer, in_flight, _receiving: receiving })
     }
 }
 
 /// Receives responses until the connection breaks or `replaced` completes.
-async fn receive_all(mut reader: Reader, replaced: impl Future<Output = ()>, sent: Arc<Mutex<Sent>>) {
+async fn receive_all(mut reader: Reader, replaced: impl Future<Output = ()>, in_flight: Arc<Mutex<InFlight>>) {
     let mut line = Vec::new();
     let mut replaced = pin!(replaced);
     loop {
@@ -173,11 +173,11 @@ async fn receive_all(mut reader: Reader, replaced: impl Future<Output = ()>, sen
         let Ok(Response::Submit(results)) = response else {
             // Any other response means that the peer is not the leader. It has applied neither this batch nor the later
             // batches.
-            sent.locked().end(response.is_ok());
+            in_flight.locked().abort(response.is_ok());
             return;
         };
-        let ticket = sent.locked().batches.pop_front();
-        if let Some(batch) = ticket.and_then(|ticket| ticket.take()) {
+        let sent = in_flight.locked().batches.pop_front();
+        if let Some(batch) = sent.and_then(|sent| sent.take()) {
             batch.complete(results.into_iter().map(Into::into).collect());
         }
     }

@@ -50,13 +50,13 @@ impl Security {
         }
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let versions = &[&rustls::version::TLS13];
-        let made = rcgen::generate_simple_self_signed(vec!["member".to_owned()]).map_err(io::Error::other)?;
-        let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(made.signing_key.serialize_der()));
+        let self_signed = rcgen::generate_simple_self_signed(vec!["member".to_owned()]).map_err(io::Error::other)?;
+        let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(self_signed.signing_key.serialize_der()));
         let server = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_protocol_versions(versions);
         let server = server
             .map_err(io::Error::other)?
             .with_no_client_auth()
-            .with_single_cert(vec![made.cert.der().clone()], key);
+            .with_single_cert(vec![self_signed.cert.der().clone()], key);
         let client = ClientConfig::builder_with_provider(Arc::clone(&provider)).with_protocol_versions(versions);
         let client = client
             .map_err(io::Error::other)?
@@ -108,9 +108,9 @@ impl Shared {
         let mut proof = [0; PROOF_BYTES];
         // The server closes the connection if it does not accept the secret of the client.
         let is_read = stream.read_exact(&mut proof).await.is_ok();
-        let is_known = is_read
+        let is_valid = is_read
             && self.secrets.iter().any(|secret| hmac::verify(secret, &[end, keying_material].concat(), &proof).is_ok());
-        if is_known {
+        if is_valid {
             Ok(())
         } else {
             Err(io::Error::new(io::ErrorKind::PermissionDenied, "it has another secret, or closed the connection"))

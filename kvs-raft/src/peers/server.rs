@@ -57,7 +57,7 @@ pub(crate) async fn accept(mut listener: Listener, node: Arc<Node>) {
 
 async fn serve(stream: Stream, node: &Arc<Node>) -> io::Result<()> {
     let stream = timeout(HANDSHAKE_TIMEOUT, node.own.security.accept(stream)).await??;
-    let Connection { mut reader, mut writer, mut line } = Connection::of(stream);
+    let Connection { mut reader, mut writer, mut line } = Connection::new(stream);
     let (sender, mut responses) = mpsc::channel::<ResponseFuture>(REQUESTS_IN_FLIGHT);
     spawn(async move {
         while let Some(response) = responses.recv().await {

@@ -86,8 +86,8 @@ pub(super) async fn receive_files(
         }
         blocking(move || file.sync_all()).await?;
     }
-    let names = File::open(directory.path())?;
-    blocking(move || names.sync_all()).await?;
+    let directory_file = File::open(directory.path())?;
+    blocking(move || directory_file.sync_all()).await?;
     Ok(directory)
 }
 

@@ -224,9 +224,9 @@ pub(crate) fn cut(pairs: BTreeSet<(String, String)>) {
 }
 
 /// Waits until a packet has arrived. While the route is cut, TCP retransmits the packet until `time_limit` expires.
-async fn travel(way: &(String, String), time_limit: Option<Duration>) -> io::Result<()> {
+async fn wait_for_delivery(route: &(String, String), time_limit: Option<Duration>) -> io::Result<()> {
     let arrived = async {
-        while WORLD.with_borrow(|world| world.cuts.contains(way)) {
+        while WORLD.with_borrow(|world| world.cuts.contains(route)) {
             SimRuntime::sleep(Duration::from_millis(200)).await;
         }
     };
@@ -235,16 +235,16 @@ async fn travel(way: &(String, String), time_limit: Option<Duration>) -> io::Res
     Ok(())
 }
 
-async fn carry(
+async fn relay(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
-    way: &(String, String),
+    route: &(String, String),
     time_limit: Option<Duration>,
 ) -> io::Result<()> {
     let mut packet = vec![0; BUFFER_BYTES];
     loop {
         let length = from.read(&mut packet).await?;
-        travel(way, time_limit).await?;
+        wait_for_delivery(route, time_limit).await?;
         if length == 0 {
             return Ok(());
         }
@@ -255,8 +255,8 @@ async fn carry(
 pub(crate) async fn connect(address: &str, time_limit: Option<Duration>) -> io::Result<Stream> {
     let own = current().unwrap().address.clone();
     let (there, back) = ((own.clone(), address.to_owned()), (address.to_owned(), own));
-    travel(&there, None).await?;
-    travel(&back, None).await?;
+    wait_for_delivery(&there, None).await?;
+    wait_for_delivery(&back, None).await?;
     let ((client, near), (far, server)) = (duplex(BUFFER_BYTES), duplex(BUFFER_BYTES));
     let is_accepted = WORLD.with_borrow(|world| world.listeners.get(address).is_some_and(|to| to.send(server).is_ok()));
     if !is_accepted {
@@ -267,8 +267,8 @@ pub(crate) async fn connect(address: &str, time_limit: Option<Duration>) -> io::
         let ((from_client, to_client), (from_server, to_server)) = (split(near), split(far));
         tokio::select! {
             biased;
-            _ = carry(from_client, to_server, &there, time_limit) => {}
-            _ = carry(from_server, to_client, &back, None) => {}
+            _ = relay(from_client, to_server, &there, time_limit) => {}
+            _ = relay(from_server, to_client, &back, None) => {}
         }
     }));
     Ok(client)

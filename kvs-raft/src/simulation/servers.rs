@@ -100,23 +100,23 @@ impl Servers {
         let Some(server) = self.server(machine) else { return };
         server.process.resume();
         server.node.frontend.stop.notify_one();
-        timeout(TIMEOUT, server.stopped.notified()).await.expect("a server stops");
+        timeout(TIMEOUT, server.stopped.notified()).await.expect("the server must stop in time");
         self.kill(machine).await;
     }
 
     /// Kills a server. All data that the server has written survives, even without an fsync.
     pub(super) async fn kill(&self, machine: usize) {
-        self.end(machine, |_| ()).await;
+        self.kill_with(machine, |_| ()).await;
     }
 
     /// Kills a server. Its log and its store lose some or all writes after their last fsync.
     pub(super) async fn cut_power(&self, machine: usize) {
-        let compact_log = |server: &Server| {
+        let drop_unsynced_entries = |server: &Server| {
             let log = &server.node.frontend.log;
             let kept = server.process.synced_sequence.load(Ordering::Relaxed).max(log.first_sequence() - 1);
             log.truncate_after((kept + random() % 2).min(log.last_sequence())).unwrap();
         };
-        let Some(server) = self.end(machine, compact_log).await else { return };
+        let Some(server) = self.kill_with(machine, drop_unsynced_entries).await else { return };
         let store = server.node.own.local.metadata().store;
         if store != server.first_store || random().is_multiple_of(3) {
             return;
@@ -135,10 +135,10 @@ impl Servers {
 
     /// Kills a server and marks its data as damaged.
     pub(super) async fn damage(&self, machine: usize) {
-        self.end(machine, |server| server.node.own.local.request_rebuild()).await;
+        self.kill_with(machine, |server| server.node.own.local.request_rebuild()).await;
     }
 
-    async fn end(&self, machine: usize, before_closing: impl FnOnce(&Server)) -> Option<Server> {
+    async fn kill_with(&self, machine: usize, before_closing: impl FnOnce(&Server)) -> Option<Server> {
         let server = self.running.borrow_mut()[machine].take()?;
         assert_eq!(server.node.own.local.failure(), None, "machine {machine}");
         server.process.kill();
@@ -160,24 +160,24 @@ impl Servers {
     }
 
     /// The result of an operation; `None` if the server exits or hangs during the operation.
-    pub(super) async fn ask(&self, machine: usize, operation: Operation) -> Option<Result<Outcome>> {
+    pub(super) async fn execute(&self, machine: usize, operation: Operation) -> Option<Result<Outcome>> {
         let Some(Server { process, node, .. }) = self.server(machine) else {
             return Some(Err(kvs_engine::Error::Closed));
         };
-        let asked = spawn(process.run(async move {
+        let result_task = spawn(process.run(async move {
             let (sender, result) = oneshot::channel();
             node.frontend.enqueue(operation, Completion::call(move |result| drop(sender.send(result))));
             node.frontend.queue.wake();
             result.await.ok()
         }));
-        timeout(Duration::from_secs(3), asked).await.ok()?.ok()??
+        timeout(Duration::from_secs(3), result_task).await.ok()?.ok()??
     }
 
     /// The machine of the leader with the highest term.
     pub(super) fn leader(&self) -> Option<usize> {
         let leaders = (0..MACHINES).filter_map(|machine| {
             let node = self.server(machine)?.node;
-            Some((node.frontend.leadership.term().filter(|_| matches!(node.leader(), Leader::Here))?, machine))
+            Some((node.frontend.leadership.leader_term().filter(|_| matches!(node.leader(), Leader::Here))?, machine))
         });
         leaders.max().map(|(_, machine)| machine)
     }
@@ -187,7 +187,7 @@ impl Servers {
     }
 
     /// Starts all servers with the current list, and waits until the listed members are the voters.
-    pub(super) async fn settle(&self) {
+    pub(super) async fn wait_until_stable(&self) {
         for machine in 0..MACHINES {
             if self.server(machine).is_some_and(|server| server.node.own.members != self.list()) {
                 self.stop(machine).await;
@@ -213,7 +213,7 @@ impl Servers {
     /// Checks that all listed members have the same keys and values.
     pub(super) async fn compare_stores(&self) {
         self.wait_until("all members have applied the same entries", || {
-            let indexes: Vec<u64> = self.listed_nodes().map(|node| node.frontend.leadership.index()).collect();
+            let indexes: Vec<u64> = self.listed_nodes().map(|node| node.frontend.leadership.applied_index()).collect();
             indexes.iter().all(|index| *index == indexes[0])
         })
         .await;

@@ -31,11 +31,11 @@ type Hellos = BTreeMap<String, Hello>;
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
     /// Adds a learner, which receives the log but does not vote.
-    Add(u64, String),
+    AddLearner(u64, String),
     /// Makes these members the voters, and removes all other voters.
-    Vote(BTreeSet<u64>),
+    SetVoters(BTreeSet<u64>),
     /// Removes a member that never became a voter.
-    Remove(u64),
+    RemoveLearner(u64),
 }
 
 /// The next step from the current to the configured membership; `None` if no step is needed or possible.
@@ -46,19 +46,19 @@ fn next_step(
 ) -> Option<Step> {
     if let [_, .., last] = &members.get_joint_config()[..] {
         // A leader crashed during a membership change. That change must complete first.
-        return Some(Step::Vote(last.clone()));
+        return Some(Step::SetVoters(last.clone()));
     }
     if let Some((node, address)) = wanted.iter().find(|(node, _)| members.get_node(node).is_none()) {
-        return Some(Step::Add(*node, address.clone()));
+        return Some(Step::AddLearner(*node, address.clone()));
     }
     let voters: BTreeSet<u64> = wanted.keys().copied().collect();
     if voters.is_empty() || !voters.iter().all(|node| has_caught_up(*node)) {
         return None;
     }
     if members.voter_ids().eq(voters.iter().copied()) {
-        return members.learner_ids().next().map(Step::Remove);
+        return members.learner_ids().next().map(Step::RemoveLearner);
     }
-    Some(Step::Vote(voters))
+    Some(Step::SetVoters(voters))
 }
 
 /// Founds the group or changes its membership as needed. Runs until the member stops.
@@ -69,27 +69,27 @@ pub(crate) async fn converge(node: Arc<Node>) {
             "this server is not one of replication.members, and leaves the group"
         );
     }
-    let mut last = None;
+    let mut last_problem = None;
     loop {
-        let problem = if node.frontend.leadership.term().is_some() {
-            change(&node).await.err()
+        let problem = if node.frontend.leadership.leader_term().is_some() {
+            take_next_step(&node).await.err()
         } else if node.hello().has_group {
             None
         } else {
             found(&node).await.err()
         };
-        if problem != last {
+        if problem != last_problem {
             if let Some(problem) = &problem {
                 tracing::warn!("{problem}");
             }
-            last = problem;
+            last_problem = problem;
         }
         sleep(CHECK_INTERVAL).await;
     }
 }
 
 /// Takes the next step towards the configured membership. The error tells the user what to fix.
-async fn change(node: &Node) -> Result<(), String> {
+async fn take_next_step(node: &Node) -> Result<(), String> {
     let metrics = node.raft.metrics().borrow_watched().clone();
     let members = metrics.membership_config.membership();
     let hellos = request_all_hellos(node, members).await;
@@ -105,12 +105,13 @@ async fn change(node: &Node) -> Result<(), String> {
         }
     }
     // Until every member responds, the voters stay as they are.
-    let silent = addresses.iter().find(|address| !hellos.contains_key(*address));
-    let has_caught_up = |member: u64| silent.is_none() && (member == metrics.id || has_caught_up(&metrics, member));
+    let unresponsive = addresses.iter().find(|address| !hellos.contains_key(*address));
+    let has_caught_up =
+        |member: u64| unresponsive.is_none() && (member == metrics.id || has_caught_up(&metrics, member));
     if let Some(step) = next_step(members, &wanted, has_caught_up) {
-        take(node, step, members).await.map_err(|error| format!("can't change the members yet: {error}"))?;
+        apply_step(node, step, members).await.map_err(|error| format!("can't change the members yet: {error}"))?;
     }
-    match silent {
+    match unresponsive {
         // Connect to the unresponsive member again, to get the cause for the error message.
         Some(address) => node.request_hello(address).await.map(drop),
         None => agreed,
@@ -120,9 +121,9 @@ async fn change(node: &Node) -> Result<(), String> {
 /// Requests the [`Hello`] of all configured and all current members.
 async fn request_all_hellos(node: &Node, members: &Membership) -> Hellos {
     let addresses: BTreeSet<&String> = members.nodes().map(|(_, at)| &at.addr).chain(&node.own.members).collect();
-    let asked =
+    let requests =
         addresses.into_iter().map(async |address| Some((address.clone(), node.request_hello(address).await.ok()?)));
-    join_all(asked).await.into_iter().flatten().collect()
+    join_all(requests).await.into_iter().flatten().collect()
 }
 
 fn voter_addresses(members: &Membership) -> Vec<String> {
@@ -150,30 +151,30 @@ fn check_data(node: &Node, address: &str, hello: &Hello) -> Result<(), String> {
     Ok(())
 }
 
-async fn take(node: &Node, step: Step, members: &Membership) -> Result<(), String> {
+async fn apply_step(node: &Node, step: Step, members: &Membership) -> Result<(), String> {
     let has_purged = node.own.local.metadata().purged().is_some();
     match step {
         // The store can have data from before the founding, which is not in the log. A purge forces the leader to send
         // a snapshot to new members.
-        Step::Add(..) if !has_purged => purge_first_entries(node).await,
-        Step::Add(member, address) => {
+        Step::AddLearner(..) if !has_purged => purge_first_entries(node).await,
+        Step::AddLearner(member, address) => {
             tracing::info!(member, address, "adding a new member as a learner");
             let added = node.raft.add_learner(member, BasicNode::new(address), false).await;
             added.map(drop).map_err(|error| error.to_string())
         }
         // This leader is being removed. A remaining voter takes over and makes the change, so that writes continue.
-        Step::Vote(voters)
+        Step::SetVoters(voters)
             if !voters.contains(node.raft.node_id())
                 && let Some(next) = members.voter_ids().find(|voter| voters.contains(voter)) =>
         {
             tracing::info!(next, "another member takes over, because this one leaves the group");
             node.transfer_leader(next).await
         }
-        Step::Remove(member) => {
+        Step::RemoveLearner(member) => {
             let removed = node.raft.change_membership(ChangeMembers::RemoveNodes([member].into()), false).await;
             removed.map(drop).map_err(|error| error.to_string())
         }
-        Step::Vote(voters) => {
+        Step::SetVoters(voters) => {
             tracing::info!(?voters, "changing the members that vote");
             node.raft.change_membership(voters, false).await.map(drop).map_err(|error| error.to_string())
         }
@@ -184,8 +185,8 @@ async fn take(node: &Node, step: Step, members: &Membership) -> Result<(), Strin
 mod tests {
     use super::*;
 
-    fn members(voters: &[u64], others: &[u64]) -> Membership {
-        let nodes = voters.iter().chain(others).map(|node| (*node, BasicNode::new(node))).collect::<BTreeMap<_, _>>();
+    fn members(voters: &[u64], learners: &[u64]) -> Membership {
+        let nodes = voters.iter().chain(learners).map(|node| (*node, BasicNode::new(node))).collect::<BTreeMap<_, _>>();
         Membership::new(vec![voters.iter().copied().collect()], nodes).unwrap()
     }
 
@@ -196,21 +197,28 @@ mod tests {
     #[test]
     fn a_group_grows_and_shrinks_without_ever_having_two_voters() {
         let all = |_: u64| true;
-        assert_eq!(next_step(&members(&[1], &[]), &wanted(&[1, 2, 3]), all), Some(Step::Add(2, "2".into())));
-        assert_eq!(next_step(&members(&[1], &[2]), &wanted(&[1, 2, 3]), all), Some(Step::Add(3, "3".into())));
+        assert_eq!(next_step(&members(&[1], &[]), &wanted(&[1, 2, 3]), all), Some(Step::AddLearner(2, "2".into())));
+        assert_eq!(next_step(&members(&[1], &[2]), &wanted(&[1, 2, 3]), all), Some(Step::AddLearner(3, "3".into())));
         assert_eq!(next_step(&members(&[1], &[2, 3]), &wanted(&[1, 2, 3]), |node| node != 3), None);
         let three = BTreeSet::from([1, 2, 3]);
-        assert_eq!(next_step(&members(&[1], &[2, 3]), &wanted(&[1, 2, 3]), all), Some(Step::Vote(three)));
+        assert_eq!(next_step(&members(&[1], &[2, 3]), &wanted(&[1, 2, 3]), all), Some(Step::SetVoters(three)));
         assert_eq!(next_step(&members(&[1, 2, 3], &[]), &wanted(&[1, 2, 3]), all), None);
-        assert_eq!(next_step(&members(&[1, 2, 3], &[]), &wanted(&[1]), all), Some(Step::Vote(BTreeSet::from([1]))));
-        assert_eq!(next_step(&members(&[1], &[2]), &wanted(&[1]), all), Some(Step::Remove(2)), "a learner is removed");
-
-        let (one, two) = (BTreeSet::from([1]), BTreeSet::from([1, 2, 3]));
-        let nodes: BTreeMap<u64, BasicNode> = two.iter().map(|node| (*node, BasicNode::new(node))).collect();
-        let half = Membership::new(vec![one, two.clone()], nodes).unwrap();
         assert_eq!(
-            next_step(&half, &wanted(&[1, 2, 3]), all),
-            Some(Step::Vote(two)),
+            next_step(&members(&[1, 2, 3], &[]), &wanted(&[1]), all),
+            Some(Step::SetVoters(BTreeSet::from([1])))
+        );
+        assert_eq!(
+            next_step(&members(&[1], &[2]), &wanted(&[1]), all),
+            Some(Step::RemoveLearner(2)),
+            "a learner is removed"
+        );
+
+        let (one_voter, three_voters) = (BTreeSet::from([1]), BTreeSet::from([1, 2, 3]));
+        let nodes: BTreeMap<u64, BasicNode> = three_voters.iter().map(|node| (*node, BasicNode::new(node))).collect();
+        let joint = Membership::new(vec![one_voter, three_voters.clone()], nodes).unwrap();
+        assert_eq!(
+            next_step(&joint, &wanted(&[1, 2, 3]), all),
+            Some(Step::SetVoters(three_voters)),
             "an interrupted change completes"
         );
     }
