@@ -1,4 +1,4 @@
-"""Measures three members on loopback: how long writes pause when the leader ends, and the memory for a million keys.
+"""Measures three members on loopback: how long writes pause when the leader exits, and the memory for a million keys.
 
     failover.py SERVER DIRECTORY    tests/bin/bench-replication runs it
 """
@@ -16,10 +16,10 @@ from contextlib import closing, contextmanager
 
 SERVER, DIRECTORY = sys.argv[1:]
 MEMBERS = (1, 2, 3)
-ENDS = 50
+FAILOVERS = 50
 KEYS = 1_000_000
 PIPELINE = 500
-PATIENCE_S = 30
+TIMEOUT_S = 30
 
 
 def start(number: int, is_member: bool = True) -> subprocess.Popen:
@@ -43,7 +43,7 @@ def running(servers: dict[int, subprocess.Popen]) -> Iterator[dict[int, subproce
 
 def admin(number: int, path: str) -> bytes:
     """Waits until the admin port of a server responds with success."""
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while True:
         try:
             with urllib.request.urlopen(f"http://127.0.0.1:630{number}{path}") as response:
@@ -61,7 +61,7 @@ def leader() -> int:
 
 
 def connect(number: int):
-    return closing(socket.create_connection(("127.0.0.1", 4300 + number), PATIENCE_S).makefile("rwb"))
+    return closing(socket.create_connection(("127.0.0.1", 4300 + number), TIMEOUT_S).makefile("rwb"))
 
 
 def set_keys(stream, keys: range) -> bool:
@@ -72,18 +72,18 @@ def set_keys(stream, keys: range) -> bool:
 
 
 def longest_pause_ms(servers: dict[int, subprocess.Popen], how: signal.Signals) -> float:
-    """Ends the leader while one client writes to a follower, and starts it again."""
+    """Stops the leader with a signal while one client writes to a follower, and then restarts the stopped member."""
     time.sleep(0.3)
-    ended = leader()
-    with connect(ended % len(MEMBERS) + 1) as stream:
+    stopped = leader()
+    with connect(stopped % len(MEMBERS) + 1) as stream:
         set_keys(stream, range(1))
-        servers[ended].send_signal(how)
+        servers[stopped].send_signal(how)
         times = [time.monotonic()]
-        while len(times) < 10 or servers[ended].poll() is None:
+        while len(times) < 10 or servers[stopped].poll() is None:
             if set_keys(stream, range(1)):
                 times.append(time.monotonic())
-            assert time.monotonic() - times[0] < PATIENCE_S, "no member leads"
-    servers[ended] = start(ended)
+            assert time.monotonic() - times[0] < TIMEOUT_S, "no leader was elected in time"
+    servers[stopped] = start(stopped)
     return 1000 * max(later - earlier for earlier, later in zip(times, times[1:]))
 
 
@@ -99,9 +99,9 @@ def memory_mib(servers: dict[int, subprocess.Popen], number: int) -> list[int]:
 
 with running({member: start(member) for member in MEMBERS}) as group:
     print(f"MiB with {KEYS} keys, each member: {memory_mib(group, leader())}")
-    for end in (signal.SIGKILL, signal.SIGTERM):
-        pauses = [longest_pause_ms(group, end) for _ in range(ENDS)]
-        print(f"pause after {ENDS} times {end.name}: median {statistics.median(pauses):.0f} ms, longest {max(pauses):.0f} ms")
+    for how in (signal.SIGKILL, signal.SIGTERM):
+        pauses = [longest_pause_ms(group, how) for _ in range(FAILOVERS)]
+        print(f"pause after {FAILOVERS} times {how.name}: median {statistics.median(pauses):.0f} ms, longest {max(pauses):.0f} ms")
 with running({4: start(4, is_member=False)}) as alone:
     admin(4, "/readyz")
     print(f"MiB with {KEYS} keys, a server alone: {memory_mib(alone, 4)}")

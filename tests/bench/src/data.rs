@@ -76,9 +76,9 @@ impl Data {
 
     /// The value for an index and a version.
     pub fn value(&self, index: u64, version: u64) -> &[u8] {
-        let places = (self.pool.len() - self.value_bytes) as u64;
-        let place = mix(mix(index) ^ version) % places;
-        let place = usize::try_from(place).expect("a place lies within the pool");
+        let offsets = (self.pool.len() - self.value_bytes) as u64;
+        let place = mix(mix(index) ^ version) % offsets;
+        let place = usize::try_from(place).expect("the offset is within the pool");
         &self.pool[place..place + self.value_bytes]
     }
 }

@@ -19,7 +19,7 @@ use crate::{Result, machine};
 /// State shared by all figures (benchmarks): the directory, the scale, and the stores that several figures use.
 pub struct Bench {
     /// The directory that contains the stores.
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     /// The size of the run.
     pub scale: Scale,
     /// Stores that were loaded and closed cleanly, kept for later figures.
@@ -33,21 +33,21 @@ const LOADED_KEYS: u64 = 2_000_000;
 
 impl Bench {
     /// Creates the working directory. Deletes its previous contents now, and the directory itself on drop.
-    pub fn new(folder: &Path, scale: Scale) -> Result<Self> {
-        if folder.exists() {
-            fs::remove_dir_all(folder)?;
+    pub fn new(directory: &Path, scale: Scale) -> Result<Self> {
+        if directory.exists() {
+            fs::remove_dir_all(directory)?;
         }
-        fs::create_dir_all(folder)?;
-        Ok(Self { folder: folder.canonicalize()?, scale, loaded: BTreeMap::new(), killed: BTreeMap::new() })
+        fs::create_dir_all(directory)?;
+        Ok(Self { directory: directory.canonicalize()?, scale, loaded: BTreeMap::new(), killed: BTreeMap::new() })
     }
 
     /// The path for a new store. Deletes any previous store at that path.
     pub fn fresh(&self, peer: Name, purpose: &str) -> Result<PathBuf> {
-        let folder = self.folder.join(format!("{peer}-{purpose}"));
-        if folder.exists() {
-            fs::remove_dir_all(&folder)?;
+        let directory = self.directory.join(format!("{peer}-{purpose}"));
+        if directory.exists() {
+            fs::remove_dir_all(&directory)?;
         }
-        Ok(folder)
+        Ok(directory)
     }
 
     /// How many keys a [`loaded`](Self::loaded) store has.
@@ -58,43 +58,43 @@ impl Bench {
     /// A store with [`loaded_keys`](Self::loaded_keys) keys, closed cleanly.
     pub fn loaded(&mut self, peer: Name, kind: Kind) -> Result<PathBuf> {
         match self.loaded.get(&(peer, kind)) {
-            Some(folder) => Ok(folder.clone()),
-            None => self.load(peer, kind).map(|(folder, _)| folder),
+            Some(directory) => Ok(directory.clone()),
+            None => self.load(peer, kind).map(|(directory, _)| directory),
         }
     }
 
     /// Rebuilds the store that [`loaded`](Self::loaded) returns. Returns its directory and the metrics of the load.
     pub fn load(&mut self, peer: Name, kind: Kind) -> Result<(PathBuf, Metrics)> {
         self.loaded.remove(&(peer, kind));
-        let folder = self.fresh(peer, if kind == Kind::Text { "text" } else { "binary" })?;
+        let directory = self.fresh(peer, if kind == Kind::Text { "text" } else { "binary" })?;
         let work = bulk_load::Work { then: bulk_load::Then::Close };
-        let metrics = Job::new(peer, &folder, kind, self.loaded_keys(), Action::Load(work)).run()?;
-        self.loaded.insert((peer, kind), folder.clone());
-        Ok((folder, metrics))
+        let metrics = Job::new(peer, &directory, kind, self.loaded_keys(), Action::Load(work)).run()?;
+        self.loaded.insert((peer, kind), directory.clone());
+        Ok((directory, metrics))
     }
 
     /// A copy of a store with [`loaded_keys`](Self::loaded_keys) text keys whose process was killed.
     pub fn killed(&mut self, peer: Name) -> Result<PathBuf> {
         let original = match self.killed.get(&peer) {
-            Some(folder) => folder.clone(),
+            Some(directory) => directory.clone(),
             None => {
-                let folder = self.fresh(peer, "killed")?;
+                let directory = self.fresh(peer, "killed")?;
                 let work = bulk_load::Work { then: bulk_load::Then::WriteUntilKilled };
-                Job::new(peer, &folder, Kind::Text, self.loaded_keys(), Action::Load(work)).run_and_kill()?;
-                self.killed.insert(peer, folder.clone());
-                folder
+                Job::new(peer, &directory, Kind::Text, self.loaded_keys(), Action::Load(work)).run_and_kill()?;
+                self.killed.insert(peer, directory.clone());
+                directory
             }
         };
         let copy = self.fresh(peer, "copy")?;
-        copy_folder(&original, &copy)?;
+        copy_directory(&original, &copy)?;
         machine::sync_file_system(&copy)?;
         Ok(copy)
     }
 
     /// Removes the stores that [`killed`](Self::killed) copies.
     pub fn forget_killed(&mut self) -> Result<()> {
-        while let Some((_, folder)) = self.killed.pop_first() {
-            fs::remove_dir_all(folder)?;
+        while let Some((_, directory)) = self.killed.pop_first() {
+            fs::remove_dir_all(directory)?;
         }
         Ok(())
     }
@@ -102,19 +102,19 @@ impl Bench {
     /// Deletes a loaded store, for example after a figure has changed it.
     pub fn forget_loaded(&mut self, peer: Name, kind: Kind) -> Result<()> {
         match self.loaded.remove(&(peer, kind)) {
-            Some(folder) => Ok(fs::remove_dir_all(folder)?),
+            Some(directory) => Ok(fs::remove_dir_all(directory)?),
             None => Ok(()),
         }
     }
 }
 
-fn copy_folder(from: &Path, to: &Path) -> Result<()> {
+fn copy_directory(from: &Path, to: &Path) -> Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let target = to.join(entry.file_name());
         if entry.file_type()?.is_dir() {
-            copy_folder(&entry.path(), &target)?;
+            copy_directory(&entry.path(), &target)?;
         } else {
             fs::copy(entry.path(), target)?;
         }
@@ -124,8 +124,8 @@ fn copy_folder(from: &Path, to: &Path) -> Result<()> {
 
 impl Drop for Bench {
     fn drop(&mut self) {
-        if let Err(error) = fs::remove_dir_all(&self.folder) {
-            eprintln!("{} is left: {error}", self.folder.display());
+        if let Err(error) = fs::remove_dir_all(&self.directory) {
+            eprintln!("{} could not be deleted: {error}", self.directory.display());
         }
     }
 }

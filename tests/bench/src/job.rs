@@ -46,7 +46,7 @@ pub struct Job {
     /// The store.
     pub peer: Name,
     /// The store's directory.
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     /// The kind of data.
     pub kind: Kind,
     /// Bytes of a key.
@@ -61,10 +61,10 @@ pub struct Job {
 
 impl Job {
     /// A job with the default key and value sizes.
-    pub fn new(peer: Name, folder: &Path, kind: Kind, keys: u64, action: Action) -> Self {
+    pub fn new(peer: Name, directory: &Path, kind: Kind, keys: u64, action: Action) -> Self {
         Self {
             peer,
-            folder: folder.to_owned(),
+            directory: directory.to_owned(),
             kind,
             key_bytes: crate::data::KEY_BYTES,
             value_bytes: crate::data::VALUE_BYTES,
@@ -112,7 +112,7 @@ impl Job {
 }
 
 /// Sends the metrics to the parent.
-pub fn answer(metrics: &Metrics) -> Result<()> {
+pub fn send_metrics(metrics: &Metrics) -> Result<()> {
     let mut output = std::io::stdout().lock();
     writeln!(output, "{}", serde_json::to_string(metrics)?)?;
     Ok(output.flush()?)
@@ -136,12 +136,12 @@ impl Running {
     }
 
     fn metrics(&mut self) -> Result<Metrics> {
-        let output = self.child.stdout.take().ok_or("a child is read once")?;
+        let output = self.child.stdout.take().ok_or("the child's output was already read")?;
         let mut line = String::new();
         if BufReader::new(output).read_line(&mut line)? == 0 {
-            return Err(format!("{}: the child ended without an answer", self.description).into());
+            return Err(format!("{}: the child exited without sending its metrics", self.description).into());
         }
-        serde_json::from_str(&line).map_err(|error| format!("the child's answer {line:?}: {error}").into())
+        serde_json::from_str(&line).map_err(|error| format!("invalid metrics from the child: {line:?}: {error}").into())
     }
 
     fn end(mut self) -> Result<()> {

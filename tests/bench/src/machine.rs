@@ -22,7 +22,7 @@ const PROBE_FILE_BYTES: usize = 4 << 20;
 const SECTOR_BYTES: u64 = 512;
 
 /// The user and system CPU time of all threads of this process so far.
-pub fn processor_time() -> Result<Duration> {
+pub fn cpu_time() -> Result<Duration> {
     let usage = getrusage(UsageWho::RUSAGE_SELF)?;
     let duration = |seconds: i64, microseconds: i64| {
         Duration::from_secs(seconds.unsigned_abs()) + Duration::from_micros(microseconds.unsigned_abs())
@@ -59,14 +59,14 @@ pub fn description() -> String {
 }
 
 /// Flushes the whole file system that contains a directory.
-pub fn sync_file_system(folder: &Path) -> Result<()> {
-    Ok(nix::unistd::syncfs(File::open(folder)?)?)
+pub fn sync_file_system(directory: &Path) -> Result<()> {
+    Ok(nix::unistd::syncfs(File::open(directory)?)?)
 }
 
 /// Bytes written so far to the device that contains a directory; `None` if the file system does not expose its device.
 /// /proc/PID/io is unsuitable, because it counts dirtied pages.
-pub fn device_written_bytes(folder: &Path) -> Result<Option<u64>> {
-    let device = fs::metadata(folder)?.dev();
+pub fn device_written_bytes(directory: &Path) -> Result<Option<u64>> {
+    let device = fs::metadata(directory)?.dev();
     let (major, minor) = (nix::sys::stat::major(device).to_string(), nix::sys::stat::minor(device).to_string());
     for line in fs::read_to_string("/proc/diskstats")?.lines() {
         let words: Vec<&str> = line.split_whitespace().collect();
@@ -78,9 +78,9 @@ pub fn device_written_bytes(folder: &Path) -> Result<Option<u64>> {
 }
 
 /// The disk usage of a directory, in bytes.
-pub fn disk_bytes(folder: &Path) -> u64 {
+pub fn disk_bytes(directory: &Path) -> u64 {
     // Ignore errors, because the store creates and deletes files concurrently.
-    let Ok(entries) = fs::read_dir(folder) else { return 0 };
+    let Ok(entries) = fs::read_dir(directory) else { return 0 };
     let of_entry = |entry: fs::DirEntry| match entry.metadata() {
         Ok(metadata) if metadata.is_dir() => disk_bytes(&entry.path()),
         Ok(metadata) => metadata.blocks() * SECTOR_BYTES,
@@ -96,15 +96,15 @@ pub struct Highest {
 }
 
 impl Highest {
-    /// Starts sampling `look` at every interval.
-    pub fn watch(interval: Duration, mut look: impl FnMut() -> u64 + Send + 'static) -> Self {
+    /// Starts sampling `sample` at every interval.
+    pub fn watch(interval: Duration, mut sample: impl FnMut() -> u64 + Send + 'static) -> Self {
         let is_over = Arc::new(AtomicBool::new(false));
-        let told = Arc::clone(&is_over);
+        let stop = Arc::clone(&is_over);
         let thread = std::thread::spawn(move || {
-            let mut highest = look();
-            while !told.load(Ordering::Relaxed) {
+            let mut highest = sample();
+            while !stop.load(Ordering::Relaxed) {
                 std::thread::sleep(interval);
-                highest = highest.max(look());
+                highest = highest.max(sample());
             }
             highest
         });
@@ -114,7 +114,7 @@ impl Highest {
     /// Stops sampling and returns the maximum.
     pub fn end(self) -> Result<u64> {
         self.is_over.store(true, Ordering::Relaxed);
-        self.thread.join().map_err(|_| "the thread that watches panicked".into())
+        self.thread.join().map_err(|_| "the sampling thread panicked".into())
     }
 }
 
@@ -128,15 +128,15 @@ pub struct Probe {
 impl Probe {
     /// Creates a probe whose file is next to a store's directory, on the same file system.
     pub fn new(store: &Path) -> Result<Self> {
-        let folder = store.parent().unwrap_or(store);
-        let path = folder.join("sync-probe");
+        let directory = store.parent().unwrap_or(store);
+        let path = directory.join("sync-probe");
         let mut file = File::create(&path)?;
         // Avoid a large buffer: freeing it would change how the C library allocates memory, and so affect the store.
         io::copy(&mut io::repeat(0).take(PROBE_FILE_BYTES as u64), &mut file)?;
         file.sync_all()?;
         // Unlink the file now, so that it is deleted when its descriptor is closed.
         fs::remove_file(&path)?;
-        File::open(folder)?.sync_all()?;
+        File::open(directory)?.sync_all()?;
         Ok(Self { file, offset: 0, times: Vec::new() })
     }
 

@@ -83,7 +83,7 @@ fn child(job: &str) -> Result<()> {
     nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL)?;
     let job: job::Job = serde_json::from_str(job)?;
     let metrics = job.work()?;
-    job::answer(&metrics)
+    job::send_metrics(&metrics)
 }
 
 fn run(run: &Run) -> Result<()> {
@@ -95,7 +95,7 @@ fn run(run: &Run) -> Result<()> {
         return Ok(());
     }
     if let Some(unknown) = run.only.iter().find(|name| figures.iter().all(|figure| figure.name() != name.as_str())) {
-        return Err(format!("there is no figure {unknown}; --list names them").into());
+        return Err(format!("unknown figure {unknown}; --list prints the valid names").into());
     }
     figures.retain(|figure| run.only.is_empty() || run.only.iter().any(|name| name == figure.name()));
     let results = run.folder.join("engine.jsonl");
@@ -108,7 +108,7 @@ fn run(run: &Run) -> Result<()> {
         report::document(document, "make bench-engine", &all, &rows, None)?;
         println!("written into {}", document.display());
     }
-    if failures.is_empty() { Ok(()) } else { Err(format!("not all was measured:\n{}", failures.join("\n")).into()) }
+    if failures.is_empty() { Ok(()) } else { Err(format!("some measurements failed:\n{}", failures.join("\n")).into()) }
 }
 
 fn measure(run: &Run, figures: &[Box<dyn figure::Figure>], results: &std::path::Path) -> Result<Vec<String>> {
@@ -118,9 +118,12 @@ fn measure(run: &Run, figures: &[Box<dyn figure::Figure>], results: &std::path::
     fs::create_dir_all(&run.folder)?;
     let counts_device_bytes = figures.iter().any(|figure| figure.counts_device_bytes());
     if counts_device_bytes && machine::device_written_bytes(&run.folder)?.is_none() {
-        let folder = run.folder.display();
-        let advice = "give a --folder on another file system, or other figures with --only";
-        return Err(format!("/proc/diskstats has no device for {folder}, which overwrite needs; {advice}").into());
+        let directory = run.folder.display();
+        let advice = "set --folder to a directory on another file system, or select other figures with --only";
+        return Err(format!(
+            "/proc/diskstats has no device for {directory}, but the figure overwrite needs one; {advice}"
+        )
+        .into());
     }
     let all_rounds = run.folder.join("engine-rounds.jsonl");
     for old in [results, &all_rounds] {
@@ -154,10 +157,10 @@ mod tests {
     #[test]
     fn directory_without_a_visible_device_is_refused_before_measuring() {
         // An in-memory file system has no device.
-        let folder = format!("/dev/shm/kvs-bench-{}", std::process::id());
-        let arguments = Arguments::parse_from(["kvs-bench", "--quick", "--folder", &folder]);
+        let directory = format!("/dev/shm/kvs-bench-{}", std::process::id());
+        let arguments = Arguments::parse_from(["kvs-bench", "--quick", "--folder", &directory]);
         let error = run(&arguments.run).unwrap_err().to_string();
-        fs::remove_dir_all(&folder).unwrap();
-        assert!(error.contains("give a --folder on another file system"), "{error}");
+        fs::remove_dir_all(&directory).unwrap();
+        assert!(error.contains("/proc/diskstats") && error.contains("--folder"), "{error}");
     }
 }

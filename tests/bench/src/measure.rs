@@ -37,24 +37,24 @@ pub fn quantile(mut values: Vec<u64>, share: f64) -> f64 {
 /// Measures the costs that accompany every row: elapsed time, CPU time and bytes written to the device until
 /// [`finish`](Self::finish), and the fsync latency before and after.
 pub struct Meter {
-    folder: PathBuf,
+    directory: PathBuf,
     probe: Probe,
     device_bytes: Option<u64>,
-    processor: Duration,
+    cpu_time: Duration,
     start: Instant,
 }
 
 impl Meter {
-    /// Flushes earlier writes to the device, and starts measuring the store in `folder`.
-    pub fn start(folder: &Path) -> Result<Self> {
-        let mut probe = Probe::new(folder)?;
+    /// Flushes earlier writes to the device, and starts measuring the store in `directory`.
+    pub fn start(directory: &Path) -> Result<Self> {
+        let mut probe = Probe::new(directory)?;
         probe.run(PROBES)?;
-        machine::sync_file_system(folder)?;
+        machine::sync_file_system(directory)?;
         Ok(Self {
-            folder: folder.to_owned(),
+            directory: directory.to_owned(),
             probe,
-            device_bytes: machine::device_written_bytes(folder)?,
-            processor: machine::processor_time()?,
+            device_bytes: machine::device_written_bytes(directory)?,
+            cpu_time: machine::cpu_time()?,
             start: Instant::now(),
         })
     }
@@ -63,12 +63,12 @@ impl Meter {
     /// that a store that defers its writes is still charged for them.
     pub fn finish(mut self, operations: u64, metrics: &mut Metrics) -> Result<f64> {
         let seconds = self.start.elapsed().as_secs_f64();
-        let processor = machine::processor_time()?.saturating_sub(self.processor);
-        machine::sync_file_system(&self.folder)?;
+        let cpu_time = machine::cpu_time()?.saturating_sub(self.cpu_time);
+        machine::sync_file_system(&self.directory)?;
         let operations = operations.max(1) as f64;
         metrics.insert("seconds".to_owned(), seconds);
-        metrics.insert("cpu_us".to_owned(), processor.as_secs_f64() * 1e6 / operations);
-        if let (Some(before), Some(after)) = (self.device_bytes, machine::device_written_bytes(&self.folder)?) {
+        metrics.insert("cpu_us".to_owned(), cpu_time.as_secs_f64() * 1e6 / operations);
+        if let (Some(before), Some(after)) = (self.device_bytes, machine::device_written_bytes(&self.directory)?) {
             metrics.insert("device_bytes".to_owned(), after.saturating_sub(before) as f64 / operations);
         }
         self.probe.run(PROBES)?;
@@ -79,15 +79,15 @@ impl Meter {
 
 /// Waits until this process is nearly idle, which means that the store's background threads have caught up. Gives up
 /// after 20 s, so that a store that is never idle is still measured.
-pub fn settle() -> Result<()> {
+pub fn wait_until_idle() -> Result<()> {
     const POLL_INTERVAL: Duration = Duration::from_millis(200);
     const QUIET_SHARE: f64 = 0.05;
     const LONGEST: Duration = Duration::from_secs(20);
     let start = Instant::now();
-    let mut before = machine::processor_time()?;
+    let mut before = machine::cpu_time()?;
     while start.elapsed() < LONGEST {
         std::thread::sleep(POLL_INTERVAL);
-        let now = machine::processor_time()?;
+        let now = machine::cpu_time()?;
         if now.saturating_sub(before).as_secs_f64() < POLL_INTERVAL.as_secs_f64() * QUIET_SHARE {
             break;
         }

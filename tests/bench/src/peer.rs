@@ -47,7 +47,7 @@ pub trait Peer: Send + Sync {
 /// Reads from a store on one thread.
 pub trait Reader {
     /// Passes the value of a key to a callback, without a copy if possible. Returns false if the key is missing.
-    fn get(&mut self, key: &[u8], see: &mut dyn FnMut(&[u8])) -> Result<bool>;
+    fn get(&mut self, key: &[u8], on_value: &mut dyn FnMut(&[u8])) -> Result<bool>;
 }
 
 macro_rules! peers {
@@ -77,12 +77,12 @@ macro_rules! peers {
             }
 
             /// Opens the store in a directory, and creates the directory if it is missing.
-            pub fn open(self, folder: &Path) -> Result<Box<dyn Peer>> {
-                std::fs::create_dir_all(folder)?;
+            pub fn open(self, directory: &Path) -> Result<Box<dyn Peer>> {
+                std::fs::create_dir_all(directory)?;
                 match self {
-                    Self::Ours => crate::peers::ours::open(folder),
-                    Self::Naive => crate::peers::naive::open(folder),
-                    $(#[cfg(feature = $feature)] Self::$variant => crate::peers::$module::open(folder),)*
+                    Self::Ours => crate::peers::ours::open(directory),
+                    Self::Naive => crate::peers::naive::open(directory),
+                    $(#[cfg(feature = $feature)] Self::$variant => crate::peers::$module::open(directory),)*
                 }
             }
         }

@@ -106,9 +106,9 @@ mod tests {
         let mut histogram = Histogram::default();
         assert_eq!((histogram.quantile(0.5), histogram.highest()), (0, 0));
         (1..=100_000).for_each(|number| histogram.record(number));
-        for (share, true_one) in [(0.5, 50_000), (0.99, 99_000), (0.999, 99_900), (1.0, 100_000)] {
-            let told = histogram.quantile(share);
-            assert!((true_one..=true_one + true_one / STEPS).contains(&told), "{share}: {told}");
+        for (share, exact) in [(0.5, 50_000), (0.99, 99_000), (0.999, 99_900), (1.0, 100_000)] {
+            let reported = histogram.quantile(share);
+            assert!((exact..=exact + exact / STEPS).contains(&reported), "{share}: {reported}");
         }
         let mut other = Histogram::default();
         other.record(7_000_000);

@@ -68,8 +68,8 @@ impl Values {
     /// The value for a number.
     #[must_use]
     pub fn value(&self, number: u64) -> &[u8] {
-        let place = usize::try_from(number % POOL_BYTES as u64).expect("the position is within the pool");
-        &self.pool[place..place + self.bytes]
+        let offset = usize::try_from(number % POOL_BYTES as u64).expect("the position is within the pool");
+        &self.pool[offset..offset + self.bytes]
     }
 }
 

@@ -6,11 +6,11 @@
 //! the delay counts as latency (no coordinated omission); every wait has a deadline.
 
 pub mod control_group;
+mod driver;
 pub mod histogram;
 pub mod keys;
 pub mod load;
 pub mod outcome;
-mod player;
 mod socket;
 pub mod watched;
 pub mod wire;

@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 
 use rustix::event::{Timespec, epoll};
 
+use crate::driver::Driver;
 use crate::keys::VALUE_BYTES;
 use crate::outcome::Outcome;
-use crate::player::Player;
 use crate::wire::Wire;
 
 /// How long to wait for pending responses after the load's time is up.
@@ -103,10 +103,10 @@ impl Load {
     /// If no connection could be opened, or a response is invalid.
     pub fn run(&self) -> io::Result<Vec<Outcome>> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-        let mut players = Vec::new();
+        let mut drivers = Vec::new();
         for group in &self.groups {
-            let first: usize = players.iter().map(Player::sockets).sum();
-            players.push(Player::connect(self, group, &epoll, first)?);
+            let first: usize = drivers.iter().map(Driver::sockets).sum();
+            drivers.push(Driver::connect(self, group, &epoll, first)?);
         }
         let time_ns = nanoseconds(self.time);
         let mut buffer = vec![0; BUFFER_BYTES];
@@ -115,13 +115,13 @@ impl Load {
         loop {
             let now_ns = nanoseconds(began.elapsed());
             let is_over = now_ns >= time_ns;
-            for player in &mut players {
-                player.ask(now_ns, is_over)?;
+            for driver in &mut drivers {
+                driver.send_due(now_ns, is_over)?;
             }
-            if players.iter().all(Player::is_done) || now_ns >= time_ns + nanoseconds(GRACE) {
+            if drivers.iter().all(Driver::is_done) || now_ns >= time_ns + nanoseconds(GRACE) {
                 break;
             }
-            let sleep = self.sleep(&players, now_ns);
+            let sleep = self.sleep(&drivers, now_ns);
             events.clear();
             match epoll::wait(&epoll, rustix::buffer::spare_capacity(&mut events), Some(&sleep)) {
                 Ok(_) | Err(rustix::io::Errno::INTR) => {}
@@ -129,22 +129,22 @@ impl Load {
             }
             for event in &events {
                 let number = usize::try_from(event.data.u64()).expect("a socket's number");
-                let player =
-                    players.iter_mut().find(|player| player.has(number)).expect("each socket belongs to a player");
+                let driver =
+                    drivers.iter_mut().find(|driver| driver.has(number)).expect("each socket belongs to a driver");
                 // The clock is read once for all responses that arrived together.
                 let now_ns = nanoseconds(began.elapsed());
-                player.handle_event(number, event.flags, now_ns, time_ns, &mut buffer)?;
+                driver.handle_event(number, event.flags, now_ns, time_ns, &mut buffer)?;
             }
         }
         let seconds = began.elapsed().min(self.time).as_secs_f64();
         let now_ns = nanoseconds(began.elapsed());
-        Ok(players.into_iter().map(|player| player.end(now_ns.min(time_ns), seconds)).collect())
+        Ok(drivers.into_iter().map(|driver| driver.end(now_ns.min(time_ns), seconds)).collect())
     }
 
     /// The time until the next request is due.
-    fn sleep(&self, players: &[Player<'_>], now_ns: u64) -> Timespec {
+    fn sleep(&self, drivers: &[Driver<'_>], now_ns: u64) -> Timespec {
         let longest = if self.spin { 0 } else { nanoseconds(LONGEST_SLEEP) };
-        let due = players.iter().filter_map(Player::next_due_ns).map(|due_ns| due_ns.saturating_sub(now_ns)).min();
+        let due = drivers.iter().filter_map(Driver::next_due_ns).map(|due_ns| due_ns.saturating_sub(now_ns)).min();
         let sleep_ns = due.unwrap_or(longest).min(longest);
         Timespec { tv_sec: 0, tv_nsec: i64::try_from(sleep_ns).expect("the sleep is short") }
     }

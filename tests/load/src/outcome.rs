@@ -21,7 +21,7 @@ pub struct Outcome {
     /// Requests that failed with another error.
     pub errors: u64,
     /// The first error response.
-    pub refusal: Option<String>,
+    pub first_error: Option<String>,
     /// Requests that still had no response at the end of the grace period.
     pub unanswered: u64,
     /// Requests that were due but not sent, because every connection had its maximum of pending requests.
@@ -76,15 +76,15 @@ impl Outcome {
         let Self { busy, errors, unanswered, closed, .. } = self;
         let is_clean = busy + errors + unanswered + closed == 0 && self.done > 0;
         (!is_clean).then(|| {
-            let refusal = self.refusal.as_deref().unwrap_or_default();
+            let first_error = self.first_error.as_deref().unwrap_or_default();
             format!(
-                "{} done, {busy} busy, {errors} errors, {unanswered} unanswered, {closed} closed {refusal}",
+                "{} done, {busy} busy, {errors} errors, {unanswered} unanswered, {closed} closed {first_error}",
                 self.done
             )
         })
     }
 
-    pub(crate) fn note_latency(&mut self, due_ns: u64, latency_ns: u64) {
+    pub(crate) fn record_latency(&mut self, due_ns: u64, latency_ns: u64) {
         self.latency.record(latency_ns);
         let slot = usize::try_from(u128::from(due_ns) / SLOT.as_nanos()).expect("a run is short");
         if self.worst_ns.len() <= slot {

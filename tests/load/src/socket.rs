@@ -8,7 +8,7 @@ use crate::wire::{Reply, Wire};
 
 /// A request that was sent or will be sent next.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Asked {
+pub(crate) struct PendingRequest {
     /// When the request was due, in nanoseconds since the start.
     pub(crate) due_ns: u64,
     pub(crate) is_get: bool,
@@ -19,12 +19,12 @@ pub(crate) struct Asked {
 pub(crate) struct Socket {
     pub(crate) stream: TcpStream,
     /// Requests without a response, in order.
-    pub(crate) asked: VecDeque<Asked>,
+    pub(crate) pending: VecDeque<PendingRequest>,
     pub(crate) output: Vec<u8>,
     /// The number of bytes of `output` that are already sent.
     sent: usize,
     /// The beginning of an incomplete response.
-    rest: Vec<u8>,
+    partial_response: Vec<u8>,
     /// Whether epoll watches the socket for writability.
     pub(crate) waits_to_send: bool,
     pub(crate) is_closed: bool,
@@ -37,10 +37,10 @@ impl Socket {
         stream.set_nonblocking(true)?;
         Ok(Self {
             stream,
-            asked: VecDeque::new(),
+            pending: VecDeque::new(),
             output: Vec::new(),
             sent: 0,
-            rest: Vec::new(),
+            partial_response: Vec::new(),
             waits_to_send: false,
             is_closed: false,
         })
@@ -67,13 +67,13 @@ impl Socket {
         &mut self,
         wire: Wire,
         buffer: &mut [u8],
-        mut on_response: impl FnMut(Asked, Reply, &[u8]),
+        mut on_response: impl FnMut(PendingRequest, Reply, &[u8]),
     ) -> io::Result<()> {
-        let kept = self.rest.len();
+        let kept = self.partial_response.len();
         if kept >= buffer.len() {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "a response is longer than the buffer"));
         }
-        buffer[..kept].copy_from_slice(&self.rest);
+        buffer[..kept].copy_from_slice(&self.partial_response);
         let count = match self.stream.read(&mut buffer[kept..]) {
             Ok(0) => {
                 self.is_closed = true;
@@ -89,15 +89,15 @@ impl Socket {
             }
         };
         let mut input = &buffer[..kept + count];
-        while let Some((reply, bytes)) = wire.answer(input)? {
-            let asked = self.asked.pop_front();
-            let asked =
-                asked.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "a response without a request"))?;
-            on_response(asked, reply, &input[..bytes]);
+        while let Some((reply, bytes)) = wire.decode_response(input)? {
+            let request = self.pending.pop_front();
+            let request =
+                request.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "a response without a request"))?;
+            on_response(request, reply, &input[..bytes]);
             input = &input[bytes..];
         }
-        self.rest.clear();
-        self.rest.extend_from_slice(input);
+        self.partial_response.clear();
+        self.partial_response.extend_from_slice(input);
         Ok(())
     }
 }

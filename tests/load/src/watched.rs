@@ -23,7 +23,7 @@ impl Watched {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.pid))?;
         // The process name can contain any character, including `)`, so split at the last `)`.
         let (_, fields) = stat.rsplit_once(')').ok_or_else(|| unexpected(&stat))?;
-        let field = |place: usize| fields.split_whitespace().nth(place).and_then(|field| field.parse::<u64>().ok());
+        let field = |index: usize| fields.split_whitespace().nth(index).and_then(|field| field.parse::<u64>().ok());
         // utime and stime are fields 14 and 15 of the line. Here, index 0 is field 3, which follows the name.
         let (Some(user), Some(system)) = (field(11), field(12)) else { return Err(unexpected(&stat)) };
         Ok(Duration::from_millis((user + system) * 1000 / TICKS_PER_SECOND))

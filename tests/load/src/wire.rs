@@ -62,7 +62,7 @@ impl Wire {
     ///
     /// # Errors
     /// If the input is not a valid response of this protocol.
-    pub fn answer(self, input: &[u8]) -> io::Result<Option<(Reply, usize)>> {
+    pub fn decode_response(self, input: &[u8]) -> io::Result<Option<(Reply, usize)>> {
         let Some(end) = memchr::memchr(b'\n', input) else { return Ok(None) };
         let line = &input[..end];
         let reply = match self {
@@ -118,13 +118,13 @@ mod tests {
         ];
         for (wire, bytes, reply) in cases {
             let two = [bytes, b"next"].concat();
-            assert_eq!(wire.answer(&two).unwrap(), Some((reply, bytes.len())));
+            assert_eq!(wire.decode_response(&two).unwrap(), Some((reply, bytes.len())));
             for end in 0..bytes.len() {
-                assert_eq!(wire.answer(&bytes[..end]).unwrap(), None, "{end} bytes of {bytes:?}");
+                assert_eq!(wire.decode_response(&bytes[..end]).unwrap(), None, "{end} bytes of {bytes:?}");
             }
         }
-        assert!(Wire::Resp.answer(b"{\"ok\":null}\n").is_err());
-        assert!(Wire::JsonLines.answer(b"+OK\r\n").is_err());
+        assert!(Wire::Resp.decode_response(b"{\"ok\":null}\n").is_err());
+        assert!(Wire::JsonLines.decode_response(b"+OK\r\n").is_err());
     }
 
     #[test]

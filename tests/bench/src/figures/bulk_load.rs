@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::Result;
 use crate::data::Kind;
 use crate::figure::{Bench, Figure};
-use crate::job::{Job, answer};
+use crate::job::{Job, send_metrics};
 use crate::machine;
 use crate::measure::{Meter, Metrics};
 use crate::peer::Name;
@@ -35,15 +35,15 @@ impl Work {
     pub fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
         let anonymous_bytes = machine::anonymous_bytes()?;
-        let store = job.peer.open(&job.folder)?;
+        let store = job.peer.open(&job.directory)?;
         let mut metrics = Metrics::new();
-        let meter = Meter::start(&job.folder)?;
+        let meter = Meter::start(&job.directory)?;
         store.bulk_load(&data, 0..job.keys)?;
         meter.finish(job.keys, &mut metrics)?;
         let grown = machine::anonymous_bytes()?.saturating_sub(anonymous_bytes);
         metrics.insert("anonymous_bytes_per_key".to_owned(), grown as f64 / job.keys as f64);
         if self.then == Then::WriteUntilKilled {
-            answer(&metrics)?;
+            send_metrics(&metrics)?;
             for index in job.keys.. {
                 store.set_durable(&data.key(index), data.value(index, 0))?;
             }
@@ -53,7 +53,7 @@ impl Work {
         metrics.insert("close_seconds".to_owned(), start.elapsed().as_secs_f64());
         metrics.insert(
             "disk_by_user".to_owned(),
-            machine::disk_bytes(&job.folder) as f64 / data.user_bytes(job.keys) as f64,
+            machine::disk_bytes(&job.directory) as f64 / data.user_bytes(job.keys) as f64,
         );
         Ok(metrics)
     }

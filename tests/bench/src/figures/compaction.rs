@@ -13,13 +13,13 @@ use crate::data::{Data, Kind, Random};
 use crate::figure::{Bench, Figure};
 use crate::job::{Action, Job};
 use crate::machine::{self, Highest};
-use crate::measure::{Meter, Metrics, nanoseconds, quantile, settle};
+use crate::measure::{Meter, Metrics, nanoseconds, quantile, wait_until_idle};
 use crate::peer::{BATCH, Name, Peer};
 use crate::row::{Better, Goal, Row};
 
 /// One in this many keys is overwritten before the measurement. Even with the later sets, the reclaimable space stays
 /// below our engine's threshold for an automatic compaction.
-const DEAD_SHARE: u64 = 12;
+const OVERWRITTEN_SHARE: u64 = 12;
 const IDLE_SECONDS: f64 = 6.0;
 /// Time between two gets.
 const PACE: Duration = Duration::from_micros(100);
@@ -55,7 +55,7 @@ impl Phase {
             let getter = scope.spawn(|| get_until(store, data, keys, &is_over, &mut self.gets));
             let waited = wait();
             is_over.store(true, Ordering::Relaxed);
-            let panicked = |_| "a thread beside the compaction panicked";
+            let panicked = |_| "a reading or writing thread panicked";
             let counts = (setter.join().map_err(panicked)??, getter.join().map_err(panicked)??);
             waited.map(|()| counts)
         })?;
@@ -96,7 +96,7 @@ fn get_until(store: &dyn Peer, data: &Data, keys: u64, is_over: &AtomicBool, tim
         let key = data.key(random.below(keys));
         let start = Instant::now();
         if !reader.get(&key, &mut |_| ())? {
-            return Err("a key is gone during a compaction".into());
+            return Err("a key is missing during a compaction".into());
         }
         times[count] = nanoseconds(&start.elapsed());
         count += 1;
@@ -108,20 +108,20 @@ impl Work {
     /// Overwrites some keys, then measures latencies without and with a compaction.
     pub fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
-        let store = job.peer.open(&job.folder)?;
+        let store = job.peer.open(&job.directory)?;
         let order = Random::new(9).permutation(job.keys);
-        for batch in order[..order.len() / usize::try_from(DEAD_SHARE)?].chunks(BATCH) {
+        for batch in order[..order.len() / usize::try_from(OVERWRITTEN_SHARE)?].chunks(BATCH) {
             store.batch_durable(&data, batch, 1)?;
         }
         drop(order);
-        settle()?;
+        wait_until_idle()?;
         let (mut idle, mut busy) = (Phase::new(), Phase::new());
         idle.run(store.as_ref(), &data, job.keys, || {
             std::thread::sleep(Duration::from_secs_f64(self.seconds));
             Ok(())
         })?;
         let mut metrics = Metrics::new();
-        let meter = Meter::start(&job.folder)?;
+        let meter = Meter::start(&job.directory)?;
         let before = machine::anonymous_bytes()?;
         let highest = Highest::watch(POLL_INTERVAL, || machine::anonymous_bytes().unwrap_or(0));
         let (mut seconds, mut has_compacted) = (0.0, false);
@@ -136,7 +136,7 @@ impl Work {
         meter.finish((busy.sets.len() + busy.gets.len()) as u64, &mut metrics)?;
         store.close()?;
         if !has_compacted {
-            return Err("this store has no compaction beside other work".into());
+            return Err("this store can't compact concurrently with other operations".into());
         }
         let p999 = |times: Vec<u64>| quantile(times, 0.999) / 1e3;
         let counts = (busy.sets.len() as f64, busy.gets.len() as f64);
@@ -175,9 +175,9 @@ impl Figure for Compaction {
     }
 
     fn round(&self, bench: &mut Bench, peer: Name, _round: usize) -> Result<Metrics> {
-        let (folder, keys) = (bench.loaded(peer, Kind::Text)?, bench.loaded_keys());
+        let (directory, keys) = (bench.loaded(peer, Kind::Text)?, bench.loaded_keys());
         let work = Work { seconds: bench.scale.seconds(IDLE_SECONDS) };
-        Job::new(peer, &folder, Kind::Text, keys, Action::Compact(work)).run()
+        Job::new(peer, &directory, Kind::Text, keys, Action::Compact(work)).run()
     }
 
     fn end(&self, bench: &mut Bench) -> Result<()> {

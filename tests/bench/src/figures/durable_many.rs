@@ -29,7 +29,7 @@ impl Work {
     /// Runs sets on all threads for the configured time.
     pub fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
-        let store = job.peer.open(&job.folder)?;
+        let store = job.peer.open(&job.directory)?;
         let (is_over, sets) = (AtomicBool::new(false), AtomicU64::new(0));
         let barrier = Barrier::new(usize::try_from(self.threads)? + 1);
         let mut metrics = Metrics::new();
@@ -53,12 +53,12 @@ impl Work {
                     })
                 })
                 .collect();
-            let meter = Meter::start(&job.folder)?;
+            let meter = Meter::start(&job.directory)?;
             barrier.wait();
             std::thread::sleep(Duration::from_secs_f64(self.seconds));
             is_over.store(true, Ordering::Relaxed);
             for thread in threads {
-                thread.join().map_err(|_| "a thread that sets panicked")??;
+                thread.join().map_err(|_| "a writing thread panicked")??;
             }
             meter.finish(sets.load(Ordering::Relaxed), &mut metrics)
         })?;
@@ -87,10 +87,10 @@ impl Figure for DurableMany {
     }
 
     fn round(&self, bench: &mut Bench, peer: Name, _round: usize) -> Result<Metrics> {
-        let folder = bench.fresh(peer, "durable")?;
+        let directory = bench.fresh(peer, "durable")?;
         let work = Work { threads: THREADS, seconds: bench.scale.seconds(SECONDS) };
-        let metrics = Job::new(peer, &folder, Kind::Text, 0, Action::DurableMany(work)).run();
-        fs::remove_dir_all(&folder)?;
+        let metrics = Job::new(peer, &directory, Kind::Text, 0, Action::DurableMany(work)).run();
+        fs::remove_dir_all(&directory)?;
         metrics
     }
 

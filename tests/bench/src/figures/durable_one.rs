@@ -11,7 +11,7 @@ use crate::data::Kind;
 use crate::figure::{Bench, Figure};
 use crate::job::{Action, Job};
 use crate::machine::Probe;
-use crate::measure::{Meter, Metrics, nanoseconds, quantile, settle};
+use crate::measure::{Meter, Metrics, nanoseconds, quantile, wait_until_idle};
 use crate::peer::Name;
 use crate::row::{Better, Goal, Row};
 
@@ -31,16 +31,16 @@ impl Work {
     /// Alternates between sets and probes.
     pub fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
-        let store = job.peer.open(&job.folder)?;
-        settle()?;
-        let mut probe = Probe::new(&job.folder)?;
+        let store = job.peer.open(&job.directory)?;
+        wait_until_idle()?;
+        let mut probe = Probe::new(&job.directory)?;
         let mut key = Vec::new();
         let mut times = Vec::new();
         let mut index = self.first;
         // The first turn is a warm-up, which triggers any lazy initialization.
         for turn in 0..=self.sets.div_ceil(TURN) {
             if turn == 1 {
-                probe = Probe::new(&job.folder)?;
+                probe = Probe::new(&job.directory)?;
                 times.clear();
             }
             probe.run(usize::try_from(TURN / 2)?)?;
@@ -55,7 +55,7 @@ impl Work {
         }
         // Measure CPU time and device bytes separately, without the probe.
         let mut metrics = Metrics::new();
-        let meter = Meter::start(&job.folder)?;
+        let meter = Meter::start(&job.directory)?;
         for _ in 0..TURN * 10 {
             data.key_into(index, &mut key);
             store.set_durable(&key, data.value(index, 0))?;
@@ -94,15 +94,16 @@ impl Figure for DurableOne {
 
     fn round(&self, bench: &mut Bench, peer: Name, round: usize) -> Result<Metrics> {
         let sets = bench.scale.count(SETS);
-        let job =
-            |folder, keys, first| Job::new(peer, folder, Kind::Text, keys, Action::DurableOne(Work { sets, first }));
+        let job = |directory, keys, first| {
+            Job::new(peer, directory, Kind::Text, keys, Action::DurableOne(Work { sets, first }))
+        };
         if self.is_reopened {
-            let (folder, keys) = (bench.loaded(peer, Kind::Text)?, bench.loaded_keys());
-            return job(&folder, keys, keys + ((round as u64 + 1) << 32)).run();
+            let (directory, keys) = (bench.loaded(peer, Kind::Text)?, bench.loaded_keys());
+            return job(&directory, keys, keys + ((round as u64 + 1) << 32)).run();
         }
-        let folder = bench.fresh(peer, "durable")?;
-        let metrics = job(&folder, 0, 0).run();
-        fs::remove_dir_all(&folder)?;
+        let directory = bench.fresh(peer, "durable")?;
+        let metrics = job(&directory, 0, 0).run();
+        fs::remove_dir_all(&directory)?;
         metrics
     }
 

@@ -40,10 +40,10 @@ impl Figure for ManyKeys {
     }
 
     fn round(&self, bench: &mut Bench, peer: Name, _round: usize) -> Result<Metrics> {
-        let folder = bench.fresh(peer, "many")?;
+        let directory = bench.fresh(peer, "many")?;
         let job = |action| Job {
             peer,
-            folder: folder.clone(),
+            directory: directory.clone(),
             kind: Kind::Text,
             key_bytes: if self.is_long { LONG_KEY_BYTES } else { KEY_BYTES },
             value_bytes: if self.is_long { SHORT_VALUE_BYTES } else { VALUE_BYTES },
@@ -58,7 +58,7 @@ impl Figure for ManyKeys {
             Ok(metrics)
         };
         let metrics = measure();
-        fs::remove_dir_all(&folder)?;
+        fs::remove_dir_all(&directory)?;
         metrics
     }
 

@@ -10,14 +10,14 @@ use crate::data::{Kind, Random};
 use crate::figure::{Bench, Figure};
 use crate::job::{Action, Job};
 use crate::machine::{self, Highest};
-use crate::measure::{Meter, Metrics, settle};
+use crate::measure::{Meter, Metrics, wait_until_idle};
 use crate::peer::{BATCH, Name};
 use crate::row::{Better, Goal, Row};
 
 /// The sampling interval for disk usage.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Number of keys that are checked at the end. Each must have the value of the last pass.
-const LOOKED_UP: u64 = 1_000;
+const CHECKED_KEYS: u64 = 1_000;
 /// Number of passes for our store, and for a peer.
 const PASSES: (u64, u64) = (3, 1);
 
@@ -31,13 +31,13 @@ impl Work {
     /// Runs the passes and closes the store. Bytes written by the close are counted too.
     pub fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
-        let store = job.peer.open(&job.folder)?;
-        settle()?;
+        let store = job.peer.open(&job.directory)?;
+        wait_until_idle()?;
         let orders: Vec<Vec<u64>> = (1..=self.passes).map(|pass| Random::new(pass).permutation(job.keys)).collect();
-        let folder = job.folder.clone();
+        let directory = job.directory.clone();
         let mut metrics = Metrics::new();
-        let meter = Meter::start(&job.folder)?;
-        let highest = Highest::watch(POLL_INTERVAL, move || machine::disk_bytes(&folder));
+        let meter = Meter::start(&job.directory)?;
+        let highest = Highest::watch(POLL_INTERVAL, move || machine::disk_bytes(&directory));
         let start = std::time::Instant::now();
         for (version, order) in (1..).zip(&orders) {
             for batch in order.chunks(BATCH) {
@@ -48,12 +48,12 @@ impl Work {
         {
             let mut reader = store.reader()?;
             let mut random = Random::new(job.keys);
-            for _ in 0..LOOKED_UP {
+            for _ in 0..CHECKED_KEYS {
                 let index = random.below(job.keys);
                 let mut is_right = false;
                 reader.get(&data.key(index), &mut |value| is_right = value == data.value(index, self.passes))?;
                 if !is_right {
-                    return Err(format!("key {index} has not the value of the last pass").into());
+                    return Err(format!("key {index} does not have the value of the last pass").into());
                 }
             }
         }
@@ -93,9 +93,9 @@ impl Figure for Overwrite {
 
     fn round(&self, bench: &mut Bench, peer: Name, round: usize) -> Result<Metrics> {
         // Reload the store for later rounds, because an overwritten store behaves differently.
-        let folder = if round == 0 { bench.loaded(peer, Kind::Text)? } else { bench.load(peer, Kind::Text)?.0 };
+        let directory = if round == 0 { bench.loaded(peer, Kind::Text)? } else { bench.load(peer, Kind::Text)?.0 };
         let passes = if peer == Name::Ours { PASSES.0 } else { PASSES.1 };
-        Job::new(peer, &folder, Kind::Text, bench.loaded_keys(), Action::Overwrite(Work { passes })).run()
+        Job::new(peer, &directory, Kind::Text, bench.loaded_keys(), Action::Overwrite(Work { passes })).run()
     }
 
     fn end(&self, bench: &mut Bench) -> Result<()> {

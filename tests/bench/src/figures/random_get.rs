@@ -9,7 +9,7 @@ use crate::Result;
 use crate::data::{Data, Kind, Random};
 use crate::figure::{Bench, Figure};
 use crate::job::{Action, Job};
-use crate::measure::{Meter, Metrics, settle};
+use crate::measure::{Meter, Metrics, wait_until_idle};
 use crate::peer::{Name, Peer};
 use crate::row::{Better, Goal, Row};
 
@@ -29,16 +29,16 @@ impl Work {
     /// Reads everything once, then at random with one thread and with two.
     pub fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
-        let store = job.peer.open(&job.folder)?;
+        let store = job.peer.open(&job.directory)?;
         let half = job.keys / 2;
         both([0..half, half..job.keys].map(|indexes| {
             let (store, data) = (store.as_ref(), &data);
             move || read_all(store, data, indexes)
         }))?;
-        settle()?;
+        wait_until_idle()?;
         let until = |_, elapsed: Duration| elapsed.as_secs_f64() < self.seconds;
         let mut metrics = Metrics::new();
-        let meter = Meter::start(&job.folder)?;
+        let meter = Meter::start(&job.directory)?;
         let (gets, seconds) = read_random(store.as_ref(), &data, job.keys, 1, until)?;
         meter.finish(gets, &mut metrics)?;
         let one = gets as f64 / seconds;
@@ -61,7 +61,7 @@ fn both<T: Send>(closures: [impl FnOnce() -> Result<T> + Send; 2]) -> Result<[T;
     std::thread::scope(|scope| {
         let first = scope.spawn(first);
         let second = second();
-        Ok([first.join().map_err(|_| "a thread that reads panicked")??, second?])
+        Ok([first.join().map_err(|_| "a reading thread panicked")??, second?])
     })
 }
 
@@ -72,34 +72,34 @@ fn read_all(store: &dyn Peer, data: &Data, indexes: std::ops::Range<u64>) -> Res
     for index in indexes {
         data.key_into(index, &mut key);
         let mut is_right = true;
-        let is_there = reader.get(&key, &mut |value| {
+        let is_found = reader.get(&key, &mut |value| {
             is_right = index % COMPARED != 0 || value == data.value(index, 0);
         })?;
-        if !is_there || !is_right {
-            return Err(format!("key {index} has {}", if is_there { "another value" } else { "no value" }).into());
+        if !is_found || !is_right {
+            return Err(format!("key {index} has {}", if is_found { "another value" } else { "no value" }).into());
         }
     }
     Ok(())
 }
 
-/// Reads random keys and touches every byte of their values, while `go_on(count, elapsed)` is true. Returns the number
-/// of reads and the seconds taken.
+/// Reads random keys and touches every byte of their values, while `should_continue(count, elapsed)` is true. Returns
+/// the number of reads and the seconds taken.
 pub fn read_random(
     store: &dyn Peer,
     data: &Data,
     keys: u64,
     seed: u64,
-    go_on: impl Fn(u64, Duration) -> bool,
+    should_continue: impl Fn(u64, Duration) -> bool,
 ) -> Result<(u64, f64)> {
     let mut reader = store.reader()?;
     let mut random = Random::new(seed);
     let (mut key, mut sum, mut gets) = (Vec::new(), 0, 0);
     let start = Instant::now();
-    while go_on(gets, start.elapsed()) {
+    while should_continue(gets, start.elapsed()) {
         for _ in 0..CHUNK {
             data.key_into(random.below(keys), &mut key);
             if !reader.get(&key, &mut |value| sum = add_all(sum, value))? {
-                return Err("a key that was loaded is not there".into());
+                return Err("a loaded key is missing".into());
             }
         }
         gets += CHUNK;

@@ -35,11 +35,11 @@ impl Work {
     /// Runs all phases in order.
     pub fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
-        let store = job.peer.open(&job.folder)?;
+        let store = job.peer.open(&job.directory)?;
         let mut metrics = Metrics::new();
         let mut phase = |part: &str, operations: u64, work: &mut dyn FnMut() -> Result<()>| -> Result<()> {
             let mut measured = Metrics::new();
-            let meter = Meter::start(&job.folder)?;
+            let meter = Meter::start(&job.directory)?;
             work()?;
             let seconds = meter.finish(operations, &mut measured)?;
             measured.insert("ms".to_owned(), seconds * 1e3);
@@ -63,7 +63,7 @@ impl Work {
         })?;
         phase("removals.", job.keys / 2, &mut || store.remove_durable(&data, 0..job.keys / 2))?;
         store.close()?;
-        metrics.insert("removals.disk_mib".to_owned(), machine::disk_bytes(&job.folder) as f64 / f64::from(1 << 20));
+        metrics.insert("removals.disk_mib".to_owned(), machine::disk_bytes(&job.directory) as f64 / f64::from(1 << 20));
         Ok(metrics)
     }
 }
@@ -84,11 +84,11 @@ impl Figure for RedbShape {
     }
 
     fn round(&self, bench: &mut Bench, peer: Name, _round: usize) -> Result<Metrics> {
-        let folder = bench.fresh(peer, "shape")?;
+        let directory = bench.fresh(peer, "shape")?;
         let count = |count| bench.scale.count(count);
         let work = Work { writes: count(WRITES), batches: count(BATCHES), reads: count(READS) };
-        let metrics = Job::new(peer, &folder, Kind::Binary, count(KEYS), Action::RedbShape(work)).run();
-        fs::remove_dir_all(&folder)?;
+        let metrics = Job::new(peer, &directory, Kind::Binary, count(KEYS), Action::RedbShape(work)).run();
+        fs::remove_dir_all(&directory)?;
         metrics
     }
 

@@ -16,7 +16,7 @@ use crate::peer::Name;
 use crate::row::{Better, Goal, Row};
 
 /// Number of loaded keys that are checked after the measurement.
-const LOOKED_UP: u64 = 1_000;
+const CHECKED_KEYS: u64 = 1_000;
 
 /// The parameters of the child process.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -29,19 +29,19 @@ impl Work {
         let key = data.key(job.keys / 2);
         let mut metrics = Metrics::new();
         let anonymous_bytes = machine::anonymous_bytes()?;
-        let meter = Meter::start(&job.folder)?;
+        let meter = Meter::start(&job.directory)?;
         let start = Instant::now();
-        let store = job.peer.open(&job.folder)?;
-        let is_there = store.reader()?.get(&key, &mut |_| ())?;
+        let store = job.peer.open(&job.directory)?;
+        let is_found = store.reader()?.get(&key, &mut |_| ())?;
         let seconds = start.elapsed().as_secs_f64();
         let grown = machine::anonymous_bytes()?.saturating_sub(anonymous_bytes);
         // Opening the store counts as one operation.
         meter.finish(1, &mut metrics)?;
-        let mut missing = u64::from(!is_there);
+        let mut missing = u64::from(!is_found);
         let mut random = Random::new(job.keys);
         {
             let mut reader = store.reader()?;
-            for _ in 0..LOOKED_UP {
+            for _ in 0..CHECKED_KEYS {
                 let index = random.below(job.keys);
                 let mut is_right = false;
                 reader.get(&data.key(index), &mut |value| is_right = value == data.value(index, 0))?;
@@ -50,7 +50,7 @@ impl Work {
         }
         store.close()?;
         if missing > 0 {
-            return Err(format!("{missing} of {LOOKED_UP} keys that were durable are lost").into());
+            return Err(format!("{missing} of {CHECKED_KEYS} durable keys are lost").into());
         }
         metrics.insert("open_seconds".to_owned(), seconds);
         metrics.insert("anonymous_bytes_per_key".to_owned(), grown as f64 / job.keys as f64);
@@ -77,10 +77,10 @@ impl Figure for Reopen {
     }
 
     fn round(&self, bench: &mut Bench, peer: Name, _round: usize) -> Result<Metrics> {
-        let folder = if self.is_killed { bench.killed(peer)? } else { bench.loaded(peer, Kind::Text)? };
-        let metrics = Job::new(peer, &folder, Kind::Text, bench.loaded_keys(), Action::Open(Work {})).run();
+        let directory = if self.is_killed { bench.killed(peer)? } else { bench.loaded(peer, Kind::Text)? };
+        let metrics = Job::new(peer, &directory, Kind::Text, bench.loaded_keys(), Action::Open(Work {})).run();
         if self.is_killed {
-            fs::remove_dir_all(&folder)?;
+            fs::remove_dir_all(&directory)?;
         }
         metrics
     }

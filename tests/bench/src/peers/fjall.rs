@@ -16,8 +16,8 @@ struct Fjall {
 }
 
 /// Opens the store. Compression is off because this build of fjall has none.
-pub fn open(folder: &Path) -> Result<Box<dyn Peer>> {
-    let database = Database::builder(folder).cache_size(CACHE_BYTES).open()?;
+pub fn open(directory: &Path) -> Result<Box<dyn Peer>> {
+    let database = Database::builder(directory).cache_size(CACHE_BYTES).open()?;
     let keyspace = database.keyspace("data", KeyspaceCreateOptions::default)?;
     Ok(Box::new(Fjall { database, keyspace }))
 }
@@ -78,10 +78,10 @@ impl Peer for Fjall {
 struct FjallReader<'a>(&'a Keyspace);
 
 impl Reader for FjallReader<'_> {
-    fn get(&mut self, key: &[u8], see: &mut dyn FnMut(&[u8])) -> Result<bool> {
+    fn get(&mut self, key: &[u8], on_value: &mut dyn FnMut(&[u8])) -> Result<bool> {
         let value = self.0.get(key)?;
         if let Some(value) = &value {
-            see(value);
+            on_value(value);
         }
         Ok(value.is_some())
     }

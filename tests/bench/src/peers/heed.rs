@@ -22,11 +22,11 @@ struct Heed {
 }
 
 /// Opens the store.
-pub fn open(folder: &Path) -> Result<Box<dyn Peer>> {
+pub fn open(directory: &Path) -> Result<Box<dyn Peer>> {
     let mut options = EnvOpenOptions::new();
     options.map_size(MAP_BYTES).max_readers(READERS);
-    #[expect(unsafe_code, reason = "nobody else changes the mapped file: it lies in a folder of this run")]
-    let environment = unsafe { options.open(folder) }?;
+    #[expect(unsafe_code, reason = "the mapped file is in this run's own directory, so no other process changes it")]
+    let environment = unsafe { options.open(directory) }?;
     let transaction = environment.read_txn()?;
     let found = environment.open_database(&transaction, None)?;
     transaction.commit()?;
@@ -98,10 +98,10 @@ struct HeedReader<'a> {
 }
 
 impl Reader for HeedReader<'_> {
-    fn get(&mut self, key: &[u8], see: &mut dyn FnMut(&[u8])) -> Result<bool> {
+    fn get(&mut self, key: &[u8], on_value: &mut dyn FnMut(&[u8])) -> Result<bool> {
         let value = self.table.get(&self.transaction, key)?;
         if let Some(value) = value {
-            see(value);
+            on_value(value);
         }
         Ok(value.is_some())
     }

@@ -39,8 +39,8 @@ struct Naive {
 }
 
 /// Opens the store and reads its whole log.
-pub fn open(folder: &Path) -> Result<Box<dyn Peer>> {
-    let path = folder.join("log.json");
+pub fn open(directory: &Path) -> Result<Box<dyn Peer>> {
+    let path = directory.join("log.json");
     let file = OpenOptions::new().create(true).append(true).read(true).open(&path)?;
     let mut reader = BufReader::new(File::open(&path)?);
     let mut index = HashMap::new();
@@ -140,12 +140,12 @@ struct NaiveReader<'a> {
 }
 
 impl Reader for NaiveReader<'_> {
-    fn get(&mut self, key: &[u8], see: &mut dyn FnMut(&[u8])) -> Result<bool> {
+    fn get(&mut self, key: &[u8], on_value: &mut dyn FnMut(&[u8])) -> Result<bool> {
         let Some(pointer) = self.store.lock().index.get(std::str::from_utf8(key)?).copied() else { return Ok(false) };
         self.file.seek(SeekFrom::Start(pointer.offset))?;
         // As in the textbook, parse directly from a reader that is limited to the line.
         match serde_json::from_reader(BufReader::new((&self.file).take(pointer.bytes)))? {
-            Line::Set { value, .. } => see(value.as_bytes()),
+            Line::Set { value, .. } => on_value(value.as_bytes()),
             Line::Remove { .. } => return Ok(false),
         }
         Ok(true)

@@ -14,18 +14,18 @@ use crate::peer::{BATCH, Peer, Reader};
 struct Ours(KvStore);
 
 /// Opens the store.
-pub fn open(folder: &Path) -> Result<Box<dyn Peer>> {
-    Ok(Box::new(Ours(KvStore::open(folder)?)))
+pub fn open(directory: &Path) -> Result<Box<dyn Peer>> {
+    Ok(Box::new(Ours(KvStore::open(directory)?)))
 }
 
 /// Collects the results of a bulk load.
 #[derive(Default)]
-struct Answers {
+struct Results {
     count: AtomicU64,
     failure: Mutex<Option<Error>>,
 }
 
-impl Complete for Answers {
+impl Complete for Results {
     fn complete(&self, _token: u64, result: kvs_engine::Result<Outcome>) {
         if let Err(error) = result {
             *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
@@ -37,18 +37,18 @@ impl Complete for Answers {
 impl Ours {
     /// Submits operations without waiting for each, then waits for all.
     fn pipeline(&self, operations: impl Iterator<Item = Operation>) -> Result<()> {
-        let answers = Arc::new(Answers::default());
+        let results = Arc::new(Results::default());
         let mut submitted = 0;
         for operation in operations {
-            self.0.submit(operation, Completion::new(Arc::clone(&answers) as Arc<dyn Complete>, submitted));
+            self.0.submit(operation, Completion::new(Arc::clone(&results) as Arc<dyn Complete>, submitted));
             submitted += 1;
         }
         self.0.flush()?;
         // The committing thread may still be delivering results after the flush has returned.
-        while answers.count.load(Ordering::Acquire) < submitted {
+        while results.count.load(Ordering::Acquire) < submitted {
             std::thread::yield_now();
         }
-        match answers.failure.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        match results.failure.lock().unwrap_or_else(PoisonError::into_inner).take() {
             Some(error) => Err(error.into()),
             None => Ok(()),
         }
@@ -113,10 +113,10 @@ impl Peer for Ours {
 struct OursReader<'a>(&'a KvStore);
 
 impl Reader for OursReader<'_> {
-    fn get(&mut self, key: &[u8], see: &mut dyn FnMut(&[u8])) -> Result<bool> {
+    fn get(&mut self, key: &[u8], on_value: &mut dyn FnMut(&[u8])) -> Result<bool> {
         let value = self.0.get(key)?;
         if let Some(value) = &value {
-            see(value);
+            on_value(value);
         }
         Ok(value.is_some())
     }

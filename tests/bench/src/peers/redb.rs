@@ -14,9 +14,9 @@ const TABLE: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("data");
 struct Redb(Database);
 
 /// Opens the store.
-pub fn open(folder: &Path) -> Result<Box<dyn Peer>> {
+pub fn open(directory: &Path) -> Result<Box<dyn Peer>> {
     let database =
-        Database::builder().set_cache_size(usize::try_from(CACHE_BYTES)?).create(folder.join("data.redb"))?;
+        Database::builder().set_cache_size(usize::try_from(CACHE_BYTES)?).create(directory.join("data.redb"))?;
     let transaction = database.begin_read()?;
     let is_new = transaction.list_tables()?.next().is_none();
     drop(transaction);
@@ -85,10 +85,10 @@ impl Peer for Redb {
 struct RedbReader(ReadOnlyTable<&'static [u8], &'static [u8]>);
 
 impl Reader for RedbReader {
-    fn get(&mut self, key: &[u8], see: &mut dyn FnMut(&[u8])) -> Result<bool> {
+    fn get(&mut self, key: &[u8], on_value: &mut dyn FnMut(&[u8])) -> Result<bool> {
         let value = self.0.get(key)?;
         if let Some(value) = &value {
-            see(value.value());
+            on_value(value.value());
         }
         Ok(value.is_some())
     }

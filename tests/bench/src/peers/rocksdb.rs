@@ -22,7 +22,7 @@ const FILTER_BITS: f64 = 10.0;
 struct Rocksdb(DB);
 
 /// Opens the store.
-pub fn open(folder: &Path) -> Result<Box<dyn Peer>> {
+pub fn open(directory: &Path) -> Result<Box<dyn Peer>> {
     let mut blocks = BlockBasedOptions::default();
     blocks.set_block_cache(&Cache::new_lru_cache(usize::try_from(CACHE_BYTES)?)?);
     blocks.set_bloom_filter(FILTER_BITS, false);
@@ -32,7 +32,7 @@ pub fn open(folder: &Path) -> Result<Box<dyn Peer>> {
     options.set_recycle_log_file_num(RECYCLED_LOGS);
     options.set_enable_pipelined_write(true);
     options.set_block_based_table_factory(&blocks);
-    Ok(Box::new(Rocksdb(DB::open(&options, folder)?)))
+    Ok(Box::new(Rocksdb(DB::open(&options, directory)?)))
 }
 
 fn write_options(sync: bool) -> WriteOptions {
@@ -97,10 +97,10 @@ impl Peer for Rocksdb {
 struct RocksdbReader<'a>(&'a DB);
 
 impl Reader for RocksdbReader<'_> {
-    fn get(&mut self, key: &[u8], see: &mut dyn FnMut(&[u8])) -> Result<bool> {
+    fn get(&mut self, key: &[u8], on_value: &mut dyn FnMut(&[u8])) -> Result<bool> {
         let value = self.0.get_pinned(key)?;
         if let Some(value) = &value {
-            see(value);
+            on_value(value);
         }
         Ok(value.is_some())
     }

@@ -18,9 +18,9 @@ struct Sled {
 }
 
 /// Opens the store.
-pub fn open(folder: &Path) -> Result<Box<dyn Peer>> {
-    let database = sled::Config::new().path(folder).cache_capacity(CACHE_BYTES).open()?;
-    let file = File::options().write(true).open(folder.join("db"))?;
+pub fn open(directory: &Path) -> Result<Box<dyn Peer>> {
+    let database = sled::Config::new().path(directory).cache_capacity(CACHE_BYTES).open()?;
+    let file = File::options().write(true).open(directory.join("db"))?;
     Ok(Box::new(Sled { database, file }))
 }
 
@@ -77,10 +77,10 @@ impl Peer for Sled {
 struct SledReader<'a>(&'a Db);
 
 impl Reader for SledReader<'_> {
-    fn get(&mut self, key: &[u8], see: &mut dyn FnMut(&[u8])) -> Result<bool> {
+    fn get(&mut self, key: &[u8], on_value: &mut dyn FnMut(&[u8])) -> Result<bool> {
         let value = self.0.get(key)?;
         if let Some(value) = &value {
-            see(value);
+            on_value(value);
         }
         Ok(value.is_some())
     }

@@ -26,14 +26,14 @@ pub fn ask(addr: SocketAddr, wire: Wire, request: &[u8]) -> Result<Reply> {
 
 fn exchange(stream: &mut TcpStream, wire: Wire, request: &[u8]) -> Result<Reply> {
     stream.write_all(request)?;
-    let (mut answer, mut piece) = (Vec::new(), [0; 4096]);
+    let (mut response, mut piece) = (Vec::new(), [0; 4096]);
     loop {
-        if let Some((reply, _)) = wire.answer(&answer)? {
+        if let Some((reply, _)) = wire.decode_response(&response)? {
             return Ok(reply);
         }
         match stream.read(&mut piece)? {
             0 => return Err("the server closed the connection".into()),
-            count => answer.extend_from_slice(&piece[..count]),
+            count => response.extend_from_slice(&piece[..count]),
         }
     }
 }
@@ -63,7 +63,7 @@ pub fn load_in_batches(addr: SocketAddr, from: u64, to: u64) -> Result<()> {
         line.extend_from_slice(b"]}\n");
         let reply = exchange(&mut stream, Wire::JsonLines, &line)?;
         if reply != Reply::Done {
-            return Err(format!("a batch was answered {reply:?}").into());
+            return Err(format!("the response to a batch is {reply:?}").into());
         }
     }
     Ok(())
@@ -88,5 +88,5 @@ pub fn series(metrics: &str) -> usize {
 pub fn metric(admin: SocketAddr, series: &str) -> Result<f64> {
     let text = metrics(admin)?;
     let line = text.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
-    Ok(line.ok_or_else(|| format!("there is no metric {series}"))?.trim().parse()?)
+    Ok(line.ok_or_else(|| format!("the metric {series} is missing"))?.trim().parse()?)
 }

@@ -36,7 +36,7 @@ impl Contestant {
 
     pub fn of(name: &str) -> Result<Self> {
         let found = Self::ALL.into_iter().find(|contestant| contestant.as_str() == name);
-        found.ok_or_else(|| format!("there is no server {name}").into())
+        found.ok_or_else(|| format!("unknown server {name}").into())
     }
 
     /// The protocol and the request for a readiness check.

@@ -22,7 +22,7 @@ const LOADED_KEYS: u64 = 1_000_000;
 
 /// State shared by all figures.
 pub struct Bench {
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     pub scale: Scale,
     pub programs: Programs,
     /// Running servers that hold all keys.
@@ -31,12 +31,12 @@ pub struct Bench {
 
 impl Bench {
     /// Creates the working directory. Deletes its previous contents now, and the directory itself on drop.
-    pub fn new(folder: &Path, scale: Scale, programs: Programs) -> Result<Self> {
-        if folder.exists() {
-            fs::remove_dir_all(folder)?;
+    pub fn new(directory: &Path, scale: Scale, programs: Programs) -> Result<Self> {
+        if directory.exists() {
+            fs::remove_dir_all(directory)?;
         }
-        fs::create_dir_all(folder)?;
-        Ok(Self { folder: folder.canonicalize()?, scale, programs, loaded: BTreeMap::new() })
+        fs::create_dir_all(directory)?;
+        Ok(Self { directory: directory.canonicalize()?, scale, programs, loaded: BTreeMap::new() })
     }
 
     /// How many keys a [`loaded`](Self::loaded) server has.
@@ -49,27 +49,27 @@ impl Bench {
         if !self.loaded.contains_key(&contestant) {
             let running = self.fresh(contestant, "loaded", Options::default())?;
             running.load(0, self.keys())?;
-            running.settle()?;
+            running.wait_until_idle()?;
             self.loaded.insert(contestant, running);
         }
-        Ok(self.loaded.get_mut(&contestant).expect("it was put there"))
+        Ok(self.loaded.get_mut(&contestant).expect("the server was inserted above"))
     }
 
     /// Starts a server with an empty directory.
     pub fn fresh(&self, contestant: Contestant, purpose: &str, options: Options) -> Result<Running> {
-        let folder = self.folder.join(format!("{}-{purpose}", contestant.as_str()));
-        if folder.exists() {
-            fs::remove_dir_all(&folder)?;
+        let directory = self.directory.join(format!("{}-{purpose}", contestant.as_str()));
+        if directory.exists() {
+            fs::remove_dir_all(&directory)?;
         }
-        Running::start(&self.programs, contestant, &folder, options)
+        Running::start(&self.programs, contestant, &directory, options)
     }
 
     /// Stops the loaded servers, to free memory and disk space for later figures.
     pub fn forget_loaded(&mut self) -> Result<()> {
         while let Some((_, running)) = self.loaded.pop_first() {
-            let folder = running.folder.clone();
+            let directory = running.directory.clone();
             drop(running);
-            fs::remove_dir_all(folder)?;
+            fs::remove_dir_all(directory)?;
         }
         Ok(())
     }
@@ -78,8 +78,8 @@ impl Bench {
 impl Drop for Bench {
     fn drop(&mut self) {
         self.loaded.clear();
-        if let Err(error) = fs::remove_dir_all(&self.folder) {
-            eprintln!("{} is left: {error}", self.folder.display());
+        if let Err(error) = fs::remove_dir_all(&self.directory) {
+            eprintln!("{} could not be deleted: {error}", self.directory.display());
         }
     }
 }
@@ -121,8 +121,8 @@ pub fn run(figure: &dyn Figure, bench: &mut Bench, peers: &[String]) -> Measured
         let mut turn = contestants.clone();
         turn.rotate_left(round % contestants.len().max(1));
         for name in turn {
-            // Skip a server after its first failure, because its rounds would no longer line up with the other servers'
-            // rounds.
+            // Skip a server after its first failure, because its later rounds would be compared with the wrong rounds
+            // of the other servers.
             if measured.failures.iter().any(|line| line.starts_with(&format!("{name}: "))) {
                 continue;
             }

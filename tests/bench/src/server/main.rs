@@ -73,7 +73,7 @@ fn run(arguments: &Arguments) -> Result<()> {
     }
     let known = |name: &String| figures.iter().any(|figure| figure.name() == *name);
     if let Some(unknown) = arguments.only.iter().find(|name| !known(name)) {
-        return Err(format!("there is no figure {unknown}; --list names them").into());
+        return Err(format!("unknown figure {unknown}; --list prints the valid names").into());
     }
     figures.retain(|figure| arguments.only.is_empty() || arguments.only.contains(&figure.name()));
     let results = arguments.folder.join("server.jsonl");
@@ -85,7 +85,7 @@ fn run(arguments: &Arguments) -> Result<()> {
     if let Some(document) = &arguments.document {
         write_document(document, &others, &strategies)?;
     }
-    if failures.is_empty() { Ok(()) } else { Err(format!("not all was measured:\n{}", failures.join("\n")).into()) }
+    if failures.is_empty() { Ok(()) } else { Err(format!("some measurements failed:\n{}", failures.join("\n")).into()) }
 }
 
 fn write_document(document: &Path, others: &[RowResult], strategies: &[RowResult]) -> Result<()> {

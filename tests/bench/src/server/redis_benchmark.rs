@@ -19,7 +19,7 @@ pub struct Shape {
 
 /// The result of a run.
 #[derive(Debug, Clone, Copy)]
-pub struct Answer {
+pub struct Summary {
     pub requests: u64,
     pub per_second: f64,
     pub p50_us: f64,
@@ -27,7 +27,7 @@ pub struct Answer {
 }
 
 /// Sends a number of requests for random keys among the first `keys`.
-pub fn run(program: &Path, addr: SocketAddr, shape: Shape, keys: u64, requests: u64) -> Result<Answer> {
+pub fn run(program: &Path, addr: SocketAddr, shape: Shape, keys: u64, requests: u64) -> Result<Summary> {
     let Shape { test, clients, pipeline } = shape;
     let numbers = [("-c", clients), ("-P", pipeline), ("-n", requests), ("-r", keys), ("-d", VALUE_BYTES as u64)];
     let mut command = Command::new(program);
@@ -43,7 +43,7 @@ pub fn run(program: &Path, addr: SocketAddr, shape: Shape, keys: u64, requests: 
         line.map(|line| line.split(',').skip(1).filter_map(|field| field.trim_matches('"').parse().ok()).collect());
     match numbers.as_deref() {
         Some(&[per_second, _, _, p50_ms, _, p99_ms, ..]) if output.status.success() => {
-            Ok(Answer { requests, per_second, p50_us: p50_ms * 1e3, p99_us: p99_ms * 1e3 })
+            Ok(Summary { requests, per_second, p50_us: p50_ms * 1e3, p99_us: p99_ms * 1e3 })
         }
         _ => {
             let errors = String::from_utf8_lossy(&output.stderr);
@@ -54,15 +54,15 @@ pub fn run(program: &Path, addr: SocketAddr, shape: Shape, keys: u64, requests: 
 
 /// Estimates the request rate with a short run, which also warms up the server.
 pub fn rate(program: &Path, addr: SocketAddr, shape: Shape, keys: u64) -> Result<f64> {
-    Ok(run(program, addr, shape, keys, few(shape))?.per_second)
+    Ok(run(program, addr, shape, keys, short_run_requests(shape))?.per_second)
 }
 
 /// Runs for about the given number of seconds, based on the estimated rate.
-pub fn run_for(program: &Path, addr: SocketAddr, shape: Shape, keys: u64, seconds: f64, rate: f64) -> Result<Answer> {
-    run(program, addr, shape, keys, ((rate * seconds) as u64).max(few(shape)))
+pub fn run_for(program: &Path, addr: SocketAddr, shape: Shape, keys: u64, seconds: f64, rate: f64) -> Result<Summary> {
+    run(program, addr, shape, keys, ((rate * seconds) as u64).max(short_run_requests(shape)))
 }
 
 /// The number of requests in a short run: a few for each client.
-fn few(shape: Shape) -> u64 {
+fn short_run_requests(shape: Shape) -> u64 {
     (shape.clients * shape.pipeline * 100).max(1_000)
 }

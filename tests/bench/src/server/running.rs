@@ -42,7 +42,7 @@ pub struct Running {
     pub contestant: Contestant,
     pub addr: SocketAddr,
     pub admin: SocketAddr,
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     pub options: Options,
     pub group: Option<ControlGroup>,
     child: Child,
@@ -50,12 +50,12 @@ pub struct Running {
 
 impl Running {
     /// Starts a server in a directory that may hold data, and waits until it responds.
-    pub fn start(programs: &Programs, contestant: Contestant, folder: &Path, options: Options) -> Result<Self> {
-        fs::create_dir_all(folder)?;
+    pub fn start(programs: &Programs, contestant: Contestant, directory: &Path, options: Options) -> Result<Self> {
+        fs::create_dir_all(directory)?;
         let (addr, admin) = (free_address()?, free_address()?);
         let group = options.in_a_group.then(|| ControlGroup::new("kvs-bench", None)).transpose()?;
-        let child = launch(programs, contestant, folder, &options, [addr, admin], group.as_ref())?;
-        let mut running = Self { contestant, addr, admin, folder: folder.to_owned(), options, group, child };
+        let child = launch(programs, contestant, directory, &options, [addr, admin], group.as_ref())?;
+        let mut running = Self { contestant, addr, admin, directory: directory.to_owned(), options, group, child };
         running.wait_until(|running| {
             let (wire, ping) = contestant.ping();
             matches!(ask::ask(running.addr, wire, ping), Ok(Reply::Done | Reply::Value))
@@ -87,7 +87,7 @@ impl Running {
     }
 
     /// Waits until the process is nearly idle, or until a timeout.
-    pub fn settle(&self) -> Result<()> {
+    pub fn wait_until_idle(&self) -> Result<()> {
         const QUIET: Duration = Duration::from_millis(500);
         const LONGEST: Duration = Duration::from_secs(30);
         let began = Instant::now();
@@ -111,7 +111,7 @@ impl Running {
         self.child.wait()?;
         let began = Instant::now();
         let addresses = [self.addr, self.admin];
-        self.child = launch(programs, self.contestant, &self.folder, &self.options, addresses, self.group.as_ref())?;
+        self.child = launch(programs, self.contestant, &self.directory, &self.options, addresses, self.group.as_ref())?;
         let wire = self.wire();
         self.wait_until(|running| matches!(ask::get(running.addr, wire, 0), Ok(Reply::Value)))?;
         Ok(began.elapsed())
@@ -123,19 +123,19 @@ impl Running {
         let began = Instant::now();
         while self.child.try_wait()?.is_none() {
             if began.elapsed() > TIMEOUT {
-                return Err(format!("{} does not end", self.contestant.as_str()).into());
+                return Err(format!("{} did not exit in time", self.contestant.as_str()).into());
             }
             std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 
-    fn wait_until(&mut self, is_there: impl Fn(&Self) -> bool) -> Result<()> {
+    fn wait_until(&mut self, is_ready: impl Fn(&Self) -> bool) -> Result<()> {
         let began = Instant::now();
-        while !is_there(self) {
+        while !is_ready(self) {
             if self.child.try_wait()?.is_some() || began.elapsed() > TIMEOUT {
-                let log = fs::read_to_string(self.folder.join("log")).unwrap_or_default();
-                return Err(format!("{} does not answer; its log: {log}", self.contestant.as_str()).into());
+                let log = fs::read_to_string(self.directory.join("log")).unwrap_or_default();
+                return Err(format!("{} does not respond; its log: {log}", self.contestant.as_str()).into());
             }
             std::thread::sleep(POLL_INTERVAL);
         }
@@ -154,7 +154,7 @@ impl Drop for Running {
 fn launch(
     programs: &Programs,
     contestant: Contestant,
-    folder: &Path,
+    directory: &Path,
     options: &Options,
     [addr, admin]: [SocketAddr; 2],
     group: Option<&ControlGroup>,
@@ -176,7 +176,7 @@ fn launch(
     match contestant {
         Contestant::Ours => {
             command.args(["--addr", &addr.to_string(), "--admin-addr", &admin.to_string(), "--log-level", "warn"]);
-            command.arg("--data-dir").arg(folder.join("data")).args(&options.flags);
+            command.arg("--data-dir").arg(directory.join("data")).args(&options.flags);
         }
         Contestant::Redis | Contestant::RedisEverysec | Contestant::Valkey => {
             let sync = if contestant == Contestant::RedisEverysec { "everysec" } else { "always" };
@@ -192,13 +192,13 @@ fn launch(
             ]);
             command.args(["--appendonly", "yes", "--appendfsync", sync, "--no-appendfsync-on-rewrite", "no"]);
             // Disable automatic rewrites, which would disturb a measurement.
-            command.args(["--auto-aof-rewrite-percentage", "0", "--loglevel", "warning", "--dir"]).arg(folder);
+            command.args(["--auto-aof-rewrite-percentage", "0", "--loglevel", "warning", "--dir"]).arg(directory);
         }
     }
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("KVS_")) {
         command.env_remove(name);
     }
-    let log = File::options().create(true).append(true).open(folder.join("log"))?;
+    let log = File::options().create(true).append(true).open(directory.join("log"))?;
     Ok(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?)
 }
 

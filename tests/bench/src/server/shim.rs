@@ -16,8 +16,8 @@ const SOURCE: &str = include_str!("shim.c");
 pub const DELAY_US: f64 = 5_000.0;
 
 /// Compiles the library into a directory.
-pub fn build(folder: &Path) -> Result<PathBuf> {
-    let (source, library) = (folder.join("shim.c"), folder.join("slow-fdatasync.so"));
+pub fn build(directory: &Path) -> Result<PathBuf> {
+    let (source, library) = (directory.join("shim.c"), directory.join("slow-fdatasync.so"));
     fs::write(&source, SOURCE)?;
     let output = Command::new("cc").args(["-O2", "-shared", "-fPIC", "-o"]).arg(&library).arg(&source).output()?;
     if !output.status.success() {
@@ -32,7 +32,7 @@ pub fn check(server: &Running) -> Result<()> {
     let outcome = Load::new(server.addr, server.wire(), time, vec![Group::sets(1, 1, 1_000)]).run()?.remove(0);
     let median_us = outcome.latency_us(0.5);
     if median_us < DELAY_US {
-        return Err(format!("a durable set takes {median_us:.0} us in spite of the shim: it is not in effect").into());
+        return Err(format!("a durable set takes {median_us:.0} us despite the shim, so the shim is not loaded").into());
     }
     Ok(())
 }

@@ -40,11 +40,11 @@ pub fn table(rows: &[RowResult]) -> String {
     }
     for engine in ENGINES {
         let shares = mean_shares(rows, engine);
-        let told = shares.iter().map(|(strategy, share)| format!("{strategy} {:.0} %", share * 100.0));
-        let told = told.collect::<Vec<_>>().join(", ");
+        let summary = shares.iter().map(|(strategy, share)| format!("{strategy} {:.0} %", share * 100.0));
+        let summary = summary.collect::<Vec<_>>().join(", ");
         let best = shares.iter().max_by(|left, right| left.1.total_cmp(right.1)).map_or("none", |(name, _)| *name);
         let _ =
-            writeln!(text, "\nOf the best of each row with {engine}, geometric mean: {told}. The best is `{best}`.");
+            writeln!(text, "\nOf the best of each row with {engine}, geometric mean: {summary}. The best is `{best}`.");
     }
     text
 }

@@ -31,11 +31,11 @@ impl Figure for Counter {
         let server = bench.loaded(Contestant::of(contestant)?)?;
         let rate = rate(&program, server.addr, SHAPE, 1)?;
         let mut cost = Metrics::new();
-        let answer = with_cost(server, "", &mut cost, || {
-            let answer = run_for(&program, server.addr, SHAPE, 1, seconds, rate)?;
-            Ok((answer, answer.requests))
+        let summary = with_cost(server, "", &mut cost, || {
+            let summary = run_for(&program, server.addr, SHAPE, 1, seconds, rate)?;
+            Ok((summary, summary.requests))
         })?;
-        cost.extend(metrics([("rate", answer.per_second)]));
+        cost.extend(metrics([("rate", summary.per_second)]));
         Ok(cost)
     }
 

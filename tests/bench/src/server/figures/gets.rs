@@ -41,11 +41,11 @@ impl Figure for Gets {
         let shape = Shape { test: "get", clients: CLIENTS, pipeline: self.pipeline };
         let rate = rate(&program, server.addr, shape, keys)?;
         let mut cost = Metrics::new();
-        let answer = with_cost(server, "", &mut cost, || {
-            let answer = run_for(&program, server.addr, shape, keys, seconds, rate)?;
-            Ok((answer, answer.requests))
+        let summary = with_cost(server, "", &mut cost, || {
+            let summary = run_for(&program, server.addr, shape, keys, seconds, rate)?;
+            Ok((summary, summary.requests))
         })?;
-        cost.extend(metrics([("rate", answer.per_second), ("p50_us", answer.p50_us), ("p99_us", answer.p99_us)]));
+        cost.extend(metrics([("rate", summary.per_second), ("p50_us", summary.p50_us), ("p99_us", summary.p99_us)]));
         Ok(cost)
     }
 

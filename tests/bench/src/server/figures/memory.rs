@@ -33,14 +33,14 @@ impl Figure for Memory {
             let wanted = bench.scale.count(keys);
             with_cost(&server, prefix, &mut all, || Ok(((), server.load(stored, wanted).map(|()| wanted - stored)?)))?;
             stored = wanted;
-            server.settle()?;
+            server.wait_until_idle()?;
             let watched = server.watched();
             all.insert(format!("{prefix}anonymous_mib"), mebibytes(watched.anonymous_bytes()?));
             all.insert(format!("{prefix}resident_mib"), mebibytes(watched.resident_bytes()?));
         }
-        let folder = server.folder.clone();
+        let directory = server.directory.clone();
         drop(server);
-        std::fs::remove_dir_all(folder)?;
+        std::fs::remove_dir_all(directory)?;
         Ok(all)
     }
 

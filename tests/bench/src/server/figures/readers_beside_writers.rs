@@ -53,10 +53,10 @@ impl ReadersBesideWriters {
     }
 
     fn start_slow(bench: &Bench, contestant: Contestant) -> Result<Running> {
-        let options = Options { preload: Some(shim::build(&bench.folder)?), ..Options::default() };
+        let options = Options { preload: Some(shim::build(&bench.directory)?), ..Options::default() };
         let server = bench.fresh(contestant, "slow", options)?;
         server.load(0, bench.keys())?;
-        server.settle()?;
+        server.wait_until_idle()?;
         shim::check(&server)?;
         Ok(server)
     }

@@ -43,7 +43,7 @@ impl Figure for Restart {
         })?;
         let processor = server.watched().processor_time()?;
         let resident = mebibytes(server.watched().resident_bytes()?);
-        server.settle()?;
+        server.wait_until_idle()?;
         // The whole restart counts as one operation.
         Ok(metrics([
             ("restart_ms", took.as_secs_f64() * 1e3),

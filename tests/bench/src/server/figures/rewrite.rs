@@ -31,7 +31,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const LEAST_GROWTH_MIB: f64 = 1.0;
 /// A threshold that is never reached.
 const NEVER: u64 = 1 << 40;
-const DEAD_BYTES: &str = "kvs_engine_log_bytes{kind=\"dead\"}";
+const RECLAIMABLE_BYTES: &str = "kvs_engine_log_bytes{kind=\"dead\"}";
 const RUNS: &str = "kvs_compaction_runs_total{result=\"ok\"}";
 const IN_PROGRESS: &str = "kvs_compaction_in_progress";
 
@@ -55,17 +55,17 @@ impl Rewrite {
             bench.fresh(contestant, "rewrite", Self::options((contestant == Contestant::Ours).then_some(NEVER)))?;
         server.load(0, keys)?;
         server.load(0, keys)?;
-        server.settle()?;
+        server.wait_until_idle()?;
         if contestant != Contestant::Ours {
             return Ok(server);
         }
-        let dead_bytes = ask::metric(server.admin, DEAD_BYTES)?;
-        let each = dead_bytes / keys as f64;
-        let threshold = dead_bytes + each * PER_SECOND * BEGINS_AFTER.as_secs_f64();
-        let folder = server.folder.clone();
+        let reclaimable_bytes = ask::metric(server.admin, RECLAIMABLE_BYTES)?;
+        let each = reclaimable_bytes / keys as f64;
+        let threshold = reclaimable_bytes + each * PER_SECOND * BEGINS_AFTER.as_secs_f64();
+        let directory = server.directory.clone();
         server.stop()?;
-        let server = Running::start(&bench.programs, contestant, &folder, Self::options(Some(threshold as u64)))?;
-        server.settle()?;
+        let server = Running::start(&bench.programs, contestant, &directory, Self::options(Some(threshold as u64)))?;
+        server.wait_until_idle()?;
         Ok(server)
     }
 
@@ -116,7 +116,7 @@ impl Figure for Rewrite {
         let mut all = Metrics::new();
         let (outcomes, seen) = with_cost(&server, "", &mut all, || {
             std::thread::scope(|scope| {
-                let (group, is_over) = (server.group.as_ref().ok_or("the server has a group")?, &is_over);
+                let (group, is_over) = (server.group.as_ref().ok_or("the server has no cgroup")?, &is_over);
                 let addresses = (contestant, server.addr, server.admin);
                 let watcher = scope.spawn(move || Self::watch(addresses, group, is_over));
                 let outcomes = drive(&load);
@@ -137,9 +137,9 @@ impl Figure for Rewrite {
             ("growth_mib", mebibytes(seen.growth_bytes).max(LEAST_GROWTH_MIB)),
             ("began_seconds", seen.began.as_secs_f64()),
         ]));
-        let folder = server.folder.clone();
+        let directory = server.directory.clone();
         drop(server);
-        std::fs::remove_dir_all(folder)?;
+        std::fs::remove_dir_all(directory)?;
         Ok(all)
     }
 

@@ -67,7 +67,7 @@ impl Figure for Scrapes {
             }
         }
         if took_ms.is_empty() {
-            return Err("no scrape was answered".into());
+            return Err("no scrape succeeded".into());
         }
         took_ms.sort_by(f64::total_cmp);
         let p99_ms = took_ms[(took_ms.len() * 99 / 100).min(took_ms.len() - 1)];

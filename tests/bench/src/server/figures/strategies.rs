@@ -56,7 +56,7 @@ impl Figure for Strategies {
     }
 
     fn round(&self, bench: &mut Bench, contestant: &str, _round: usize) -> Result<Metrics> {
-        let (_, strategy) = STRATEGIES.iter().find(|(name, _)| *name == contestant).ok_or("a strategy has a name")?;
+        let (_, strategy) = STRATEGIES.iter().find(|(name, _)| *name == contestant).ok_or("unknown strategy")?;
         let (keys, seconds) = (bench.scale.count(KEYS), bench.scale.seconds(SECONDS));
         let mut servers = self.servers.lock().map_err(|_| "an earlier round panicked")?;
         let mut all = Metrics::new();
@@ -70,7 +70,7 @@ impl Figure for Strategies {
                 servers.insert(place.clone(), server);
             }
             let server = &servers[&place];
-            server.settle()?;
+            server.wait_until_idle()?;
             for (work, set_percent) in WORKS {
                 for connections in CONNECTIONS {
                     let group = Group { set_percent, ..Group::gets(connections, 1, keys) };

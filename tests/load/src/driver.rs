@@ -1,4 +1,4 @@
-//! `Player`: runs the connections of one group.
+//! `Driver`: runs the connections of one group.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -8,7 +8,7 @@ use rustix::event::epoll::{self, EventData, EventFlags};
 use crate::keys::{Numbers, Values, key};
 use crate::load::{Group, Load, Pace};
 use crate::outcome::Outcome;
-use crate::socket::{Asked, Socket};
+use crate::socket::{PendingRequest, Socket};
 use crate::wire::{Reply, Wire};
 
 /// Maximum number of due requests that an open loop sends before it checks the sockets again.
@@ -18,7 +18,7 @@ const DUE_AT_ONCE: usize = 256;
 const DUE_TOGETHER: usize = 32;
 
 /// The connections of one group.
-pub(crate) struct Player<'a> {
+pub(crate) struct Driver<'a> {
     group: Group,
     wire: Wire,
     epoll: &'a OwnedFd,
@@ -43,12 +43,12 @@ pub(crate) struct Player<'a> {
     outcome: Outcome,
 }
 
-impl<'a> Player<'a> {
+impl<'a> Driver<'a> {
     pub(crate) fn connect(load: &Load, group: &Group, epoll: &'a OwnedFd, first: usize) -> io::Result<Self> {
         let mut sockets = Vec::with_capacity(group.connections);
-        for place in 0..group.connections {
+        for slot in 0..group.connections {
             let socket = Socket::connect(load.addr)?;
-            let number = EventData::new_u64((first + place) as u64);
+            let number = EventData::new_u64((first + slot) as u64);
             epoll::add(epoll, &socket.stream, number, EventFlags::IN)?;
             sockets.push(socket);
         }
@@ -98,8 +98,8 @@ impl<'a> Player<'a> {
 
     /// Whether all requests have been sent and all responses received.
     pub(crate) fn is_done(&self) -> bool {
-        let has_asked_all = self.is_over || self.has_set_all();
-        has_asked_all && self.sockets.iter().all(|socket| socket.asked.is_empty() || socket.is_closed)
+        let has_sent_all = self.is_over || self.has_set_all();
+        has_sent_all && self.sockets.iter().all(|socket| socket.pending.is_empty() || socket.is_closed)
     }
 
     fn has_set_all(&self) -> bool {
@@ -107,12 +107,12 @@ impl<'a> Player<'a> {
     }
 
     /// Sends the requests that are due.
-    pub(crate) fn ask(&mut self, now_ns: u64, is_over: bool) -> io::Result<()> {
+    pub(crate) fn send_due(&mut self, now_ns: u64, is_over: bool) -> io::Result<()> {
         self.is_over = is_over;
         if !is_over {
             match self.group.pace {
                 Pace::Closed if self.begun => {}
-                Pace::Closed => (0..self.sockets.len()).for_each(|place| self.fill(place, now_ns)),
+                Pace::Closed => (0..self.sockets.len()).for_each(|slot| self.fill(slot, now_ns)),
                 Pace::PerSecond(_) => self.queue_due_requests(now_ns),
             }
             self.begun = true;
@@ -123,37 +123,37 @@ impl<'a> Player<'a> {
     /// Distributes the requests of an open loop to the connections in turn. Skips connections with the maximum of
     /// pending requests.
     fn queue_due_requests(&mut self, now_ns: u64) {
-        let places = self.sockets.len();
+        let slots = self.sockets.len();
         self.is_full = false;
-        for asked in 0..DUE_AT_ONCE {
+        for count in 0..DUE_AT_ONCE {
             let Some(due_ns) = self.next_due_ns().filter(|due_ns| *due_ns <= now_ns) else { return };
-            let may_ask = |socket: &Socket| socket.asked.len() < self.group.depth && !socket.is_closed;
-            let first = if asked % DUE_TOGETHER == 0 { self.turn + 1 } else { self.turn };
-            let free = (0..places).map(|step| (first + step) % places).find(|place| may_ask(&self.sockets[*place]));
+            let has_room = |socket: &Socket| socket.pending.len() < self.group.depth && !socket.is_closed;
+            let first = if count % DUE_TOGETHER == 0 { self.turn + 1 } else { self.turn };
+            let free = (0..slots).map(|step| (first + step) % slots).find(|slot| has_room(&self.sockets[*slot]));
             // The request stays due until a response frees a connection.
-            let Some(place) = free else {
+            let Some(slot) = free else {
                 self.is_full = true;
                 return;
             };
-            self.turn = place;
+            self.turn = slot;
             self.outcome.asked_late.record(now_ns - due_ns);
             self.due_ns += self.interval_ns;
-            self.push(place, due_ns);
+            self.push(slot, due_ns);
         }
     }
 
     /// Adds the next requests of a closed loop.
-    fn fill(&mut self, place: usize, now_ns: u64) {
+    fn fill(&mut self, slot: usize, now_ns: u64) {
         for _ in 0..self.group.depth {
             if self.has_set_all() {
                 return;
             }
-            self.push(place, now_ns);
+            self.push(slot, now_ns);
         }
     }
 
-    fn push(&mut self, place: usize, due_ns: u64) {
-        let socket = &mut self.sockets[place];
+    fn push(&mut self, slot: usize, due_ns: u64) {
+        let socket = &mut self.sockets[slot];
         let is_get = self.group.once_from.is_none() && self.numbers.below(100) >= self.group.set_percent;
         let index = if self.group.once_from.is_some() { self.next_key } else { self.numbers.below(self.group.keys) };
         self.next_key += 1;
@@ -163,27 +163,27 @@ impl<'a> Player<'a> {
             self.wire.set(&key(index), self.values.value(self.numbers.number()), &mut socket.output);
         }
         // The requests of a closed loop are added together and sent in one call.
-        if socket.asked.back().is_none_or(|last| last.due_ns != due_ns) {
-            self.unsent.push(place);
+        if socket.pending.back().is_none_or(|last| last.due_ns != due_ns) {
+            self.unsent.push(slot);
         }
-        socket.asked.push_back(Asked { due_ns, is_get });
+        socket.pending.push_back(PendingRequest { due_ns, is_get });
     }
 
     /// Sends the requests that were added since the last call.
     fn send(&mut self) -> io::Result<()> {
-        while let Some(place) = self.unsent.pop() {
-            self.send_to(place)?;
+        while let Some(slot) = self.unsent.pop() {
+            self.send_to(slot)?;
         }
         Ok(())
     }
 
-    fn send_to(&mut self, place: usize) -> io::Result<()> {
-        let socket = &mut self.sockets[place];
+    fn send_to(&mut self, slot: usize) -> io::Result<()> {
+        let socket = &mut self.sockets[slot];
         let waits = !socket.send();
         if waits != socket.waits_to_send && !socket.is_closed {
             socket.waits_to_send = waits;
             let flags = if waits { EventFlags::IN | EventFlags::OUT } else { EventFlags::IN };
-            let number = EventData::new_u64((self.first + place) as u64);
+            let number = EventData::new_u64((self.first + slot) as u64);
             epoll::modify(self.epoll, &socket.stream, number, flags)?;
         }
         Ok(())
@@ -198,31 +198,31 @@ impl<'a> Player<'a> {
         time_ns: u64,
         buffer: &mut [u8],
     ) -> io::Result<()> {
-        let place = number - self.first;
+        let slot = number - self.first;
         if flags.intersects(EventFlags::IN | EventFlags::ERR | EventFlags::HUP) {
-            let (outcome, socket) = (&mut self.outcome, &mut self.sockets[place]);
-            socket.receive(self.wire, buffer, |asked, reply, answer| {
-                note(outcome, asked, reply, answer, [now_ns, time_ns]);
+            let (outcome, socket) = (&mut self.outcome, &mut self.sockets[slot]);
+            socket.receive(self.wire, buffer, |request, reply, response| {
+                record_response(outcome, request, reply, response, [now_ns, time_ns]);
             })?;
             if socket.is_closed {
                 self.outcome.closed += 1;
-                self.outcome.unanswered += socket.asked.len() as u64;
-                socket.asked.clear();
+                self.outcome.unanswered += socket.pending.len() as u64;
+                socket.pending.clear();
                 return Ok(epoll::delete(self.epoll, &socket.stream)?);
             }
-            if self.group.pace == Pace::Closed && socket.asked.is_empty() && now_ns < time_ns {
-                self.fill(place, now_ns);
+            if self.group.pace == Pace::Closed && socket.pending.is_empty() && now_ns < time_ns {
+                self.fill(slot, now_ns);
             }
         }
         if flags.contains(EventFlags::OUT) {
-            self.send_to(place)?;
+            self.send_to(slot)?;
         }
         self.send()
     }
 
     /// The outcome, including requests without a response.
     pub(crate) fn end(mut self, now_ns: u64, seconds: f64) -> Outcome {
-        let left: usize = self.sockets.iter().map(|socket| socket.asked.len()).sum();
+        let left: usize = self.sockets.iter().map(|socket| socket.pending.len()).sum();
         self.outcome.unanswered += left as u64;
         if self.interval_ns > 0.0 {
             #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a count of requests")]
@@ -234,9 +234,15 @@ impl<'a> Player<'a> {
     }
 }
 
-fn note(outcome: &mut Outcome, asked: Asked, reply: Reply, answer: &[u8], [now_ns, time_ns]: [u64; 2]) {
+fn record_response(
+    outcome: &mut Outcome,
+    request: PendingRequest,
+    reply: Reply,
+    response: &[u8],
+    [now_ns, time_ns]: [u64; 2],
+) {
     if matches!(reply, Reply::Busy | Reply::Error) {
-        outcome.refusal.get_or_insert_with(|| String::from_utf8_lossy(answer).trim_end().to_owned());
+        outcome.first_error.get_or_insert_with(|| String::from_utf8_lossy(response).trim_end().to_owned());
     }
     match reply {
         Reply::Busy => outcome.busy += 1,
@@ -244,8 +250,8 @@ fn note(outcome: &mut Outcome, asked: Asked, reply: Reply, answer: &[u8], [now_n
         Reply::Done | Reply::Value => {
             outcome.done += u64::from(now_ns <= time_ns);
             outcome.late += u64::from(now_ns > time_ns);
-            outcome.missing += u64::from(asked.is_get && reply == Reply::Done);
-            outcome.note_latency(asked.due_ns, now_ns.saturating_sub(asked.due_ns));
+            outcome.missing += u64::from(request.is_get && reply == Reply::Done);
+            outcome.record_latency(request.due_ns, now_ns.saturating_sub(request.due_ns));
         }
     }
 }
@@ -264,13 +270,13 @@ mod tests {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC).unwrap();
         // One request is due each microsecond.
         let group = Group::gets(2, 3, 10).at(Pace::PerSecond(1e6));
-        let mut player = Player::connect(&load, &group, &epoll, 0).unwrap();
-        player.ask(2_500, false).unwrap();
-        assert_eq!(player.next_due_ns(), Some(3_000));
-        player.ask(1_000_000, false).unwrap();
-        assert_eq!(player.next_due_ns(), None, "every connection has its maximum of pending requests");
-        player.sockets[0].asked.clear();
-        player.ask(1_000_000, false).unwrap();
-        assert_eq!((player.sockets[0].asked.len(), player.next_due_ns()), (3, None), "a due request is sent later");
+        let mut driver = Driver::connect(&load, &group, &epoll, 0).unwrap();
+        driver.send_due(2_500, false).unwrap();
+        assert_eq!(driver.next_due_ns(), Some(3_000));
+        driver.send_due(1_000_000, false).unwrap();
+        assert_eq!(driver.next_due_ns(), None, "every connection has its maximum of pending requests");
+        driver.sockets[0].pending.clear();
+        driver.send_due(1_000_000, false).unwrap();
+        assert_eq!((driver.sockets[0].pending.len(), driver.next_due_ns()), (3, None), "a due request is sent later");
     }
 }
