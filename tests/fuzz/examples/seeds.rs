@@ -7,27 +7,27 @@ use std::{fs, io};
 
 use kvs_engine::storage::{MemoryStorage, Storage};
 use kvs_engine::{KvStore, KvsEngine, Mutation, Options};
-use kvs_fuzz::folder::{PREFIX_BYTES, two_segments};
+use kvs_fuzz::directory::{PREFIX_BYTES, two_segments};
 
 fn main() -> io::Result<()> {
     let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds");
     let write = |target: &str, name: &str, head: &[u8], bytes: &[u8]| {
-        let folder = seeds.join(target);
-        fs::create_dir_all(&folder)?;
-        fs::write(folder.join(name), [head, bytes].concat())
+        let directory = seeds.join(target);
+        fs::create_dir_all(&directory)?;
+        fs::write(directory.join(name), [head, bytes].concat())
     };
-    let living = MemoryStorage::new();
-    let store = open(&living);
+    let running = MemoryStorage::new();
+    let store = open(&running);
     fill(&store);
-    for (name, folder) in
-        [("killed", living.after_kill()), ("closed", closed(&store, &living)), ("compacted", compacted(&living))]
+    for (name, directory) in
+        [("killed", running.after_kill()), ("closed", closed(&store, &running)), ("compacted", compacted(&running))]
     {
-        let manifest = read(&folder, "MANIFEST");
+        let manifest = read(&directory, "MANIFEST");
         write("manifest", name, &[1], &manifest[PREFIX_BYTES..manifest.len() - 1])?;
         write("manifest", &format!("{name}-file"), &[0], &manifest)?;
         let mut text = Vec::new();
-        for file in folder.list()?.iter().filter(|file| file.ends_with(".log")) {
-            let bytes = read(&folder, file);
+        for file in directory.list()?.iter().filter(|file| file.ends_with(".log")) {
+            let bytes = read(&directory, file);
             let lines =
                 bytes.split(|byte| *byte == b'\n').skip(1).filter(|line| line.first().is_some_and(|byte| *byte != 0));
             text.extend(lines.flat_map(|line| [line, b"\n"].concat()));
@@ -94,10 +94,10 @@ fn checkpoint_parts() -> Vec<u8> {
     for key in [3_u8, 4] {
         let offset = ends[usize::from(key)] as u64;
         // The layout of `location.rs`: slot 0, the offset, no batch, and a charge of ten bytes.
-        let place = offset << 14 | 10;
+        let location = offset << 14 | 10;
         parts.push(key);
         parts.extend([0; 4]);
-        parts.extend(place.to_le_bytes());
+        parts.extend(location.to_le_bytes());
     }
     parts
 }

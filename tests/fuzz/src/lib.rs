@@ -3,5 +3,5 @@
 //! Invariants, for any directory contents: opening the store succeeds or returns an error, within bounded time and
 //! memory. If the store opens, it keeps its guarantees.
 
-pub mod folder;
+pub mod directory;
 pub mod store;

@@ -12,7 +12,7 @@
 #![no_main]
 
 use kvs_engine::fuzzing;
-use kvs_fuzz::folder::{LOG, put, two_segments};
+use kvs_fuzz::directory::{LOG, put, two_segments};
 use kvs_fuzz::store;
 use libfuzzer_sys::fuzz_target;
 
@@ -26,8 +26,8 @@ const ENTRY_BYTES: usize = 13;
 const MAX_DELTAS: usize = 4;
 
 fuzz_target!(|input: &[u8]| {
-    let Some((&made, rest)) = input.split_first() else { return };
-    let file = match made {
+    let Some((&format, rest)) = input.split_first() else { return };
+    let file = match format {
         0 => rest.to_vec(),
         3 => checkpoint_of(rest, 3),
         _ => checkpoint_of(rest, 4),
@@ -61,13 +61,13 @@ fn part_of(entries: &[u8], segments: &[u8], sequence: u64) -> Vec<u8> {
     let mut count = 0;
     for entry in entries.chunks_exact(ENTRY_BYTES) {
         let (&[shard], rest) = entry.split_first_chunk().expect("thirteen bytes");
-        let (hash, place) = rest.split_first_chunk().expect("twelve bytes");
-        let place = u64::from_le_bytes(place.try_into().expect("eight bytes"));
+        let (hash, location) = rest.split_first_chunk().expect("twelve bytes");
+        let location = u64::from_le_bytes(location.try_into().expect("eight bytes"));
         let (shard, hash) = match shard {
             0..=15 => fuzzing::hash(HASH_KEY, shard.to_string().as_bytes()),
             shard => (usize::from(shard), u32::from_le_bytes(*hash)),
         };
-        shards[shard].push((hash, place));
+        shards[shard].push((hash, location));
         count += 1;
     }
     let mut part = Vec::new();
@@ -75,9 +75,9 @@ fn part_of(entries: &[u8], segments: &[u8], sequence: u64) -> Vec<u8> {
         entries.sort_unstable();
         part.extend(fuzzing::block(&entries));
     }
-    let mut foot = format!(r#"{{"covered":{{"entries":{count},"segments":"#).into_bytes();
-    foot.extend(segments);
-    foot.extend(b"}}");
-    part.extend(fuzzing::line(sequence, sequence, &foot));
+    let mut footer = format!(r#"{{"covered":{{"entries":{count},"segments":"#).into_bytes();
+    footer.extend(segments);
+    footer.extend(b"}}");
+    part.extend(fuzzing::line(sequence, sequence, &footer));
     part
 }

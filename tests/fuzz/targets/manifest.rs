@@ -5,7 +5,7 @@
 
 use kvs_engine::fuzzing;
 use kvs_engine::storage::MemoryStorage;
-use kvs_fuzz::folder::{header, put, segment_name};
+use kvs_fuzz::directory::{header, put, segment_name};
 use kvs_fuzz::store;
 use libfuzzer_sys::fuzz_target;
 

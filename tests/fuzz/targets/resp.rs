@@ -31,7 +31,7 @@ fn read(bytes: &[u8], piece_bytes: usize) -> (Vec<What>, Option<ProtocolError>) 
 }
 
 /// Encodes each `Answer` variant as the response to one request.
-fn encode_answers(reply: &Reply, replies: &mut Replies, out: &mut Vec<u8>) {
+fn encode_responses(reply: &Reply, replies: &mut Replies, out: &mut Vec<u8>) {
     let answers = [Answer::Null, Answer::Bytes(b"v".to_vec()), Answer::Bool(true), Answer::Number(7)];
     for answer in answers {
         replies.encode(reply.clone(), Ok(answer), out);
@@ -41,13 +41,13 @@ fn encode_answers(reply: &Reply, replies: &mut Replies, out: &mut Vec<u8>) {
 fuzz_target!(|input: &[u8]| {
     let Some((&piece, bytes)) = input.split_first() else { return };
     let (found, error) = read(bytes, bytes.len());
-    let (again, same) = read(bytes, usize::from(piece));
-    assert_eq!((&found, error), (&again, same));
+    let (split_found, split_error) = read(bytes, usize::from(piece));
+    assert_eq!((&found, error), (&split_found, split_error));
     let (mut replies, mut out) = (Replies::default(), Vec::new());
     for what in &found {
         match what {
             What::Nothing => {}
-            What::Ask(_, reply) | What::Last(_, reply) => encode_answers(reply, &mut replies, &mut out),
+            What::Ask(_, reply) | What::Last(_, reply) => encode_responses(reply, &mut replies, &mut out),
             What::Refuse(WireError { code, message }) | What::Unsupported(_, WireError { code, message }) => {
                 assert!(message.len() < 1024, "{message}");
                 replies.encode(Reply::Value, Err(WireError::new(*code, message.clone())), &mut out);

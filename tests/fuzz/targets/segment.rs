@@ -13,7 +13,7 @@ use std::cell::Cell;
 
 use kvs_engine::fuzzing;
 use kvs_engine::storage::MemoryStorage;
-use kvs_fuzz::folder::{PREFIX_BYTES, header, put, put_manifest, repair_lines, segment_name, sequence_of};
+use kvs_fuzz::directory::{PREFIX_BYTES, header, put, put_manifest, repair_lines, segment_name, sequence_of};
 use kvs_fuzz::store;
 use libfuzzer_sys::fuzz_target;
 
