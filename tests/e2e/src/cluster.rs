@@ -1,6 +1,6 @@
 //! `Cluster`: the real Kubernetes cluster on which the tests run, and the programs that use it.
 //!
-//! Invariants: only one operator is running, which is that of the tests. The tests refuse to run on a cluster that
+//! Invariants: the operator that the tests install is the only one running. The tests refuse to run on a cluster that
 //! contains other stores.
 
 use std::path::Path;

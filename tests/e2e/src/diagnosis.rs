@@ -35,7 +35,7 @@ pub async fn of_namespace(namespace: &Namespace) -> String {
     report
 }
 
-/// The conditions of all stores, one a line.
+/// The conditions of all stores, one per line.
 async fn conditions(namespace: &Namespace) -> String {
     let stores = match namespace.cluster.stores(&namespace.name).list(&ListParams::default()).await {
         Ok(stores) => stores,

@@ -23,9 +23,9 @@ use crate::waiting::{NotYet, until};
 
 /// The number of log lines to keep.
 const MAX_LINES: usize = 200;
-/// The time limit for its first log line.
+/// The time limit for the operator's first log line.
 const START_LIMIT: Duration = Duration::from_secs(30);
-/// The message with which it exits if it could not renew its Lease.
+/// A part of the message with which the operator exits if it could not renew its Lease.
 const LEASE_LOST_MESSAGE: &str = "was not renewed in time";
 
 /// A running operator.
@@ -121,7 +121,7 @@ impl OperatorProcess {
         let exit = async {
             let status = self.child.wait().await;
             if let Some(reader) = &mut self.reader {
-                // The task neither panics nor is cancelled.
+                // Ignore the result, because the task never panics and is never cancelled.
                 let _ = reader.await;
             }
             self.reader = None;
@@ -141,8 +141,8 @@ impl OperatorProcess {
         self.child.try_wait().map_err(Failure::io("checking whether the operator has exited"))
     }
 
-    /// Whether it exited because it could not renew its Lease for 10 s. This is the intended behaviour, and on an
-    /// overloaded machine it is not caused by the test. Call this after [`Self::wait_for_exit`].
+    /// Whether it exited because it could not renew its Lease for 10 s. This is the intended behaviour, and an
+    /// overloaded machine can cause it without any injected fault. Call this after [`Self::wait_for_exit`].
     #[must_use]
     pub fn lost_lease(&self) -> bool {
         self.log().contains(LEASE_LOST_MESSAGE)
@@ -166,7 +166,7 @@ impl OperatorProcess {
     /// # Errors
     /// If it does not log the address in time.
     pub async fn admin_address(&self) -> Result<SocketAddr, Failure> {
-        let line = self.wait_for_log("kvs-operator starts", START_LIMIT).await?;
+        let line = self.wait_for_log("\"admin_addr\"", START_LIMIT).await?;
         let line: Value = serde_json::from_str(&line).unwrap_or_default();
         let address = line["admin_addr"].as_str().and_then(|address| address.parse().ok());
         address.ok_or_else(|| Failure::Unexpected(format!("no address in {line}")))

@@ -52,7 +52,7 @@ pub struct RecordedRequest {
 /// The fault for a request.
 #[derive(Debug, Clone)]
 pub enum Verdict {
-    /// No fault: the request is forwarded and answered.
+    /// No fault: the request and its response are forwarded.
     Pass,
     /// The request is not forwarded. The response has this status.
     Refuse(u16),
@@ -326,7 +326,7 @@ fn refusal(status: u16) -> Response<UnsyncBoxBody<Bytes, Error>> {
         _ => "InternalError",
     };
     let body = format!(
-        r#"{{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"{reason}","message":"a fault of the test","code":{status}}}"#
+        r#"{{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"{reason}","message":"a fault that the test injected","code":{status}}}"#
     );
     let mut response = text(StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR), body);
     if status == 429 {

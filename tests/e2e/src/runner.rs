@@ -98,7 +98,7 @@ impl fmt::Display for Summary {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { passed, failed, repeated, filtered_out } = self;
         for Failed { test, cause } in repeated {
-            writeln!(formatter, "passed at the second attempt: {test}; the first one: {cause}")?;
+            writeln!(formatter, "passed at the second attempt: {test}; first attempt: {cause}")?;
         }
         for Failed { test, cause } in failed {
             writeln!(formatter, "{test}: {cause}\ntest {test} ... FAILED")?;
@@ -193,7 +193,7 @@ thread_local! {
 }
 
 /// Stores the location of a panic instead of printing it, because the runner prints it with the test's result.
-pub fn remember_panics() {
+pub fn capture_panic_locations() {
     std::panic::set_hook(Box::new(|panic| {
         let location =
             panic.location().map(|location| format!("{}:{}", location.file(), location.line())).unwrap_or_default();
@@ -222,7 +222,7 @@ mod tests {
         };
         assert_eq!(
             summary.to_string(),
-            "passed at the second attempt: it_is_dry; the first one: late\nit_rains: wet\ntest it_rains ... FAILED\ntest result: FAILED. 3 passed; 1 failed; 0 ignored; 0 measured; 2 filtered out"
+            "passed at the second attempt: it_is_dry; first attempt: late\nit_rains: wet\ntest it_rains ... FAILED\ntest result: FAILED. 3 passed; 1 failed; 0 ignored; 0 measured; 2 filtered out"
         );
     }
 }

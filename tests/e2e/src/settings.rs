@@ -10,7 +10,7 @@ use crate::failure::Failure;
 pub struct Settings {
     /// The cluster's kubeconfig with administrator permissions.
     pub kubeconfig: PathBuf,
-    /// The audit log of the API server, with one JSON object a line.
+    /// The audit log of the API server, with one JSON object per line.
     pub audit_log: PathBuf,
     /// The directory with kubectl, helm, helm3 and promtool.
     pub tools: PathBuf,
@@ -88,5 +88,5 @@ fn program(variable: &str, name: &str) -> Result<PathBuf, Failure> {
 }
 
 fn existing(path: PathBuf, advice: &str) -> Result<PathBuf, Failure> {
-    if path.exists() { Ok(path) } else { Err(Failure::Setup(format!("there is no {}; {advice}", path.display()))) }
+    if path.exists() { Ok(path) } else { Err(Failure::Setup(format!("{} does not exist; {advice}", path.display()))) }
 }

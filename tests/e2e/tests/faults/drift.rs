@@ -23,12 +23,12 @@ const REPAIR_LIMIT: Duration = Duration::from_secs(2);
 const SAMPLE: usize = 5;
 /// The polling interval for a repair.
 const POLL: Duration = Duration::from_millis(10);
-/// The name of the labels, annotations and so on that another user adds to each object.
+/// The key of the label and of the annotation that another user adds to each object.
 const FOREIGN_KEY: &str = "example.com/theirs";
 
 /// Each field is restored, and additions by another user are kept.
 pub(super) async fn every_field(namespace: Namespace) -> TestResult {
-    let fixture = Fixture::new(&namespace, "mending").await?;
+    let fixture = Fixture::new(&namespace, "repairs").await?;
     let work = async {
         fixture.store.apply(&format!("{{storage: {{size: 64Mi, storageClassName: {CLASS}}}, service: {{annotations: {{example.com/a: b}}}}, threadPool: {{strategy: rayon, size: 2}}}}")).await?;
         // PVCs and pods belong to the StatefulSet.
@@ -37,7 +37,7 @@ pub(super) async fn every_field(namespace: Namespace) -> TestResult {
         check_repairs(&fixture, &kinds, 5).await
     };
     fixture.with_operator(|| {}, work).await?;
-    assert_eq!(fixture.exits.get(), 0, "the operator never exited");
+    assert_eq!(fixture.exits.get(), 0, "the operator must not exit");
     fixture.tear_down().await
 }
 
@@ -62,7 +62,7 @@ pub(super) async fn every_field_of_optional_kinds(namespace: Namespace) -> TestR
     }
     namespace.kubectl(["wait", "--for=condition=Established", "customresourcedefinitions", "--all"]).succeed().await?;
 
-    let fixture = Fixture::new(&namespace, "mending-others").await?;
+    let fixture = Fixture::new(&namespace, "optional-kinds").await?;
     fixture.allow_pods().await?;
     let _kubelet = Kubelet::start(namespace.cluster.client.clone(), &fixture.store.namespace.name);
     let work = async {
@@ -73,7 +73,7 @@ pub(super) async fn every_field_of_optional_kinds(namespace: Namespace) -> TestR
         check_repairs(&fixture, &kinds, 2).await
     };
     fixture.with_operator(|| {}, work).await?;
-    assert_eq!(fixture.exits.get(), 0, "the operator never exited");
+    assert_eq!(fixture.exits.get(), 0, "the operator must not exit");
     fixture.tear_down().await
 }
 
@@ -102,21 +102,21 @@ async fn check_repairs(fixture: &Fixture, kinds: &[ApiResource], minimum: usize)
         times.push((time_recreation(&api, name).await?, format!("{} {name} deleted", kind.kind)));
     }
     times.sort();
-    let [.., (slowest, which)] = times.as_slice() else {
-        return Err(Failure::Unexpected("nothing was tried".into()));
+    let [.., (slowest, slowest_change)] = times.as_slice() else {
+        return Err(Failure::Unexpected("no field was changed".into()));
     };
     let p99 = times[(times.len() - 1) * 99 / 100].0;
     eprintln!(
-        "    {} repairs of {} managed resources: p50 {} ms, p99 {} ms, slowest {} ms ({which}); {refused} changes that the API server refused or that changed nothing",
+        "    {} repairs of {} managed resources: p50 {} ms, p99 {} ms, slowest {} ms ({slowest_change}); {refused} changes that the API server refused or that changed nothing",
         times.len(),
         resources.len(),
         times[times.len() / 2].0.as_millis(),
         p99.as_millis(),
         slowest.as_millis(),
     );
-    assert!(*slowest <= REPAIR_LIMIT || !is_torture(), "{which} took {slowest:?}");
+    assert!(*slowest <= REPAIR_LIMIT || !is_torture(), "{slowest_change} took {slowest:?}");
     let minimum = if is_torture() { 15 * resources.len() } else { 20 };
-    assert!(times.len() >= minimum, "too few fields were tried: {times:?}");
+    assert!(times.len() >= minimum, "too few fields were changed: {times:?}");
     Ok(())
 }
 
@@ -190,8 +190,7 @@ async fn time_repair(
     let at = Instant::now();
     let changed = match api.replace(name, &PostParams::default(), &broken).await {
         Ok(changed) => stable_fields(&changed),
-        // The API server rejected the change, or another controller wrote the object in the meantime. The next attempt
-        // reads the object again.
+        // Skip this change: the API server rejected it, or another controller wrote the object in the meantime.
         Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 409 | 422) => return Ok(None),
         Err(error) => return Err(Failure::kubernetes(format!("changing {pointer} of {name}"))(error)),
     };

@@ -34,7 +34,7 @@ pub(super) async fn converges(namespace: Namespace) -> TestResult {
     let results = stream::iter(seeds.map(|seed| {
         let namespace = &namespace;
         async move {
-            let fixture = Fixture::new(namespace, &format!("hostile-s{seed}")).await?;
+            let fixture = Fixture::new(namespace, &format!("faulty-api-{seed}")).await?;
             let faults = Arc::new(AtomicU64::new(0));
             let injector = FaultInjector { random: RequestRng::new(seed, &fixture), faults: Arc::clone(&faults) };
             fixture.proxy.set_policy(move |request| injector.verdict_for(request));
@@ -95,7 +95,7 @@ struct FaultInjector {
 impl FaultInjector {
     /// The write that gets no response at its first attempt. The operator waits 15 s for the response, so each run has
     /// only one such write.
-    fn unanswered(&self) -> (&'static str, &'static str) {
+    fn write_without_response(&self) -> (&'static str, &'static str) {
         match self.random.seed % 4 {
             0 => ("PATCH", "/kvsstores/orders/status"),
             1 => ("PATCH", "/statefulsets/orders"),
@@ -107,8 +107,8 @@ impl FaultInjector {
     fn verdict_for(&self, request: &RecordedRequest) -> Verdict {
         let (number, is_first) = self.random.roll_for(request);
         let (roll, jitter) = (number % 100, number >> 32);
-        let (method, end) = self.unanswered();
-        let verdict = if is_first && request.method == method && request.path_without_query().ends_with(end) {
+        let (method, path_suffix) = self.write_without_response();
+        let verdict = if is_first && request.method == method && request.path_without_query().ends_with(path_suffix) {
             Verdict::NeverRespond
         } else if request.is_watch() {
             match roll {

@@ -209,7 +209,7 @@ impl Fixture {
             "annotations": if is_foreign || is_own_kind { Value::Null } else { metadata["annotations"].clone() },
             "owners": metadata["ownerReferences"],
             "finalizers": if is_foreign { Value::Null } else { metadata["finalizers"].clone() },
-            "isGoing": !metadata["deletionTimestamp"].is_null(),
+            "isBeingDeleted": !metadata["deletionTimestamp"].is_null(),
             "spec": live["spec"],
             "data": live["data"],
         });
@@ -315,8 +315,8 @@ pub(crate) async fn touch(store: &Store, value: &str) -> Result<(), Failure> {
     touched.map(drop).map_err(Failure::kubernetes("touching the store"))
 }
 
-/// The resource versions of all stores in a namespace and of their objects, one a line. Pods are excluded, because the
-/// scheduler updates an unschedulable pod at each attempt.
+/// The resource versions of all stores in a namespace and of their objects, one per line. Pods are excluded, because
+/// the scheduler updates an unschedulable pod at each attempt.
 pub(crate) async fn versions(namespace: &Namespace) -> Result<Vec<String>, Failure> {
     let selector = ListParams::default().labels("app.kubernetes.io/managed-by=kvs-operator");
     let managed = managed_kinds().into_iter().filter(|kind| kind.kind != "Pod").map(|kind| (kind, selector.clone()));

@@ -34,9 +34,9 @@ const CHANGES: [&str; 6] = [
 
 /// The operator removes each added field completely.
 pub(super) async fn are_removed(namespace: Namespace) -> TestResult {
-    let fixture = Fixture::new(&namespace, "beside").await?;
+    let fixture = Fixture::new(&namespace, "foreign-fields").await?;
     fixture.with_operator(|| {}, add_foreign_fields(&fixture)).await?;
-    assert_eq!(fixture.exits.get(), 0, "the operator never exited");
+    assert_eq!(fixture.exits.get(), 0, "the operator must not exit");
     fixture.tear_down().await
 }
 
@@ -68,7 +68,10 @@ async fn add_foreign_fields(fixture: &Fixture) -> TestResult {
     let pod = &set["spec"]["template"]["spec"];
     let server = &pod["containers"][0];
     let remaining = [&server["env"], &server["volumeMounts"][2], &pod["imagePullSecrets"], &pod["volumes"][1]];
-    assert!(remaining.iter().all(|remaining| remaining.is_null()), "no restored field remains: {remaining:?}");
+    assert!(
+        remaining.iter().all(|remaining| remaining.is_null()),
+        "fields that the spec no longer needs must be removed: {remaining:?}"
+    );
     check_foreign_condition_is_kept(fixture).await?;
     // The operator's own fields are removed together with the defaults that the API server added.
     for spec in CHANGES {

@@ -3,7 +3,7 @@
 //!
 //! Invariants: the Rust types and the API server agree about the validity of every spec and every change. An accepted
 //! spec leads to a store with all its objects, or to a condition that explains why not. No spec makes the operator
-//! panic or write for ever. All damaged objects are restored.
+//! panic or write endlessly. All damaged objects are restored.
 
 mod specs;
 
@@ -128,7 +128,7 @@ async fn run_seed(namespace: &Namespace, schema: &Value, seed: u64, workload: &W
         kills_enabled.store(true, Ordering::Relaxed);
         let broken = damage_resources(&fixture, &before, workload.broken, &mut Rng(seed)).await?;
         kills_enabled.store(false, Ordering::Relaxed);
-        assert_eq!(wait_until_settled(&fixture, &names).await?, before, "the managed resources stay restored");
+        assert_eq!(wait_until_settled(&fixture, &names).await?, before, "the managed resources must stay restored");
         Ok::<_, Failure>((changes, broken))
     };
     let (changes, broken) = fixture.with_operator(|| {}, work).await?;
@@ -212,14 +212,15 @@ fn assert_same_rules(
     is_broken: bool,
     spec: &Value,
 ) {
-    let of = |text: &str| rules.iter().filter(|rule| text.contains(rule.as_str())).cloned().collect::<BTreeSet<_>>();
+    let rules_in =
+        |text: &str| rules.iter().filter(|rule| text.contains(rule.as_str())).cloned().collect::<BTreeSet<_>>();
     if is_broken {
         return;
     }
     let rust_errors = rust_result.expect_err(&format!("only the API server refuses {spec}: {api_message}"));
     assert_eq!(
-        of(&rust_errors),
-        of(api_message),
+        rules_in(&rust_errors),
+        rules_in(api_message),
         "the API server refuses {spec} with: {api_message}; the Rust types with: {rust_errors}"
     );
 }
@@ -303,8 +304,8 @@ fn unsettled(store: &DynamicObject) -> Option<String> {
 async fn check_no_hot_loop(fixture: &Fixture, names: &[String]) -> TestResult {
     let before = fixture.proxy.requests().len();
     sleep(OBSERVATION_PERIOD).await;
-    let request = fixture.proxy.requests().split_off(before);
-    let writes: Vec<_> = request.into_iter().filter(|request| request.is_write() && !request.is_lease()).collect();
+    let requests = fixture.proxy.requests().split_off(before);
+    let writes: Vec<_> = requests.into_iter().filter(|request| request.is_write() && !request.is_lease()).collect();
     let mut retried = 0;
     for name in names {
         let store = stores(fixture).get(name).await.map_err(Failure::kubernetes(format!("reading {name}")))?;
@@ -319,8 +320,8 @@ async fn check_no_hot_loop(fixture: &Fixture, names: &[String]) -> TestResult {
         // A change that the API server rejected is retried, because it may be accepted later.
         let is_retried = condition(&store, "SpecAccepted")["reason"] == "RefusedByApiServer"
             || condition(&store, "Degraded")["reason"] == "ApplyRefused";
-        let most = if is_retried { MAX_WRITES } else { 0 };
-        assert!(own.len() <= most, "too many writes for {name} ({}): {own:?}", store.data);
+        let max_writes = if is_retried { MAX_WRITES } else { 0 };
+        assert!(own.len() <= max_writes, "too many writes for {name} ({}): {own:?}", store.data);
         retried += usize::from(is_retried);
     }
     // The path of an event does not contain the store's name.

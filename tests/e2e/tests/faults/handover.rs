@@ -119,11 +119,15 @@ pub(super) async fn cut_off(namespace: Namespace) -> TestResult {
     let mut renewals = fixture.proxy.requests().into_iter().filter(|request| request.is_lease() && request.is_write());
     let renewed =
         renewals.next_back().map(|request| request.at).ok_or_else(|| Failure::Unexpected("no renewal".into()))?;
-    let ended = tokio::select! {
-        ended = operator.wait_for_exit(LIMIT) => ended?,
+    let exit_status = tokio::select! {
+        exit_status = operator.wait_for_exit(LIMIT) => exit_status?,
         broken = keep_deleting_service(&fixture.store.namespace) => return broken,
     };
-    assert!(!ended.success(), "the operator must exit with an error, so that it is restarted: {}", operator.log());
+    assert!(
+        !exit_status.success(),
+        "the operator must exit with an error, so that it is restarted: {}",
+        operator.log()
+    );
     let last = fixture.proxy.writes().last().map(|request| request.at.duration_since(renewed)).unwrap_or_default();
     eprintln!("    the operator wrote for {:.1} s after its last renewal of the Lease", last.as_secs_f32());
     assert!(last > Duration::from_secs(4), "the operator must keep writing during a short fault: {last:?}");
@@ -149,7 +153,7 @@ async fn hand_over(namespace: &Namespace, one: &Account, two: &Account, begin: P
     let waited = at.elapsed();
     eprintln!("    after SIGTERM the standby wrote within {:.1} s", waited.as_secs_f32());
     assert!(waited <= AFTER_SIGTERM || !is_torture(), "there was no leader for {waited:?}");
-    assert!(leader.wait_for_exit(LIMIT).await?.success(), "the exit code after SIGTERM is 0: {}", leader.log());
+    assert!(leader.wait_for_exit(LIMIT).await?.success(), "the exit code after SIGTERM must be 0: {}", leader.log());
 
     // After SIGKILL, the Lease must expire first.
     let (mut leader, standby) = (standby, one.start(namespace, "one-b")?);
@@ -173,8 +177,11 @@ async fn hand_over(namespace: &Namespace, one: &Account, two: &Account, begin: P
     wait_for_write(namespace, two, since, &[&leader, &standby]).await?;
     let since = namespace.cluster.audit.end()?;
     leader.signal(Signal::CONT)?;
-    let ended = leader.wait_for_exit(LIMIT).await?;
-    assert!(!ended.success(), "an operator that lost its Lease exits with an error, so that it is restarted: {ended}");
+    let exit_status = leader.wait_for_exit(LIMIT).await?;
+    assert!(
+        !exit_status.success(),
+        "an operator that lost its Lease must exit with an error, so that it is restarted: {exit_status}"
+    );
     sleep(DELETE_INTERVAL * 10).await;
     let late: Vec<_> = namespace.cluster.audit.writes_of_accounts(&namespace.name, since)?;
     assert!(
@@ -185,7 +192,7 @@ async fn hand_over(namespace: &Namespace, one: &Account, two: &Account, begin: P
     let writes = namespace.cluster.audit.writes_of_accounts(&namespace.name, begin)?;
     let mut leaders: Vec<&str> = writes.iter().map(|write| write.user.as_str()).collect();
     leaders.dedup();
-    assert_eq!(leaders, ["one", "two", "one", "two"], "only one operator writes at a time: {} writes", writes.len());
+    assert_eq!(leaders, ["one", "two", "one", "two"], "only one operator may write at a time: {} writes", writes.len());
     eprintln!("    {} writes by 4 successive leaders, without overlap", writes.len());
     Ok(())
 }

@@ -35,14 +35,14 @@ const QUIET_PERIOD: Duration = Duration::from_secs(2);
 /// resource version.
 pub(super) async fn nothing_is_written(namespace: Namespace) -> TestResult {
     for attempt in 1..=MAX_ATTEMPTS {
-        let fixture = Fixture::new(&namespace, &format!("silence-{attempt}")).await?;
+        let fixture = Fixture::new(&namespace, &format!("idle-{attempt}")).await?;
         fixture.allow_pods().await?;
         let _kubelet = Kubelet::start(namespace.cluster.client.clone(), &fixture.store.namespace.name);
         let mut operator = fixture.operator_with(&[("KVS_CONCURRENCY", CONCURRENCY.to_string().as_str())])?;
         let address = operator.admin_address().await?;
         let is_complete = tokio::select! {
             result = run_with_operator(&fixture, address) => result.map(|()| true)?,
-            ended = operator.wait_for_exit(OPERATOR_LIFETIME_LIMIT) => ended.map(|_| false)?,
+            exit_status = operator.wait_for_exit(OPERATOR_LIFETIME_LIMIT) => exit_status.map(|_| false)?,
         };
         if is_complete {
             let peak = kib(&operator, "VmHWM:")?;
@@ -75,7 +75,7 @@ async fn run_with_operator(fixture: &Fixture, address: SocketAddr) -> TestResult
     .await?;
     // A reconcile makes its writes one by one, and nothing else writes.
     let peak_concurrency = fixture.proxy.writes().iter().map(|write| write.in_progress).max();
-    assert_eq!(peak_concurrency, Some(CONCURRENCY), "as many concurrent writes as reconciles");
+    assert_eq!(peak_concurrency, Some(CONCURRENCY), "the peak of concurrent writes must equal KVS_CONCURRENCY");
 
     let before = fixture.proxy.requests().len();
     let reconcile_count = trigger_reconciles(&stores, address).await?;
@@ -89,7 +89,7 @@ async fn run_with_operator(fixture: &Fixture, address: SocketAddr) -> TestResult
         recorded.into_iter().filter(RecordedRequest::is_write).partition(RecordedRequest::is_lease);
     assert!(writes.is_empty(), "healthy stores were written to: {writes:?}");
     assert!(renewals.len() >= 2, "the proxy must record the renewals of the Lease, but has only {}", renewals.len());
-    assert_eq!(versions(&fixture.store.namespace).await?, after, "no resourceVersion changes");
+    assert_eq!(versions(&fixture.store.namespace).await?, after, "no resourceVersion may change");
     eprintln!(
         "    {STORES} stores, {reconcile_count} reconciles, {IDLE_S} s idle: 0 writes, {} renewals of the Lease",
         renewals.len()

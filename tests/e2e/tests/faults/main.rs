@@ -62,14 +62,17 @@ fn parallel_tests() -> Vec<Test> {
         Test::new("a_crashed_operator_converges_before_each_second_write", crash::before_each_second_write).long(),
         Test::new("a_crashed_operator_converges_after_a_single_crash", crash::at_a_single_write).long(),
         Test::new("only_fields_of_the_operator_are_restored", drift::every_field),
-        Test::new("a_field_that_conflicts_with_ours_is_removed", foreign_fields::are_removed).long(),
+        Test::new("a_foreign_field_that_conflicts_with_a_managed_field_is_removed", foreign_fields::are_removed).long(),
         Test::new("the_lease_is_handed_over_and_never_held_twice", handover::handed_over),
         Test::new("a_disconnected_operator_stops_before_its_lease_is_taken", handover::cut_off),
         Test::new("generated_specs_create_a_store_or_report_a_reason", fuzzed::validation_agrees_and_stores_converge)
             .long(),
     ];
     if upgrade::previous().is_some() {
-        tests.push(Test::new("the_previous_operator_this_one_and_back_restart_no_pod", upgrade::upgrade_and_downgrade));
+        tests.push(Test::new(
+            "an_upgrade_from_the_previous_operator_and_back_restarts_no_pod",
+            upgrade::upgrade_and_downgrade,
+        ));
     } else {
         eprintln!(
             "skipped: the upgrade and downgrade test, which needs the previous operator; tests/bin/previous builds it"
@@ -80,7 +83,7 @@ fn parallel_tests() -> Vec<Test> {
 
 /// The test that must run alone. Only in the long version.
 fn final_tests() -> Vec<Test> {
-    let name = "every_field_of_other_projects_kinds_is_restored";
+    let name = "every_field_of_a_certificate_and_a_pod_monitor_is_restored";
     if is_torture() { vec![Test::new(name, drift::every_field_of_optional_kinds)] } else { Vec::new() }
 }
 
@@ -106,7 +109,7 @@ async fn run(filters: &[String]) -> Result<Summary, Failure> {
     let mut cluster = Cluster::connect(Settings::from_environment()?).await?;
     cluster.prepare().await?;
     let cluster = Rc::new(cluster);
-    runner::remember_panics();
+    runner::capture_panic_locations();
     Namespace::create(Rc::clone(&cluster), OPERATOR_NAMESPACE.to_owned()).await?;
     cluster.install_operator_with(Helm::Four, &["--set=replicas=0"]).await?;
     fixture::create_storage_class(&cluster).await?;

@@ -75,7 +75,7 @@ pub(super) async fn thousand_stores(namespace: Namespace) -> TestResult {
     .await?;
     wait_until_quiet(&fixture).await?;
     let writes = operator_writes(&fixture, begin)?.len();
-    eprintln!("    {writes} writes, {:.1} a store", writes as f64 / count as f64);
+    eprintln!("    {writes} writes, {:.1} per store", writes as f64 / count as f64);
 
     let mut latencies = Vec::new();
     for change in 0..CHANGES.min(count) {
@@ -122,9 +122,9 @@ pub(super) async fn thousand_stores(namespace: Namespace) -> TestResult {
         steady as f64 / 1024.0,
         peak as f64 / 1024.0
     );
-    assert_eq!(writes, 0, "healthy stores cause no writes");
-    assert!(versions(&fixture.store.namespace).await? == before.0, "no resourceVersion changes");
-    assert_eq!(operator.exit_status()?, None, "the operator never exited");
+    assert_eq!(writes, 0, "healthy stores must cause no writes");
+    assert!(versions(&fixture.store.namespace).await? == before.0, "no resourceVersion may change");
+    assert_eq!(operator.exit_status()?, None, "the operator must not exit");
     assert!(peak <= MAX_KIB, "{peak} KiB for {count} stores");
     assert!(steady <= MAX_STEADY_KIB, "{steady} KiB for {count} idle stores");
     fixture.tear_down().await

@@ -41,7 +41,7 @@ pub(crate) struct Scenario {
 
 /// Changes to a store that runs without pods.
 pub(crate) static SPEC_CHANGES: Scenario = Scenario {
-    name: "shapes",
+    name: "specs",
     steps: &[
         Step {
             name: "create",
@@ -84,7 +84,7 @@ pub(crate) static SPEC_CHANGES: Scenario = Scenario {
 
 /// Changes that protect a store and its data: rotated Secrets, a backup, and another store that is restored from it.
 pub(crate) static SECRETS_AND_BACKUPS: Scenario = Scenario {
-    name: "safety",
+    name: "secrets",
     steps: &[
         Step {
             name: "secure",
@@ -306,7 +306,7 @@ async fn wait_for_step(fixture: &Fixture, step: &Step) -> Result<Snapshot, Failu
             Some(snapshot)
                 if is_quiet
                     && step.expected_texts.iter().all(|(name, expected)| object_contains(snapshot, name, expected))
-                    && !snapshot.0.values().any(|object| object.contains("\"isGoing\": true")) =>
+                    && !snapshot.0.values().any(|object| object.contains("\"isBeingDeleted\": true")) =>
             {
                 Ok(snapshot.clone())
             }

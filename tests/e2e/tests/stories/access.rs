@@ -31,7 +31,7 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> TestResult {
     assert!(message.contains("orders-token"), "{message}");
     assert_eq!(condition(&store.read().await?, "Ready")["reason"], "SecretMissing");
     let sets = namespace.kubectl(["get", "statefulsets", "--output", "name"]).succeed().await?;
-    assert_eq!(sets, "", "no StatefulSet is created while a Secret is missing");
+    assert_eq!(sets, "", "no StatefulSet may be created while a Secret is missing");
 
     secret(&namespace, "orders-token", &[("token", "first-token-of-this-test")]).await?;
     certificate(&namespace, "orders").await?;
@@ -63,20 +63,20 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> TestResult {
         Err(NotYet(format!("log level reloaded: {has_level}; {}", output.stderr)))
     })
     .await?;
-    assert_eq!(store.pod().await?.uid().as_deref(), Some(pod.as_str()), "no pod was replaced");
-    assert_eq!(store.server_status().await?["store"], store.full_name(), "the admin port needs no token");
+    assert_eq!(store.pod().await?.uid().as_deref(), Some(pod.as_str()), "the pod must not be replaced");
+    assert_eq!(store.server_status().await?["store"], store.full_name(), "the admin port must respond without a token");
 
-    let (_, other_key) = pair("orders", &namespace.name)?;
+    let (_, other_key) = certificate_and_key("orders", &namespace.name)?;
     let patch = json!({"stringData": {"tls.key": other_key}}).to_string();
     namespace.kubectl(["patch", "secret", "orders-tls", "--patch", &patch]).succeed().await?;
     wait_for_reason(&store, "TLSReady", "CertificateMismatch").await?;
-    assert_eq!(store.get("order/1").await?, "kept", "the server keeps the matching pair");
+    assert_eq!(store.get("order/1").await?, "kept", "the server must keep its previous certificate and key");
 
     certificate(&namespace, "orders").await?;
     store.apply(MUTUAL).await?;
     store.replacement_pod(&pod).await?;
     store.ready().await?;
-    assert_eq!(store.get("order/1").await?, "kept", "the client presents a certificate");
+    assert_eq!(store.get("order/1").await?, "kept", "the client must present a certificate");
     Ok(())
 }
 
@@ -125,7 +125,7 @@ pub(super) async fn certificate(namespace: &Namespace, store: &str) -> TestResul
     secret(namespace, &format!("{store}-tls"), &texts).await
 }
 
-fn pair(store: &str, namespace: &str) -> Result<(String, String), Failure> {
+fn certificate_and_key(store: &str, namespace: &str) -> Result<(String, String), Failure> {
     issue(store, namespace).map(|(_, chain, key)| (chain, key))
 }
 

@@ -64,7 +64,7 @@ pub(super) async fn backup_is_restored(namespace: Namespace) -> TestResult {
     assert_ne!(
         copy.server_status().await?["storeId"],
         orders.server_status().await?["storeId"],
-        "the restored store has its own id"
+        "the restored store must have its own id"
     );
     // The restored store no longer needs the backup, even if its pod is recreated.
     copy.set("order/1", "kept").await?;
@@ -73,7 +73,7 @@ pub(super) async fn backup_is_restored(namespace: Namespace) -> TestResult {
     namespace.kubectl(["delete", "pod", &copy.pod_name()]).succeed().await?;
     copy.replacement_pod(&pod).await?;
     copy.ready().await?;
-    assert_eq!(copy.get("order/1").await?, "kept", "writes after the restore are kept");
+    assert_eq!(copy.get("order/1").await?, "kept", "writes after the restore must be kept");
 
     // The KvsBackup is created again, for example from Git. It must find its old backup instead of backing up the
     // changed store.
@@ -131,7 +131,7 @@ pub(super) async fn secured_store_is_backed_up(namespace: Namespace) -> TestResu
     let since = namespace.cluster.audit.wait_until_quiet(&namespace.name).await?;
     tokio::time::sleep(OBSERVATION_PERIOD).await;
     let writes = namespace.cluster.audit.operator_writes(&namespace.name, since)?;
-    assert!(writes.is_empty(), "a complete backup causes no writes: {writes:?}");
+    assert!(writes.is_empty(), "a complete backup must cause no writes: {writes:?}");
     Ok(())
 }
 

@@ -30,7 +30,7 @@ pub(super) async fn operator_installs(namespace: Namespace) -> TestResult {
 
     let deployments = Api::<Deployment>::namespaced(cluster.client.clone(), OPERATOR_NAMESPACE);
     let deployment = deployments.get(OPERATOR_RELEASE).await.map_err(Failure::kubernetes("reading the operator"))?;
-    assert_eq!(deployment.status.and_then(|status| status.ready_replicas), Some(2), "Helm waited for both replicas");
+    assert_eq!(deployment.status.and_then(|status| status.ready_replicas), Some(2), "Helm must wait for both replicas");
 
     // The aggregated roles give these permissions to users with the roles `view` or `edit`.
     for role in ["view", "edit"] {
@@ -74,11 +74,11 @@ pub(super) async fn store_passes_its_test(namespace: Namespace) -> TestResult {
     assert_eq!(
         (&status["engine"], &status["pool"]),
         (&"sled".into(), &"rayon".into()),
-        "the chart's values reach the server"
+        "the chart's values must reach the server"
     );
 
     helm(&["uninstall", "orders", "--wait"]).succeed().await?;
     let pvc = store.pvc().await?;
-    assert_eq!(pvc.metadata.deletion_timestamp, None, "uninstalling the chart keeps the data");
+    assert_eq!(pvc.metadata.deletion_timestamp, None, "uninstalling the chart must keep the data");
     Ok(())
 }

@@ -39,7 +39,7 @@ pub(super) async fn is_reported(namespace: Namespace) -> TestResult {
     assert!(message.contains(&file) && message.contains("byte") && message.contains("sequence"), "{message}");
     assert_eq!(condition(&store.read().await?, "Ready")["reason"], "LogCorrupted");
     let refused = store.client(["--timeout", "10", "get", "order/1"]).fail().await?;
-    assert!(refused.stderr.contains("LogCorrupted"), "the client reports the reason: {}", refused.stderr);
+    assert!(refused.stderr.contains("LogCorrupted"), "the client must report the reason: {}", refused.stderr);
 
     let audit = &namespace.cluster.audit;
     let quiet_since = audit.wait_until_quiet(&namespace.name).await?;
@@ -51,7 +51,7 @@ pub(super) async fn is_reported(namespace: Namespace) -> TestResult {
     .await?;
     assert_eq!(condition(&store.read().await?, "Degraded")["message"], message.as_str());
     let writes = audit.operator_writes(&namespace.name, quiet_since)?;
-    assert!(writes.is_empty(), "further restarts cause no writes: {writes:?}");
+    assert!(writes.is_empty(), "further restarts must cause no writes: {writes:?}");
     Ok(())
 }
 

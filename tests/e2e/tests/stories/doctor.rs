@@ -84,7 +84,7 @@ pub(super) async fn reports_volume_faults(namespace: Namespace) -> TestResult {
     assert!(json_of(&done)?["repaired"]["keys"].as_u64() >= Some(19), "{done}");
     plugin(&store, "resume", &["orders"]).limit(READY_LIMIT).succeed().await?;
     assert_eq!(store.get("order/4").await?, "value <4>");
-    assert_eq!(store.get("order/3").await?, "Key not found", "only the damaged value is lost");
+    assert_eq!(store.get("order/3").await?, "Key not found", "the damaged value must be missing");
     let status = json_of(&plugin(&store, "status", &["orders", "--output=json"]).succeed().await?)?;
     assert!(status["ready"] == true && status["next"] == "nothing", "{status}");
     Ok(())
@@ -105,7 +105,7 @@ async fn report_without_secrets(store: &Store) -> TestResult {
     assert!(expected.iter().all(|name| names.iter().any(|found| found == name)), "{names:?}");
     assert!(
         names.iter().any(|name| name.starts_with("operator-")),
-        "the report contains the operator's log: {names:?}"
+        "the report must contain the operator's log: {names:?}"
     );
     Ok(())
 }
@@ -130,7 +130,7 @@ pub(super) async fn fill(store: &Store, filler: &std::path::Path) -> TestResult 
 
 /// Waits until the doctor reports this cause first, within the documented time and with a command to type.
 pub(super) async fn wait_for_first_finding(store: &Store, cause: &str) -> TestResult {
-    until(format!("the doctor reports for {} the cause {cause}", store.name), READY_LIMIT, async || {
+    until(format!("the doctor's first finding for {} is {cause}", store.name), READY_LIMIT, async || {
         let begin = Instant::now();
         let report = doctor(store).await?;
         let took = begin.elapsed();

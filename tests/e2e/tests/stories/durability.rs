@@ -84,7 +84,7 @@ async fn inject_faults(store: &Store, progress: &Progress) -> TestResult {
     })
     .await?;
     let end = server(&restarted).and_then(|server| server.last_state.as_ref()?.terminated.as_ref());
-    assert_eq!(end.map(|end| end.exit_code), Some(137), "the server was killed by SIGKILL");
+    assert_eq!(end.map(|end| end.exit_code), Some(137), "the server must have been killed by SIGKILL");
     assert_eq!(restarted.uid(), before.uid());
 
     wait_until("the import is in its last third", || progress.lines_written.get() >= DELETE_AFTER_LINES).await?;
@@ -206,6 +206,6 @@ async fn read_back(store: &Store, expected: &Acknowledged) -> TestResult {
         }
     }
     let keys = store.server_status().await?["keys"].as_u64();
-    assert_eq!(keys, u64::try_from(expected.len()).ok(), "the store has exactly the acknowledged keys");
+    assert_eq!(keys, u64::try_from(expected.len()).ok(), "the store must have exactly the acknowledged keys");
     Ok(())
 }

@@ -45,18 +45,18 @@ pub(super) async fn volume_is_expanded(namespace: Namespace) -> TestResult {
     .await?;
     match next {
         Next::Nothing => {
-            assert_eq!(store.pod().await?.uid().as_ref(), Some(&before), "the expansion does not replace the pod")
+            assert_eq!(store.pod().await?.uid().as_ref(), Some(&before), "the expansion must not replace the pod")
         }
         Next::DeleteThePod => {
-            assert_eq!(condition(&store.read().await?, "Available")["status"], "True", "the store stays available");
+            assert_eq!(condition(&store.read().await?, "Available")["status"], "True", "the store must stay available");
             namespace.kubectl(["delete", "pod", &store.pod_name()]).succeed().await?;
             store.replacement_pod(&before).await?;
         }
     }
     let capacity = expanded_capacity(&store).await?;
-    assert_eq!(capacity.as_deref(), Some("96Mi"), "the PVC has the new capacity");
+    assert_eq!(capacity.as_deref(), Some("96Mi"), "the PVC must have the new capacity");
     assert_eq!(store.get("order/1").await?, "kept");
-    assert_eq!(stateful_set(&store).await?.uid(), set, "the StatefulSet is not recreated");
+    assert_eq!(stateful_set(&store).await?.uid(), set, "the StatefulSet must not be recreated");
     Ok(())
 }
 
@@ -95,7 +95,7 @@ async fn check_expansion_is_refused(store: &Store, class: &str) -> TestResult {
     assert_eq!(
         (store.pod().await?.uid(), stateful_set(store).await?.uid()),
         (pod, set),
-        "the pod and the StatefulSet are not recreated"
+        "the pod and the StatefulSet must not be recreated"
     );
     Ok(())
 }

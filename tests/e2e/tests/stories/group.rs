@@ -38,10 +38,10 @@ pub(super) async fn scales_without_failed_writes(namespace: Namespace) -> TestRe
         Ok::<_, Failure>(written)
     };
     let changes = async {
-        lose_leader(&store).await?;
+        kill_leader(&store).await?;
         apply("{replicas: 3, threadPool: {strategy: rayon}, ").await?;
         store.ready().await?;
-        lose_volume(&store).await?;
+        delete_follower_volume(&store).await?;
         apply("{threadPool: {strategy: rayon}, ").await?;
         store.ready().await?;
         is_finished.set(true);
@@ -91,7 +91,7 @@ pub(super) async fn rotates_secrets_and_expands(namespace: Namespace) -> TestRes
         for secrets in [format!("{old}\n{new}"), format!("{new}\n{old}"), new.to_owned()] {
             let patch = json!({"stringData": {"key": secrets}}).to_string();
             namespace.kubectl(["patch", &name, "--patch", &patch]).succeed().await?;
-            let leader = first(&store, "Leader").await?;
+            let leader = first_with_role(&store, "Leader").await?;
             let pod = ["get", "pod", &leader, "--output=jsonpath={.metadata.uid}"];
             let before = namespace.kubectl(pod).succeed().await?;
             namespace.kubectl(["rollout", "restart", "statefulset/orders"]).succeed().await?;
@@ -146,7 +146,7 @@ pub(super) async fn members(store: &Store) -> Result<Vec<Value>, Failure> {
 }
 
 /// The name of the first member with this role.
-pub(super) async fn first(store: &Store, role: &str) -> Result<String, Failure> {
+pub(super) async fn first_with_role(store: &Store, role: &str) -> Result<String, Failure> {
     until(format!("a member is {role}"), READY_LIMIT, async || {
         let members = members(store).await?;
         let found = members.iter().find(|member| member["role"] == role).and_then(|member| member["name"].as_str());
@@ -156,12 +156,12 @@ pub(super) async fn first(store: &Store, role: &str) -> Result<String, Failure> 
 }
 
 /// Kills the leader's server with SIGKILL, and waits until another member is the leader.
-async fn lose_leader(store: &Store) -> TestResult {
-    let leader = first(store, "Leader").await?;
+async fn kill_leader(store: &Store) -> TestResult {
+    let leader = first_with_role(store, "Leader").await?;
     let pod = store.pods().get(&leader).await.map_err(Failure::kubernetes("reading the leader's pod"))?;
     ServerProcess::of(&pod)?.kill()?;
     until("another member is the leader", READY_LIMIT, async || {
-        let next = first(store, "Leader").await?;
+        let next = first_with_role(store, "Leader").await?;
         if next == leader { Err(NotYet(next)) } else { Ok(()) }
     })
     .await?;
@@ -169,8 +169,8 @@ async fn lose_leader(store: &Store) -> TestResult {
 }
 
 /// Deletes a follower's volume, and waits until the member has all data again.
-async fn lose_volume(store: &Store) -> TestResult {
-    let follower = first(store, "Follower").await?;
+async fn delete_follower_volume(store: &Store) -> TestResult {
+    let follower = first_with_role(store, "Follower").await?;
     let pvc = format!("data-{follower}");
     let pvc_uid = ["get", "pvc", &pvc, "--output=jsonpath={.metadata.uid}"];
     let before = store.namespace.kubectl(pvc_uid).succeed().await?;

@@ -48,10 +48,10 @@ async fn upgrade_roll_back_and_adopt(namespace: &Namespace, helm_version: Helm) 
     let none = ["--set=image.repository=none", "--set=image.pullPolicy=Never"];
     let previous = repository().join(PREVIOUS);
     helm(&["install", OPERATOR_RELEASE]).args([&previous]).args(none).succeed().await?;
-    assert_eq!(new_fields(namespace).await?, [false; 3], "the previous chart's CRD lacks the new fields");
+    assert_eq!(new_fields(namespace).await?, [false; 3], "the previous chart's CRD must lack the new fields");
 
     upgrade(helm(&["upgrade", OPERATOR_RELEASE])).await?;
-    assert_eq!(new_fields(namespace).await?, [true; 3], "an upgrade updates the CRD");
+    assert_eq!(new_fields(namespace).await?, [true; 3], "an upgrade must update the CRD");
     let store = namespace.store("orders");
     store.apply("{threadPool: {strategy: inline}, update: {rollout: Active}}").await?;
     store.ready().await?;
@@ -59,12 +59,12 @@ async fn upgrade_roll_back_and_adopt(namespace: &Namespace, helm_version: Helm) 
     let pod = store.pod().await?.uid();
 
     helm(&["rollback", OPERATOR_RELEASE, "1"]).succeed().await?;
-    assert_eq!(new_fields(namespace).await?, [false; 3], "a rollback restores the previous CRD");
+    assert_eq!(new_fields(namespace).await?, [false; 3], "a rollback must restore the previous CRD");
     check_untouched(&store, pod.as_deref()).await?;
-    // Don't use another rollback: the previous chart does not contain all CRDs, so no release keeps the new ones, and
-    // Helm 3 can't adopt them in a rollback.
+    // Upgrade instead of rolling forward with `helm rollback`. The previous chart lacks some CRDs, so these CRDs belong
+    // to no release, and Helm 3 can't adopt them in a rollback.
     upgrade(helm(&["upgrade", OPERATOR_RELEASE])).await?;
-    assert_eq!(new_fields(namespace).await?, [true; 3], "a second upgrade updates the CRD again");
+    assert_eq!(new_fields(namespace).await?, [true; 3], "a second upgrade must update the CRD again");
     store.ready().await?;
     check_untouched(&store, pod.as_deref()).await?;
 

@@ -23,8 +23,8 @@ pub(super) async fn store_resumes_with_its_data(namespace: Namespace) -> TestRes
     store.apply("{desiredState: Hibernated}").await?;
     wait_for_condition(&store, "Ready", "False", "Hibernated").await?;
     let pod = store.pods().get_opt("orders-0").await.map_err(Failure::kubernetes("reading the pod"))?;
-    assert!(pod.is_none(), "no pod is left");
-    assert_eq!(store.pvc().await?.uid(), pvc, "the PVC is kept");
+    assert!(pod.is_none(), "a hibernated store must have no pod");
+    assert_eq!(store.pvc().await?.uid(), pvc, "the PVC must be kept");
     let services = Api::<Service>::namespaced(namespace.cluster.client.clone(), &namespace.name);
     services.get("orders").await.map_err(Failure::kubernetes("reading the Service of a hibernated store"))?;
     let object = store.read().await?;
@@ -35,7 +35,7 @@ pub(super) async fn store_resumes_with_its_data(namespace: Namespace) -> TestRes
     store.apply("{}").await?;
     store.ready().await?;
     assert_eq!(store.get("order/1").await?, "kept");
-    assert_eq!(store.server_status().await?["storeId"], identity, "the store has the same id");
+    assert_eq!(store.server_status().await?["storeId"], identity, "the store must keep its id");
     Ok(())
 }
 
@@ -69,7 +69,7 @@ pub(super) async fn paused_store_is_only_observed(namespace: Namespace) -> TestR
     assert!(others.is_empty(), "a paused operator wrote {others:?}");
     let object = store.read().await?;
     assert_eq!(condition(&object, "Ready")["reason"], "Paused");
-    assert_eq!(condition(&object, "Available")["status"], "True", "the store stays available");
+    assert_eq!(condition(&object, "Available")["status"], "True", "the store must stay available");
 
     let before = store.pod().await?.uid().unwrap_or_default();
     plugin(&store, "unpause", &["orders"]).limit(READY_LIMIT).succeed().await?;

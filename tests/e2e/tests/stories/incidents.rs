@@ -36,16 +36,16 @@ pub(super) async fn pvc_deleted(namespace: Namespace) -> TestResult {
     let message = wait_until_degraded(&store, "VolumeClaimDeleted").await?;
     assert!(message.contains(&store.pvc_name()) && message.contains(&volume), "{message}");
     let object = store.read().await?;
-    assert_eq!(condition(&object, "Available")["status"], "True", "the store keeps serving");
+    assert_eq!(condition(&object, "Available")["status"], "True", "the store must keep serving");
     assert_eq!(store.get("order/1").await?, "kept");
 
     let rescue = Page::read("docs/operator.md")?.take_section(RESCUE)?.with("VOLUME", &volume);
     let first = rescue.block_commands().swap_remove(0);
-    assert!(message.contains(&first), "message and document agree: {first}");
+    assert!(message.contains(&first), "the message must contain the document's first command: {first}");
     Terminal::open(&store).await?.follow(&rescue).await?;
     store.ready().await?;
     let now = store.pvc().await?;
-    assert!(now.uid() != pvc.uid() && now.metadata.deletion_timestamp.is_none(), "the PVC was recreated");
+    assert!(now.uid() != pvc.uid() && now.metadata.deletion_timestamp.is_none(), "the PVC must be recreated");
     assert_eq!(store.get("order/1").await?, "kept");
     wait_until_healthy(&store).await?;
     delete_with_namespace(&namespace, &volume).await
@@ -79,7 +79,7 @@ pub(super) async fn foreign_volume(namespace: Namespace) -> TestResult {
     let identity = data_directory(&store).await?.join("identity.json");
     let own = fs::read_to_string(&identity).map_err(Failure::io(format!("reading {}", identity.display())))?;
     let foreign = own.replace(&store.full_name(), &format!("{}/other", namespace.name));
-    assert_ne!(own, foreign, "the identity names its store");
+    assert_ne!(own, foreign, "the identity file must name its store");
     let write = |text: &str| fs::write(&identity, text).map_err(Failure::io(format!("writing {}", identity.display())));
     write(&foreign)?;
     ServerProcess::of(&store.pod().await?)?.kill()?;
@@ -88,7 +88,7 @@ pub(super) async fn foreign_volume(namespace: Namespace) -> TestResult {
     assert_eq!(
         fs::read_to_string(&identity).unwrap_or_default(),
         foreign,
-        "the server does not change the identity file"
+        "the server must not change the identity file"
     );
 
     write(&own)?;
@@ -187,14 +187,14 @@ pub(super) async fn volume_full(namespace: Namespace) -> TestResult {
     let message = wait_until_degraded(&store, "VolumeFull").await?;
     assert!(message.contains(&store.pvc_name()) && message.contains("spec.storage.size"), "{message}");
     let object = store.read().await?;
-    assert_eq!(condition(&object, "Available")["status"], "True", "the store still serves reads");
+    assert_eq!(condition(&object, "Available")["status"], "True", "the store must still serve reads");
     assert_eq!(condition(&object, "Ready")["reason"], "VolumeFull");
     assert_eq!(store.get("order/1").await?, "kept");
-    assert_eq!(store.pod().await?.uid(), pod.uid(), "the pod is not replaced");
+    assert_eq!(store.pod().await?.uid(), pod.uid(), "the pod must not be replaced");
 
     store.apply(&spec("96Mi", "Managed")).await?;
     let mut is_deleted = false;
-    // The operator needs a minute of consistent responses before it considers the volume no longer full.
+    // The operator clears VolumeFull only after the server has reported free space for a minute.
     until("the volume is expanded, and the store is not degraded", 2 * READY_LIMIT, async || {
         let object = store.read().await?;
         let (degraded, resized) = (condition(&object, "Degraded"), condition(&object, "StorageResized"));

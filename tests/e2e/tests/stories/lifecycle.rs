@@ -32,7 +32,7 @@ pub(super) async fn volume_with_delete_policy_expands(namespace: Namespace) -> T
     assert_eq!(
         (store.pod().await?.uid(), store.pvc().await?.uid()),
         (pod, pvc),
-        "the pod and the PVC are not recreated"
+        "the pod and the PVC must not be recreated"
     );
     assert_eq!(store.get("order/1").await?, "kept");
 
@@ -60,12 +60,12 @@ pub(super) async fn hibernates_during_paused_rollout(namespace: Namespace) -> Te
     namespace.kubectl(["delete", "pod", &store.pod_name()]).succeed().await?;
     store.replacement_pod(&pod).await?;
     wait_for_reason(&store, "Available", "Serving").await?;
-    assert_eq!(store.server_status().await?["pool"], pool, "the recreated pod has the old template");
+    assert_eq!(store.server_status().await?["pool"], pool, "the recreated pod must have the old template");
     store.apply(&format!("{{{changed}, desiredState: Hibernated}}")).await?;
     wait_for_reason(&store, "Ready", "Hibernated").await?;
     store.apply(&format!("{{{changed}}}")).await?;
     store.ready().await?;
-    assert_eq!(store.server_status().await?["pool"], "rayon", "the resumed store has the new configuration");
+    assert_eq!(store.server_status().await?["pool"], "rayon", "the resumed store must have the new configuration");
     assert_eq!(store.get("order/1").await?, "kept");
     Ok(())
 }

@@ -111,7 +111,7 @@ fn more_parallel_tests() -> Vec<Test> {
         ),
         Test::new("a_volume_that_is_deleted_with_its_store_can_expand", lifecycle::volume_with_delete_policy_expands),
         Test::new("a_hibernated_store_can_retain_its_volume", retention::hibernated_store_keeps_its_volume),
-        Test::new("the_prometheus_of_make_up_answers_the_printed_queries", monitoring::printed_queries_have_data),
+        Test::new("the_queries_that_make_up_prints_have_data", monitoring::printed_queries_have_data),
         Test::new("the_commands_of_the_backup_page_work", commands::of_backups).with_limit(PAGE_LIMIT),
         Test::new("the_commands_of_the_operations_page_work", commands::of_operations),
         Test::new("the_commands_of_the_high_availability_page_work", commands::of_high_availability)
@@ -178,7 +178,7 @@ async fn run(filters: &[String]) -> Result<Summary, Failure> {
     let mut cluster = Cluster::connect(Settings::from_environment()?).await?;
     cluster.prepare().await?;
     let cluster = Rc::new(cluster);
-    runner::remember_panics();
+    runner::capture_panic_locations();
     let mut summary = Summary::default();
     runner::run(&cluster, installation(), 1, &mut summary).await;
     if summary.failed.is_empty() {

@@ -12,7 +12,7 @@ use kvs_e2e::store::{READY_LIMIT, Store};
 use kvs_e2e::{Failure, NotYet, until};
 
 use super::access::{SECURED, certificate, decode, secret};
-use super::group::{first, members};
+use super::group::{first_with_role, members};
 
 const TOKEN: &str = "token-of-this-test";
 
@@ -58,7 +58,7 @@ pub(super) async fn node_is_lost(namespace: Namespace) -> TestResult {
     store.apply("{replicas: 3}").await?;
     store.ready().await?;
     store.set("order/1", "kept").await?;
-    let (node, leader) = (nodes(&store).await?.remove(0), first(&store, "Leader").await?);
+    let (node, leader) = (nodes(&store).await?.remove(0), first_with_role(&store, "Leader").await?);
     namespace.cluster.link("cut", &node).succeed().await?;
     let begin = Instant::now();
     let written = store.client(["--timeout", "10", "set", "order/2", "new"]).succeed().await;

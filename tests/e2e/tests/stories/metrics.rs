@@ -59,11 +59,11 @@ async fn operator_metrics(cluster: &Cluster) -> Result<String, Failure> {
         if value(&text, "kvs_operator_leader") == 1.0 {
             leaders.push(text);
         } else {
-            assert!(!text.contains("kvs_operator_api_writes_total{"), "a standby operator writes nothing: {text}");
+            assert!(!text.contains("kvs_operator_api_writes_total{"), "a standby operator must write nothing: {text}");
         }
     }
-    assert_eq!(list.items.len(), 2, "the chart runs two operators by default");
-    assert_eq!(leaders.len(), 1, "exactly one operator is the leader");
+    assert_eq!(list.items.len(), 2, "the chart must run two operators by default");
+    assert_eq!(leaders.len(), 1, "exactly one operator must be the leader");
     leaders.pop().ok_or_else(|| Failure::Unexpected("no operator is the leader".into()))
 }
 

@@ -98,9 +98,10 @@ pub(super) async fn every_query_has_data(namespace: Namespace) -> TestResult {
     until("the servers and both operators are scraped, and nothing else", RESULT_LIMIT, async || {
         let found = blocking(move || api.query("up == 1")).await?;
         let targets: Vec<[String; 4]> = found.iter().map(labels).collect();
-        let operators = targets.iter().filter(|[job, of, _, _]| job == "kvs-operator" && of == OPERATOR_NAMESPACE);
-        let are_all = targets.contains(&server) && operators.count() == 2 && targets.len() == 2 + SERVERS;
-        if are_all { Ok(()) } else { Err(NotYet(format!("{targets:?}"))) }
+        let operators =
+            targets.iter().filter(|[job, namespace, _, _]| job == "kvs-operator" && namespace == OPERATOR_NAMESPACE);
+        let is_complete = targets.contains(&server) && operators.count() == 2 && targets.len() == 2 + SERVERS;
+        if is_complete { Ok(()) } else { Err(NotYet(format!("{targets:?}"))) }
     })
     .await?;
     until("exactly one operator is the leader", RESULT_LIMIT, async || {
@@ -183,7 +184,7 @@ impl Drop for Monitor {
 }
 
 /// Tests the script behind `make up MONITORING=1`: it starts a Prometheus outside of the cluster, which finds the
-/// store's pod, answers the three printed queries, follows changes of the pods, and stops.
+/// store's pod, has results for the three printed queries, follows changes of the pods, and stops.
 pub(super) async fn printed_queries_have_data(namespace: Namespace) -> TestResult {
     let store = namespace.store("quickstart");
     store.apply("{}").await?;
@@ -236,7 +237,7 @@ pub(super) async fn printed_queries_have_data(namespace: Namespace) -> TestResul
     let pods = directory.path().join("prometheus").join(PODS);
     fs::remove_file(&pods).map_err(Failure::io("removing the list of pods"))?;
     until("the list of pods is recreated", ROUND_LIMIT, async || {
-        if pods.exists() { Ok(()) } else { Err(NotYet(format!("there is no {}", pods.display()))) }
+        if pods.exists() { Ok(()) } else { Err(NotYet(format!("{} does not exist", pods.display()))) }
     })
     .await?;
 
@@ -341,6 +342,6 @@ async fn generate_load(store: &Store, round: usize) -> TestResult {
 /// Runs blocking work in another thread, so that other tests continue.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, Error> + Send + 'static) -> Result<T, Failure> {
     let done = tokio::task::spawn_blocking(work).await;
-    let done = done.map_err(|error| Failure::Unexpected(format!("asking Prometheus: {error}")))?;
+    let done = done.map_err(|error| Failure::Unexpected(format!("querying Prometheus: {error}")))?;
     done.map_err(|error| Failure::Unexpected(format!("Prometheus: {error}")))
 }

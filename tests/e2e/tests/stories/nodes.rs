@@ -58,7 +58,7 @@ pub(super) async fn cut_off(namespace: Namespace) -> TestResult {
         let available = condition(&store.read().await?, "Available");
         assert_eq!(
             available["status"], "False",
-            "the store is unavailable, because its volume can't move: {available}"
+            "the store must be unavailable, because its volume can't move: {available}"
         );
         Ok(())
     }

@@ -14,14 +14,14 @@ use kvs_e2e::runner::TestResult;
 pub(super) async fn are_sufficient(namespace: Namespace) -> TestResult {
     let cluster = &namespace.cluster;
     let requests = cluster.audit.operator_requests(cluster.start_position)?;
-    assert!(requests.iter().any(|request| request.is_write), "the audit log has the operator's writes");
+    assert!(requests.iter().any(|request| request.is_write), "the audit log must have the operator's writes");
     let refused: Vec<_> = requests.iter().filter(|request| !request.is_allowed).collect();
     assert!(refused.is_empty(), "the operator's role lacks permissions: {refused:?}");
     let mut secrets = requests.iter().filter(|request| request.action.contains(" secrets"));
     let is_by_name = |action: &str| action.starts_with("get secrets ") || action.starts_with("create secrets");
     assert!(
         secrets.all(|request| is_by_name(&request.action)),
-        "the operator only gets Secrets by name and creates them"
+        "the operator may only get Secrets by name and create them"
     );
     Ok(())
 }

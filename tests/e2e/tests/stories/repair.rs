@@ -59,7 +59,7 @@ async fn deleted_service_is_recreated(store: &Store) -> TestResult {
         if ports != [4000] {
             return Err(NotYet(format!("ports {ports:?}")));
         }
-        assert_eq!(service.labels().get("team").map(String::as_str), Some("shop"), "additions by users are kept");
+        assert_eq!(service.labels().get("team").map(String::as_str), Some("shop"), "additions by users must be kept");
         Ok(())
     })
     .await

@@ -13,13 +13,13 @@ use serde_json::json;
 const POLICY: &str = "pods-of-ours";
 /// The error message for a pod, and the rule that the pod must satisfy.
 const READ_ONLY_ROOT: (&str, &str) = (
-    "a container could write its root",
+    "a container has a writable root file system",
     "(object.spec.containers + object.spec.?initContainers.orValue([])).all(container, \
         container.?securityContext.?readOnlyRootFilesystem.orValue(false))",
 );
 /// Only the operator and its self-test use the API server.
 const NO_UNUSED_TOKEN: (&str, &str) = (
-    "it carries a token that it does not use",
+    "the pod mounts a service account token that it does not use",
     "object.metadata.?labels[?'app.kubernetes.io/name'].orValue('') == 'kvs-operator' || \
         !object.spec.?volumes.orValue([]).exists(volume, \
         volume.?projected.?sources.orValue([]).exists(source, has(source.serviceAccountToken)))",

@@ -35,8 +35,8 @@ pub(super) async fn pvc_is_adopted(namespace: Namespace) -> TestResult {
     store.apply("{threadPool: {strategy: rayon, size: 2}}").await?;
     store.ready().await?;
     assert_eq!(store.get("order/1").await?, "kept");
-    assert_eq!(store.pvc().await?.uid(), pvc.uid(), "the new store uses the existing PVC");
-    assert_eq!(store.server_status().await?["storeId"], identity, "the store has the same id");
+    assert_eq!(store.pvc().await?.uid(), pvc.uid(), "the new store must use the existing PVC");
+    assert_eq!(store.server_status().await?["storeId"], identity, "the store must keep its id");
     let events = Api::<Event>::namespaced(namespace.cluster.client.clone(), &namespace.name);
     until("an event reports the adopted volume", DELETION_LIMIT, async || {
         let events = events.list(&ListParams::default()).await.map_err(Failure::kubernetes("listing events"))?;
@@ -46,8 +46,8 @@ pub(super) async fn pvc_is_adopted(namespace: Namespace) -> TestResult {
     .await
 }
 
-/// A hibernated store has no pod, and without one Kubernetes does not update the owner of a PVC. The store's retention
-/// policy must apply nevertheless.
+/// The retention policy must also apply to a hibernated store, although Kubernetes updates the owner of a PVC only
+/// while its pod exists.
 pub(super) async fn hibernated_store_keeps_its_volume(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     let spec = |state: &str, policy: &str| {
@@ -91,9 +91,9 @@ pub(super) async fn stores_outlive_the_operator(namespace: Namespace) -> TestRes
         .await?;
     let deployments = Api::<Deployment>::namespaced(cluster.client.clone(), OPERATOR_NAMESPACE);
     let operator = deployments.get_opt(OPERATOR_RELEASE).await.map_err(Failure::kubernetes("reading the operator"))?;
-    assert!(operator.is_none(), "the operator is deleted");
+    assert!(operator.is_none(), "the operator must be deleted");
     store.read().await?;
-    assert_eq!(store.pod().await?.uid(), pod.uid(), "the store's pod is kept");
+    assert_eq!(store.pod().await?.uid(), pod.uid(), "the store's pod must be kept");
     assert_eq!(store.get("order/1").await?, "kept");
     store.set("order/2", "set without an operator").await?;
 
@@ -109,16 +109,16 @@ pub(super) async fn stores_outlive_the_operator(namespace: Namespace) -> TestRes
     let writes: Vec<String> = audit.operator_writes(&namespace.name, reinstalled)?;
     assert!(
         writes.iter().any(|write| write.ends_with(" witness")),
-        "the audit log has the operator's writes: {writes:?}"
+        "the audit log must have the operator's writes: {writes:?}"
     );
     let touched: Vec<&String> = writes.iter().filter(|write| write.contains(" orders")).collect();
-    assert!(touched.is_empty(), "a new operator writes nothing to a healthy store: {touched:?}");
-    assert_eq!(store.pod().await?.uid(), pod.uid(), "nothing was restarted");
+    assert!(touched.is_empty(), "a new operator must write nothing to a healthy store: {touched:?}");
+    assert_eq!(store.pod().await?.uid(), pod.uid(), "the pod must not be replaced");
 
     store.apply("{threadPool: {strategy: naive}}").await?;
     store.replacement_pod(&pod.uid().unwrap_or_default()).await?;
     store.ready().await?;
-    assert_eq!(store.server_status().await?["pool"], "naive", "the new operator manages the old store");
+    assert_eq!(store.server_status().await?["pool"], "naive", "the new operator must manage the old store");
     assert_eq!(store.get("order/1").await?, "kept");
     assert_eq!(store.get("order/2").await?, "set without an operator");
     Ok(())
@@ -146,7 +146,7 @@ pub(super) async fn manifests_serve_without_helm(namespace: Namespace) -> TestRe
 
     kubectl().args(["delete", "--filename", &operator]).succeed().await?;
     store.read().await?;
-    assert_eq!(store.get("order/1").await?, "kept", "deleting the operator keeps its stores");
+    assert_eq!(store.get("order/1").await?, "kept", "deleting the operator must keep its stores");
     Ok(())
 }
 

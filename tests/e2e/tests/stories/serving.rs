@@ -30,7 +30,7 @@ pub(super) async fn every_engine_and_strategy(namespace: Namespace) -> TestResul
     assert_eq!(rows.len(), names.len(), "{table}");
     assert!(
         rows.iter().all(|row| row.contains("AllMembersReady")),
-        "`kubectl get` shows the state of each store:\n{table}"
+        "`kubectl get` must show the state of each store:\n{table}"
     );
 
     let quiet_since = namespace.cluster.audit.wait_until_quiet(&namespace.name).await?;
@@ -49,9 +49,9 @@ async fn serves(namespace: &Namespace, name: &str) -> TestResult {
 
     let spec = &object.data["spec"];
     let status = store.server_status().await?;
-    assert_eq!(status["engine"], spec["engine"], "{name}: the server uses the engine of the spec");
+    assert_eq!(status["engine"], spec["engine"], "{name}: the server must use the engine of the spec");
     assert_eq!(status["pool"], spec["threadPool"]["strategy"], "{name}");
-    assert_eq!(status["store"], store.full_name(), "{name}: the volume records its store");
+    assert_eq!(status["store"], store.full_name(), "{name}: the volume must record its store");
 
     through_its_own_port_forward(&store).await?;
     through_kubectl_port_forward(&store).await

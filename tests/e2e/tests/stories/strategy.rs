@@ -24,6 +24,6 @@ pub(super) async fn change_keeps_the_data(namespace: Namespace) -> TestResult {
     for number in 1..=5 {
         assert_eq!(store.get(&format!("order/{number}")).await?, format!("set under naive, {number}"));
     }
-    assert_eq!(store.pod().await?.uid(), after, "one change replaces the pod only once");
+    assert_eq!(store.pod().await?.uid(), after, "one change must replace the pod only once");
     Ok(())
 }

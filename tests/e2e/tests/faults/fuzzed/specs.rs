@@ -128,7 +128,7 @@ fn object(schema: &Value, rng: &mut Rng, depth: usize) -> Value {
         // object.
         let is_given = required.contains(&json!(name)) || rng.one_in(if depth == 0 { 4 } else { 2 });
         if is_given {
-            // More than one replica makes any spec invalid, so this field is set rarely.
+            // Use one replica in most specs, because a random number of replicas is often invalid.
             let is_number_of_members = depth == 0 && name == "replicas";
             let given = match name.as_str() {
                 "affinity" => parse_json(AFFINITIES[rng.below(AFFINITIES.len())]),
