@@ -45,10 +45,10 @@ async function pipelines(redis) {
   for (let number = 0; number < 1000; number += 1) {
     pipeline.set("n", number).get("n");
   }
-  const answers = await pipeline.exec();
-  answers.forEach(([error, answer], place) => {
+  const replies = await pipeline.exec();
+  replies.forEach(([error, reply], place) => {
     assert.equal(error, null);
-    assert.equal(answer, place % 2 === 0 ? "OK" : String((place - 1) / 2));
+    assert.equal(reply, place % 2 === 0 ? "OK" : String((place - 1) / 2));
   });
   // Commands that are sent without waiting for replies keep their order.
   const found = await Promise.all([redis.set("p", "1"), redis.get("p"), redis.del("p"), redis.get("p")]);

@@ -11,11 +11,11 @@ const url = `redis://${password ? `:${password}@` : ""}${host}:${port}`;
 // Waits until `remains` returns false. That must happen `ms` after `began`, which precedes the first request.
 async function expires(remains, began, ms) {
   while (await remains()) {
-    assert.ok(performance.now() - began < ms + 10_000, `still there 10 s after its timeout of ${ms} ms`);
+    assert.ok(performance.now() - began < ms + 10_000, `the key still exists 10 s after its timeout of ${ms} ms`);
     await sleep(20);
   }
   const took = performance.now() - began;
-  assert.ok(took > ms - 10, `gone after ${took} ms instead of ${ms} ms`);
+  assert.ok(took > ms - 10, `the key expired after ${took} ms instead of ${ms} ms`);
 }
 
 // Starts an Express application on a free port and returns its address.

@@ -21,17 +21,17 @@ async function main() {
   app.use(rateLimit({ store, windowMs, limit: 5, keyGenerator, standardHeaders: "draft-6", legacyHeaders: false }));
   app.get("/", (_, response) => response.send("found"));
   const address = await listen(app);
-  const ask = async (user) => {
+  const searchAs = async (user) => {
     const response = await fetch(address, { headers: { user } });
     return [response.status, response.headers.get("ratelimit-remaining")];
   };
 
   const began = performance.now();
-  const answers = [];
+  const responses = [];
   for (let number = 0; number < 6; number += 1) {
-    answers.push(await ask("alice"));
+    responses.push(await searchAs("alice"));
   }
-  assert.deepEqual(answers, [
+  assert.deepEqual(responses, [
     [200, "4"],
     [200, "3"],
     [200, "2"],
@@ -39,18 +39,18 @@ async function main() {
     [200, "0"],
     [429, "0"],
   ]);
-  assert.deepEqual(await ask("bob"), [200, "4"], "two users share a limit");
+  assert.deepEqual(await searchAs("bob"), [200, "4"], "two users share a limit");
   assert.equal((await store.get("alice")).totalHits, 6);
-  await expires(async () => (await ask("alice"))[0] === 429, began, windowMs);
-  assert.deepEqual(await ask("alice"), [200, "3"]);
+  await expires(async () => (await searchAs("alice"))[0] === 429, began, windowMs);
+  assert.deepEqual(await searchAs("alice"), [200, "3"]);
   await store.decrement("alice");
-  assert.deepEqual(await ask("alice"), [200, "3"], "decrement does not give a request back");
+  assert.deepEqual(await searchAs("alice"), [200, "3"], "decrement does not give a request back");
   await store.resetKey("alice");
-  assert.deepEqual(await ask("alice"), [200, "4"], "resetKey keeps the counter");
+  assert.deepEqual(await searchAs("alice"), [200, "4"], "resetKey keeps the counter");
 
   // After SCRIPT FLUSH or a restart of the server, the store loads its scripts again.
   await client.sendCommand(["SCRIPT", "FLUSH"]);
-  assert.deepEqual(await ask("alice"), [200, "3"], "the store does not load its scripts again");
+  assert.deepEqual(await searchAs("alice"), [200, "3"], "the store does not load its scripts again");
 }
 
 run(main, "rate-limit-redis");

@@ -25,7 +25,7 @@ async function check(Redlock) {
   await Promise.all([book(redlock, 20), book(redlock, 20)]);
   assert.equal(await redis.getdel("seats"), "0", "two workers held the lock at the same time");
 
-  // A worker dies with the lock. The next one gets it at its timeout.
+  // A worker dies while it holds the lock. The next worker acquires the lock when it expires.
   const holder = fork(__filename, [host, port, password, "hold"]);
   const [began] = await once(holder, "message");
   holder.kill("SIGKILL");

@@ -1,6 +1,6 @@
-"""redis-py against kvs-server: check.py HOST PORT [PASSWORD [AUTHORITY]]. Exits with an error if a check fails.
+"""redis-py against kvs-server: check.py HOST PORT [PASSWORD [CA_FILE]]. Exits with an error if a check fails.
 
-AUTHORITY is the file of a CA certificate. With it, the client uses TLS.
+CA_FILE is the path of a CA certificate. If it is given, the client uses TLS.
 """
 
 import asyncio
@@ -11,27 +11,27 @@ import redis
 import redis.asyncio
 
 HOST, PORT = sys.argv[1], int(sys.argv[2])
-PASSWORD, AUTHORITY = (sys.argv[3:] + ["", ""])[:2]
+PASSWORD, CA_FILE = (sys.argv[3:] + ["", ""])[:2]
 # The security options of every connection.
-SECURITY = {"password": PASSWORD or None} | ({"ssl": True, "ssl_ca_certs": AUTHORITY} if AUTHORITY else {})
+SECURITY = {"password": PASSWORD or None} | ({"ssl": True, "ssl_ca_certs": CA_FILE} if CA_FILE else {})
 ALL = bytes(range(256))
 
 
 def refused(call, words):
     """Checks that `call` raises an error that contains `words`."""
     try:
-        answer = call()
+        reply = call()
     except redis.RedisError as error:
         assert words in str(error), f"{words!r} is not in {error!r}"
     else:
-        raise AssertionError(f"no error, but {answer!r}")
+        raise AssertionError(f"no error, but {reply!r}")
 
 
-def text(answer):
+def text(reply):
     """Decodes the bytes in a reply. redis-py returns bytes or strings, depending on the protocol version."""
-    if isinstance(answer, dict):
-        return {text(name): text(value) for name, value in answer.items()}
-    return answer.decode() if isinstance(answer, bytes) else answer
+    if isinstance(reply, dict):
+        return {text(name): text(value) for name, value in reply.items()}
+    return reply.decode() if isinstance(reply, bytes) else reply
 
 
 def commands(r):
@@ -82,13 +82,13 @@ def pipelines(r):
         for number in range(1_000):
             pipe.set("n", number)
             pipe.get("n")
-        answers = pipe.execute()
-    assert answers[1::2] == [b"%d" % number for number in range(1_000)]
+        replies = pipe.execute()
+    assert replies[1::2] == [b"%d" % number for number in range(1_000)]
     # An error in a pipeline affects only its own command.
     with r.pipeline(transaction=False) as pipe:
         pipe.set("n", 1).lpush("n", 2).get("n")
-        answers = pipe.execute(raise_on_error=False)
-    assert answers[0] is True and isinstance(answers[1], redis.ResponseError) and answers[2] == b"1"
+        replies = pipe.execute(raise_on_error=False)
+    assert replies[0] is True and isinstance(replies[1], redis.ResponseError) and replies[2] == b"1"
     with r.pipeline(transaction=True) as pipe:
         assert pipe.set("n", 2).incr("n").execute() == [True, 3]
         refused(pipe.set("n", 4).lpush("n", 5).execute, "unknown command")

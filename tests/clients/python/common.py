@@ -17,7 +17,7 @@ def connect():
 def expires(remains, began, seconds):
     """Waits until `remains()` is false. That must happen `seconds` after `began`, which precedes the first request."""
     while remains():
-        assert time.monotonic() - began < seconds + 10, f"still there 10 s after its timeout of {seconds} s"
+        assert time.monotonic() - began < seconds + 10, f"the key still exists 10 s after its timeout of {seconds} s"
         time.sleep(0.02)
     took = time.monotonic() - began
-    assert took > seconds - 0.01, f"gone after {took:.3f} s instead of {seconds} s"
+    assert took > seconds - 0.01, f"the key expired after {took:.3f} s instead of {seconds} s"

@@ -20,18 +20,18 @@ def search():
 def main():
     browser = app.test_client()
 
-    def ask(user):
+    def search_as(user):
         return browser.get("/search", headers={"User": user})
 
     began = time.monotonic()
-    answers = [ask("alice") for _ in range(6)]
-    assert [answer.status_code for answer in answers] == [200] * 5 + [429], answers
-    assert [answer.headers["X-RateLimit-Remaining"] for answer in answers] == ["4", "3", "2", "1", "0", "0"]
-    assert ask("bob").status_code == 200, "two users share a limit"
-    expires(lambda: ask("alice").status_code == 429, began, 3)
-    assert ask("alice").headers["X-RateLimit-Remaining"] == "3"
+    responses = [search_as("alice") for _ in range(6)]
+    assert [response.status_code for response in responses] == [200] * 5 + [429], responses
+    assert [response.headers["X-RateLimit-Remaining"] for response in responses] == ["4", "3", "2", "1", "0", "0"]
+    assert search_as("bob").status_code == 200, "two users share a limit"
+    expires(lambda: search_as("alice").status_code == 429, began, 3)
+    assert search_as("alice").headers["X-RateLimit-Remaining"] == "3"
     assert limiter.storage.reset() > 0
-    assert ask("alice").headers["X-RateLimit-Remaining"] == "4"
+    assert search_as("alice").headers["X-RateLimit-Remaining"] == "4"
 
 
 main()

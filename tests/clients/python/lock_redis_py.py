@@ -33,7 +33,7 @@ def main():
         worker.join()
     assert client.getdel("seats") == b"0", "two workers held the lock at the same time"
 
-    # A worker dies with the lock. The next one gets it at its timeout.
+    # A worker dies while it holds the lock. The next worker acquires the lock when it expires.
     held = multiprocessing.Event()
     holder = multiprocessing.Process(target=hold, args=(held,))
     began = time.monotonic()

@@ -28,14 +28,14 @@ const (
 	selectedNode = "volume.kubernetes.io/selected-node"
 	// provisionPause is the polling interval. A PVC waits half of it on average.
 	provisionPause = 300 * time.Millisecond
-	// content is the directory of a volume that pods can see. It is inside of the file system, so that it does not
-	// exist while the file system is not mounted. Otherwise the kubelet would give a pod the empty directory below the
-	// mount.
+	// content is the directory of a volume that pods can see. It is inside the volume's file system, so it exists
+	// only while that file system is mounted. Otherwise the kubelet could give a pod the empty mount point.
 	content = "content"
 )
 
 // provision creates volumes until it is stopped. A volume is an ext4 file system in a file of the requested size,
-// mounted where its node's kubelet expects it. So it can be full, belongs to one node, and can be expanded.
+// mounted where its node's kubelet expects it. A volume can therefore fill up, belongs to one node, and can be
+// expanded.
 func provision(l *Layout) error {
 	client, err := clientFor(l, "provisioner")
 	if err != nil {
@@ -167,8 +167,8 @@ func reclaimPolicy(class *storagev1.StorageClass) corev1.PersistentVolumeReclaim
 	return corev1.PersistentVolumeReclaimDelete
 }
 
-// mountVolume mounts a volume's file system and creates the directory that pods see, with the content of any new ext4
-// file system.
+// mountVolume mounts a volume's file system and creates the directory that pods see. That directory contains
+// lost+found, like the root of a new ext4 file system.
 func mountVolume(image, mount string) error {
 	if err := shell("mount -o loop " + image + " " + mount); err != nil {
 		return err
@@ -176,10 +176,11 @@ func mountVolume(image, mount string) error {
 	return os.MkdirAll(filepath.Join(mount, content, "lost+found"), 0o755)
 }
 
-// grow expands the file system and then updates the PersistentVolume and the PVC, as a CSI driver does. If root may not
-// expand a mounted file system (without CAP_SYS_RESOURCE), it behaves like a driver with offline expansion: the current
-// pod keeps the volume, and no other pod gets it until the current one is deleted and the file system is expanded. So
-// the expansion does not depend on a pause between two pods.
+// grow expands the file system and then updates the PersistentVolume and the PVC, as a CSI driver does.
+//
+// Without CAP_SYS_RESOURCE, a mounted file system can't be expanded, and grow behaves like a driver with offline
+// expansion. The current pod keeps the volume. The next pod can mount the volume only after the expansion, even if that
+// pod starts immediately after the current pod is deleted.
 func grow(ctx context.Context, l *Layout, client kubernetes.Interface, claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume, size resource.Quantity) error {
 	image, mount := backingFile(l, volume.Name), filepath.Dir(volume.Spec.Local.Path)
 	if err := truncate(image, size.Value()); err != nil {

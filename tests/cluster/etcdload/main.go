@@ -1,5 +1,5 @@
-// Program etcdload measures how many requests a group of etcd servers answers, as `kvs-client bench` does for our server: each
-// client sends its next request when the last one was answered.
+// Program etcdload measures the throughput of a group of etcd servers, as `kvs-client bench` does for our server. Each
+// client sends its next request when it has the previous response.
 //
 //	etcdload --endpoints 127.0.0.1:2379 --clients 64 --reads 0 --seconds 5
 package main
