@@ -30,18 +30,18 @@ impl Evidence {
     ///
     /// # Errors
     /// If the directory can't be read.
-    pub fn of(folder: &Path) -> io::Result<Self> {
+    pub fn of(directory: &Path) -> io::Result<Self> {
         let mut evidence = Self::default();
-        let Ok(manifest) = std::fs::read(folder.join("MANIFEST")) else { return Ok(evidence) };
+        let Ok(manifest) = std::fs::read(directory.join("MANIFEST")) else { return Ok(evidence) };
         let manifest: Value = serde_json::from_slice(manifest.get(PREFIX_BYTES..).unwrap_or_default())?;
         let listed = manifest["manifest"]["segments"].as_array().cloned().unwrap_or_default();
         let mut unsealed_with_records = 0;
-        for entry in std::fs::read_dir(folder)? {
+        for entry in std::fs::read_dir(directory)? {
             let name = entry?.file_name().to_string_lossy().into_owned();
             evidence.manifest |= name == "MANIFEST.new";
             evidence.checkpoint |= name == "CHECKPOINT.new";
             let Some(id) = name.strip_suffix(".log").and_then(|digits| digits.parse::<u64>().ok()) else { continue };
-            let bytes = std::fs::read(folder.join(&name))?;
+            let bytes = std::fs::read(directory.join(&name))?;
             let ends_in_zeros = bytes.last().is_none_or(|last| *last == 0);
             let records = bytes.split(|byte| *byte == b'\n').count().saturating_sub(2);
             match listed.iter().find(|segment| segment["id"] == id) {

@@ -21,17 +21,17 @@ pub const BACKUP: &str = "backup";
 /// The prefix of the names of scratch directories.
 const PREFIX: &str = "kvs-torture-";
 /// A directory whose files Linux keeps in memory.
-const MEMORY_FOLDER: &str = "/dev/shm";
+const MEMORY_DIRECTORY: &str = "/dev/shm";
 
 /// A scratch directory with the data directory, which the workload creates, and the output of programs.
 #[derive(Debug)]
 pub struct Scratch {
-    folder: TempDir,
+    directory: TempDir,
 }
 
 /// A traced run and its reports.
 #[derive(Debug)]
-pub struct Heard {
+pub struct TracedRun {
     /// The result of the run.
     pub run: Run,
     /// The reports, each with the output offset at which its line ends.
@@ -55,21 +55,21 @@ impl Scratch {
     /// # Errors
     /// If there is no space for temporary files.
     pub fn in_memory() -> io::Result<Self> {
-        Self::below(Path::new(MEMORY_FOLDER)).or_else(|_| Self::on_disk())
+        Self::below(Path::new(MEMORY_DIRECTORY)).or_else(|_| Self::on_disk())
     }
 
     fn below(parent: &Path) -> io::Result<Self> {
         // The process ID in the name lets a later test process detect whether the directory is still in use.
         let prefix = format!("{PREFIX}{}-", std::process::id());
         static SWEPT: Once = Once::new();
-        SWEPT.call_once(|| [&std::env::temp_dir(), Path::new(MEMORY_FOLDER)].into_iter().for_each(sweep));
-        Ok(Self { folder: TempDir::with_prefix_in(prefix, parent)? })
+        SWEPT.call_once(|| [&std::env::temp_dir(), Path::new(MEMORY_DIRECTORY)].into_iter().for_each(sweep));
+        Ok(Self { directory: TempDir::with_prefix_in(prefix, parent)? })
     }
 
     /// The data directory. It is nested two levels deep, so that the tracer also counts the calls that create it.
     #[must_use]
     pub fn data(&self) -> PathBuf {
-        self.folder.path().join("watched").join("data")
+        self.directory.path().join("watched").join("data")
     }
 
     /// Copies the files to another scratch directory.
@@ -93,14 +93,14 @@ impl Scratch {
     ///
     /// # Errors
     /// If it can't be run.
-    pub fn trace(&self, program: &Path, task: &Task, plan: Plan) -> io::Result<Heard> {
-        let watched = self.folder.path().join("watched");
+    pub fn trace(&self, program: &Path, task: &Task, plan: Plan) -> io::Result<TracedRun> {
+        let watched = self.directory.path().join("watched");
         std::fs::create_dir_all(&watched)?;
-        let (output, errors) = (self.folder.path().join("output"), self.folder.path().join("errors"));
+        let (output, errors) = (self.directory.path().join("output"), self.directory.path().join("errors"));
         let program = Program {
             file: program,
             arguments: task.arguments(),
-            folder: &watched,
+            directory: &watched,
             output: &output,
             errors: &errors,
             time_limit: TIME_LIMIT,
@@ -113,7 +113,7 @@ impl Scratch {
             end += line.len() as u64;
             reports.extend(Report::parse(line.trim_end()).filter(|_| line.ends_with('\n')).map(|report| (end, report)));
         }
-        Ok(Heard { run, reports, errors: std::fs::read_to_string(&errors)? })
+        Ok(TracedRun { run, reports, errors: std::fs::read_to_string(&errors)? })
     }
 }
 
@@ -140,7 +140,7 @@ pub fn probe(program: &Path, task: &Task, oracle: &mut Oracle) -> Result<u64, St
     oracle.begin(task.run);
     let (mut last, mut torn_bytes) = (None, 0);
     while let Some(report) = process.next_report() {
-        oracle.hear(&report)?;
+        oracle.check_report(&report)?;
         if let Report::Opened(bytes) = report {
             torn_bytes += bytes;
         }
@@ -148,7 +148,7 @@ pub fn probe(program: &Path, task: &Task, oracle: &mut Oracle) -> Result<u64, St
     }
     let (code, errors) = process.finish().map_err(|error| error.to_string())?;
     match (code, &last) {
-        (Some(0), Some(Report::End(how))) if how == "well" => Ok(torn_bytes),
+        (Some(0), Some(Report::End(how))) if how == "ok" => Ok(torn_bytes),
         _ => Err(format!("the store did not open and close cleanly: exit code {code:?}, {last:?}, {errors}")),
     }
 }
@@ -159,21 +159,21 @@ pub fn probe(program: &Path, task: &Task, oracle: &mut Oracle) -> Result<u64, St
 ///
 /// # Errors
 /// A description of the violated guarantee.
-pub fn judge_backup(program: &Path, task: &Task, heard: &Heard, oracle: &Oracle) -> Result<(), String> {
-    let reports = || heard.reports.iter().map(|(_, report)| report);
+pub fn check_backup(program: &Path, task: &Task, traced: &TracedRun, oracle: &Oracle) -> Result<(), String> {
+    let reports = || traced.reports.iter().map(|(_, report)| report);
     let Some(begun) = reports().position(|report| *report == Report::Phase("backup".to_owned())) else { return Ok(()) };
     let failed = reports().any(|report| matches!(report, Report::Trouble(text) if text.starts_with("making a backup")));
     let ended = reports().skip(begun + 1).any(|report| matches!(report, Report::Phase(_)));
     if reports().skip(begun).any(|report| matches!(report, Report::Intent(..))) {
         return Ok(());
     }
-    let restored = task.folder.with_file_name("restored");
-    match restore(task.folder.with_file_name(BACKUP), &restored) {
+    let restored = task.directory.with_file_name("restored");
+    match restore(task.directory.with_file_name(BACKUP), &restored) {
         Ok(_) => {
-            let task = Task { folder: restored, ..task.probe(9) };
+            let task = Task { directory: restored, ..task.probe(9) };
             probe(program, &task, &mut oracle.clone())
                 .map(|_| ())
-                .map_err(|wrong| format!("restored from the backup: {wrong}"))
+                .map_err(|violation| format!("restored from the backup: {violation}"))
         }
         Err(error) if ended && !failed => Err(format!("a completed backup can't be restored: {error}")),
         Err(_) => Ok(()),
@@ -184,7 +184,7 @@ pub fn judge_backup(program: &Path, task: &Task, heard: &Heard, oracle: &Oracle)
 ///
 /// # Errors
 /// A description of the violated guarantee.
-pub fn hear_all(oracle: &mut Oracle, run: u64, reports: &[(u64, Report)]) -> Result<(), String> {
+pub fn check_reports(oracle: &mut Oracle, run: u64, reports: &[(u64, Report)]) -> Result<(), String> {
     oracle.begin(run);
-    reports.iter().try_for_each(|(_, report)| oracle.hear(report))
+    reports.iter().try_for_each(|(_, report)| oracle.check_report(report))
 }

@@ -42,7 +42,7 @@ impl FileSystem {
         }
     }
 
-    const fn make(self) -> &'static str {
+    const fn mkfs_command(self) -> &'static str {
         match self {
             Self::Ext4Ordered | Self::Ext4Writeback => "mkfs.ext4 -q -F -m 0",
             Self::Xfs => "mkfs.xfs -q -f",
@@ -59,7 +59,7 @@ impl FileSystem {
     }
 
     /// The minimum image size for this file system, in MiB.
-    const fn least_mib(self) -> u64 {
+    const fn min_mib(self) -> u64 {
         match self {
             Self::Ext4Ordered | Self::Ext4Writeback => 1,
             Self::Xfs => 320,
@@ -74,7 +74,7 @@ pub struct LoopMount {
     kind: FileSystem,
     shell: Child,
     commands: Option<ChildStdin>,
-    answers: BufReader<ChildStdout>,
+    output: BufReader<ChildStdout>,
     /// The directory with the image and the mount point. Dropped last.
     scratch: TempDir,
 }
@@ -91,7 +91,7 @@ impl LoopMount {
         check_requirements(kind);
         let scratch = TempDir::new()?;
         std::fs::create_dir(scratch.path().join("mount"))?;
-        File::create(scratch.path().join("image"))?.set_len(mib.max(kind.least_mib()) << 20)?;
+        File::create(scratch.path().join("image"))?.set_len(mib.max(kind.min_mib()) << 20)?;
         let mut shell = Command::new("unshare")
             .args(["--mount", "--propagation", "private", "sh"])
             .current_dir(scratch.path())
@@ -100,9 +100,9 @@ impl LoopMount {
             .stdout(Stdio::piped())
             .spawn()?;
         let commands = shell.stdin.take();
-        let answers = BufReader::new(shell.stdout.take().ok_or_else(|| io::Error::other("no standard output"))?);
-        let mut mount = Self { kind, shell, commands, answers, scratch };
-        mount.run(&format!("{} image", kind.make()))?;
+        let output = BufReader::new(shell.stdout.take().ok_or_else(|| io::Error::other("no standard output"))?);
+        let mut mount = Self { kind, shell, commands, output, scratch };
+        mount.run(&format!("{} image", kind.mkfs_command()))?;
         mount.mount()?;
         Ok(mount)
     }
@@ -120,10 +120,10 @@ impl LoopMount {
     /// # Errors
     /// If `mount` fails; the error contains its output.
     pub fn mount(&mut self) -> io::Result<()> {
-        self.run(&format!("mount -t {} -o {} image mount", self.kind_word(), self.kind.options()))
+        self.run(&format!("mount -t {} -o {} image mount", self.mount_type(), self.kind.options()))
     }
 
-    fn kind_word(&self) -> &'static str {
+    fn mount_type(&self) -> &'static str {
         match self.kind {
             FileSystem::Ext4Ordered | FileSystem::Ext4Writeback => "ext4",
             FileSystem::Xfs => "xfs",
@@ -153,18 +153,18 @@ impl LoopMount {
         let commands = self.commands.as_mut().ok_or_else(|| io::Error::other("the shell has exited"))?;
         writeln!(commands, "{command} 2>&1 </dev/null; echo \"{END_MARK}$?\"")?;
         commands.flush()?;
-        let mut said = String::new();
+        let mut printed = String::new();
         loop {
             let mut line = String::new();
-            if self.answers.read_line(&mut line)? == 0 {
-                return Err(io::Error::other(format!("the shell exited during: {command}: {said}")));
+            if self.output.read_line(&mut line)? == 0 {
+                return Err(io::Error::other(format!("the shell exited during: {command}: {printed}")));
             }
             match line.trim_end().split_once(END_MARK) {
                 Some((_, "0")) => return Ok(()),
                 Some((before, status)) => {
-                    return Err(io::Error::other(format!("{command}: status {status}: {said}{before}")));
+                    return Err(io::Error::other(format!("{command}: status {status}: {printed}{before}")));
                 }
-                None => said.push_str(&line),
+                None => printed.push_str(&line),
             }
         }
     }
@@ -190,7 +190,7 @@ fn check_requirements(kind: FileSystem) {
         "this test mounts file systems of its own, which needs root; run it with: sudo --preserve-env=PATH,HOME cargo test -p kvs-torture"
     );
     for (program, package) in [("unshare", "util-linux"), ("mount", "mount")].iter().chain(packages) {
-        let found = path_with_sbin().split(':').any(|folder| Path::new(folder).join(program).exists());
+        let found = path_with_sbin().split(':').any(|directory| Path::new(directory).join(program).exists());
         assert!(found, "this test needs the program {program}; install it with: apt-get install {package}");
     }
 }

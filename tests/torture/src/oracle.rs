@@ -34,7 +34,7 @@ pub struct Oracle {
     /// The batches since the last dump of all values, with their start times.
     batches: HashMap<(u64, u64), (u64, Vec<Change>)>,
     /// The keys of operations that are not acknowledged yet.
-    under_way: HashMap<(u64, u64), Vec<usize>>,
+    in_progress: HashMap<(u64, u64), Vec<usize>>,
     /// The number of acknowledged operations in all runs, without reads.
     pub acknowledged: u64,
 }
@@ -50,7 +50,7 @@ impl Oracle {
             keys: vec![vec![missing]; keys],
             found: vec![None; keys],
             batches: HashMap::new(),
-            under_way: HashMap::new(),
+            in_progress: HashMap::new(),
             acknowledged: 0,
         }
     }
@@ -63,22 +63,22 @@ impl Oracle {
 
     /// The number of operations that began and were not acknowledged.
     #[must_use]
-    pub fn under_way(&self) -> usize {
-        self.under_way.len()
+    pub fn in_progress(&self) -> usize {
+        self.in_progress.len()
     }
 
     /// Processes one report.
     ///
     /// # Errors
     /// If a value was lost, reappeared, or was never written.
-    pub fn hear(&mut self, report: &Report) -> Result<(), String> {
+    pub fn check_report(&mut self, report: &Report) -> Result<(), String> {
         self.clock += 1;
         match report {
-            Report::Value(key, value) => self.find(*key, value),
+            Report::Value(key, value) => self.check_found(*key, value),
             // If the store is reopened within a run, all values are reported again.
-            Report::Dumped => self.settle(),
+            Report::Dumped => self.finish_dump(),
             Report::Intent(number, changes) => {
-                self.intend(*number, changes);
+                self.begin_operation(*number, changes);
                 Ok(())
             }
             Report::Done(number) => {
@@ -88,18 +88,18 @@ impl Oracle {
             }
             Report::Refused(number, _) => {
                 let operation = (self.run, *number);
-                for key in self.under_way.remove(&operation).unwrap_or_default() {
+                for key in self.in_progress.remove(&operation).unwrap_or_default() {
                     self.keys[key].retain(|entry| entry.operation != Some(operation));
                 }
                 self.batches.remove(&operation);
                 Ok(())
             }
-            Report::Read(key, value) => self.show(*key, value),
+            Report::Read(key, value) => self.check_read(*key, value),
             Report::Failed(..) | Report::Opened(_) | Report::Phase(_) | Report::Trouble(_) | Report::End(_) => Ok(()),
         }
     }
 
-    fn intend(&mut self, number: u64, changes: &[Change]) {
+    fn begin_operation(&mut self, number: u64, changes: &[Change]) {
         let operation = (self.run, number);
         for change in changes {
             let value = matches!(change, Change::Set(_)).then(|| value_of(self.run, number));
@@ -110,7 +110,7 @@ impl Oracle {
                 acknowledged: None,
             });
         }
-        self.under_way.insert(operation, changes.iter().map(|change| change.key()).collect());
+        self.in_progress.insert(operation, changes.iter().map(|change| change.key()).collect());
         if changes.len() > 1 {
             self.batches.insert(operation, (self.clock, changes.to_vec()));
         }
@@ -118,9 +118,9 @@ impl Oracle {
 
     fn acknowledge(&mut self, operation: (u64, u64)) {
         let clock = self.clock;
-        for key in self.under_way.remove(&operation).unwrap_or_default() {
-            let mine = self.keys[key].iter_mut().filter(|entry| entry.operation == Some(operation));
-            mine.for_each(|entry| entry.acknowledged = entry.acknowledged.or(Some(clock)));
+        for key in self.in_progress.remove(&operation).unwrap_or_default() {
+            let entries = self.keys[key].iter_mut().filter(|entry| entry.operation == Some(operation));
+            entries.for_each(|entry| entry.acknowledged = entry.acknowledged.or(Some(clock)));
             self.forget_replaced(key);
         }
     }
@@ -133,7 +133,7 @@ impl Oracle {
     }
 
     /// Checks the result of a read, and marks the value as acknowledged.
-    fn show(&mut self, key: usize, value: &str) -> Result<(), String> {
+    fn check_read(&mut self, key: usize, value: &str) -> Result<(), String> {
         let clock = self.clock;
         let found = self.keys[key].iter_mut().find(|entry| entry.value.as_deref() == Some(value));
         if let Some(entry) = found {
@@ -150,12 +150,12 @@ impl Oracle {
     }
 
     /// Checks a value that was found after opening.
-    fn find(&mut self, key: usize, value: &Option<String>) -> Result<(), String> {
+    fn check_found(&mut self, key: usize, value: &Option<String>) -> Result<(), String> {
         self.found[key] = Some(value.clone());
         if self.keys[key].iter().any(|entry| entry.value == *value && !self.is_replaced(key, entry)) {
             return Ok(());
         }
-        Err(format!("key {key} is {value:?}; it may be: {}", self.legal(key)))
+        Err(format!("key {key} is {value:?}; it may be: {}", self.allowed(key)))
     }
 
     fn is_replaced(&self, key: usize, entry: &Entry) -> bool {
@@ -163,9 +163,9 @@ impl Oracle {
         self.keys[key].iter().any(|other| other.acknowledged.is_some() && other.began > acknowledged)
     }
 
-    fn legal(&self, key: usize) -> String {
-        let legal = self.keys[key].iter().filter(|entry| !self.is_replaced(key, entry));
-        let words: Vec<String> = legal
+    fn allowed(&self, key: usize) -> String {
+        let allowed = self.keys[key].iter().filter(|entry| !self.is_replaced(key, entry));
+        let words: Vec<String> = allowed
             .map(|entry| {
                 let how = if entry.acknowledged.is_some() { "acknowledged" } else { "in progress" };
                 format!("{:?} ({how})", entry.value.as_deref().map(|value| &value[..value.len().min(24)]))
@@ -175,11 +175,12 @@ impl Oracle {
     }
 
     /// Runs after a dump of all values: checks that batches are atomic, and adopts the values as the new state.
-    fn settle(&mut self) -> Result<(), String> {
+    fn finish_dump(&mut self) -> Result<(), String> {
         for (operation, (began, changes)) in &self.batches {
             let value = value_of(operation.0, operation.1);
-            let shown = changes.iter().any(|change| self.found[change.key()].as_ref() == Some(&Some(value.clone())));
-            if !shown {
+            let is_applied =
+                changes.iter().any(|change| self.found[change.key()].as_ref() == Some(&Some(value.clone())));
+            if !is_applied {
                 continue;
             }
             for change in changes {
@@ -199,7 +200,7 @@ impl Oracle {
             self.keys[key] = vec![Entry { operation: None, value, began: 0, acknowledged: Some(0) }];
         }
         self.batches.clear();
-        self.under_way.clear();
+        self.in_progress.clear();
         Ok(())
     }
 }
@@ -219,7 +220,7 @@ mod tests {
                 None => line.trim().to_owned(),
             };
             let report = Report::parse(&line).unwrap_or_else(|| panic!("{line}"));
-            oracle.hear(&report)?;
+            oracle.check_report(&report)?;
         }
         Ok(())
     }

@@ -11,8 +11,8 @@ pub enum Script {
     /// Opens the store, writes once to check that this works, and closes it.
     Probe,
     /// One operation of every kind, in a fixed order on one thread. Used to inject a fault into a chosen system call.
-    Story,
-    /// As [`Script::Story`], with fewer steps, for large values.
+    EveryOperation,
+    /// As [`Script::EveryOperation`], with fewer steps, for large values.
     Short,
     /// Many threads run random operations on shared keys, until the process is killed or all operations are done.
     Mixed,
@@ -22,7 +22,7 @@ pub enum Script {
 
 const SCRIPTS: [(&str, Script); 5] = [
     ("probe", Script::Probe),
-    ("story", Script::Story),
+    ("every-operation", Script::EveryOperation),
     ("short", Script::Short),
     ("mixed", Script::Mixed),
     ("read", Script::Read),
@@ -32,7 +32,7 @@ const SCRIPTS: [(&str, Script); 5] = [
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Task {
     /// The data directory.
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     /// The operations to run.
     pub script: Script,
     /// The run number, which distinguishes this run's values from the values of other runs.
@@ -58,9 +58,9 @@ pub struct Task {
 impl Task {
     /// A small task for a directory.
     #[must_use]
-    pub fn new(folder: &Path, script: Script) -> Self {
+    pub fn new(directory: &Path, script: Script) -> Self {
         Self {
-            folder: folder.to_path_buf(),
+            directory: directory.to_path_buf(),
             script,
             run: 1,
             seed: 1,
@@ -106,7 +106,7 @@ impl Task {
             self.checkpoint_bytes,
             self.value_bytes as u64,
         ];
-        let mut arguments = vec![self.folder.clone().into_os_string(), script.into()];
+        let mut arguments = vec![self.directory.clone().into_os_string(), script.into()];
         arguments.extend(numbers.iter().map(|number| number.to_string().into()));
         arguments
     }
@@ -114,7 +114,7 @@ impl Task {
     /// Parses the arguments of a program; `None` if they are not valid.
     #[must_use]
     pub fn parse(arguments: &[OsString]) -> Option<Self> {
-        let [folder, script, numbers @ ..] = arguments else { return None };
+        let [directory, script, numbers @ ..] = arguments else { return None };
         let (_, script) = SCRIPTS.iter().find(|(name, _)| script.to_str() == Some(name))?;
         let numbers: Option<Vec<u64>> = numbers.iter().map(|number| number.to_str()?.parse().ok()).collect();
         let [run, seed, writers, keys, operations, segment_bytes, threshold_bytes, checkpoint_bytes, value_bytes] =
@@ -123,7 +123,7 @@ impl Task {
             return None;
         };
         Some(Self {
-            folder: folder.into(),
+            directory: directory.into(),
             script: *script,
             run,
             seed,
@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn task_round_trips_through_arguments() {
-        let task = Task { seed: 7, threshold_bytes: 9000, ..Task::new(Path::new("/some/folder"), Script::Mixed) };
+        let task = Task { seed: 7, threshold_bytes: 9000, ..Task::new(Path::new("/some/directory"), Script::Mixed) };
         assert_eq!(Task::parse(&task.arguments()), Some(task));
     }
 }

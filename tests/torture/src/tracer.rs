@@ -44,7 +44,7 @@ pub enum Fault {
     /// The call fails with this error number, once.
     Once(Errno),
     /// This call fails, and so does every later call with the same name.
-    ForEver(Errno),
+    Always(Errno),
     /// A write transfers half of its bytes, but at least one byte. Other calls succeed.
     ShortWrite,
     /// This write and all later writes transfer half of their bytes, but at least one byte. Other calls succeed.
@@ -73,7 +73,7 @@ pub struct Program<'a> {
     /// Its arguments.
     pub arguments: Vec<OsString>,
     /// Only calls for files in this directory are counted.
-    pub folder: &'a Path,
+    pub directory: &'a Path,
     /// The file for its standard output.
     pub output: &'a Path,
     /// The file for its standard error.
@@ -104,7 +104,7 @@ pub struct Hit {
     pub output_bytes: u64,
     /// The time of the call.
     pub at: Instant,
-    /// How often the fault occurred, with [`Fault::ForEver`].
+    /// How often the fault occurred, with [`Fault::Always`].
     pub times: u64,
 }
 
@@ -232,7 +232,7 @@ impl Tracer<'_> {
         }
         self.inside.insert(thread, AtExit::Nothing);
         let Some((name, paths)) = calls::changes_files(self.pid, &registers) else { return Ok(()) };
-        let Some(path) = paths.iter().find(|path| path.starts_with(self.program.folder)) else { return Ok(()) };
+        let Some(path) = paths.iter().find(|path| path.starts_with(self.program.directory)) else { return Ok(()) };
         if name == calls::UNSEEN {
             return Err(io::Error::other(format!(
                 "{} is changed in a way that the tracer can't observe",
@@ -240,13 +240,13 @@ impl Tracer<'_> {
             )));
         }
         self.calls += 1;
-        if !self.strikes(name) {
+        if !self.fault_applies(name) {
             return Ok(());
         }
-        self.note(thread, name, path)?;
+        self.record_hit(thread, name, path)?;
         match self.plan.fault {
             Fault::Kill => Ok(kill(self.pid, Signal::SIGKILL)?),
-            Fault::Once(errno) | Fault::ForEver(errno) => {
+            Fault::Once(errno) | Fault::Always(errno) => {
                 calls::skip(&mut registers);
                 self.inside.insert(thread, AtExit::Fail(errno));
                 Ok(ptrace::setregs(thread, registers)?)
@@ -264,21 +264,21 @@ impl Tracer<'_> {
     }
 
     /// Whether the fault applies to the current call.
-    fn strikes(&self, name: &str) -> bool {
+    fn fault_applies(&self, name: &str) -> bool {
         if self.calls == self.plan.call {
             return true;
         }
-        let again = matches!(self.plan.fault, Fault::ForEver(_) | Fault::ShortWrites);
+        let again = matches!(self.plan.fault, Fault::Always(_) | Fault::ShortWrites);
         again && self.hit.as_ref().is_some_and(|hit| hit.call.name == name)
     }
 
-    fn note(&mut self, thread: Pid, name: &'static str, path: &Path) -> io::Result<()> {
+    fn record_hit(&mut self, thread: Pid, name: &'static str, path: &Path) -> io::Result<()> {
         if let Some(hit) = &mut self.hit {
             hit.times += 1;
             return Ok(());
         }
-        let is_folder = path == self.program.folder;
-        let file = if is_folder { None } else { path.file_name() };
+        let is_directory = path == self.program.directory;
+        let file = if is_directory { None } else { path.file_name() };
         let file = file.map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
         let comm = std::fs::read_to_string(format!("/proc/{}/task/{thread}/comm", self.pid)).unwrap_or_default();
         let call = Call { name, file, thread: comm.trim().to_owned() };

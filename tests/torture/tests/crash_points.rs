@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
-use kvs_torture::judge::{Heard, Scratch, hear_all, judge_backup, probe};
+use kvs_torture::judge::{Scratch, TracedRun, check_backup, check_reports, probe};
 use kvs_torture::tracer::{Call, Fault, Plan};
 use kvs_torture::{Oracle, Report, Script, Task, is_full, say};
 
@@ -20,7 +20,7 @@ const LARGE_KEYS: usize = 4;
 /// The size of a large value, in bytes: two of them do not fit into a segment.
 const LARGE_BYTES: usize = 256 * 1024;
 /// The phases of the workload. At least one crash must hit each phase.
-const KINDS: [&str; 9] = ["open", "set", "remove", "batch", "rotate", "compact", "checkpoint", "backup", "close"];
+const PHASES: [&str; 9] = ["open", "set", "remove", "batch", "rotate", "compact", "checkpoint", "backup", "close"];
 /// Calls that a crash must hit, by name and file. An empty file name stands for the parent of the data directory.
 ///
 /// The list includes fsyncs, because other checks would miss an omitted fsync: it loses no data on an in-memory file
@@ -50,8 +50,8 @@ struct Coverage {
 }
 
 /// The phase in which the process was killed. For a background thread, the thread name identifies the phase.
-fn kind_of(heard: &Heard, call: &Call) -> String {
-    let phase = heard.reports.iter().rev().find_map(|(_, report)| match report {
+fn phase_of(traced: &TracedRun, call: &Call) -> String {
+    let phase = traced.reports.iter().rev().find_map(|(_, report)| match report {
         Report::Phase(name) => Some(name.clone()),
         _ => None,
     });
@@ -80,7 +80,8 @@ impl Scenario {
         let Self { seed, large } = self;
         // Workloads with an even seed also compact automatically, as soon as any space is reclaimable.
         let threshold_bytes = if seed.is_multiple_of(2) { 1024 } else { u64::MAX };
-        let task = Task { seed, keys: self.keys(), threshold_bytes, ..Task::new(&scratch.data(), Script::Story) };
+        let task =
+            Task { seed, keys: self.keys(), threshold_bytes, ..Task::new(&scratch.data(), Script::EveryOperation) };
         if !large {
             return task;
         }
@@ -90,19 +91,23 @@ impl Scenario {
 
 /// Runs a workload with one crash, and returns the resulting state. Returns `None` if the workload completed before the
 /// call.
-fn crash_once(scenario: Scenario, call: u64, fault: Fault) -> Result<Option<(Scratch, Oracle, Heard)>, String> {
+fn crash_once(scenario: Scenario, call: u64, fault: Fault) -> Result<Option<(Scratch, Oracle, TracedRun)>, String> {
     let scratch = Scratch::in_memory().map_err(|error| error.to_string())?;
     let plan = Plan { call, fault };
     let task = scenario.task(&scratch);
-    let heard = scratch.trace(Path::new(WORKLOAD), &task, plan).map_err(|error| error.to_string())?;
+    let traced = scratch.trace(Path::new(WORKLOAD), &task, plan).map_err(|error| error.to_string())?;
     let mut oracle = Oracle::new(scenario.keys());
-    hear_all(&mut oracle, task.run, &heard.reports)?;
-    if heard.run.hit.is_some() {
-        return Ok(Some((scratch, oracle, heard)));
+    check_reports(&mut oracle, task.run, &traced.reports)?;
+    if traced.run.hit.is_some() {
+        return Ok(Some((scratch, oracle, traced)));
     }
-    let well =
-        heard.run.code == Some(0) && heard.reports.last().map(|(_, last)| last.to_string()) == Some("end well".into());
-    if well { Ok(None) } else { Err(format!("the workload failed without a fault: {:?} {}", heard.run, heard.errors)) }
+    let is_ok =
+        traced.run.code == Some(0) && traced.reports.last().map(|(_, last)| last.to_string()) == Some("end ok".into());
+    if is_ok {
+        Ok(None)
+    } else {
+        Err(format!("the workload failed without a fault: {:?} {}", traced.run, traced.errors))
+    }
 }
 
 /// Crashes at every call of the recovery after a first crash.
@@ -117,12 +122,12 @@ fn crash_during_recovery(
         let mut oracle = oracle.clone();
         let task = scenario.task(&scratch).probe(2);
         let plan = Plan { call, fault: Fault::Kill };
-        let heard = scratch.trace(Path::new(WORKLOAD), &task, plan).map_err(|error| error.to_string())?;
-        let place = format!("then at call {call} of the recovery");
-        hear_all(&mut oracle, task.run, &heard.reports).map_err(|wrong| format!("{place}: {wrong}"))?;
-        let Some(hit) = heard.run.hit else { return Ok(()) };
+        let traced = scratch.trace(Path::new(WORKLOAD), &task, plan).map_err(|error| error.to_string())?;
+        let context = format!("then at call {call} of the recovery");
+        check_reports(&mut oracle, task.run, &traced.reports).map_err(|violation| format!("{context}: {violation}"))?;
+        let Some(hit) = traced.run.hit else { return Ok(()) };
         probe(Path::new(WORKLOAD), &task.probe(3), &mut oracle)
-            .map_err(|wrong| format!("{place}, {:?}: {wrong}", hit.call))?;
+            .map_err(|violation| format!("{context}, {:?}: {violation}", hit.call))?;
         let mut coverage = coverage.lock().unwrap();
         coverage.double += 1;
         coverage.double_calls.insert(hit.call);
@@ -139,21 +144,21 @@ fn crash_at(
     twice: bool,
     coverage: &Mutex<Coverage>,
 ) -> Result<Option<Call>, String> {
-    let Some((scratch, oracle, heard)) = crash_once(scenario, call, fault)? else { return Ok(None) };
-    let hit = heard.run.hit.as_ref().map(|hit| hit.call.clone()).unwrap();
-    let failed = |wrong| format!("{fault:?} at {hit:?}: {wrong}");
+    let Some((scratch, oracle, traced)) = crash_once(scenario, call, fault)? else { return Ok(None) };
+    let hit = traced.run.hit.as_ref().map(|hit| hit.call.clone()).unwrap();
+    let failed = |violation| format!("{fault:?} at {hit:?}: {violation}");
     if twice {
         crash_during_recovery(&scratch, &oracle, scenario, coverage).map_err(failed)?;
     }
     let task = scenario.task(&scratch);
-    judge_backup(Path::new(WORKLOAD), &task, &heard, &oracle).map_err(failed)?;
+    check_backup(Path::new(WORKLOAD), &task, &traced, &oracle).map_err(failed)?;
     let torn = probe(Path::new(WORKLOAD), &task.probe(2), &mut oracle.clone()).map_err(failed)?;
     let mut coverage = coverage.lock().unwrap();
     if fault == Fault::KillHalfway {
         coverage.halves += 1;
         coverage.torn += u64::from(torn > 0);
     } else {
-        *coverage.points.entry(kind_of(&heard, &hit)).or_default() += 1;
+        *coverage.points.entry(phase_of(&traced, &hit)).or_default() += 1;
         coverage.calls.insert(hit.clone());
     }
     Ok(Some(hit))
@@ -178,8 +183,8 @@ fn crash_everywhere(scenario: Scenario, first: u64, step: u64, double_every: u64
                     match outcome {
                         Ok(true) => {}
                         Ok(false) => ended.store(true, Ordering::Relaxed),
-                        Err(wrong) => {
-                            coverage.lock().unwrap().failures.push(format!("{scenario:?}, call {call}: {wrong}"));
+                        Err(violation) => {
+                            coverage.lock().unwrap().failures.push(format!("{scenario:?}, call {call}: {violation}"));
                             ended.store(true, Ordering::Relaxed);
                         }
                     }
@@ -245,7 +250,7 @@ fn a_crash_at_every_system_call_loses_nothing() {
         began.elapsed().as_secs_f64()
     ));
     assert!(coverage.failures.is_empty(), "{}", coverage.failures.join("\n"));
-    for kind in KINDS {
+    for kind in PHASES {
         assert!(coverage.points.contains_key(kind), "no crash hit the phase {kind:?}");
     }
     for (name, file) in CALLS {

@@ -34,10 +34,10 @@ fn value(number: u64) -> Vec<u8> {
 }
 
 /// Fills a file system with one file, leaving `left_bytes` free. Returns the path of the file.
-fn ballast(folder: &Path, left_bytes: u64) -> std::path::PathBuf {
-    let path = folder.join("ballast");
+fn fill_disk(directory: &Path, left_bytes: u64) -> std::path::PathBuf {
+    let path = directory.join("filler");
     let file = std::fs::OpenOptions::new().create(true).append(true).open(&path).unwrap();
-    let free = rustix::fs::statvfs(folder).unwrap();
+    let free = rustix::fs::statvfs(directory).unwrap();
     let mut wanted = (free.f_bavail * free.f_frsize).saturating_sub(left_bytes);
     let mut step = wanted;
     // The file system needs some space for itself, so halve the step when an allocation fails.
@@ -65,7 +65,7 @@ fn fill(store: &KvStore, from: u64) -> u64 {
 }
 
 /// Waits until a write is accepted.
-fn resumes(store: &KvStore, number: u64) -> Duration {
+fn wait_until_writable(store: &KvStore, number: u64) -> Duration {
     let began = Instant::now();
     loop {
         match store.set(key(number), value(number)) {
@@ -80,7 +80,7 @@ fn resumes(store: &KvStore, number: u64) -> Duration {
 
 fn check(store: &KvStore, present: std::ops::Range<u64>, removed: &dyn Fn(u64) -> bool) {
     for number in present {
-        let found = store.get(key(number)).expect("reads still work");
+        let found = store.get(key(number)).expect("reads must work on a full disk");
         let wanted = (!removed(number)).then(|| value(number));
         assert_eq!(found, wanted, "key {number}");
     }
@@ -92,32 +92,32 @@ fn full_disk_refuses_sets_but_allows_reads_removals_and_compaction() {
     for kind in kinds.iter().copied().chain([FileSystem::Btrfs]) {
         let began = Instant::now();
         let mount = LoopMount::new(kind, IMAGE_MIB).unwrap();
-        let weight = ballast(&mount.folder(), ROOM_BYTES);
-        let folder = mount.folder().join("data");
-        let store = KvStore::open_with(&folder, options()).unwrap();
+        let filler = fill_disk(&mount.folder(), ROOM_BYTES);
+        let directory = mount.folder().join("data");
+        let store = KvStore::open_with(&directory, options()).unwrap();
 
         let full_at = fill(&store, 0);
         assert!(full_at > 150, "only {full_at} writes fitted");
         assert!(store.stats().read_only, "the statistics must report read-only mode");
         check(&store, 0..full_at, &|_| false);
-        assert!(matches!(store.set(key(0), value(1)), Err(Error::NoSpace)), "overwriting needs space as well");
+        assert!(matches!(store.set(key(0), value(1)), Err(Error::NoSpace)), "an overwrite must be refused too");
 
-        // The store accepts removals, and compaction reclaims their space, using the ballast file as working room.
+        // The store accepts removals, and compaction reclaims their space, using the space of the ballast file.
         let removed = |number: u64| number.is_multiple_of(2);
         for number in (0..full_at).filter(|number| removed(*number)) {
             store.remove(key(number)).unwrap_or_else(|error| panic!("removal {number} on a full disk: {error}"));
         }
-        store.compact().expect("a compaction can use the ballast");
-        let after_compaction = resumes(&store, full_at);
+        store.compact().expect("a compaction must succeed with the space of the ballast file");
+        let after_compaction = wait_until_writable(&store, full_at);
         check(&store, 0..full_at, &removed);
 
         // Fill the disk again, now with live data only. Then another program frees space.
         let full_again = fill(&store, full_at);
-        ballast(&mount.folder(), 0);
+        fill_disk(&mount.folder(), 0);
         assert!(matches!(store.set(key(full_again), value(0)), Err(Error::NoSpace)));
         check(&store, 0..full_again, &|number| number < full_at && removed(number));
-        std::fs::remove_file(&weight).unwrap();
-        let after_room = resumes(&store, full_again);
+        std::fs::remove_file(&filler).unwrap();
+        let after_room = wait_until_writable(&store, full_again);
         // The statistics change when the next segment is created, shortly after the first accepted write.
         let deadline = Instant::now() + RESUME;
         while store.stats().read_only {
@@ -126,7 +126,7 @@ fn full_disk_refuses_sets_but_allows_reads_removals_and_compaction() {
         }
         store.close().unwrap();
         drop(store);
-        let store = KvStore::open_with(&folder, options()).unwrap();
+        let store = KvStore::open_with(&directory, options()).unwrap();
         check(&store, 0..full_again, &|number| number < full_at && removed(number));
         drop(store);
         say(&format!(
@@ -144,24 +144,24 @@ fn full_disk_refuses_sets_but_allows_reads_removals_and_compaction() {
 #[test]
 fn copied_store_on_a_full_btrfs_refuses_only_sets() {
     let mount = LoopMount::new(FileSystem::Btrfs, IMAGE_MIB).unwrap();
-    let (made, folder) = (mount.folder().join("made"), mount.folder().join("data"));
-    let store = KvStore::open_with(&made, options()).unwrap();
+    let (original, directory) = (mount.folder().join("original"), mount.folder().join("data"));
+    let store = KvStore::open_with(&original, options()).unwrap();
     (0..5).for_each(|number| store.set(key(number), value(number)).unwrap());
     store.close().unwrap();
-    std::fs::create_dir(&folder).unwrap();
-    for file in std::fs::read_dir(&made).unwrap().map(Result::unwrap) {
-        std::fs::write(folder.join(file.file_name()), std::fs::read(file.path()).unwrap()).unwrap();
+    std::fs::create_dir(&directory).unwrap();
+    for file in std::fs::read_dir(&original).unwrap().map(Result::unwrap) {
+        std::fs::write(directory.join(file.file_name()), std::fs::read(file.path()).unwrap()).unwrap();
     }
-    let store = KvStore::open_with(&folder, options()).unwrap();
+    let store = KvStore::open_with(&directory, options()).unwrap();
     store.set(key(5), value(5)).unwrap();
-    let weight = ballast(&mount.folder(), 0);
+    let filler = fill_disk(&mount.folder(), 0);
     let full_at = fill(&store, 6);
     check(&store, 0..full_at, &|_| false);
     for number in 0..full_at {
         store.remove(key(number)).unwrap_or_else(|error| panic!("removal {number} on a full disk: {error}"));
     }
-    std::fs::remove_file(&weight).unwrap();
-    resumes(&store, full_at);
+    std::fs::remove_file(&filler).unwrap();
+    wait_until_writable(&store, full_at);
     store.close().unwrap();
     say(&format!("btrfs, copied: full after {full_at} writes"));
 }
@@ -171,8 +171,8 @@ fn store_reopens_after_a_kill_on_a_full_disk() {
     let kills = if is_full() { 100 } else { 6 };
     let began = Instant::now();
     let mount = LoopMount::new(FileSystem::Ext4Ordered, IMAGE_MIB).unwrap();
-    ballast(&mount.folder(), 240 * 1024);
-    let folder = mount.folder().join("data");
+    fill_disk(&mount.folder(), 240 * 1024);
+    let directory = mount.folder().join("data");
     let keys = 1_200;
     let mut oracle = Oracle::new(keys);
     let (mut refused, mut refused_kills) = (0_u64, 0_u64);
@@ -183,7 +183,7 @@ fn store_reopens_after_a_kill_on_a_full_disk() {
         segment_bytes: 16 * 1024,
         threshold_bytes: 8 * 1024,
         checkpoint_bytes: 8 * 1024,
-        ..Task::new(&folder, Script::Mixed)
+        ..Task::new(&directory, Script::Mixed)
     };
     for kill in 1..=kills {
         let task = Task { run: kill, seed: kill, ..task.clone() };
@@ -197,23 +197,23 @@ fn store_reopens_after_a_kill_on_a_full_disk() {
             assert!(!matches!(report, Report::Failed(..) | Report::Trouble(_)), "kill {kill}: {report:?}");
             refused_now += u64::from(matches!(&report, Report::Refused(_, word) if word == "no-space"));
             done += u64::from(matches!(report, Report::Done(_)));
-            oracle.hear(&report).unwrap_or_else(|wrong| panic!("kill {kill}: {wrong}"));
+            oracle.check_report(&report).unwrap_or_else(|violation| panic!("kill {kill}: {violation}"));
         }
         process.kill();
         while let Some(report) = process.next_report() {
-            oracle.hear(&report).unwrap_or_else(|wrong| panic!("kill {kill}: {wrong}"));
+            oracle.check_report(&report).unwrap_or_else(|violation| panic!("kill {kill}: {violation}"));
         }
         refused += refused_now;
         refused_kills += u64::from(refused_now > 0);
     }
-    std::fs::remove_file(mount.folder().join("ballast")).unwrap();
+    std::fs::remove_file(mount.folder().join("filler")).unwrap();
     probe(Path::new(WORKLOAD), &task.probe(kills + 1), &mut oracle).unwrap();
     say(&format!(
-        "{kills} kills on a full disk, {refused_kills} of them while writes were refused ({refused} were), {} acknowledged; {:.1} s",
+        "{kills} kills on a full disk, {refused_kills} of them while writes were refused ({refused} refusals), {} acknowledged; {:.1} s",
         oracle.acknowledged,
         began.elapsed().as_secs_f64()
     ));
-    assert!(refused_kills * 2 >= kills, "the disk was seldom full");
+    assert!(refused_kills * 2 >= kills, "too few kills happened on a full disk");
 }
 
 #[test]

@@ -16,7 +16,7 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use kvs_engine::{Error, KvStore, KvsEngine as _, repair};
-use kvs_torture::judge::{Heard, Scratch, hear_all, judge_backup, probe};
+use kvs_torture::judge::{Scratch, TracedRun, check_backup, check_reports, probe};
 use kvs_torture::report::{key_of, stored, value_of};
 use kvs_torture::tracer::{self, Errno, Fault, Hit, Plan, Program, Run};
 use kvs_torture::{Oracle, Process, Report, Script, Task, is_full, say};
@@ -40,9 +40,9 @@ const SERVER_SETS: u64 = 30;
 /// The list omits a permanent EINTR: interrupted calls are always retried, and no kernel interrupts a call forever.
 const FAULTS: [Fault; 7] = [
     Fault::Once(Errno::EIO),
-    Fault::ForEver(Errno::EIO),
+    Fault::Always(Errno::EIO),
     Fault::Once(Errno::ENOSPC),
-    Fault::ForEver(Errno::ENOSPC),
+    Fault::Always(Errno::ENOSPC),
     Fault::Once(Errno::EINTR),
     Fault::ShortWrite,
     Fault::ShortWrites,
@@ -61,32 +61,32 @@ struct Outcomes {
 /// Whether a fault is a failed fsync. An interrupted fsync does not count, because it can be retried.
 fn is_failed_sync(fault: Fault, hit: &Hit) -> bool {
     let fails = match fault {
-        Fault::Once(errno) | Fault::ForEver(errno) => errno != Errno::EINTR,
+        Fault::Once(errno) | Fault::Always(errno) => errno != Errno::EINTR,
         Fault::Kill | Fault::KillHalfway | Fault::ShortWrite | Fault::ShortWrites => false,
     };
     fails && ["fdatasync", "fsync", "sync_file_range", "syncfs"].contains(&hit.call.name)
 }
 
 /// Checks the invariants of a run, for any fault.
-fn judge(heard: &Heard, fault: Fault) -> Result<(), String> {
-    let hit = heard.run.hit.as_ref();
-    if heard.run.hung {
+fn check_invariants(traced: &TracedRun, fault: Fault) -> Result<(), String> {
+    let hit = traced.run.hit.as_ref();
+    if traced.run.hung {
         return Err("the workload hangs".to_owned());
     }
-    if heard.run.code.is_none() || heard.errors.contains("panicked") {
-        return Err(format!("the workload was killed or panicked: {}", heard.errors));
+    if traced.run.code.is_none() || traced.errors.contains("panicked") {
+        return Err(format!("the workload was killed or panicked: {}", traced.errors));
     }
     // Find the phase of the failed call. The calling thread matters too, because background threads prepare and seal
     // segments while the main thread writes.
     let mut poisoned = false;
     let mut phase = "";
     let mut phase_of_hit = "";
-    for (end, report) in &heard.reports {
+    for (end, report) in &traced.reports {
         match report {
             Report::Phase(name) => phase = name,
             Report::Opened(_) => poisoned = false,
             Report::Failed(_, word) if word == "poisoned" => poisoned = true,
-            Report::Trouble(text) if text.contains("poisoned") => poisoned = true,
+            Report::Trouble(text) if text.contains("[poisoned]") => poisoned = true,
             Report::Done(number) if poisoned => return Err(format!("{number} was acknowledged by a poisoned store")),
             _ => {}
         }
@@ -99,46 +99,51 @@ fn judge(heard: &Heard, fault: Fault) -> Result<(), String> {
         return Ok(());
     };
     // The workload's only writer made the failed fsync itself, so the next report must show that failure.
-    let mut after = heard.reports.iter().filter(|(end, _)| *end > hit.output_bytes).map(|(_, report)| report);
-    let answer = after.next();
-    match answer {
+    let mut after = traced.reports.iter().filter(|(end, _)| *end > hit.output_bytes).map(|(_, report)| report);
+    match after.next() {
         Some(Report::Failed(_, word)) if word == "poisoned" => Ok(()),
-        Some(Report::Trouble(text)) if phase_of_hit == "flush" && text.contains("poisoned") => Ok(()),
-        other => Err(format!("the sync of {} failed, and the write returned {other:?}", hit.call.file)),
+        Some(Report::Trouble(text)) if phase_of_hit == "flush" && text.contains("[poisoned]") => Ok(()),
+        other => Err(format!("the fsync of {} failed, and the write returned {other:?}", hit.call.file)),
     }
 }
 
 /// A workload with the smallest segments, which compacts as soon as any space is reclaimable.
-fn story(folder: &Path) -> Task {
-    Task { keys: KEYS, threshold_bytes: 1024, ..Task::new(folder, Script::Story) }
+fn small_workload(directory: &Path) -> Task {
+    Task { keys: KEYS, threshold_bytes: 1024, ..Task::new(directory, Script::EveryOperation) }
 }
 
 /// Uses values so large that segments are preallocated by reserving space instead of writing zeros.
-fn large_workload(folder: &Path) -> Task {
+fn large_workload(directory: &Path) -> Task {
     let segment_bytes = 2 * LARGE_BYTES as u64;
-    Task { script: Script::Short, keys: LARGE_KEYS, segment_bytes, value_bytes: LARGE_BYTES, ..story(folder) }
+    Task {
+        script: Script::Short,
+        keys: LARGE_KEYS,
+        segment_bytes,
+        value_bytes: LARGE_BYTES,
+        ..small_workload(directory)
+    }
 }
 
 /// Injects one fault; returns whether the workload reached the call.
 fn fail_once(
-    story: fn(&Path) -> Task,
+    workload: fn(&Path) -> Task,
     call: u64,
     fault: Fault,
     seed: u64,
     outcomes: &Mutex<Outcomes>,
 ) -> Result<bool, String> {
     let scratch = Scratch::in_memory().map_err(|error| error.to_string())?;
-    let task = Task { seed, ..story(&scratch.data()) };
-    let heard = scratch.trace(Path::new(WORKLOAD), &task, Plan { call, fault }).map_err(|error| error.to_string())?;
-    let Some(hit) = &heard.run.hit else { return Ok(false) };
-    let context = |wrong| format!("{:?} {fault:?}: {wrong}", hit.call);
+    let task = Task { seed, ..workload(&scratch.data()) };
+    let traced = scratch.trace(Path::new(WORKLOAD), &task, Plan { call, fault }).map_err(|error| error.to_string())?;
+    let Some(hit) = &traced.run.hit else { return Ok(false) };
+    let context = |violation| format!("{:?} {fault:?}: {violation}", hit.call);
     let mut oracle = Oracle::new(task.keys);
-    hear_all(&mut oracle, task.run, &heard.reports).map_err(context)?;
-    judge(&heard, fault).map_err(context)?;
-    judge_backup(Path::new(WORKLOAD), &task, &heard, &oracle).map_err(context)?;
+    check_reports(&mut oracle, task.run, &traced.reports).map_err(context)?;
+    check_invariants(&traced, fault).map_err(context)?;
+    check_backup(Path::new(WORKLOAD), &task, &traced, &oracle).map_err(context)?;
     probe(Path::new(WORKLOAD), &task.probe(2), &mut oracle).map_err(context)?;
     let mut outcomes = outcomes.lock().unwrap();
-    let end = match heard.reports.last() {
+    let end = match traced.reports.last() {
         Some((_, Report::End(how))) => how.clone(),
         other => return Err(format!("{:?} {fault:?}: the last report is {other:?}", hit.call)),
     };
@@ -152,7 +157,7 @@ fn fail_once(
 /// Repeats a workload with a fault in every `step`th call, beginning with `first`. Each call is tested with
 /// `faults_each` faults, which rotate through `FAULTS`.
 fn fail_everywhere(
-    story: fn(&Path) -> Task,
+    workload: fn(&Path) -> Task,
     seeds: u64,
     (first, step): (u64, u64),
     faults_each: u64,
@@ -167,12 +172,12 @@ fn fail_everywhere(
                         let call = next.fetch_add(step, Ordering::Relaxed);
                         for turn in 0..faults_each {
                             let chosen = usize::try_from(call * faults_each + turn).unwrap() % FAULTS.len();
-                            match fail_once(story, call, FAULTS[chosen], seed, outcomes) {
+                            match fail_once(workload, call, FAULTS[chosen], seed, outcomes) {
                                 Ok(true) => {}
                                 Ok(false) => ended.store(true, Ordering::Relaxed),
-                                Err(wrong) => {
-                                    let wrong = format!("seed {seed}, call {call}: {wrong}");
-                                    outcomes.lock().unwrap().failures.push(wrong);
+                                Err(violation) => {
+                                    let violation = format!("seed {seed}, call {call}: {violation}");
+                                    outcomes.lock().unwrap().failures.push(violation);
                                 }
                             }
                         }
@@ -191,10 +196,10 @@ fn failed_system_calls_are_reported_and_lose_nothing() {
     let (seeds, faults_each) = if is_full() { (3, FAULTS.len() as u64) } else { (1, 2) };
     let least = if is_full() { 5_000 } else { 300 };
     let outcomes = Mutex::new(Outcomes::default());
-    fail_everywhere(story, seeds, (1, 1), faults_each, &outcomes);
+    fail_everywhere(small_workload, seeds, (1, 1), faults_each, &outcomes);
     let outcomes = outcomes.into_inner().unwrap();
     say(&format!(
-        "{} injected faults, {} of them failed syncs; the workloads ended {:?}; {:.1} s",
+        "{} injected faults, {} of them failed fsyncs; the workloads ended {:?}; {:.1} s",
         outcomes.injections,
         outcomes.failed_syncs,
         outcomes.ends,
@@ -235,26 +240,29 @@ fn unreadable_mapped_page_kills_the_process_and_the_next_open_reports_it() {
     let scratch = Scratch::in_memory().unwrap();
     let task = Task { script: Script::Read, ..large_workload(&scratch.data()) };
     let value = |key: usize| stored(&value_of(1, key as u64), LARGE_BYTES).into_bytes();
-    let store = KvStore::open_with(&task.folder, task.options()).unwrap();
+    let store = KvStore::open_with(&task.directory, task.options()).unwrap();
     // A segment has room for one of these values.
     (0..LARGE_KEYS).for_each(|key| store.set(key_of(key), value(key)).unwrap());
     store.close().unwrap();
 
     let mut process = Process::start(Path::new(WORKLOAD), &task).unwrap();
     let mut reports = std::iter::from_fn(|| process.next_report());
-    assert!(reports.any(|report| report == Report::Dumped), "every key was read, so that every segment is mapped");
-    let segment = task.folder.join("00000001.log");
+    assert!(
+        reports.any(|report| report == Report::Dumped),
+        "the workload must read every key, which maps all segments"
+    );
+    let segment = task.directory.join("00000001.log");
     std::fs::File::options().write(true).open(&segment).unwrap().set_len(LEFT_BYTES).unwrap();
     for report in reports {
-        assert!(matches!(&report, Report::Read(key, said) if *said == value_of(1, *key as u64)), "{report:?}");
+        assert!(matches!(&report, Report::Read(key, found) if *found == value_of(1, *key as u64)), "{report:?}");
     }
     assert_eq!(process.finish().unwrap().0, None, "SIGBUS must kill the process");
 
-    let error = KvStore::open_with(&task.folder, task.options()).expect_err("a segment is damaged");
+    let error = KvStore::open_with(&task.directory, task.options()).expect_err("a damaged segment must be refused");
     let is_named = matches!(&error, Error::Corruption { file, offset: LEFT_BYTES, .. } if *file == segment);
     assert!(is_named, "{error}");
-    let saved = task.folder.with_file_name("saved");
-    let plan = repair::plan(&task.folder).unwrap();
+    let saved = task.directory.with_file_name("saved");
+    let plan = repair::plan(&task.directory).unwrap();
     assert!(!plan.losses.is_empty() && plan.losses.iter().all(|loss| loss.finding.file == segment), "{plan:?}");
     plan.save_into(&saved).unwrap();
     let store = KvStore::open_with(&saved, task.options()).unwrap();
@@ -277,7 +285,7 @@ fn fail_server(program: &Path, call: u64) -> Result<ServerEnd, String> {
             .into_iter()
             .chain([data.clone().into()])
             .collect(),
-        folder: &data,
+        directory: &data,
         output: &scratch.path().join("output"),
         errors: &errors,
         time_limit: Duration::from_secs(60),
@@ -324,8 +332,9 @@ fn write_until_failure(errors: &Path, has_ended: &AtomicBool) -> Option<Instant>
     let deadline = Instant::now() + TIMEOUT;
     let addr = loop {
         let log = std::fs::read_to_string(errors).unwrap_or_default();
-        let line = log.lines().find(|line| line.contains("is listening"));
-        let event = line.and_then(|line| serde_json::from_str::<serde_json::Value>(line).ok());
+        // The event with which the server starts to listen is the first that has both fields.
+        let mut events = log.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
+        let event = events.find(|event| event["addr"].is_string() && event["data_dir"].is_string());
         if let Some(addr) = event.and_then(|event| Some(event["addr"].as_str()?.to_owned())) {
             break addr;
         }
@@ -337,20 +346,21 @@ fn write_until_failure(errors: &Path, has_ended: &AtomicBool) -> Option<Instant>
     };
     let mut stream = std::net::TcpStream::connect(addr).ok()?;
     stream.set_read_timeout(Some(Duration::from_secs(10))).ok()?;
-    let mut answers = BufReader::new(stream.try_clone().ok()?);
+    let mut responses = BufReader::new(stream.try_clone().ok()?);
     let mut last_ack = None;
     for number in 0..SERVER_SETS {
         let request = format!("{{\"set\":{{\"key\":\"{number}\",\"value\":\"{number}\"}}}}\n");
-        let mut answer = String::new();
-        let gone = stream.write_all(request.as_bytes()).is_err() || !matches!(answers.read_line(&mut answer), Ok(1..));
-        if gone || answer.contains("\"poisoned\"") {
+        let mut response = String::new();
+        let gone =
+            stream.write_all(request.as_bytes()).is_err() || !matches!(responses.read_line(&mut response), Ok(1..));
+        if gone || response.contains("\"poisoned\"") {
             let deadline = Instant::now() + TIMEOUT;
             while !has_ended.load(Ordering::SeqCst) && Instant::now() < deadline {
                 std::thread::sleep(Duration::from_millis(2));
             }
             return last_ack;
         }
-        if answer == "{\"ok\":null}\n" {
+        if response == "{\"ok\":null}\n" {
             last_ack = Some(Instant::now());
         }
     }
@@ -369,7 +379,7 @@ fn server_exits_after_a_failed_fsync() {
     let mut first = 1;
     let mut call = first;
     while first == 1 || (first <= step && syncs < least) {
-        let end = fail_server(&program, call).unwrap_or_else(|wrong| panic!("call {call}: {wrong}"));
+        let end = fail_server(&program, call).unwrap_or_else(|violation| panic!("call {call}: {violation}"));
         let Some(hit) = end.run.hit else {
             assert_eq!(end.run.code, Some(0), "without a fault, the server must exit cleanly");
             first += 1;
@@ -398,9 +408,9 @@ fn server_exits_after_a_failed_fsync() {
         assert!(!(own && late), "{:?} failed, and a write was acknowledged after it", hit.call);
     }
     say(&format!(
-        "{injections} faults in a server, {syncs} of them failed syncs, after which it exited within {} ms; {:.1} s",
+        "{injections} faults in a server, {syncs} of them failed fsyncs, after which it exited within {} ms; {:.1} s",
         slowest.as_millis(),
         began.elapsed().as_secs_f64()
     ));
-    assert!(syncs >= least, "too few syncs failed: {syncs}");
+    assert!(syncs >= least, "too few fsyncs failed: {syncs}");
 }

@@ -93,27 +93,27 @@ fn acknowledged_writes_survive_sigkill() {
         let early = random.below(8) == 0;
         let wanted = oracle.acknowledged + if early { 0 } else { share / 2 + random.below(share) };
         let latest_us = if early { LATEST_EARLY_KILL_US } else { LATEST_KILL_US };
-        let mut heard_all = false;
-        let mut hear = |report: &Report, oracle: &mut Oracle| {
-            heard_all |= *report == Report::Dumped;
-            oracle.hear(report).unwrap_or_else(|wrong| panic!("cycle {cycle}: {wrong}"));
+        let mut has_dumped = false;
+        let mut check_report = |report: &Report, oracle: &mut Oracle| {
+            has_dumped |= *report == Report::Dumped;
+            oracle.check_report(report).unwrap_or_else(|violation| panic!("cycle {cycle}: {violation}"));
             assert!(!matches!(report, Report::End(_) | Report::Trouble(_)), "cycle {cycle}: {report:?}");
         };
         while oracle.acknowledged < wanted {
             let Some(report) = process.next_report() else { break };
-            hear(&report, &mut oracle);
+            check_report(&report, &mut oracle);
         }
         let deadline = Instant::now() + Duration::from_micros(random.below(latest_us));
         while let Some(report) = process.next_within(deadline.saturating_duration_since(Instant::now())) {
-            hear(&report, &mut oracle);
+            check_report(&report, &mut oracle);
         }
         process.kill();
         while let Some(report) = process.next_report() {
-            hear(&report, &mut oracle);
+            check_report(&report, &mut oracle);
         }
         let (code, errors) = process.finish().unwrap();
         assert_eq!(code, None, "cycle {cycle}: the workload exited before the kill: {errors}");
-        seen.openings += u64::from(!heard_all);
+        seen.openings += u64::from(!has_dumped);
         seen.acknowledged = oracle.acknowledged;
         let evidence = Evidence::of(&scratch.data()).unwrap();
         seen.compactions += u64::from(evidence.compaction);

@@ -22,14 +22,14 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Default)]
 struct Hits {
     cuts: u64,
-    under_way: u64,
+    in_progress: u64,
     compactions: u64,
     rotations: u64,
     torn: u64,
 }
 
 /// A workload with many small writes between two power losses.
-fn small(folder: &Path) -> Task {
+fn small(directory: &Path) -> Task {
     Task {
         writers: WRITERS,
         keys: KEYS,
@@ -37,19 +37,19 @@ fn small(folder: &Path) -> Task {
         segment_bytes: 24 * 1024,
         threshold_bytes: 16 * 1024,
         checkpoint_bytes: 8 * 1024,
-        ..Task::new(folder, Script::Mixed)
+        ..Task::new(directory, Script::Mixed)
     }
 }
 
-fn large(folder: &Path) -> Task {
+fn large(directory: &Path) -> Task {
     let (segment_bytes, threshold_bytes) = (2 * LARGE_BYTES as u64, LARGE_BYTES as u64);
-    Task { keys: LARGE_KEYS, value_bytes: LARGE_BYTES, segment_bytes, threshold_bytes, ..small(folder) }
+    Task { keys: LARGE_KEYS, value_bytes: LARGE_BYTES, segment_bytes, threshold_bytes, ..small(directory) }
 }
 
-fn cut_again_and_again(kind: FileSystem, cuts: u64, story: fn(&Path) -> Task) -> (Hits, u64) {
+fn cut_power_repeatedly(kind: FileSystem, cuts: u64, workload: fn(&Path) -> Task) -> (Hits, u64) {
     let mut mount = LoopMount::new(kind, IMAGE_MIB).unwrap();
-    let folder = mount.folder().join("data");
-    let task = story(&folder);
+    let directory = mount.folder().join("data");
+    let task = workload(&directory);
     let mut oracle = Oracle::new(task.keys);
     let mut random = Random::new(cuts);
     let mut hits = Hits::default();
@@ -63,7 +63,7 @@ fn cut_again_and_again(kind: FileSystem, cuts: u64, story: fn(&Path) -> Task) ->
         while oracle.acknowledged < wanted {
             let report =
                 process.next_report().unwrap_or_else(|| panic!("{context}: the workload exited before the power loss"));
-            oracle.hear(&report).unwrap_or_else(|wrong| panic!("{context}: {wrong}"));
+            oracle.check_report(&report).unwrap_or_else(|violation| panic!("{context}: {violation}"));
         }
         mount.cut_power().unwrap();
         // The process may still report earlier results. Then every write fails, and the process exits.
@@ -71,24 +71,24 @@ fn cut_again_and_again(kind: FileSystem, cuts: u64, story: fn(&Path) -> Task) ->
         let mut torn = false;
         while let Some(report) = process.next_within(deadline.saturating_duration_since(Instant::now())) {
             torn |= matches!(report, kvs_torture::Report::Opened(bytes) if bytes > 0);
-            oracle.hear(&report).unwrap_or_else(|wrong| panic!("{context}: {wrong}"));
+            oracle.check_report(&report).unwrap_or_else(|violation| panic!("{context}: {violation}"));
         }
         assert!(Instant::now() < deadline, "{context}: the workload kept running for {EXIT_TIMEOUT:?} without a disk");
         let (code, errors) = process.finish().unwrap();
         assert!(code.is_some() && !errors.contains("panicked"), "{context}: {code:?} {errors}");
         hits.cuts += 1;
-        hits.under_way += u64::from(oracle.under_way() > 0);
+        hits.in_progress += u64::from(oracle.in_progress() > 0);
         mount.unmount().unwrap();
         mount.mount().unwrap();
-        if folder.exists() {
-            let evidence = Evidence::of(&folder).unwrap();
+        if directory.exists() {
+            let evidence = Evidence::of(&directory).unwrap();
             hits.compactions += u64::from(evidence.compaction);
             hits.rotations += u64::from(evidence.rotation);
         }
         hits.torn += u64::from(torn);
     }
     probe(Path::new(WORKLOAD), &task.probe(cuts + 1), &mut oracle)
-        .unwrap_or_else(|wrong| panic!("{}: {wrong}", kind.name()));
+        .unwrap_or_else(|violation| panic!("{}: {violation}", kind.name()));
     (hits, oracle.acknowledged)
 }
 
@@ -97,21 +97,21 @@ fn acknowledged_writes_survive_power_loss() {
     let cuts = if is_full() { 500 } else { 10 };
     let began = Instant::now();
     let mut all = 0;
-    for (place, kind) in FileSystem::ALL.into_iter().enumerate() {
+    for (index, kind) in FileSystem::ALL.into_iter().enumerate() {
         // If `cuts` is not divisible by three, the first file systems each get one extra power loss.
-        let share = cuts / 3 + u64::from((place as u64) < cuts % 3);
-        let (hits, acknowledged) = cut_again_and_again(kind, share, small);
+        let share = cuts / 3 + u64::from((index as u64) < cuts % 3);
+        let (hits, acknowledged) = cut_power_repeatedly(kind, share, small);
         say(&format!(
-            "{}: {} power losses, {acknowledged} acknowledged writes; writes in progress at {}, a compaction at {}, a rotation at \
-             {}; a torn tail after {}",
+            "{}: {} power losses, {acknowledged} acknowledged writes; {} losses interrupted a write, {} a compaction, \
+             {} a rotation; {} left a torn tail",
             kind.name(),
             hits.cuts,
-            hits.under_way,
+            hits.in_progress,
             hits.compactions,
             hits.rotations,
             hits.torn
         ));
-        assert!(hits.under_way * 2 >= hits.cuts, "at least half of the power losses must interrupt a write");
+        assert!(hits.in_progress * 2 >= hits.cuts, "at least half of the power losses must interrupt a write");
         assert!(
             !is_full() || (hits.compactions >= 5 && hits.rotations >= 5),
             "too few power losses hit a compaction or a rotation"
@@ -128,9 +128,9 @@ fn acknowledged_writes_in_fallocated_segments_survive_power_loss() {
     let cuts = if is_full() { 20 } else { 2 };
     let began = Instant::now();
     for kind in FileSystem::ALL {
-        let (hits, acknowledged) = cut_again_and_again(kind, cuts, large);
+        let (hits, acknowledged) = cut_power_repeatedly(kind, cuts, large);
         say(&format!(
-            "{}: {} power losses with large values, {acknowledged} acknowledged writes; a torn tail after {}; {:.1} s",
+            "{}: {} power losses with large values, {acknowledged} acknowledged writes; {} losses left a torn tail; {:.1} s",
             kind.name(),
             hits.cuts,
             hits.torn,

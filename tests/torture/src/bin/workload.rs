@@ -49,12 +49,12 @@ fn main() -> ExitCode {
     match workload.run() {
         Ok(()) => {
             let trouble = workload.trouble.lock().unwrap_or_else(PoisonError::into_inner).take();
-            workload.say(&Report::End(trouble.unwrap_or_else(|| "well".to_owned())));
+            workload.report(&Report::End(trouble.unwrap_or_else(|| "ok".to_owned())));
             ExitCode::SUCCESS
         }
         Err(error) => {
-            workload.say(&Report::Trouble(format!("opening: {error}")));
-            workload.say(&Report::End(format!("not-open {}", error_name(&error))));
+            workload.report_trouble("opening", &error);
+            workload.report(&Report::End(format!("not-open {}", error_name(&error))));
             ExitCode::FAILURE
         }
     }
@@ -99,14 +99,19 @@ struct Workload {
 }
 
 impl Workload {
-    fn say(&self, report: &Report) {
+    fn report(&self, report: &Report) {
         if (&self.output).write_all(format!("{report}\n").as_bytes()).is_err() {
             std::process::exit(EXIT_OUTPUT_CLOSED);
         }
     }
 
+    /// Reports an error with its name in brackets, so that tests need not match the error's message.
+    fn report_trouble(&self, what: &str, error: &Error) {
+        self.report(&Report::Trouble(format!("{what}: [{}] {error}", error_name(error))));
+    }
+
     fn phase(&self, name: &str) {
-        self.say(&Report::Phase(name.to_owned()));
+        self.report(&Report::Phase(name.to_owned()));
     }
 
     fn run(&self) -> Result<(), Error> {
@@ -118,7 +123,7 @@ impl Workload {
                 self.write(&store, vec![Change::Set(0)]);
                 self.close(&store);
             }
-            Script::Story => self.story()?,
+            Script::EveryOperation => self.every_operation()?,
             Script::Short => self.short()?,
             Script::Mixed => self.mixed()?,
             Script::Read => {
@@ -133,13 +138,13 @@ impl Workload {
 
     /// Opens the store and reports its contents.
     fn open(&self) -> Result<KvStore, Error> {
-        let store = KvStore::open_with(&self.task.folder, self.task.options())?;
-        self.say(&Report::Opened(store.stats().torn_bytes));
+        let store = KvStore::open_with(&self.task.directory, self.task.options())?;
+        self.report(&Report::Opened(store.stats().torn_bytes));
         for key in 0..self.task.keys {
             let value = store.get(key_of(key))?.map(|value| self.value_in(&value));
-            self.say(&Report::Value(key, value));
+            self.report(&Report::Value(key, value));
         }
-        self.say(&Report::Dumped);
+        self.report(&Report::Dumped);
         Ok(store)
     }
 
@@ -151,12 +156,12 @@ impl Workload {
     /// Reports the failure of a call that has no operation number.
     fn check(&self, what: &str, result: Result<(), Error>) {
         if let Err(error) = result {
-            self.say(&Report::Trouble(format!("{what}: {error}")));
-            self.remember(&error);
+            self.report_trouble(what, &error);
+            self.record_error(&error);
         }
     }
 
-    fn remember(&self, error: &Error) {
+    fn record_error(&self, error: &Error) {
         let mut trouble = self.trouble.lock().unwrap_or_else(PoisonError::into_inner);
         if trouble.is_none() || matches!(error, Error::Poisoned { .. }) {
             *trouble = Some(error_name(error).to_owned());
@@ -167,7 +172,7 @@ impl Workload {
     fn write(&self, store: &KvStore, changes: Vec<Change>) -> bool {
         let number = self.numbers.fetch_add(1, Ordering::Relaxed);
         let value = || stored(&value_of(self.task.run, number), self.task.value_bytes).into_bytes();
-        self.say(&Report::Intent(number, changes.clone()));
+        self.report(&Report::Intent(number, changes.clone()));
         let result = match changes[..] {
             [Change::Set(key)] => store.set(key_of(key), value()),
             [Change::Remove(key)] => store.remove(key_of(key)),
@@ -182,18 +187,18 @@ impl Workload {
             ),
         };
         match result {
-            Ok(()) => self.say(&Report::Done(number)),
+            Ok(()) => self.report(&Report::Done(number)),
             Err(error) => {
-                let word = error_name(&error).to_owned();
+                let name = error_name(&error).to_owned();
                 match error {
-                    Error::KeyNotFound => self.say(&Report::Refused(number, word)),
+                    Error::KeyNotFound => self.report(&Report::Refused(number, name)),
                     Error::NoSpace | Error::Closed | Error::TooLarge { .. } => {
-                        self.remember(&error);
-                        self.say(&Report::Refused(number, word));
+                        self.record_error(&error);
+                        self.report(&Report::Refused(number, name));
                     }
                     _ => {
-                        self.remember(&error);
-                        self.say(&Report::Failed(number, word));
+                        self.record_error(&error);
+                        self.report(&Report::Failed(number, name));
                         return false;
                     }
                 }
@@ -211,11 +216,11 @@ impl Workload {
     /// Reads a key and reports its value. The oracle then requires that value to be durable.
     fn read(&self, store: &KvStore, key: usize) {
         match store.get(key_of(key)) {
-            Ok(Some(value)) => self.say(&Report::Read(key, self.value_in(&value))),
+            Ok(Some(value)) => self.report(&Report::Read(key, self.value_in(&value))),
             Ok(None) => {}
             Err(error) => {
-                self.remember(&error);
-                self.say(&Report::Trouble(format!("reading: {error}")));
+                self.record_error(&error);
+                self.report_trouble("reading", &error);
             }
         }
     }
@@ -224,16 +229,16 @@ impl Workload {
     ///
     /// With an odd seed, each step waits until the background threads are idle, so that every run makes the same calls
     /// in the same order. With an even seed, the background threads run concurrently.
-    fn story(&self) -> Result<(), Error> {
+    fn every_operation(&self) -> Result<(), Error> {
         let mut random = Random::new(self.task.seed);
         let keys = self.task.keys;
         let mut key = || usize::try_from(random.below(keys as u64)).unwrap_or(0);
         let step = |store: &KvStore, changes: Vec<Change>| {
             self.write(store, changes);
-            self.rest();
+            self.wait_until_idle();
         };
         let store = self.open()?;
-        self.rest();
+        self.wait_until_idle();
         self.phase("set");
         (0..keys.min(6)).for_each(|key| step(&store, vec![Change::Set(key)]));
         self.phase("remove");
@@ -246,21 +251,21 @@ impl Workload {
         self.read(&store, 0);
         self.phase("compact");
         self.check("compacting", store.compact());
-        self.rest();
+        self.wait_until_idle();
         self.phase("set");
         step(&store, vec![Change::Set(key())]);
         step(&store, vec![Change::Remove(key())]);
         self.phase("flush");
         self.check("flushing", store.flush());
         self.phase("backup");
-        let copy = store.backup(self.task.folder.with_file_name(BACKUP), &[]).map(|_| ());
+        let copy = store.backup(self.task.directory.with_file_name(BACKUP), &[]).map(|_| ());
         self.check("making a backup", copy);
         self.phase("close");
         self.close(&store);
         drop(store);
         self.phase("open");
         let store = self.open()?;
-        self.rest();
+        self.wait_until_idle();
         self.phase("set");
         step(&store, vec![Change::Set(key())]);
         self.phase("close");
@@ -273,23 +278,23 @@ impl Workload {
     fn short(&self) -> Result<(), Error> {
         let step = |store: &KvStore, changes: Vec<Change>| {
             self.write(store, changes);
-            self.rest();
+            self.wait_until_idle();
         };
         let store = self.open()?;
-        self.rest();
+        self.wait_until_idle();
         self.phase("rotate");
         (0..3 * self.task.keys).for_each(|number| step(&store, vec![Change::Set(number % self.task.keys)]));
         self.phase("remove");
         step(&store, vec![Change::Remove(1)]);
         self.phase("compact");
         self.check("compacting", store.compact());
-        self.rest();
+        self.wait_until_idle();
         self.phase("close");
         self.close(&store);
         drop(store);
         self.phase("open");
         let store = self.open()?;
-        self.rest();
+        self.wait_until_idle();
         self.phase("set");
         step(&store, vec![Change::Set(0)]);
         self.phase("close");
@@ -298,7 +303,7 @@ impl Workload {
     }
 
     /// With an odd seed, waits until all other threads are blocked.
-    fn rest(&self) {
+    fn wait_until_idle(&self) {
         if self.task.seed.is_multiple_of(2) {
             return;
         }

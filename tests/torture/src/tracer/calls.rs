@@ -50,7 +50,7 @@ const BY_PATH: [(c_long, &str, &[usize]); 9] = [
 ];
 
 /// Calls that take paths relative to an open directory. The directory's descriptor is the argument before each path.
-const BY_PATH_IN_FOLDER: [(c_long, &str, &[usize]); 8] = [
+const BY_RELATIVE_PATH: [(c_long, &str, &[usize]); 8] = [
     (libc::SYS_renameat, "renameat", &[1, 3]),
     (libc::SYS_renameat2, "renameat2", &[1, 3]),
     (libc::SYS_unlinkat, "unlinkat", &[1]),
@@ -99,7 +99,7 @@ pub(super) fn changes_files(pid: Pid, registers: &user_regs_struct) -> Option<(&
         let paths = registers.iter().rev().filter_map(|register| text_at(pid, arguments[*register]));
         return Some((name, paths.collect()));
     }
-    let (_, name, registers) = BY_PATH_IN_FOLDER.iter().find(|(known, ..)| *known == number)?;
+    let (_, name, registers) = BY_RELATIVE_PATH.iter().find(|(known, ..)| *known == number)?;
     let path = |register: &usize| path_in(pid, arguments[*register - 1], arguments[*register]);
     Some((name, registers.iter().rev().filter_map(path).collect()))
 }
@@ -136,10 +136,10 @@ fn opened(pid: Pid, descriptor: u64) -> Option<PathBuf> {
     std::fs::read_link(format!("/proc/{pid}/fd/{descriptor}")).ok()
 }
 
-/// Reads a path at `address` in the process. Resolves a relative path against the directory descriptor `folder`.
-fn path_in(pid: Pid, folder: u64, address: u64) -> Option<PathBuf> {
+/// Reads a path at `address` in the process. Resolves a relative path against the directory descriptor `directory`.
+fn path_in(pid: Pid, directory: u64, address: u64) -> Option<PathBuf> {
     let path = text_at(pid, address)?;
-    Some(opened(pid, folder).unwrap_or_default().join(path))
+    Some(opened(pid, directory).unwrap_or_default().join(path))
 }
 
 /// The path at an address in the process.
