@@ -216,7 +216,7 @@ fn doctor_times_out_on_an_unresponsive_api_server() {
     let setup = Setup::new();
     setup.hibernate();
     // The API server returns the store and does not respond to any later request.
-    setup.cluster.state().answers = Some(1);
+    setup.cluster.state().responses_left = Some(1);
     let begin = Instant::now();
     let outcome = setup.run("doctor orders");
     assert!(begin.elapsed() < Duration::from_secs(20), "{:?}", begin.elapsed());

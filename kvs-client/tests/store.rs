@@ -242,7 +242,7 @@ fn the_last_reason_is_reported_if_the_api_server_stops_responding() {
     setup.cluster.state().store = Some(store("False", "LogCorrupted", "damaged at byte 7"));
     setup.cluster.state().pods = vec![pod(false)];
     // The API server returns the store and its pods once. It does not respond to the next attempt.
-    setup.cluster.state().answers = Some(2);
+    setup.cluster.state().responses_left = Some(2);
     let outcome = setup.run(["get", "key", "--timeout", "10"]);
     let line = outcome.assert_fails(8);
     assert!(line.contains("LogCorrupted: damaged at byte 7"), "{line}");

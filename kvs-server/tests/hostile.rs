@@ -345,16 +345,18 @@ fn small_values_pass_stalled_readers(pool: &str) {
     let limit = IN_FLIGHT_BYTES.to_string();
     let server = Process::start(here.path(), &["--pool", pool, "--limits-in-flight-bytes", &limit]);
     let mut client = Wire::connect(server.addr);
-    for (key, value) in
-        [("deaf", "\\u0001".repeat(LONG_BYTES)), ("long", "x".repeat(LONG_BYTES)), ("short", "x".repeat(SHORT_BYTES))]
-    {
+    for (key, value) in [
+        ("stalled", "\\u0001".repeat(LONG_BYTES)),
+        ("long", "x".repeat(LONG_BYTES)),
+        ("short", "x".repeat(SHORT_BYTES)),
+    ] {
         assert_eq!(client.ask(&format!("{{\"set\":{{\"key\":\"{key}\",\"value\":\"{value}\"}}}}")), r#"{"ok":null}"#);
     }
     let _deaf: Vec<Wire> = (0..STALLED_READERS)
         .map(|_| {
-            let mut deaf = Wire::connect(server.addr);
-            deaf.send("{\"get\":{\"key\":\"deaf\"}}\n");
-            deaf
+            let mut stalled = Wire::connect(server.addr);
+            stalled.send("{\"get\":{\"key\":\"stalled\"}}\n");
+            stalled
         })
         .collect();
     let nearly_all = 0.95 * IN_FLIGHT_BYTES as f64;
@@ -459,10 +461,10 @@ fn growth_from_stalled_readers(server: &Process, clients: usize, request: &[u8])
         stream.set_nonblocking(true).unwrap();
         (stream, 0)
     };
-    let mut deaf: Vec<(TcpStream, usize)> = (0..clients).map(connect).collect();
+    let mut stalled: Vec<(TcpStream, usize)> = (0..clients).map(connect).collect();
     let (began, mut highest) = (Instant::now(), before);
     while began.elapsed() < ATTACK && highest - before < 2 * GROWTH_BYTES {
-        for (stream, sent) in &mut deaf {
+        for (stream, sent) in &mut stalled {
             // A write fails if the buffer is full or the connection is closed. Both cases count as 0 bytes sent.
             *sent = (*sent + stream.write(&requests[*sent..]).unwrap_or(0)) % requests.len();
         }
@@ -488,9 +490,9 @@ fn the_kernel_buffers_little_for_a_stalled_reader() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let value = "x".repeat(1_000_000);
-    let mut deaf = Wire::connect(server.addr);
-    deaf.ask(&format!("{{\"set\":{{\"key\":\"big\",\"value\":\"{value}\"}}}}"));
-    deaf.send("{\"get\":{\"key\":\"big\"}}\n".repeat(8));
+    let mut stalled = Wire::connect(server.addr);
+    stalled.ask(&format!("{{\"set\":{{\"key\":\"big\",\"value\":\"{value}\"}}}}"));
+    stalled.send("{\"get\":{\"key\":\"big\"}}\n".repeat(8));
     let sent = || server.metric("kvs_network_sent_bytes_total{listener=\"client\"}");
     let mut before = -1.0;
     let kept = until("the server reads no more", || {
@@ -522,17 +524,17 @@ fn the_kernel_buffers_little_for_a_fast_client_that_stalls() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &["--sync", "os"]);
     let set = format!("{{\"set\":{{\"key\":\"big\",\"value\":\"{}\"}}}}\n", "x".repeat(1_000_000));
-    let mut deaf = Wire::connect(server.addr);
-    deaf.send(set.repeat(10));
-    (0..10).for_each(|_| assert_eq!(deaf.line().unwrap(), r#"{"ok":null}"#));
+    let mut stalled = Wire::connect(server.addr);
+    stalled.send(set.repeat(10));
+    (0..10).for_each(|_| assert_eq!(stalled.line().unwrap(), r#"{"ok":null}"#));
     // The client reads no responses, and sends as much as the kernel accepts while the server reads nothing.
-    deaf.send("{\"get\":{\"key\":\"big\"}}\n".repeat(8));
+    stalled.send("{\"get\":{\"key\":\"big\"}}\n".repeat(8));
     thread::sleep(Duration::from_millis(500));
     server.signal(Signal::STOP);
-    deaf.stream.set_write_timeout(Some(Duration::from_millis(200))).unwrap();
+    stalled.stream.set_write_timeout(Some(Duration::from_millis(200))).unwrap();
     let more = "{\"ping\":{}}\n".repeat(5_000);
-    while matches!(deaf.stream.write(more.as_bytes()), Ok(1..)) {}
-    let (untaken, unread) = kernel_buffer_bytes(server.addr, &deaf.stream).expect("the connection is still open");
+    while matches!(stalled.stream.write(more.as_bytes()), Ok(1..)) {}
+    let (untaken, unread) = kernel_buffer_bytes(server.addr, &stalled.stream).expect("the connection is still open");
     assert!(untaken < 160 * 1024, "{untaken} bytes of responses");
     assert!(unread < 400 * 1024, "{unread} bytes of requests");
 }
@@ -543,14 +545,14 @@ fn the_kernel_buffers_little_for_a_fast_client_that_stalls() {
 fn unread_responses_are_freed_with_their_connection() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &["--limits-write-deadline-ms", "200"]);
-    let mut deaf = Wire::connect(server.addr);
+    let mut stalled = Wire::connect(server.addr);
     // The value exceeds the client's receive buffer, but is small enough that the minimum write deadline applies.
     let value = "x".repeat(250_000);
-    assert_eq!(deaf.ask(&format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{value}\"}}}}")), r#"{"ok":null}"#);
-    deaf.send("{\"get\":{\"key\":\"k\"}}\n");
+    assert_eq!(stalled.ask(&format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{value}\"}}}}")), r#"{"ok":null}"#);
+    stalled.send("{\"get\":{\"key\":\"k\"}}\n");
     let ended = "kvs_connections_closed_total{listener=\"client\",reason=\"unread\"}";
     until("the connection is closed", || (server.metric(ended) == 1.0).then_some(()));
-    assert_eq!(kernel_buffer_bytes(server.addr, &deaf.stream), None);
+    assert_eq!(kernel_buffer_bytes(server.addr, &stalled.stream), None);
 }
 
 #[test]

@@ -43,7 +43,7 @@ pub struct State {
     /// The writes so far: `METHOD path` without its query, and the body.
     pub writes: Vec<(String, Value)>,
     /// The number of further requests that get a response; `None` means no limit.
-    pub answers: Option<u32>,
+    pub responses_left: Option<u32>,
     /// The number of further port forwards that break when a request contains `break_at`. By default, `break_at`
     /// matches every request.
     pub break_forwards: u32,
@@ -71,7 +71,7 @@ impl Cluster {
             forbidden: None,
             objects: Vec::new(),
             writes: Vec::new(),
-            answers: None,
+            responses_left: None,
             break_forwards: 0,
             break_at: "",
             forwards: 0,
@@ -205,8 +205,8 @@ fn is_forbidden(state: &Mutex<State>, path: &str) -> bool {
 /// Returns `true` if the limit of responses is reached. Otherwise counts one response toward the limit.
 fn is_silent(state: &Mutex<State>) -> bool {
     let mut state = state.lock().unwrap();
-    let left = state.answers;
-    state.answers = left.map(|left| left.saturating_sub(1));
+    let left = state.responses_left;
+    state.responses_left = left.map(|left| left.saturating_sub(1));
     left == Some(0)
 }
 

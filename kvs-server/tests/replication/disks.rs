@@ -22,7 +22,7 @@ const WRITES: usize = 2_000;
 /// Mounts a new file system, and makes `path` a symbolic link to its data directory.
 fn disk_for(path: &Path) -> LoopMount {
     let disk = LoopMount::new(FileSystem::Ext4Ordered, DISK_MIB).unwrap();
-    let data = disk.folder().join("data");
+    let data = disk.directory().join("data");
     std::fs::create_dir(&data).unwrap();
     std::os::unix::fs::symlink(data, path).unwrap();
     disk
@@ -39,7 +39,7 @@ fn three_members_stay_linearizable_while_a_disk_is_full() {
     work_during(&members, |histories| {
         for (role, place) in [("the leader", 0), ("a follower", 1)] {
             let full = (members.leader() + place) % MEMBERS;
-            let filler = disks[full].folder().join("filler");
+            let filler = disks[full].directory().join("filler");
             let filled = io::copy(&mut io::repeat(0), &mut File::create(&filler).unwrap());
             assert_eq!(filled.unwrap_err().kind(), io::ErrorKind::StorageFull);
             let (begin, mut client) = (Instant::now(), Client::new(&members, full));

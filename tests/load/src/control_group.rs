@@ -46,7 +46,7 @@ impl ControlGroup {
 
     /// The file into which a process writes its pid, or `0`, to join the group.
     #[must_use]
-    pub fn door(&self) -> PathBuf {
+    pub fn procs_file(&self) -> PathBuf {
         self.directory.join("cgroup.procs")
     }
 

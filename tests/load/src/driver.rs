@@ -136,7 +136,7 @@ impl<'a> Driver<'a> {
                 return;
             };
             self.turn = slot;
-            self.outcome.asked_late.record(now_ns - due_ns);
+            self.outcome.sent_late.record(now_ns - due_ns);
             self.due_ns += self.interval_ns;
             self.push(slot, due_ns);
         }

@@ -34,7 +34,7 @@ pub struct Outcome {
     pub latency: Histogram,
     /// How late the requests of an open loop were sent, in nanoseconds. The generator causes this part of the latency,
     /// unless every connection was at its limit of pending requests.
-    pub asked_late: Histogram,
+    pub sent_late: Histogram,
     /// The maximum latency of the requests that were due in each [`SLOT`], in nanoseconds.
     pub worst_ns: Vec<u64>,
 }
@@ -54,8 +54,8 @@ impl Outcome {
 
     /// A quantile of the delay that the generator caused, in microseconds.
     #[must_use]
-    pub fn asked_late_us(&self, share: f64) -> f64 {
-        self.asked_late.quantile(share) as f64 / 1e3
+    pub fn sent_late_us(&self, share: f64) -> f64 {
+        self.sent_late.quantile(share) as f64 / 1e3
     }
 
     /// The maximum latency of requests that were due at or after a time, in microseconds.

@@ -19,7 +19,7 @@ impl Watched {
     ///
     /// # Errors
     /// If the process has exited.
-    pub fn processor_time(self) -> io::Result<Duration> {
+    pub fn cpu_time(self) -> io::Result<Duration> {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.pid))?;
         // The process name can contain any character, including `)`, so split at the last `)`.
         let (_, fields) = stat.rsplit_once(')').ok_or_else(|| unexpected(&stat))?;
@@ -64,9 +64,9 @@ mod tests {
     #[test]
     fn reads_cpu_time_and_memory_of_this_process() {
         let this = Watched { pid: std::process::id() };
-        let before = this.processor_time().unwrap();
+        let before = this.cpu_time().unwrap();
         let mut number = 1_u64;
-        while this.processor_time().unwrap() < before + Duration::from_millis(20) {
+        while this.cpu_time().unwrap() < before + Duration::from_millis(20) {
             number = std::hint::black_box(number.wrapping_mul(3));
         }
         let (resident, anonymous) = (this.resident_bytes().unwrap(), this.anonymous_bytes().unwrap());

@@ -38,7 +38,7 @@ pub struct Crowd {
     /// Clients that send a request one byte at a time and never finish it.
     pub slow: usize,
     /// Clients that send requests as fast as the server accepts them, and never read the responses.
-    pub deaf: usize,
+    pub non_reading: usize,
 }
 
 /// How many clients the server has disconnected.
@@ -47,7 +47,7 @@ pub struct Closed {
     /// Disconnected slow clients.
     pub slow: u64,
     /// Disconnected clients that never read.
-    pub deaf: u64,
+    pub non_reading: u64,
 }
 
 /// A connected crowd.
@@ -68,7 +68,8 @@ impl Crowd {
         let thread = std::thread::spawn(move || {
             let idle = (0..self.idle).map(|_| connect_idle(addr)).collect::<io::Result<Vec<_>>>()?;
             let mut slow = (0..self.slow).map(|_| connect_slow(addr)).collect::<io::Result<Vec<_>>>()?;
-            let mut deaf = (0..self.deaf).map(|_| NonReader::connect(addr)).collect::<io::Result<Vec<_>>>()?;
+            let mut non_reading =
+                (0..self.non_reading).map(|_| NonReader::connect(addr)).collect::<io::Result<Vec<_>>>()?;
             // The send fails if the caller has stopped waiting.
             let _ = sender.send(());
             let mut closed = Closed::default();
@@ -85,9 +86,9 @@ impl Crowd {
                         *client = connect_slow(addr)?;
                     }
                 }
-                for client in deaf.iter_mut().skip(step % NON_READER_STEPS).step_by(NON_READER_STEPS) {
+                for client in non_reading.iter_mut().skip(step % NON_READER_STEPS).step_by(NON_READER_STEPS) {
                     if client.is_closed() {
-                        closed.deaf += 1;
+                        closed.non_reading += 1;
                         *client = NonReader::connect(addr)?;
                     }
                 }
@@ -144,12 +145,12 @@ fn connect(addr: SocketAddr) -> io::Result<TcpStream> {
 fn connect_idle(addr: SocketAddr) -> io::Result<TcpStream> {
     let mut stream = connect(addr)?;
     stream.write_all(b"{\"ping\":{}}\n")?;
-    let mut answer = [0; 64];
-    let count = stream.read(&mut answer)?;
-    if !answer[..count].starts_with(b"{\"ok\"") {
+    let mut response = [0; 64];
+    let count = stream.read(&mut response)?;
+    if !response[..count].starts_with(b"{\"ok\"") {
         return Err(io::Error::other(format!(
             "the response to a ping is {:?}",
-            String::from_utf8_lossy(&answer[..count])
+            String::from_utf8_lossy(&response[..count])
         )));
     }
     Ok(stream)

@@ -109,7 +109,7 @@ impl LoopMount {
 
     /// The path through which any process can reach the mount in the shell's namespace.
     #[must_use]
-    pub fn folder(&self) -> PathBuf {
+    pub fn directory(&self) -> PathBuf {
         let inside = self.scratch.path().join("mount");
         let inside = inside.strip_prefix("/").unwrap_or(&inside);
         Path::new("/proc").join(self.shell.id().to_string()).join("root").join(inside)

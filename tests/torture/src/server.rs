@@ -28,7 +28,7 @@ impl Server {
     ///
     /// # Errors
     /// If the server does not listen in time; the error contains the server's log.
-    pub fn start(program: &Path, folder: &Path, limits: &str, arguments: &[&str]) -> io::Result<Self> {
+    pub fn start(program: &Path, directory: &Path, limits: &str, arguments: &[&str]) -> io::Result<Self> {
         if !program.exists() {
             let profile = program.parent().and_then(Path::file_name).unwrap_or_default();
             // Cargo builds the `dev` profile into the directory `debug`.
@@ -37,12 +37,12 @@ impl Server {
             let message = format!("{} is missing; build it first: {build}", program.display());
             return Err(io::Error::new(io::ErrorKind::NotFound, message));
         }
-        let log = folder.join("server.log");
+        let log = directory.join("server.log");
         let mut command = Command::new("sh");
         let script =
             if limits.is_empty() { "exec \"$0\" \"$@\"".to_owned() } else { format!("{limits} && exec \"$0\" \"$@\"") };
         command.arg("-c").arg(script).arg(program).args(["--addr", "127.0.0.1:0", "--data-dir"]);
-        command.arg(folder.join("data")).args(arguments);
+        command.arg(directory.join("data")).args(arguments);
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("KVS_")) {
             command.env_remove(name);
         }

@@ -54,18 +54,18 @@ fn alone() -> MutexGuard<'static, ()> {
 /// The server binary. The long versions check durations, so they use the release build.
 fn program() -> PathBuf {
     let built = Path::new(env!("CARGO_BIN_EXE_workload"));
-    let folder = built.parent().unwrap();
-    if is_full() { folder.with_file_name("production").join("kvs-server") } else { folder.join("kvs-server") }
+    let directory = built.parent().unwrap();
+    if is_full() { directory.with_file_name("production").join("kvs-server") } else { directory.join("kvs-server") }
 }
 
 /// Waits until a process is nearly idle, after it has handled the first requests of its clients.
 fn settle(watched: Watched) {
     const POLL_INTERVAL: Duration = Duration::from_millis(200);
     let deadline = Instant::now() + TIMEOUT;
-    let mut before = watched.processor_time().unwrap();
+    let mut before = watched.cpu_time().unwrap();
     loop {
         std::thread::sleep(POLL_INTERVAL);
-        let now = watched.processor_time().unwrap();
+        let now = watched.cpu_time().unwrap();
         if now - before <= POLL_INTERVAL / 10 {
             return;
         }
@@ -90,9 +90,9 @@ impl Client {
 
     fn ask(&mut self, line: &str) -> std::io::Result<String> {
         writeln!(self.stream, "{line}")?;
-        let mut answer = String::new();
-        self.reader.read_line(&mut answer)?;
-        Ok(answer)
+        let mut response = String::new();
+        self.reader.read_line(&mut response)?;
+        Ok(response)
     }
 }
 
@@ -102,9 +102,9 @@ fn fill(addr: SocketAddr) {
     let outcome = Load::new(addr, Wire::JsonLines, Duration::from_secs(60), vec![every_key]).run().unwrap().remove(0);
     assert_eq!((outcome.done, outcome.trouble()), (KEYS, None));
     let large = "x".repeat(200_000);
-    let answer =
+    let response =
         Client::connect(addr).unwrap().ask(&format!("{{\"set\":{{\"key\":\"{LARGE_KEY}\",\"value\":\"{large}\"}}}}"));
-    assert_eq!(answer.unwrap(), "{\"ok\":null}\n");
+    assert_eq!(response.unwrap(), "{\"ok\":null}\n");
 }
 
 /// Runs well-behaved clients and returns their results. Each sends about ten requests a second, of which one in five is
@@ -153,22 +153,22 @@ fn misbehaving_clients_do_not_slow_down_other_clients() {
     let _turn = alone();
     // The speed of the disk varies over time, so each round measures both with and without the crowd.
     let (crowd, clients, rounds, seconds) = if is_full() {
-        (Crowd { idle: 9_000, slow: 500, deaf: 200 }, 200, 5, 12)
+        (Crowd { idle: 9_000, slow: 500, non_reading: 200 }, 200, 5, 12)
     } else {
-        (Crowd { idle: 900, slow: 50, deaf: 10 }, 20, 1, 3)
+        (Crowd { idle: 900, slow: 50, non_reading: 10 }, 20, 1, 3)
     };
     let time = Duration::from_secs(seconds);
     let here = tempfile::tempdir().unwrap();
     let group = ControlGroup::new("kvs-torture-floods", Some(GROUP_BYTES)).unwrap();
-    let limits = format!("echo 0 >{}", group.door().display());
+    let limits = format!("echo 0 >{}", group.procs_file().display());
     let mut server = Server::start(&program(), here.path(), &limits, &["--log-level", "info"]).unwrap();
     fill(server.addr);
     let watched = server.watched();
     // Both measurements use the same load and the same monitoring, and include the CPU usage of the server.
     let measure = || {
-        let before = watched.processor_time().unwrap();
+        let before = watched.cpu_time().unwrap();
         let outcome = well_behaved(server.addr, clients, time);
-        (outcome, (watched.processor_time().unwrap() - before).as_secs_f64() / time.as_secs_f64())
+        (outcome, (watched.cpu_time().unwrap() - before).as_secs_f64() / time.as_secs_f64())
     };
     let (mut slower, mut closed, mut highest) = (Vec::new(), Closed::default(), 0);
     for _ in 0..rounds {
@@ -186,13 +186,13 @@ fn misbehaving_clients_do_not_slow_down_other_clients() {
              the load itself was late by {:.0} and {:.0} us at its p99; {used_before:.2} and {used_during:.2} CPU cores used",
             unloaded.latency_us(0.5),
             attacked.latency_us(0.5),
-            unloaded.asked_late_us(0.99),
-            attacked.asked_late_us(0.99),
+            unloaded.sent_late_us(0.99),
+            attacked.sent_late_us(0.99),
         ));
         slower.push(during_us / before_us);
         highest = highest.max(highest_of_round);
         closed.slow += of_round.slow;
-        closed.deaf += of_round.deaf;
+        closed.non_reading += of_round.non_reading;
     }
     assert!(!server.has_ended().unwrap(), "the server exited: {}", server.log());
     slower.sort_by(f64::total_cmp);
@@ -202,9 +202,9 @@ fn misbehaving_clients_do_not_slow_down_other_clients() {
          {:.2}x; {} MiB resident at most, {} MiB charged to the group, {} killed",
         crowd.idle,
         crowd.slow,
-        crowd.deaf,
+        crowd.non_reading,
         closed.slow,
-        closed.deaf,
+        closed.non_reading,
         slower[0],
         slower[slower.len() - 1],
         highest >> 20,
@@ -218,7 +218,7 @@ fn misbehaving_clients_do_not_slow_down_other_clients() {
         // The timeouts are 10 s. So in each round, the server disconnects every slow client, and every non-reading
         // client whose large responses fit into memory. The other non-reading clients get refusals until their socket
         // buffers are full.
-        assert!(closed.slow >= 500 && closed.deaf >= 50, "{closed:?}: misbehaving clients must be disconnected");
+        assert!(closed.slow >= 500 && closed.non_reading >= 50, "{closed:?}: misbehaving clients must be disconnected");
     }
     drop(server);
 }

@@ -92,8 +92,8 @@ fn full_disk_refuses_sets_but_allows_reads_removals_and_compaction() {
     for kind in kinds.iter().copied().chain([FileSystem::Btrfs]) {
         let began = Instant::now();
         let mount = LoopMount::new(kind, IMAGE_MIB).unwrap();
-        let filler = fill_disk(&mount.folder(), ROOM_BYTES);
-        let directory = mount.folder().join("data");
+        let filler = fill_disk(&mount.directory(), ROOM_BYTES);
+        let directory = mount.directory().join("data");
         let store = KvStore::open_with(&directory, options()).unwrap();
 
         let full_at = fill(&store, 0);
@@ -113,7 +113,7 @@ fn full_disk_refuses_sets_but_allows_reads_removals_and_compaction() {
 
         // Fill the disk again, now with live data only. Then another program frees space.
         let full_again = fill(&store, full_at);
-        fill_disk(&mount.folder(), 0);
+        fill_disk(&mount.directory(), 0);
         assert!(matches!(store.set(key(full_again), value(0)), Err(Error::NoSpace)));
         check(&store, 0..full_again, &|number| number < full_at && removed(number));
         std::fs::remove_file(&filler).unwrap();
@@ -144,7 +144,7 @@ fn full_disk_refuses_sets_but_allows_reads_removals_and_compaction() {
 #[test]
 fn copied_store_on_a_full_btrfs_refuses_only_sets() {
     let mount = LoopMount::new(FileSystem::Btrfs, IMAGE_MIB).unwrap();
-    let (original, directory) = (mount.folder().join("original"), mount.folder().join("data"));
+    let (original, directory) = (mount.directory().join("original"), mount.directory().join("data"));
     let store = KvStore::open_with(&original, options()).unwrap();
     (0..5).for_each(|number| store.set(key(number), value(number)).unwrap());
     store.close().unwrap();
@@ -154,7 +154,7 @@ fn copied_store_on_a_full_btrfs_refuses_only_sets() {
     }
     let store = KvStore::open_with(&directory, options()).unwrap();
     store.set(key(5), value(5)).unwrap();
-    let filler = fill_disk(&mount.folder(), 0);
+    let filler = fill_disk(&mount.directory(), 0);
     let full_at = fill(&store, 6);
     check(&store, 0..full_at, &|_| false);
     for number in 0..full_at {
@@ -171,8 +171,8 @@ fn store_reopens_after_a_kill_on_a_full_disk() {
     let kills = if is_full() { 100 } else { 6 };
     let began = Instant::now();
     let mount = LoopMount::new(FileSystem::Ext4Ordered, IMAGE_MIB).unwrap();
-    fill_disk(&mount.folder(), 240 * 1024);
-    let directory = mount.folder().join("data");
+    fill_disk(&mount.directory(), 240 * 1024);
+    let directory = mount.directory().join("data");
     let keys = 1_200;
     let mut oracle = Oracle::new(keys);
     let (mut refused, mut refused_kills) = (0_u64, 0_u64);
@@ -206,7 +206,7 @@ fn store_reopens_after_a_kill_on_a_full_disk() {
         refused += refused_now;
         refused_kills += u64::from(refused_now > 0);
     }
-    std::fs::remove_file(mount.folder().join("filler")).unwrap();
+    std::fs::remove_file(mount.directory().join("filler")).unwrap();
     probe(Path::new(WORKLOAD), &task.probe(kills + 1), &mut oracle).unwrap();
     say(&format!(
         "{kills} kills on a full disk, {refused_kills} of them while writes were refused ({refused} refusals), {} acknowledged; {:.1} s",
@@ -219,7 +219,7 @@ fn store_reopens_after_a_kill_on_a_full_disk() {
 #[test]
 fn a_backup_on_btrfs_shares_the_blocks_of_its_store() {
     let mount = LoopMount::new(FileSystem::Btrfs, IMAGE_MIB).unwrap();
-    let (data, backup) = (mount.folder().join("data"), mount.folder().join("backup"));
+    let (data, backup) = (mount.directory().join("data"), mount.directory().join("backup"));
     let store = KvStore::open_with(&data, options()).unwrap();
     (0..1_000).for_each(|number| store.set(key(number), value(number)).unwrap());
     let written = store.backup(&backup, &[]).unwrap();

@@ -48,7 +48,7 @@ fn large(directory: &Path) -> Task {
 
 fn cut_power_repeatedly(kind: FileSystem, cuts: u64, workload: fn(&Path) -> Task) -> (Hits, u64) {
     let mut mount = LoopMount::new(kind, IMAGE_MIB).unwrap();
-    let directory = mount.folder().join("data");
+    let directory = mount.directory().join("data");
     let task = workload(&directory);
     let mut oracle = Oracle::new(task.keys);
     let mut random = Random::new(cuts);

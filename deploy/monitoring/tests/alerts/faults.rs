@@ -212,7 +212,7 @@ const SERVERS: &[Fault] = &[
             true
         },
         server: |scene| {
-            let directory = scene.filling.as_ref().unwrap().folder().join("data");
+            let directory = scene.filling.as_ref().unwrap().directory().join("data");
             Server::start("filling-disk", Some(&directory), None, &[])
         },
         // A file of another program on the same volume grows.
@@ -291,7 +291,7 @@ const SERVERS: &[Fault] = &[
             true
         },
         server: |scene| {
-            let directory = scene.full.as_ref().unwrap().folder().join("data");
+            let directory = scene.full.as_ref().unwrap().directory().join("data");
             Server::start("full-disk", Some(&directory), None, &["--compaction-threshold-bytes", "1073741824"])
         },
         begin: |server| {

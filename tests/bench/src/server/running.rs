@@ -91,10 +91,10 @@ impl Running {
         const QUIET: Duration = Duration::from_millis(500);
         const LONGEST: Duration = Duration::from_secs(30);
         let began = Instant::now();
-        let mut before = self.watched().processor_time()?;
+        let mut before = self.watched().cpu_time()?;
         while began.elapsed() < LONGEST {
             std::thread::sleep(QUIET);
-            let now = self.watched().processor_time()?;
+            let now = self.watched().cpu_time()?;
             // 20 ms are two ticks of the kernel's CPU accounting.
             if now.saturating_sub(before) <= Duration::from_millis(20) {
                 break;
@@ -161,7 +161,7 @@ fn launch(
 ) -> Result<Child> {
     let mut script = String::new();
     if let Some(group) = group {
-        script.push_str(&format!("echo 0 >{} && ", group.door().display()));
+        script.push_str(&format!("echo 0 >{} && ", group.procs_file().display()));
     }
     // The server must die with the benchmark.
     script.push_str("exec setpriv --pdeathsig KILL ");

@@ -41,7 +41,7 @@ impl Figure for Restart {
             let written = writer.join().map_err(|_| "the writer panicked")??;
             if written == 0 { Err("nothing was written before the kill".into()) } else { took }
         })?;
-        let processor = server.watched().processor_time()?;
+        let processor = server.watched().cpu_time()?;
         let resident = mebibytes(server.watched().resident_bytes()?);
         server.wait_until_idle()?;
         // The whole restart counts as one operation.
