@@ -2,6 +2,12 @@
 //!
 //! Compactions start when enough space is reclaimable ([`trigger`]), and continue until another one would free too
 //! little. [`picker`] chooses the segments, and [`step`] rewrites them. Checkpoints are written between steps.
+//!
+//! Two rules cover a full disk:
+//! * while writes are refused, a compaction is due as soon as it can free the missing space. It then accepts a smaller
+//!   gain, and runs at the highest rate;
+//! * a step may use the ballast. If its output still does not fit, its inputs are retried one by one, after the other
+//!   steps have freed space.
 
 mod picker;
 pub(super) mod rate_limiter;
@@ -22,7 +28,7 @@ use crate::options::Options;
 use crate::stats::{Stats, microseconds, observe};
 use crate::sync::atomic::Ordering;
 use crate::sync::{Arc, Lock as _, Mutex};
-use picker::{choose, damage_pins_removals, fitting, gain_bytes, is_recently_damaged, is_worth_compacting};
+use picker::{candidates, choose, damage_pins_removals, fitting, is_recently_damaged, is_worth_compacting};
 use rate_limiter::RateLimiter;
 use step::Step;
 use trigger::{is_due, missing_bytes};
@@ -61,18 +67,11 @@ impl Compactor {
     pub(super) fn run(&self, mut remove_expired: impl FnMut()) {
         let mut retry = RETRY;
         let failures = LogThrottle::default();
-        let mut awaits_seal = false;
         while self.background.wait(POLL_INTERVAL).is_ok() {
             if self.log.commit.poisoned().is_some() {
                 return;
             }
             remove_expired();
-            // Keep checking while a segment that is worth compacting is not sealed yet, and check once more after it
-            // has been sealed.
-            let awaited_seal = std::mem::replace(&mut awaits_seal, self.awaits_seal());
-            if !awaits_seal && !awaited_seal && !self.may_have_work() {
-                continue;
-            }
             let Err(error) = self.compact_while_due() else {
                 retry = RETRY;
                 continue;
@@ -86,24 +85,6 @@ impl Compactor {
             }
             retry = if error.is_temporary() { RETRY } else { (retry * 2).min(MAX_RETRY) };
         }
-    }
-
-    /// Whether there may be work: enough space is reclaimable, a checkpoint is due, the disk is full, or a damaged
-    /// segment must be reported again.
-    fn may_have_work(&self) -> bool {
-        let is_retry_due = |segment: &Arc<Segment>| segment.is_damaged() && !is_recently_damaged(segment);
-        self.usage.is_over_wake_threshold()
-            || self.checkpointer.scheduler.is_due()
-            || self.log.space.is_read_only()
-            || self.log.segments.all().iter().any(is_retry_due)
-    }
-
-    /// Whether a segment has enough reclaimable space but is not sealed yet.
-    fn awaits_seal(&self) -> bool {
-        let min_percent = self.min_gain_percent();
-        let is_late =
-            |segment: &Arc<Segment>| segment.sealed.get().is_none() && is_worth_compacting(segment, min_percent);
-        self.log.segments.all().iter().any(is_late)
     }
 
     /// The percentage of its input that a step must free.
@@ -133,10 +114,10 @@ impl Compactor {
             // Read this before compacting: space that becomes reclaimable during the compaction must count towards the
             // next wake-up.
             let unused_bytes = self.usage.unused_bytes();
-            let is_due = |bytes| is_due(bytes, record_bytes, &self.options);
-            let is_wanted = is_due(reclaimable_bytes) || self.can_relieve_full_disk(&segments);
             // Release the segments: their files are deleted only when nothing refers to them.
             drop(segments);
+            let is_due = |bytes| is_due(bytes, record_bytes, &self.options);
+            let is_wanted = is_due(reclaimable_bytes) || self.can_free_missing_space();
             let has_gained = !self.background.is_closed()
                 && (is_wanted && self.compact_most_reclaimable()? || is_due(kept_bytes) && self.drop_removals()?);
             if !has_gained {
@@ -150,40 +131,30 @@ impl Compactor {
         }
     }
 
-    /// Whether to compact because the disk is full. Compacting helps in two cases. Either compactions can free all the
-    /// missing space, so that writes resume. Or removals are refused too: then any freed space lets removals succeed,
-    /// and they make more space reclaimable.
-    fn can_relieve_full_disk(&self, segments: &[Arc<Segment>]) -> bool {
-        if !self.log.space.is_read_only() || self.options.compaction_threshold_bytes == u64::MAX {
-            return false;
-        }
-        let missing_bytes = self.log.space.missing_bytes();
-        let gain_bytes = gain_bytes(segments, MIN_GAIN_PERCENT_WHEN_FULL, self.options.segment_bytes);
-        self.log.space.refuses_removals() || missing_bytes > 0 && gain_bytes >= missing_bytes
+    /// The sealed segments that are worth compacting, and whose output fits into the free space or into the ballast.
+    fn candidates(&self) -> Vec<Arc<Segment>> {
+        let room_bytes = self.log.storage.free_bytes().max(self.options.segment_bytes);
+        candidates(self.log.segments.all(), self.min_gain_percent(), room_bytes)
     }
 
-    /// Compacts the segments with the largest share of reclaimable space; returns whether the compaction freed at least
-    /// the minimum percentage of its input.
+    /// Whether writes are refused, and automatic compactions can free the space that the writes need.
+    fn can_free_missing_space(&self) -> bool {
+        let missing_bytes = self.log.space.missing_bytes();
+        missing_bytes > 0
+            && self.options.compaction_threshold_bytes != u64::MAX
+            && self.candidates().iter().map(|segment| segment.reclaimable_bytes()).sum::<u64>() >= missing_bytes
+    }
+
+    /// Compacts the segments with the largest share of reclaimable space. Returns the result of
+    /// [`rewrite`](Self::rewrite).
     fn compact_most_reclaimable(&self) -> Result<bool> {
-        let choose = || {
-            // The output must fit into the free space or into the ballast.
-            let room_bytes = self.log.storage.free_bytes().max(self.options.segment_bytes);
-            choose(self.log.segments.all(), self.min_gain_percent(), self.options.segment_bytes, room_bytes)
+        let needs_seal = |segment: &Arc<Segment>| {
+            segment.sealed.get().is_none() && is_worth_compacting(segment, self.min_gain_percent())
         };
-        let mut inputs = choose();
-        if inputs.is_empty() && self.retire_active(SEAL_WAIT) {
-            inputs = choose();
+        if self.candidates().is_empty() && self.log.segments.all().iter().any(needs_seal) {
+            self.retire_active(SEAL_WAIT);
         }
-        if inputs.is_empty() {
-            return Ok(false);
-        }
-        match self.compact(&inputs) {
-            // The output can be larger than the ballast, because the size of the removals that must be kept is unknown
-            // until the inputs are read. So retry with only the first segment, whose output always fits. That also
-            // measures the removals in this segment for later estimates.
-            Err(Error::NoSpace) if inputs.len() > 1 => self.compact(&inputs[..1]).map(|_| true),
-            done => done,
-        }
+        self.rewrite(choose(self.candidates(), self.options.segment_bytes))
     }
 
     /// Rewrites all sealed segments so that old removal records can be dropped. A removal must be kept while another
@@ -216,44 +187,47 @@ impl Compactor {
         left.sort_by_key(|segment| segment.id);
         // Damaged segments come last, so that the caller gets their error after all others are rewritten.
         let (damaged, sound) = left.into_iter().partition(|segment| segment.is_damaged());
-        let done = self.rewrite(sound).and_then(|()| self.rewrite(damaged));
+        let done = self.rewrite(sound).and_then(|_| self.rewrite(damaged)).map(drop);
         self.checkpointer.write_when_due();
         self.log.segments.delete_reusable();
         // Wait until the files are deleted, so that the caller can use the freed space at once.
         self.log.await_space();
-        // Writers did not wake the background thread during this compaction, and there may be no further write. So wake
-        // the thread here.
-        self.usage.wake_threshold_bytes.store(0, Ordering::Relaxed);
+        // Writers did not wake the background thread during this compaction.
         self.background.wake();
         done
     }
 
-    /// Rewrites segments in this order, as many at a time as fit into one output. If an output does not fit on the
-    /// disk, its inputs are retried at the end, after the other steps have freed space.
-    fn rewrite(&self, mut left: Vec<Arc<Segment>>) -> Result<()> {
-        let mut without_space = Vec::new();
+    /// Rewrites segments in this order, as many at a time as fit into one output. Returns whether a step freed at least
+    /// the minimum percentage of its input.
+    fn rewrite(&self, mut left: Vec<Arc<Segment>>) -> Result<bool> {
+        let (mut has_gained, mut without_space) = (false, Vec::new());
         while !left.is_empty() {
             self.checkpointer.write_when_due();
             let inputs: Vec<_> = left.drain(..fitting(&left, self.options.segment_bytes)).collect();
             match self.compact(&inputs) {
+                // An output can be larger than estimated, because the size of the removals that must be kept is unknown
+                // until the inputs are read.
                 Err(Error::NoSpace) => without_space.extend(inputs),
-                done => drop(done?),
+                done => has_gained |= done?,
             }
         }
-        without_space.into_iter().try_for_each(|segment| self.compact(std::slice::from_ref(&segment)).map(drop))
+        for segment in without_space {
+            has_gained |= self.compact(&[segment])?;
+        }
+        Ok(has_gained)
     }
 
-    /// Requests the sealing of the active segment; returns whether it was sealed in time.
-    fn retire_active(&self, longest: Duration) -> bool {
-        let Some(segment) = self.log.retire_active() else { return false };
+    /// Requests the sealing of the active segment. Waits until the segment is sealed or can't be sealed, at most for
+    /// `longest`.
+    fn retire_active(&self, longest: Duration) {
+        let Some(segment) = self.log.retire_active() else { return };
         let asked = Instant::now();
         while segment.sealed.get().is_none() {
             let is_blocked = self.log.is_seal_deferred() || self.log.commit.poisoned().is_some();
             if is_blocked || asked.elapsed() > longest || self.background.pause(SEAL_POLL).is_err() {
-                return false;
+                return;
             }
         }
-        true
     }
 
     /// Applies the rate limit after `bytes` bytes of input.
@@ -298,6 +272,22 @@ mod tests {
     use crate::storage::MemoryStorage;
     use crate::sync::Arc;
     use crate::{KvStore, KvsEngine as _, Options};
+
+    /// Otherwise, each periodic check would leave a short segment.
+    #[test]
+    fn active_segment_is_sealed_only_if_it_is_worth_compacting() {
+        let options = Options { compaction_threshold_bytes: 1, compaction_dead_percent: 1, ..Options::default() };
+        let store = KvStore::open_storage(Arc::new(MemoryStorage::new()), options).unwrap();
+        let set = |number: u32| store.set(number.to_string(), [b'x'; 500]).unwrap();
+        (0..40).for_each(set);
+        set(0);
+        let core = store.core();
+        core.compactor.compact_while_due().unwrap();
+        assert!(core.reader.log.commit.is_active(1), "2.5 % of the segment are reclaimable");
+        (0..10).for_each(set);
+        core.compactor.compact_while_due().unwrap();
+        assert!(!core.reader.log.commit.is_active(1), "more than 10 % of the segment are reclaimable");
+    }
 
     /// The lengths put line ends before, at and after the ends of the 256 KiB that a compaction reads at once.
     #[test]

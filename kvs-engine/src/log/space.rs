@@ -112,8 +112,14 @@ impl SpaceManager {
         self.ballast_bytes.load(Ordering::Relaxed)
     }
 
-    /// How many bytes must be freed on the volume before all writes are accepted again.
+    /// How many bytes must be freed on the volume before more writes are accepted; 0 if all writes are accepted.
     pub(crate) fn missing_bytes(&self) -> u64 {
+        match *self.state.locked() {
+            SpaceState::Available => return 0,
+            // Any freed space lets some removals succeed, and these make more space reclaimable.
+            SpaceState::AllRefused(_) => return 1,
+            SpaceState::GrowthRefused(_) => {}
+        }
         // Wait for a thread that is reserving space: its attempt may fill the volume temporarily.
         let _guard = self.lock();
         // A new segment needs as much space as the output of a compaction: both come with a new manifest.

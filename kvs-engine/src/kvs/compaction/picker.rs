@@ -15,24 +15,23 @@ const MAX_INPUT_SEGMENTS: u64 = 16;
 /// How long a damaged segment is skipped before it is tried again. Each attempt reports the damage again.
 pub(super) const DAMAGE_RETRY: Duration = Duration::from_mins(1);
 
-/// Returns the sealed segments with the largest share of reclaimable space. The live records of all returned segments
-/// fit into one new segment. A segment whose output would exceed `room_bytes` is skipped. A damaged segment would make
-/// the whole step fail, so it is retried alone, after [`DAMAGE_RETRY`].
-pub(super) fn choose(
-    mut segments: Vec<Arc<Segment>>,
-    min_percent: u64,
-    segment_bytes: u64,
-    room_bytes: u64,
-) -> Vec<Arc<Segment>> {
+/// The sealed segments that are worth compacting, not recently damaged, and whose output fits into `room_bytes`.
+pub(super) fn candidates(mut segments: Vec<Arc<Segment>>, min_percent: u64, room_bytes: u64) -> Vec<Arc<Segment>> {
     segments.retain(|segment| segment.sealed.get().is_some() && is_worth_compacting(segment, min_percent));
-    if let Some(damaged) = segments.iter().find(|segment| segment.is_damaged() && !is_recently_damaged(segment)) {
+    segments.retain(|segment| !is_recently_damaged(segment) && segment.retained_bytes() <= room_bytes);
+    segments
+}
+
+/// Returns the candidates with the largest share of reclaimable space, as many as fit into one new segment. A damaged
+/// candidate would make the whole step fail, so it is returned alone.
+pub(super) fn choose(mut candidates: Vec<Arc<Segment>>, segment_bytes: u64) -> Vec<Arc<Segment>> {
+    if let Some(damaged) = candidates.iter().find(|segment| segment.is_damaged()) {
         return vec![Arc::clone(damaged)];
     }
-    segments.retain(|segment| !segment.is_damaged() && segment.retained_bytes() <= room_bytes);
     let share = |segment: &Segment| segment.reclaimable_bytes() * 1000 / segment.record_bytes().max(1);
-    segments.sort_by_key(|segment| std::cmp::Reverse(share(segment)));
-    segments.truncate(fitting(&segments, segment_bytes));
-    segments
+    candidates.sort_by_key(|segment| std::cmp::Reverse(share(segment)));
+    candidates.truncate(fitting(&candidates, segment_bytes));
+    candidates
 }
 
 /// Whether at least this percentage of the segment is reclaimable, and at least one byte.
@@ -44,18 +43,6 @@ pub(super) fn is_worth_compacting(segment: &Segment, min_percent: u64) -> bool {
 /// Whether a compaction found damage in the segment within the last [`DAMAGE_RETRY`].
 pub(super) fn is_recently_damaged(segment: &Segment) -> bool {
     segment.damaged_since().is_some_and(|time| time < DAMAGE_RETRY)
-}
-
-/// Estimates how many bytes compactions can free on a full disk. A segment counts only if its remaining records fit
-/// into the ballast.
-pub(super) fn gain_bytes(segments: &[Arc<Segment>], min_percent: u64, ballast_bytes: u64) -> u64 {
-    let is_eligible = |segment: &&Arc<Segment>| {
-        segment.sealed.get().is_some()
-            && is_worth_compacting(segment, min_percent)
-            && !segment.is_damaged()
-            && segment.retained_bytes() <= ballast_bytes
-    };
-    segments.iter().filter(is_eligible).map(|segment| segment.reclaimable_bytes()).sum()
 }
 
 /// Whether a damaged segment prevents dropping removals. Such a segment can't be rewritten, so all removals after its
