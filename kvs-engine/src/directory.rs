@@ -50,10 +50,9 @@ pub(crate) fn lock_store(storage: &dyn Storage) -> Result<Box<dyn Send + Sync>> 
 
 /// Checks that a directory contains files of a store, and that the store was written completely.
 pub(crate) fn check_holds_store(storage: &dyn Storage) -> Result<()> {
-    let names = sorted_names(storage)?;
-    check_finished(storage, &names)?;
+    check_finished(storage)?;
     let is_part = |name: &String| name == MANIFEST_NAME || needs_manifest(name);
-    if names.iter().any(is_part) { Ok(()) } else { Err(no_store(storage)) }
+    if sorted_names(storage)?.iter().any(is_part) { Ok(()) } else { Err(no_store(storage)) }
 }
 
 pub(crate) fn no_store(storage: &dyn Storage) -> Error {
@@ -68,13 +67,12 @@ pub(crate) fn sorted_names(storage: &dyn Storage) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// Refuses a directory whose file names include [`UNFINISHED_NAME`]. Such a store lacks data even if all its files are
-/// intact.
+/// Refuses a directory with the file [`UNFINISHED_NAME`]. Such a store lacks data even if all its files are intact.
 ///
 /// # Errors
-/// [`Error::WrongFolder`].
-pub(crate) fn check_finished(storage: &dyn Storage, names: &[String]) -> Result<()> {
-    if names.iter().all(|name| name != UNFINISHED_NAME) {
+/// [`Error::WrongFolder`] and I/O errors.
+pub(crate) fn check_finished(storage: &dyn Storage) -> Result<()> {
+    if sorted_names(storage)?.iter().all(|name| name != UNFINISHED_NAME) {
         return Ok(());
     }
     let reason = "contains an incomplete repair; delete the directory and repair again";

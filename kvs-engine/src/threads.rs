@@ -1,5 +1,7 @@
-//! `Threads` starts and joins the threads of a log or a store. Each thread runs one job until the log or store is
-//! closed.
+//! `Handle` owns the threads of a log or a store. Each thread runs one job until the log or store is closed.
+//!
+//! Invariant: closing or dropping a handle stops the threads first and seals the log last, because sealing must be the
+//! last change of the manifest.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -10,58 +12,76 @@ use crate::sync::{Arc, Lock as _, Mutex, OnceLock};
 /// The name of a thread, and its function.
 pub(crate) type Job<C> = (&'static str, fn(&C));
 
-/// Running threads, and the result of closing their log or store.
-pub(crate) struct Threads<T> {
-    /// Locked during `close`, so that a concurrent `close` waits.
-    running: Mutex<Vec<JoinHandle<()>>>,
-    closed: OnceLock<Result<T>>,
+/// The state that the threads of a log or a store share.
+pub(crate) trait Service: Send + Sync + 'static {
+    /// `log` or `store`, for messages.
+    const NAME: &'static str;
+    /// The result of a successful close.
+    type Sealed: Clone;
+
+    /// Poisons the log after this thread has panicked, because other threads may be waiting for its work.
+    fn panicked(&self, thread: &str);
+
+    /// Refuses further calls and makes the threads end.
+    fn stop(&self);
+
+    /// Seals the log. Called once, after the threads have ended.
+    fn seal(&self) -> Result<Self::Sealed>;
 }
 
-impl<T: Clone> Threads<T> {
-    /// Starts a thread for each job. `panicked` is called with the name of a job that panicked, because other threads
-    /// may be waiting for its work.
+/// A log or a store with its running threads. Dropping the handle closes it.
+pub(crate) struct Handle<C: Service> {
+    pub(crate) core: Arc<C>,
+    /// Locked during `close`, so that a concurrent `close` waits.
+    threads: Mutex<Vec<JoinHandle<()>>>,
+    closed: OnceLock<Result<C::Sealed>>,
+}
+
+impl<C: Service> Handle<C> {
+    /// Starts a thread for each job.
     ///
     /// # Errors
-    /// [`Error::Io`] if the system can't start a thread; threads that were already started continue.
-    pub(crate) fn start<C: Send + Sync + 'static>(
-        shared: &Arc<C>,
-        jobs: &[Job<C>],
-        panicked: fn(&C, &str),
-    ) -> Result<Self> {
-        let start = |(name, job): &Job<C>| {
-            let (shared, name, job) = (Arc::clone(shared), *name, *job);
-            let run = move || {
-                if catch_unwind(AssertUnwindSafe(|| job(&shared))).is_err() {
-                    panicked(&shared, name);
-                }
-            };
+    /// [`Error::Io`] if the system can't start a thread. The threads that were already started are stopped.
+    pub(crate) fn start(core: C, jobs: &[Job<C>]) -> Result<Self> {
+        let core = Arc::new(core);
+        let start = |&(name, job): &Job<C>| {
+            let core = Arc::clone(&core);
+            let run = move || catch_unwind(AssertUnwindSafe(|| job(&core))).unwrap_or_else(|_| core.panicked(name));
             let started = thread::Builder::new().name(name.to_owned()).spawn(run);
             started.map_err(|error| Error::io(format!("starting the thread {name}"), error))
         };
-        Ok(Self { running: Mutex::new(jobs.iter().map(start).collect::<Result<_>>()?), closed: OnceLock::new() })
+        let threads = jobs.iter().map(start).collect::<Result<_>>().inspect_err(|_| core.stop())?;
+        Ok(Self { core, threads: Mutex::new(threads), closed: OnceLock::new() })
     }
 
-    /// Calls `stop`, waits until all threads have ended, and returns the result of `finish`. Later calls return the
-    /// same result.
-    pub(crate) fn close(&self, stop: impl FnOnce(), finish: impl FnOnce() -> Result<T>) -> Result<T> {
-        let mut running = self.running.locked();
+    /// Stops the threads, waits until they have ended, and seals the log. Later calls return the same result.
+    pub(crate) fn close(&self) -> Result<C::Sealed> {
+        let mut threads = self.threads.locked();
         if let Some(closed) = self.closed() {
             return closed.clone();
         }
-        stop();
-        for thread in running.drain(..) {
+        self.core.stop();
+        for thread in threads.drain(..) {
             // A completion may drop the last handle on one of these threads, which can't join itself. It ends after the
             // completion.
             if thread.thread().id() != thread::current().id() && thread.join().is_err() {
                 tracing::error!("a thread of the log panicked");
             }
         }
-        let finished = finish();
-        self.closed.get_or_init(|| finished).clone()
+        let sealed = self.core.seal();
+        self.closed.get_or_init(|| sealed).clone()
     }
 
     /// The result of [`close`](Self::close), once it has returned.
-    pub(crate) fn closed(&self) -> Option<&Result<T>> {
+    pub(crate) fn closed(&self) -> Option<&Result<C::Sealed>> {
         self.closed.get()
+    }
+}
+
+impl<C: Service> Drop for Handle<C> {
+    fn drop(&mut self) {
+        if let Err(error) = self.close() {
+            tracing::error!(%error, "the {} was not closed cleanly; it recovers when it is opened again", C::NAME);
+        }
     }
 }

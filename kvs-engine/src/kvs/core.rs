@@ -24,6 +24,7 @@ use crate::options::Options;
 use crate::stats::Stats;
 use crate::sync::atomic::{AtomicU64, Ordering};
 use crate::sync::{Arc, Lock as _, Mutex, StdArc};
+use crate::threads::Service;
 
 /// Whether a store was opened read-only or for writing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -153,7 +154,7 @@ impl Core {
     /// The loop of the background thread.
     pub(super) fn run_background(&self) {
         let mut next_search = Instant::now();
-        // Earlier writes may have made enough space reclaimable, and no further write may come to wake this thread.
+        // Check at once, because writes before the store was opened may have made enough space reclaimable.
         self.background.wake();
         self.compactor.run(|| self.remover.remove_expired(&mut next_search));
     }
@@ -197,16 +198,24 @@ impl Core {
     pub(super) fn hold_directory_lock(&self) -> Result<DirectoryLock> {
         self.lock.locked().clone().filter(|_| !self.background.is_closed()).ok_or(Error::Closed)
     }
+}
 
-    /// Refuses further operations and stops the store's threads, which the caller joins.
-    pub(super) fn stop(&self) {
+impl Service for Core {
+    const NAME: &'static str = "store";
+    /// The files that were missing. The list is kept, because other processes may change the directory after the close.
+    type Sealed = Vec<PathBuf>;
+
+    fn panicked(&self, thread: &str) {
+        self.reader.log.commit.poison_by_panic(thread);
+    }
+
+    fn stop(&self) {
         self.background.close();
         self.reader.log.close();
     }
 
-    /// Seals the log, writes a checkpoint and unlocks the directory; returns the files that are missing. Call it after
-    /// the store's threads have ended.
-    pub(super) fn seal(&self) -> Result<Vec<PathBuf>> {
+    /// Also writes a checkpoint and unlocks the directory.
+    fn seal(&self) -> Result<Vec<PathBuf>> {
         // Wait for a compaction that runs on a caller's thread: sealing must be the manifest's last change.
         let (log, _running) = (&self.reader.log, self.background.begin_job());
         let sealed = match self.updater.is_read_only {

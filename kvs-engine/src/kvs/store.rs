@@ -1,7 +1,4 @@
-//! Defines `KvStore`, the public handle of a store. It starts and stops the threads, and passes each call on.
-//!
-//! Invariant: when a store is closed, or its last handle is dropped, its threads are stopped first and the log is
-//! sealed last.
+//! Defines `KvStore`, the public handle of a store. It starts the threads, and passes each call to a component.
 
 use std::path::{Path, PathBuf};
 
@@ -25,7 +22,7 @@ use crate::scan::{Page, Scan};
 use crate::stats::Stats;
 use crate::storage::{Overlay, Storage};
 use crate::sync::Arc;
-use crate::threads::{Job, Threads};
+use crate::threads::{Handle, Job};
 
 /// A persistent key-value store: a handle that is cheap to clone. Dropping the last handle closes the store.
 ///
@@ -42,21 +39,13 @@ use crate::threads::{Job, Threads};
 /// ```
 #[derive(Clone)]
 pub struct KvStore {
-    handle: Arc<Handle>,
+    handle: Arc<Handle<Core>>,
 }
 
 impl std::fmt::Debug for KvStore {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.debug_struct("KvStore").finish_non_exhaustive()
     }
-}
-
-/// Owns the store's threads.
-struct Handle {
-    core: Arc<Core>,
-    /// Keeps the files that were missing when the store was closed, because other processes may change the directory
-    /// afterwards.
-    threads: Threads<Vec<PathBuf>>,
 }
 
 impl KvStore {
@@ -104,10 +93,7 @@ impl KvStore {
     /// # Errors
     /// As [`open_with`](Self::open_with).
     pub fn open_storage(storage: Arc<dyn Storage>, options: Options) -> Result<Self> {
-        Self::open_if(storage, options, Access::Write, |storage| {
-            let names = storage.list().map_err(|error| Error::io("listing the directory", error))?;
-            check_finished(storage, &names)
-        })
+        Self::open_if(storage, options, Access::Write, check_finished)
     }
 
     /// Opens the store in a directory for reading. This creates, changes and deletes no files, so read permission is
@@ -165,7 +151,7 @@ impl KvStore {
         access: Access,
         check: fn(&dyn Storage) -> Result<()>,
     ) -> Result<Self> {
-        let core = Arc::new(open::recover(storage, options, access, check)?);
+        let core = open::recover(storage, options, access, check)?;
         let jobs: &[Job<Core>] = match access {
             Access::Read => &[],
             Access::Write => &[
@@ -174,9 +160,7 @@ impl KvStore {
                 ("kvs-compact", Core::run_background),
             ],
         };
-        let panicked = |core: &Core, name: &str| drop(core.reader.log.commit.poison_by_panic(name));
-        let threads = Threads::start(&core, jobs, panicked).inspect_err(|_| core.stop())?;
-        Ok(Self { handle: Arc::new(Handle { core, threads }) })
+        Ok(Self { handle: Arc::new(Handle::start(core, jobs)?) })
     }
 
     /// The components of the store.
@@ -361,7 +345,7 @@ impl KvsEngine for KvStore {
 
     fn missing_files(&self) -> Result<Vec<PathBuf>> {
         let core = self.core();
-        if let Some(closed) = self.handle.threads.closed() {
+        if let Some(closed) = self.handle.closed() {
             return closed.clone();
         }
         let _lock = core.hold_directory_lock()?;
@@ -377,24 +361,10 @@ impl KvsEngine for KvStore {
     }
 
     fn close(&self) -> Result<()> {
-        self.handle.close()
+        self.handle.close().map(drop)
     }
 
     fn fatal(&self) -> Option<Error> {
         self.core().reader.log.commit.poisoned()
-    }
-}
-
-impl Handle {
-    fn close(&self) -> Result<()> {
-        self.threads.close(|| self.core.stop(), || self.core.seal()).map(drop)
-    }
-}
-
-impl Drop for Handle {
-    fn drop(&mut self) {
-        if let Err(error) = self.close() {
-            tracing::error!(%error, "the store was not closed cleanly; it recovers when it is opened again");
-        }
     }
 }

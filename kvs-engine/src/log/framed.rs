@@ -17,7 +17,7 @@ use crate::directory::existing_or_new;
 use crate::error::{Error, Result};
 use crate::storage::Storage;
 use crate::sync::{Arc, Lock as _};
-use crate::threads::Threads;
+use crate::threads::Handle;
 pub use options::Entry;
 use options::{LogOptions, LogStats, ReadLimits};
 use waiters::Listener;
@@ -53,19 +53,13 @@ use waiters::Listener;
 /// ```
 #[derive(Clone)]
 pub struct FramedLog {
-    handle: Arc<Handle>,
+    handle: Arc<Handle<Core>>,
 }
 
 impl std::fmt::Debug for FramedLog {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.debug_struct("FramedLog").finish_non_exhaustive()
     }
-}
-
-/// Owns the log's threads.
-struct Handle {
-    core: Arc<Core>,
-    threads: Threads<()>,
 }
 
 impl FramedLog {
@@ -83,9 +77,7 @@ impl FramedLog {
     /// # Errors
     /// As [`open`](Self::open).
     pub fn open_storage(storage: Arc<dyn Storage>, options: LogOptions) -> Result<Self> {
-        let core = Arc::new(Core::open(storage, &options)?);
-        let threads = core.start()?;
-        Ok(Self { handle: Arc::new(Handle { core, threads }) })
+        Ok(Self { handle: Arc::new(Handle::start(Core::open(storage, &options)?, &Core::JOBS)?) })
     }
 
     /// Appends an entry and returns its sequence once it is durable. Concurrent calls share one fsync.
@@ -274,24 +266,4 @@ impl FramedLog {
 fn listener_for(slot: &Arc<Slot<u64>>) -> Listener {
     let slot = Arc::clone(slot);
     Box::new(move |result| slot.put(result))
-}
-
-impl Handle {
-    fn close(&self) -> Result<()> {
-        // Seal the log after its threads have stopped, because sealing must be the last change of the manifest.
-        let seal = || {
-            let sealed = self.core.log.seal_all();
-            self.core.waiters.end(&sealed.clone().err().unwrap_or(Error::Closed));
-            sealed
-        };
-        self.threads.close(|| self.core.stop(), seal)
-    }
-}
-
-impl Drop for Handle {
-    fn drop(&mut self) {
-        if let Err(error) = self.close() {
-            tracing::error!(%error, "the log was not closed cleanly; it recovers when it is opened again");
-        }
-    }
 }

@@ -18,7 +18,7 @@ use crate::log::space::Purpose;
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicBool, Ordering};
 use crate::sync::{Arc, Lock as _, Mutex, PoisonError};
-use crate::threads::{Job, Threads};
+use crate::threads::{Job, Service};
 
 /// State shared by handles and threads.
 pub(super) struct Core {
@@ -53,6 +53,10 @@ fn check(payload: &[u8], limit_bytes: usize) -> Result<()> {
 }
 
 impl Core {
+    /// The threads of the log.
+    pub(super) const JOBS: [Job<Self>; 2] =
+        [("log-commit", Self::run_commits), ("log-segments", |core| core.log.run_segments())];
+
     /// Opens the log and indexes its entries.
     pub(super) fn open(storage: Arc<dyn Storage>, options: &LogOptions) -> Result<Self> {
         let log_options = options.checked()?;
@@ -154,24 +158,30 @@ impl Core {
         }
     }
 
-    /// Starts the threads of the log.
-    pub(super) fn start(self: &Arc<Self>) -> Result<Threads<()>> {
-        let jobs: [Job<Self>; 2] =
-            [("log-commit", Self::run_commits), ("log-segments", |core| core.log.run_segments())];
-        let panicked = |core: &Self, name: &str| core.waiters.end(&core.log.commit.poison_by_panic(name));
-        Threads::start(self, &jobs, panicked).inspect_err(|_| self.stop())
-    }
-
     fn run_commits(&self) {
         self.log.commit.run();
         if let Some(error) = self.log.commit.poisoned() {
             self.waiters.end(&error);
         }
     }
+}
 
-    /// Refuses further calls and stops the log's threads, which the caller joins.
-    pub(super) fn stop(&self) {
+impl Service for Core {
+    const NAME: &'static str = "log";
+    type Sealed = ();
+
+    fn panicked(&self, thread: &str) {
+        self.waiters.end(&self.log.commit.poison_by_panic(thread));
+    }
+
+    fn stop(&self) {
         self.closed.store(true, Ordering::Release);
         self.log.close();
+    }
+
+    fn seal(&self) -> Result<()> {
+        let sealed = self.log.seal_all();
+        self.waiters.end(&sealed.clone().err().unwrap_or(Error::Closed));
+        sealed
     }
 }
