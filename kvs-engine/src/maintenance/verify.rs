@@ -20,7 +20,7 @@ use crate::directory::{existing, lock_store, no_store, sorted_names};
 use crate::error::{Error, Result};
 use crate::kvs::checkpoint::{self, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME, Unusable};
 use crate::log::format::manifest::{Holds, MANIFEST_NAME, Manifest, NEW_MANIFEST_NAME, needs_manifest};
-use crate::log::format::{BACKUP_NAME, absence, id_of};
+use crate::log::format::{BACKUP_NAME, id_of};
 use crate::log::recovery::orphans::{self, Orphan};
 use crate::log::segments::ballast;
 use crate::maintenance::backup::Contents;
@@ -77,31 +77,14 @@ pub(crate) fn check_directory(storage: &dyn Storage, names: &[String]) -> Result
 
 /// Compares a backup with the list of its files. Skips files whose damage was already reported.
 fn check_backup(storage: &dyn Storage, report: &mut Report) -> Result<()> {
-    let finding = |name: &str, reason: String| Finding::of(FindingKind::DamagedBackup, storage.path(name), reason);
-    let (contents, bytes) = match Contents::read(storage) {
-        Ok(None) => return Ok(()),
-        Ok(Some(found)) => found,
-        Err(Error::Corruption { reason, .. }) => {
-            report.add(finding(BACKUP_NAME, reason));
-            return Ok(());
-        }
-        Err(error) => return Err(error),
+    let Some((contents, bytes)) = report.catch(FindingKind::DamagedBackup, Contents::read(storage))?.flatten() else {
+        return Ok(());
     };
     report.count_file(bytes);
     for entry in &contents.files {
         let path = storage.path(&entry.name);
-        if report.findings.iter().any(|found| found.kind.is_damage() && found.file == path) {
-            continue;
-        }
-        let difference = match storage.open_to_read(&entry.name) {
-            Ok(file) => entry
-                .compare(file.as_ref(), |_, _| Ok(()))
-                .map_err(|error| Error::io(format!("reading {}", path.display()), error))?,
-            Err(error) if absence(&error).is_some() => Some("this file of the backup is missing".to_owned()),
-            Err(error) => return Err(Error::io(format!("opening {}", path.display()), error)),
-        };
-        if let Some(reason) = difference {
-            report.add(finding(&entry.name, reason));
+        if !report.findings.iter().any(|found| found.kind.is_damage() && found.file == path) {
+            report.catch(FindingKind::DamagedBackup, entry.read(storage, |_, _| Ok(())))?;
         }
     }
     Ok(())
@@ -109,25 +92,18 @@ fn check_backup(storage: &dyn Storage, report: &mut Report) -> Result<()> {
 
 /// Reads the manifest; `None` if it is missing or damaged.
 pub(crate) fn read_manifest(storage: &dyn Storage, names: &[String], report: &mut Report) -> Result<Option<Manifest>> {
-    let found = |kind, reason: &str| Finding::of(kind, storage.path(MANIFEST_NAME), reason);
-    match Manifest::read(storage) {
-        Ok(Some(manifest)) => {
-            manifest.check_holds(Holds::Records, storage)?;
-            let length = storage.open_to_read(MANIFEST_NAME).and_then(|file| file.length());
-            report.count_file(length.map_err(|error| Error::io("reading the manifest", error))?);
-            Ok(Some(manifest))
-        }
-        Ok(None) if names.iter().any(|name| needs_manifest(name)) => {
-            report.add(found(FindingKind::MissingManifest, "the manifest is missing, but there are files of a store"));
-            Ok(None)
-        }
-        Ok(None) => Err(no_store(storage)),
-        Err(Error::Corruption { reason, .. }) => {
-            report.add(found(FindingKind::DamagedManifest, &reason));
-            Ok(None)
-        }
-        Err(error) => Err(error),
+    let Some(manifest) = report.catch(FindingKind::DamagedManifest, Manifest::read(storage))? else { return Ok(None) };
+    if let Some(manifest) = &manifest {
+        manifest.check_holds(Holds::Records, storage)?;
+        let length = storage.open_to_read(MANIFEST_NAME).and_then(|file| file.length());
+        report.count_file(length.map_err(|error| Error::io("reading the manifest", error))?);
+    } else if names.iter().any(|name| needs_manifest(name)) {
+        let reason = "the manifest is missing, but there are files of a store";
+        report.add(Finding::of(FindingKind::MissingManifest, storage.path(MANIFEST_NAME), reason));
+    } else {
+        return Err(no_store(storage));
     }
+    Ok(manifest)
 }
 
 /// Checks, as recovery does, whether an unlisted segment proves that the manifest is outdated or from another store. If

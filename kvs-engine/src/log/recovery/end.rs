@@ -2,8 +2,8 @@
 //!
 //! Invariants: no acknowledged record is cut off; no record is visible before it is durable.
 
-use super::reader::{Open, Opening, VISIT_RECORDS, last_sequence, usize_of};
-use super::scan::{Found, Verdict};
+use super::reader::{Open, Opening, VISIT_RECORDS, last_sequence};
+use super::scan::{Found, Verdict, first_verdict};
 use crate::error::{Error, Result};
 use crate::log::format::frame;
 use crate::log::format::manifest::{MANIFEST_NAME, Manifest};
@@ -13,35 +13,34 @@ use crate::storage::write_all_at;
 /// How many records of an unsealed segment one reader takes at a time.
 const SHARED_RECORDS: usize = 32 * VISIT_RECORDS;
 
-/// The position at which recovery truncates the log. It consists of an index into the list of unsealed segments, and an
-/// offset in that segment.
-#[derive(Debug, Clone, Copy)]
-struct Truncation {
-    index: usize,
-    offset: usize,
-    /// The sequence of the next record after the cut.
-    expected: u64,
-}
-
 /// Decides how the log ends, cuts off a torn tail, fsyncs the remaining records again and passes them to the `visit`
 /// callback. Returns the number of bytes that were cut off.
 pub(super) fn recover_end(opening: &Opening<'_>, manifest: &Manifest, open: &mut [Open]) -> Result<u64> {
     let durable = manifest.durable.max(opening.known.sequence);
     let durable = open.iter().map(|open| open.scan.durable).fold(durable, u64::max);
-    let truncation = find_truncation(opening, open, durable)?;
     let last = last_sequence(manifest, open);
-    if truncation.is_none() && last < durable {
-        let (file, reason) = match open.last() {
-            Some(open) => (open.segment.path(opening.storage), "durable records are missing at the end"),
-            None => (opening.storage.path(MANIFEST_NAME), "durable records are missing: no segment has them"),
-        };
-        return Err(Error::Corruption { file, offset: 0, sequence: last + 1, reason: reason.to_owned() });
-    }
+    let torn = match first_verdict(open.iter().map(|open| (&open.scan, &open.bytes[..])), durable) {
+        Some((index, Verdict::Torn { offset, expected })) => Some((index, offset, expected)),
+        Some((index, Verdict::Corrupt(reason))) => {
+            let Open { segment, scan, .. } = &open[index];
+            return Err(segment.corruption(opening.storage, scan.end_offset as u64, scan.expected, reason));
+        }
+        None if last < durable => {
+            let (file, reason) = match open.last() {
+                Some(open) => (open.segment.path(opening.storage), "durable records are missing at the end"),
+                None => (opening.storage.path(MANIFEST_NAME), "durable records are missing: no segment has them"),
+            };
+            return Err(Error::Corruption { file, offset: 0, sequence: last + 1, reason: reason.to_owned() });
+        }
+        None => None,
+    };
     let mut torn_bytes = 0;
     for (index, open) in open.iter_mut().enumerate() {
-        if let Some(at) = truncation.filter(|at| index >= at.index) {
-            let from = if index == at.index { at.offset } else { usize_of(open.segment.header_bytes) };
-            torn_bytes += truncate(open, from, at.expected);
+        if let Some((torn_index, offset, expected)) = torn
+            && index >= torn_index
+        {
+            let from = if index == torn_index { offset } else { open.scan.start };
+            torn_bytes += truncate(open, from, expected);
         }
         write_again(opening, open, durable)?;
         open.segment.mark_visible(open.scan.end_offset as u64);
@@ -67,21 +66,6 @@ fn visit_open(opening: &Opening<'_>, open: &Open) -> Result<()> {
         }
         (opening.visit)(&opening.table, &open.segment, &batch)
     })
-}
-
-/// Where the log must be cut, by the rules in `scan.rs`; `None` if it ends cleanly.
-fn find_truncation(opening: &Opening<'_>, open: &[Open], durable: u64) -> Result<Option<Truncation>> {
-    for (index, Open { segment, bytes, scan }) in open.iter().enumerate() {
-        let start = if index == 0 { 0 } else { usize_of(segment.header_bytes) };
-        match scan.verdict(bytes, start, durable) {
-            Verdict::Clean => {}
-            Verdict::Torn { offset, expected } => return Ok(Some(Truncation { index, offset, expected })),
-            Verdict::Corrupt(reason) => {
-                return Err(segment.corruption(opening.storage, scan.end_offset as u64, scan.expected, reason));
-            }
-        }
-    }
-    Ok(None)
 }
 
 /// Rewrites and fsyncs all records that may not be durable. After a failed fsync, the operating system may return

@@ -168,7 +168,7 @@ impl Opening<'_> {
     }
 }
 
-pub(super) fn usize_of(bytes: u64) -> usize {
+fn usize_of(bytes: u64) -> usize {
     usize::try_from(bytes).expect("a segment fits into memory")
 }
 

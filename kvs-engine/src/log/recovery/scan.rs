@@ -42,11 +42,9 @@ pub(crate) enum End {
     OutOfOrder,
 }
 
-/// How recovery treats the end of one segment's lines.
+/// How recovery treats a segment whose lines do not end cleanly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// The lines end there; the log continues in later segments.
-    Clean,
     /// A torn tail: it is cut off, with everything after it, including later segments.
     Torn {
         /// Where to cut: at the end of the lines, or at the beginning of a group with a missing line.
@@ -63,6 +61,8 @@ pub(crate) enum Verdict {
 pub(crate) struct Scan {
     /// The records in order.
     pub(crate) records: Vec<Found>,
+    /// Where the records begin.
+    pub(crate) start: usize,
     /// Where the records end.
     pub(crate) end_offset: usize,
     /// The offset after the last non-zero byte; at least `end_offset`.
@@ -84,14 +84,13 @@ impl Scan {
         Sealed { bytes: self.end_offset as u64, records: self.records.len() as u64, first, last, compacted_at: None }
     }
 
-    /// Classifies the end of the lines by the rules at the top of this file. `durable` is D, and `start` is the offset
-    /// of the first line. For the first unsealed segment, `start` is 0: the segment before it is sealed, so its end
-    /// can't be torn.
-    pub(crate) fn verdict(&self, bytes: &[u8], start: usize, durable: u64) -> Verdict {
+    /// Classifies the end of the lines by the rules at the top of this file; `None` if they end cleanly. `durable` is
+    /// D. `is_first` is true for the first unsealed segment.
+    pub(crate) fn verdict(&self, bytes: &[u8], is_first: bool, durable: u64) -> Option<Verdict> {
         let (offset, expected) =
             self.unfinished.map_or((self.end_offset, self.expected), |group| (group.offset, group.sequence));
         let reason = match self.end {
-            End::Clean if self.unfinished.is_none() => return Verdict::Clean,
+            End::Clean if self.unfinished.is_none() => return None,
             End::Clean => "lines of a group are missing",
             End::Damaged(defect) => defect.reason(),
             End::OutOfOrder => "the line's sequence is not the next one",
@@ -101,12 +100,21 @@ impl Scan {
             // the file was truncated.
             End::Clean => self.end_offset == bytes.len(),
             // If the segment's first line has an unexpected sequence, the cause may be that the end of the previous
-            // segment is torn.
-            End::OutOfOrder => self.end_offset != start,
+            // segment is torn. The first unsealed segment follows a sealed one, whose end can't be torn.
+            End::OutOfOrder => is_first || self.end_offset != self.start,
             End::Damaged(_) => is_whole_line(&bytes[self.end_offset..], self.end_offset),
         };
-        if expected <= durable || whole { Verdict::Corrupt(reason) } else { Verdict::Torn { offset, expected } }
+        Some(if expected <= durable || whole { Verdict::Corrupt(reason) } else { Verdict::Torn { offset, expected } })
     }
+}
+
+/// Finds the first unsealed segment that does not end cleanly, and returns its index and verdict. `segments` has the
+/// scan and the bytes of each unsealed segment, in order.
+pub(crate) fn first_verdict<'a>(
+    segments: impl Iterator<Item = (&'a Scan, &'a [u8])>,
+    durable: u64,
+) -> Option<(usize, Verdict)> {
+    segments.enumerate().find_map(|(index, (scan, bytes))| Some((index, scan.verdict(bytes, index == 0, durable)?)))
 }
 
 /// Reads the lines of a segment from `start`. `expected` is the sequence of the first one, or `None` to accept any.
@@ -137,7 +145,7 @@ pub(crate) fn scan(bytes: &[u8], start: usize, mut expected: Option<u64>) -> Sca
         used_end = bytes.iter().rposition(|byte| *byte != 0).map_or(offset, |last| last + 1);
         durable = durable.max(durable_after_damage(&bytes[offset..]));
     }
-    Scan { records, end_offset: offset, used_end, end, expected: expected.unwrap_or(0), durable, unfinished }
+    Scan { records, start, end_offset: offset, used_end, end, expected: expected.unwrap_or(0), durable, unfinished }
 }
 
 /// Whether the invalid line at the beginning of `rest` was written completely, and was damaged or truncated later.
@@ -276,7 +284,7 @@ mod tests {
         let end = bytes.len();
         bytes.resize(8 * SECTOR_BYTES, 0);
         let torn = scan(&bytes, 0, Some(1));
-        assert_eq!(torn.verdict(&bytes, 0, torn.durable), Verdict::Torn { offset: start, expected: 2 });
+        assert_eq!(torn.verdict(&bytes, true, torn.durable), Some(Verdict::Torn { offset: start, expected: 2 }));
         // A real line after it is still found.
         bytes.truncate(end);
         frame::append_line(&mut bytes, 3, 2, br#"{"rm":{"key":"a"}}"#);
@@ -317,7 +325,7 @@ mod tests {
         let whole = scan(&bytes, 0, Some(1));
         for cut in whole.records[2].offset + 1..whole.end_offset {
             let scan = scan(&bytes[..cut], 0, Some(1));
-            assert!(matches!(scan.verdict(&bytes[..cut], 0, 2), Verdict::Corrupt(_)), "cut at {cut}");
+            assert!(matches!(scan.verdict(&bytes[..cut], true, 2), Some(Verdict::Corrupt(_))), "cut at {cut}");
         }
     }
 

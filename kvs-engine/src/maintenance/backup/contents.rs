@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
 use crate::log::format::file::{json_line, read_only_line};
-use crate::log::format::{BACKUP_NAME, frame};
-use crate::storage::{Storage, StorageFile, is_not_regular_file, read_exact_at, write_all_at};
+use crate::log::format::{BACKUP_NAME, absence, frame};
+use crate::storage::{Storage, is_not_regular_file, read_exact_at, write_all_at};
 
 /// The format version of the `BACKUP` file. This program reads and writes only this version.
 const VERSION: u32 = 1;
@@ -51,31 +51,33 @@ impl FileEntry {
         Self { name: name.to_owned(), bytes: bytes.len() as u64, crc32c: crc32c::crc32c(bytes) }
     }
 
-    /// Reads a file in chunks, passes each chunk and its offset to `show`, and returns a description if the file
-    /// differs from this entry.
+    /// Reads this file of a backup in chunks, and passes each chunk and its offset to `show`.
     ///
     /// # Errors
-    /// I/O errors, and errors of `show`.
-    pub(crate) fn compare(
-        &self,
-        file: &dyn StorageFile,
-        mut show: impl FnMut(&[u8], u64) -> io::Result<()>,
-    ) -> io::Result<Option<String>> {
-        let length = file.length()?;
+    /// [`Error::Corruption`] if the file is missing or differs from this entry, I/O errors, and errors of `show`.
+    pub(crate) fn read(&self, backup: &dyn Storage, mut show: impl FnMut(&[u8], u64) -> Result<()>) -> Result<()> {
+        let path = backup.path(&self.name);
+        let corrupt = |reason: &str| Error::corrupt(&path, reason);
+        let failed = |error| match absence(&error) {
+            Some(_) => corrupt("this file of the backup is missing"),
+            None => Error::io(format!("reading {}", path.display()), error),
+        };
+        let file = backup.open_to_read(&self.name).map_err(failed)?;
+        let length = file.length().map_err(failed)?;
         if length != self.bytes {
-            return Ok(Some(format!("the file has {length} bytes, but {} in the backup's list", self.bytes)));
+            return Err(corrupt(&format!("the file has {length} bytes, but {} in the backup's list", self.bytes)));
         }
-        let mut chunk = vec![0; CHUNK_BYTES];
-        let (mut offset, mut checksum) = (0, 0);
-        while offset < length {
-            let count = usize::try_from(length - offset).unwrap_or(usize::MAX).min(CHUNK_BYTES);
-            read_exact_at(file, &mut chunk[..count], offset)?;
-            checksum = crc32c::crc32c_append(checksum, &chunk[..count]);
-            show(&chunk[..count], offset)?;
-            offset += count as u64;
+        let (mut chunk, mut checksum) = (vec![0; CHUNK_BYTES], 0);
+        for offset in (0..length).step_by(CHUNK_BYTES) {
+            chunk.truncate(usize::try_from(length - offset).unwrap_or(usize::MAX));
+            read_exact_at(file.as_ref(), &mut chunk, offset).map_err(failed)?;
+            checksum = crc32c::crc32c_append(checksum, &chunk);
+            show(&chunk, offset)?;
         }
-        let differs = checksum != self.crc32c;
-        Ok(differs.then(|| "the file's checksum differs from the one in the backup's list".to_owned()))
+        if checksum != self.crc32c {
+            return Err(corrupt("the file's checksum differs from the one in the backup's list"));
+        }
+        Ok(())
     }
 }
 
@@ -148,17 +150,17 @@ mod tests {
         write_all_at(file.as_ref(), &bytes, 0).unwrap();
         let entry = FileEntry::of(NAME, &bytes);
         let mut shown = Vec::new();
-        let difference = entry.compare(file.as_ref(), |piece, offset| {
+        let read = entry.read(&storage, |piece, offset| {
             assert_eq!(offset, shown.len() as u64);
             shown.extend_from_slice(piece);
             Ok(())
         });
-        assert_eq!(difference.unwrap(), None);
+        assert_eq!(read, Ok(()));
         assert!(shown == bytes);
         // Change a byte in the first, the second and the last chunk.
         for place in [0, CHUNK_BYTES, 2 * CHUNK_BYTES] {
             storage.flip_bit(NAME, place as u64 * 8);
-            assert!(entry.compare(file.as_ref(), |_, _| Ok(())).unwrap().is_some(), "byte {place}");
+            assert!(matches!(entry.read(&storage, |_, _| Ok(())), Err(Error::Corruption { .. })), "byte {place}");
             storage.flip_bit(NAME, place as u64 * 8);
         }
     }

@@ -17,7 +17,7 @@ use super::contents::{Contents, FileEntry};
 use crate::directory::{check_empty, existing, lock_to_read, lock_to_write, new_copy_of};
 use crate::error::{Error, Result};
 use crate::log::format::manifest::{MANIFEST_NAME, Manifest, NEW_MANIFEST_NAME};
-use crate::log::format::{BACKUP_NAME, absence, id_of};
+use crate::log::format::{BACKUP_NAME, id_of};
 use crate::maintenance::verify::{self, Report};
 use crate::storage::{Storage, write_all_at};
 
@@ -96,21 +96,8 @@ fn copy_all(from: &dyn Storage, to: &dyn Storage, contents: &Contents) -> Result
 
 /// Copies one file and makes the copy durable. Fails if the file differs from its entry.
 fn copy(from: &dyn Storage, to: &dyn Storage, entry: &FileEntry, name: &str) -> Result<()> {
-    let path = from.path(&entry.name);
-    let corrupt = |reason: String| Error::corrupt(&path, reason);
-    let source = from.open_to_read(&entry.name).map_err(|error| match absence(&error) {
-        Some(_) => corrupt("this file of the backup is missing".to_owned()),
-        None => Error::io(format!("opening {}", path.display()), error),
-    })?;
-    let copied = to.create(name).and_then(|target| {
-        let difference =
-            entry.compare(source.as_ref(), |chunk, offset| write_all_at(target.as_ref(), chunk, offset))?;
-        target.sync_data()?;
-        Ok(difference)
-    });
-    match copied {
-        Ok(None) => Ok(()),
-        Ok(Some(difference)) => Err(corrupt(difference)),
-        Err(error) => Err(Error::io(format!("copying {} to {}", path.display(), to.path(name).display()), error)),
-    }
+    let failed = |error| Error::io(format!("writing {}", to.path(name).display()), error);
+    let target = to.create(name).map_err(failed)?;
+    entry.read(from, |chunk, offset| write_all_at(target.as_ref(), chunk, offset).map_err(failed))?;
+    target.sync_data().map_err(failed)
 }

@@ -62,7 +62,7 @@ impl Salvage {
         let mut durable = manifest.map_or(0, |manifest| manifest.durable);
         for name in names.iter().filter(|name| is_unsealed(name, manifest)) {
             let bytes = read_file(storage, name)?;
-            durable = durable.max(scan_of(&bytes).map_or(0, |(_, scan)| scan.durable));
+            durable = durable.max(scan_of(&bytes).map_or(0, |scan| scan.durable));
         }
         let mut first: Option<(String, &String)> = None;
         for name in names.iter().filter(is_read) {
@@ -225,19 +225,17 @@ fn is_unsealed(name: &str, manifest: Option<&Manifest>) -> bool {
     manifest.zip(id_of(name)).is_some_and(|(manifest, id)| manifest.lists(id) && manifest.sealed(id).is_none())
 }
 
-/// Where the first line of a segment begins, and the result of scanning it; `None` if the header is damaged.
-fn scan_of(bytes: &[u8]) -> Option<(usize, Scan)> {
-    let start = frame::read_line(bytes).ok()?.bytes();
-    Some((start, scan::scan(bytes, start, None)))
+/// Scans the lines after the header of a segment; `None` if the header is damaged.
+fn scan_of(bytes: &[u8]) -> Option<Scan> {
+    Some(scan::scan(bytes, frame::read_line(bytes).ok()?.bytes(), None))
 }
 
 /// Where the torn tail of an unsealed segment begins. The bytes after it were never acknowledged. If the end is damaged
 /// instead of torn, returns the end of the file. `durable` is the highest durable sequence according to any segment.
 fn torn_from(bytes: &[u8], durable: u64) -> usize {
-    let Some((start, scan)) = scan_of(bytes) else { return bytes.len() };
-    match scan.verdict(bytes, start, durable) {
-        Verdict::Torn { offset, .. } => offset,
-        Verdict::Clean | Verdict::Corrupt(_) => bytes.len(),
+    match scan_of(bytes).and_then(|scan| scan.verdict(bytes, false, durable)) {
+        Some(Verdict::Torn { offset, .. }) => offset,
+        Some(Verdict::Corrupt(_)) | None => bytes.len(),
     }
 }
 

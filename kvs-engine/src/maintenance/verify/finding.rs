@@ -1,5 +1,6 @@
 //! Defines the results of a verification. A `Finding` has a location and a remedy, and a `Report` lists all findings.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use serde::{Serialize, Serializer};
@@ -39,6 +40,13 @@ impl Report {
         } else if finding.kind.is_damage() {
             self.further_damage += 1;
         }
+    }
+
+    /// Turns [`Error::Corruption`] into a finding of this kind, and returns `None` in that case. Returns other errors.
+    pub(crate) fn catch<T>(&mut self, kind: FindingKind, result: Result<T>) -> Result<Option<T>> {
+        let Err(Error::Corruption { file, reason, .. }) = result else { return result.map(Some) };
+        self.add(Finding::of(kind, file, reason));
+        Ok(None)
     }
 
     /// Adds the finding that the first line of a segment is not its header.
@@ -147,6 +155,11 @@ impl Finding {
     /// A finding for a whole file.
     pub(crate) fn of(kind: FindingKind, file: impl Into<PathBuf>, reason: impl Into<String>) -> Self {
         Self { kind, file: file.into(), offset: 0, bytes: 0, sequence: 0, reason: reason.into() }
+    }
+
+    /// Narrows the finding to these bytes of the file, and to the record with this sequence.
+    pub(crate) fn at(self, bytes: Range<usize>, sequence: u64) -> Self {
+        Self { offset: bytes.start as u64, bytes: bytes.len() as u64, sequence, ..self }
     }
 }
 

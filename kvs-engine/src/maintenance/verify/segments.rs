@@ -18,8 +18,14 @@ use crate::storage::{Storage, is_zero, read_all};
 struct Open {
     path: PathBuf,
     bytes: Vec<u8>,
-    start: usize,
     scan: Scan,
+}
+
+impl Open {
+    /// Checks the lines between two offsets.
+    fn check(&self, start: usize, end: usize, report: &mut Report) {
+        check_durable_prefix(&self.path, &self.bytes[..end], start, report);
+    }
 }
 
 /// Checks every line of every segment file in a directory that has no usable manifest.
@@ -63,7 +69,7 @@ pub(crate) fn check_segments(storage: &dyn Storage, manifest: &Manifest, report:
             None => {
                 let scan = scan::scan(&bytes, start, Some(expected));
                 expected = scan.expected;
-                open.push(Open { path, bytes, start, scan });
+                open.push(Open { path, bytes, scan });
             }
         }
     }
@@ -131,10 +137,7 @@ fn check_lines(path: &Path, bytes: &[u8], start: usize, mut expected: Option<u64
     let has_gaps = expected.is_none();
     let mut records = Vec::new();
     let mut offset = start;
-    let finding = |kind, offset: usize, end: usize, sequence: Option<u64>, reason: String| {
-        let (bytes, sequence) = ((end - offset) as u64, sequence.unwrap_or(0));
-        Finding { offset: offset as u64, bytes, sequence, ..Finding::of(kind, path, reason) }
-    };
+    let finding = |kind, reason: &str| Finding::of(kind, path, reason);
     while offset < bytes.len() {
         let line = match frame::read_line(&bytes[offset..]) {
             Ok(line) => line,
@@ -142,7 +145,7 @@ fn check_lines(path: &Path, bytes: &[u8], start: usize, mut expected: Option<u64
             Err(_) if is_zero(&bytes[offset..]) => break,
             Err(defect) => {
                 let end = scan::next_line(bytes, offset + 1).unwrap_or(bytes.len());
-                report.add(finding(FindingKind::DamagedRecord, offset, end, expected, defect.reason().to_owned()));
+                report.add(finding(FindingKind::DamagedRecord, defect.reason()).at(offset..end, expected.unwrap_or(0)));
                 offset = end;
                 // It is unknown how many records were damaged, so continue with the sequence of the next one.
                 expected = expected.and_then(|_| frame::read_line(bytes.get(end..)?).ok().map(|line| line.sequence));
@@ -152,10 +155,10 @@ fn check_lines(path: &Path, bytes: &[u8], start: usize, mut expected: Option<u64
         let end = offset + line.bytes();
         if let Some(wanted) = expected.filter(|wanted| *wanted != line.sequence) {
             let reason = frame::out_of_order(line.sequence, wanted);
-            report.add(finding(FindingKind::MissingRecords, offset, offset, Some(wanted), reason));
+            report.add(finding(FindingKind::MissingRecords, &reason).at(offset..offset, wanted));
         }
         if let Err(error) = record::check(line.payload) {
-            report.add(finding(FindingKind::DamagedRecord, offset, end, Some(line.sequence), error.to_string()));
+            report.add(finding(FindingKind::DamagedRecord, &error.to_string()).at(offset..end, line.sequence));
         }
         if has_gaps {
             records.push((line.sequence, offset));
@@ -167,8 +170,7 @@ fn check_lines(path: &Path, bytes: &[u8], start: usize, mut expected: Option<u64
         offset = end;
     }
     if let Some((sequence, offset)) = scan::repeated(records) {
-        let reason = "the record exists twice".to_owned();
-        report.add(finding(FindingKind::MissingRecords, offset, offset, Some(sequence), reason));
+        report.add(finding(FindingKind::MissingRecords, "the record exists twice").at(offset..offset, sequence));
     }
     found
 }
@@ -176,37 +178,32 @@ fn check_lines(path: &Path, bytes: &[u8], start: usize, mut expected: Option<u64
 /// Checks the ends of the unsealed segments, as recovery does.
 fn check_open(storage: &dyn Storage, manifest: &Manifest, open: &[Open], report: &mut Report) {
     let durable = open.iter().map(|open| open.scan.durable).fold(manifest.durable, u64::max);
-    for (index, Open { path, bytes, start, scan }) in open.iter().enumerate() {
-        let (end, used_end) = (scan.end_offset, scan.used_end);
-        check_durable_prefix(path, &bytes[..end], *start, report);
-        let start = if index == 0 { 0 } else { *start };
-        let (kind, reason, from, until, sequence) = match scan.verdict(bytes, start, durable) {
-            Verdict::Clean => continue,
-            Verdict::Torn { offset, expected } => {
-                let reason = "an incomplete write, interrupted by a crash";
-                (FindingKind::TornTail, reason, offset, used_end, expected)
-            }
-            Verdict::Corrupt(reason) => {
-                let next = scan::next_line(bytes, end + 1).unwrap_or(used_end);
-                (FindingKind::DamagedRecord, reason, end, next, scan.expected)
-            }
-        };
-        let (offset, damaged_bytes) = (from as u64, (until - from) as u64);
-        report.add(Finding { offset, bytes: damaged_bytes, sequence, ..Finding::of(kind, path, reason) });
-        // Everything after a torn tail is cut off with it. After damage, the remaining bytes are checked on their own,
-        // without an expected sequence: a torn end can't be distinguished from damage there.
-        if kind == FindingKind::DamagedRecord {
-            check_durable_prefix(path, &bytes[..used_end], until, report);
-            for Open { path, bytes, start, scan } in &open[index + 1..] {
-                check_durable_prefix(path, &bytes[..scan.used_end], *start, report);
-            }
+    let Some((index, verdict)) = scan::first_verdict(open.iter().map(|open| (&open.scan, &open.bytes[..])), durable)
+    else {
+        open.iter().for_each(|open| open.check(open.scan.start, open.scan.end_offset, report));
+        let last = open.last().map_or(manifest.sealed_through, |last| last.scan.expected - 1);
+        if last < durable {
+            let file = open.last().map_or_else(|| storage.path(MANIFEST_NAME), |last| last.path.clone());
+            let reason = format!("durable records up to sequence {durable} are missing at the end");
+            report.add(Finding { sequence: last + 1, ..Finding::of(FindingKind::MissingRecords, file, reason) });
         }
         return;
-    }
-    let end = open.last().map_or(manifest.sealed_through, |last| last.scan.expected - 1);
-    if end < durable {
-        let file = open.last().map_or_else(|| storage.path(MANIFEST_NAME), |last| last.path.clone());
-        let reason = format!("durable records up to sequence {durable} are missing at the end");
-        report.add(Finding { sequence: end + 1, ..Finding::of(FindingKind::MissingRecords, file, reason) });
+    };
+    open[..=index].iter().for_each(|open| open.check(open.scan.start, open.scan.end_offset, report));
+    let Open { path, bytes, scan } = &open[index];
+    match verdict {
+        // Everything after a torn tail is cut off with it, so later bytes are not checked.
+        Verdict::Torn { offset, expected } => {
+            let found = Finding::of(FindingKind::TornTail, path, "an incomplete write, interrupted by a crash");
+            report.add(found.at(offset..scan.used_end, expected));
+        }
+        // The bytes after the damage are checked on their own, without an expected sequence: a torn end can't be
+        // distinguished from damage there.
+        Verdict::Corrupt(reason) => {
+            let next = scan::next_line(bytes, scan.end_offset + 1).unwrap_or(scan.used_end);
+            report.add(Finding::of(FindingKind::DamagedRecord, path, reason).at(scan.end_offset..next, scan.expected));
+            open[index].check(next, scan.used_end, report);
+            open[index + 1..].iter().for_each(|open| open.check(open.scan.start, open.scan.used_end, report));
+        }
     }
 }
