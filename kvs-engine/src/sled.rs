@@ -113,10 +113,10 @@ impl SledEngine {
         options: Options,
         barrier: impl FnOnce() -> Result<Box<dyn Barrier>>,
     ) -> Result<Self> {
-        files::refuse_other_engine(dir)?;
         let storage = existing_or_new(dir)?;
+        files::refuse_other_engine(&storage)?;
         let lock = lock_to_write(&storage)?;
-        files::remove_unfinished_snapshots(dir)?;
+        files::remove_unfinished_snapshots(&storage)?;
         let database = Database::open(dir, options, lock)?;
         let named_files = files::open_named(&storage)?;
         let (queue, limits) = (Arc::clone(&database.queue), database.options.limits);

@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use crate::directory::sorted_names;
 use crate::error::{Error, Result};
 use crate::storage::{RealStorage, Storage as _, StorageFile, give_to_owner};
 
@@ -35,39 +36,23 @@ pub(super) trait Barrier: Send + 'static {
     fn sync(&mut self) -> io::Result<()>;
 }
 
-/// Converts the I/O error of an action on the directory.
-fn failed(action: &str, dir: &Path) -> impl FnOnce(io::Error) -> Error {
-    move |error| Error::io(format!("cannot {action} {}", dir.display()), error)
-}
-
-/// The paths of all entries of a directory.
-fn paths_in(dir: &Path) -> io::Result<Vec<PathBuf>> {
-    fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect()
-}
-
 /// Refuses a directory with data of the `kvs` engine, before any write to it.
-pub(super) fn refuse_other_engine(dir: &Path) -> Result<()> {
-    let paths = match paths_in(dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        paths => paths.map_err(failed("read", dir))?,
-    };
-    let is_of_kvs = |path: &&PathBuf| path.ends_with("MANIFEST") || path.extension().is_some_and(|end| end == "log");
-    let Some(name) = paths.iter().find(is_of_kvs).and_then(|path| path.file_name()) else { return Ok(()) };
-    let name = name.display();
+pub(super) fn refuse_other_engine(storage: &RealStorage) -> Result<()> {
+    let is_of_kvs = |name: &String| name == "MANIFEST" || Path::new(name).extension().is_some_and(|end| end == "log");
+    let Some(name) = sorted_names(storage)?.into_iter().find(is_of_kvs) else { return Ok(()) };
     let reason =
         format!("holds data of the kvs engine ({name}); open it with --engine kvs, or choose another --data-dir");
-    Err(Error::WrongFolder { folder: dir.to_owned(), reason })
+    Err(Error::WrongFolder { folder: storage.path(""), reason })
 }
 
 /// Deletes incomplete snapshots. sled would treat such a snapshot as complete and refuse to open; without it, sled
 /// creates a new one from its log. The directory's lock must be held.
-pub(super) fn remove_unfinished_snapshots(dir: &Path) -> Result<()> {
-    for path in paths_in(dir).map_err(failed("clean", dir))? {
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        if name.starts_with("snap.") && name.ends_with(".generating") {
-            tracing::warn!(file = %path.display(), "removing a snapshot that sled did not finish");
-            fs::remove_file(&path).map_err(failed("clean", dir))?;
-        }
+pub(super) fn remove_unfinished_snapshots(storage: &RealStorage) -> Result<()> {
+    for name in sorted_names(storage)?.iter().filter(|name| name.starts_with("snap.") && name.ends_with(".generating"))
+    {
+        let path = storage.path(name);
+        tracing::warn!(file = %path.display(), "removing a snapshot that sled did not finish");
+        storage.remove(name).map_err(|error| Error::io(format!("removing {}", path.display()), error))?;
     }
     Ok(())
 }
@@ -78,7 +63,8 @@ pub(super) type NamedFile = (&'static str, Arc<dyn StorageFile>);
 /// Opens the files that sled keeps under fixed names while it is open. Blobs are created and deleted all the time.
 pub(super) fn open_named(storage: &RealStorage) -> Result<Vec<NamedFile>> {
     let files = ["conf", "db"].into_iter().map(|name| Ok((name, storage.open_to_read(name)?)));
-    files.collect::<io::Result<_>>().map_err(failed("open the files of", &storage.path("")))
+    let failed = |error| Error::io(format!("cannot open the files of {}", storage.path("").display()), error);
+    files.collect::<io::Result<_>>().map_err(failed)
 }
 
 /// The engine's own handles for sled's files, opened before the first write. So the kernel reports every failed write
@@ -239,7 +225,7 @@ mod tests {
         let dir = sled_directory();
         fs::write(dir.path().join("snap.000A.generating"), "half").unwrap();
         fs::write(dir.path().join("snap.0009"), "whole").unwrap();
-        remove_unfinished_snapshots(dir.path()).unwrap();
+        remove_unfinished_snapshots(&RealStorage::existing(dir.path()).unwrap()).unwrap();
         assert!(!dir.path().join("snap.000A.generating").exists());
         assert!(dir.path().join("snap.0009").exists());
     }
