@@ -12,7 +12,7 @@ use siphasher::sip::SipHasher13;
 use crate::decimal;
 use crate::error::{Error, Result};
 use crate::limits::Limits;
-use crate::operation::{Action, Expected, Expiry, ExpiryCondition, Mutation, Operation, Outcome};
+use crate::operation::{Action, Expected, Expiry, Mutation, Operation, Outcome};
 
 /// The value and expiry of a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -234,32 +234,6 @@ impl Draft {
     }
 }
 
-impl Expiry {
-    /// The new expiry of a key, given its current expiry.
-    fn after(self, expires_at: Option<u64>) -> Option<u64> {
-        match self {
-            Self::Never => None,
-            Self::Keep => expires_at,
-            Self::At(at) => Some(at),
-            Self::Later(milliseconds) => expires_at.map(|at| at.saturating_add(milliseconds)),
-        }
-    }
-}
-
-impl ExpiryCondition {
-    fn holds(self, old: Option<u64>, new: Option<u64>) -> bool {
-        let time = |expiry: Option<u64>| expiry.unwrap_or(u64::MAX);
-        match self {
-            Self::Always => true,
-            Self::Missing => old.is_none(),
-            Self::Present => old.is_some(),
-            Self::Later => time(new) > time(old),
-            Self::Earlier => time(new) < time(old),
-            Self::PresentAndEarlier => old.is_some() && time(new) < time(old),
-        }
-    }
-}
-
 /// A hash of the value and the expiry; 0 if the key is missing.
 pub(crate) fn version_of(held: Option<&Held>) -> u64 {
     let Some(Held { value, expires_at }) = held else { return 0 };
@@ -284,6 +258,7 @@ fn wrong(reason: &'static str) -> Error {
 mod tests {
     use super::*;
     use crate::limits::{DEFAULT_MAX_VALUE_BYTES, MAX_BATCH_BYTES};
+    use crate::operation::ExpiryCondition;
 
     /// Each operation in this transaction is a small request, but rewrites a long value.
     #[test]

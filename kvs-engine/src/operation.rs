@@ -153,6 +153,18 @@ pub enum Expiry {
     Later(u64),
 }
 
+impl Expiry {
+    /// The new expiry of a key, given its current expiry.
+    pub(crate) fn after(self, expires_at: Option<u64>) -> Option<u64> {
+        match self {
+            Self::Never => None,
+            Self::Keep => expires_at,
+            Self::At(at) => Some(at),
+            Self::Later(milliseconds) => expires_at.map(|at| at.saturating_add(milliseconds)),
+        }
+    }
+}
+
 /// The condition under which [`Action::Expire`] changes the expiry of a key. In comparisons, "never expires" counts as
 /// later than any time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -170,6 +182,21 @@ pub enum ExpiryCondition {
     Earlier,
     /// The key expires, and the new expiry is earlier.
     PresentAndEarlier,
+}
+
+impl ExpiryCondition {
+    /// Whether the expiry may change from `old` to `new`.
+    pub(crate) fn holds(self, old: Option<u64>, new: Option<u64>) -> bool {
+        let time = |expiry: Option<u64>| expiry.unwrap_or(u64::MAX);
+        match self {
+            Self::Always => true,
+            Self::Missing => old.is_none(),
+            Self::Present => old.is_some(),
+            Self::Later => time(new) > time(old),
+            Self::Earlier => time(new) < time(old),
+            Self::PresentAndEarlier => old.is_some() && time(new) < time(old),
+        }
+    }
 }
 
 impl Action {
