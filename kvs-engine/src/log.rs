@@ -6,7 +6,7 @@
 //! modules: preparing the next segment and sealing the full ones. `recovery` opens a log, and `format` defines its
 //! bytes. [`FramedLog`] offers the log as a separate component.
 //!
-//! Lock order: `maintenance`, space reservation, manifest, write buffer, segment supply, segment table, space state.
+//! Lock order: `maintenance`, space reservation, manifest, write buffer, segment supply, space state.
 //! Only the first three locks are held across I/O.
 
 pub(crate) mod commit;
@@ -26,7 +26,6 @@ use crate::storage::Storage;
 use crate::sync::{Arc, Lock as _, Mutex};
 use commit::{GroupCommit, Waiter};
 use format::header::MAX_HEADER_BYTES;
-use format::manifest::Sealed;
 use segments::SegmentManager;
 use segments::preallocation::Preallocation;
 use segments::segment::{Segment, Unsealed};
@@ -75,10 +74,8 @@ impl<W: Waiter> Log<W> {
                 Task::Prepare(wanted) => self.prepare(wanted),
                 Task::Seal => {
                     let Some(retired) = self.supply.retired().into_iter().next() else { continue };
-                    let sealed = self.seal(&retired);
-                    self.supply.sealed(sealed.is_ok());
                     // `seal_all` seals the remaining segments when the log is closed.
-                    if let Err(error) = sealed
+                    if let Err(error) = self.seal_oldest(&retired)
                         && !matches!(error, Error::Closed)
                         && let Some(failed) = seal_failures.count()
                     {
@@ -145,26 +142,35 @@ impl<W: Waiter> Log<W> {
         self.checked(self.segments.seal(retired))
     }
 
-    /// Schedules the active segment for sealing, so that a compaction can rewrite it. Returns that segment. If the
-    /// active segment is empty or can't be replaced, returns the newest segment with records that is waiting to be
-    /// sealed, or `None` if there is no such segment.
-    pub(crate) fn retire_active(&self) -> Option<Arc<Segment>> {
-        let has_records = |retired: &Unsealed| retired.contents.records > 0;
-        let last_retired = || Some(self.supply.retired().into_iter().rfind(has_records)?.segment);
-        self.commit.retire_active().or_else(last_retired)
+    /// Seals `oldest`, the oldest retired segment. After a failure, the segment thread retries later. The caller must
+    /// hold `maintenance`.
+    fn seal_oldest(&self, oldest: &Unsealed) -> Result<()> {
+        let sealed = self.seal(oldest);
+        self.supply.sealed(sealed.is_ok());
+        sealed
     }
 
-    /// Whether the last attempt to seal a segment failed and has not been retried yet.
-    pub(crate) fn is_seal_deferred(&self) -> bool {
-        self.supply.is_seal_deferred()
+    /// Seals all retired segments, and stops at the first error. The caller must hold `maintenance`.
+    fn seal_retired(&self) -> Result<()> {
+        self.supply.retired().iter().try_for_each(|oldest| self.seal_oldest(oldest))
     }
 
-    /// Replaces a compaction's inputs by its output in the manifest, durably. After that, the inputs can be deleted.
+    /// Seals the active segment and all earlier ones, so that a compaction can rewrite them. The active segment stays
+    /// unsealed if it is empty or if there is no space for the next segment.
+    pub(crate) fn seal_active(&self) {
+        self.commit.retire_active();
+        let _maintenance = self.maintenance.locked();
+        // The segment thread retries and reports a failure.
+        let _ = self.seal_retired();
+    }
+
+    /// Replaces a compaction's inputs by its sealed output in the manifest, durably, and assigns a slot to the output.
+    /// After that, the inputs can be deleted.
     ///
     /// # Errors
     /// [`Error::NoSpace`] and [`Error::TooManyFiles`]: nothing changed. [`Error::Poisoned`]: it is unknown whether the
     /// old or the new manifest is on disk.
-    pub(crate) fn replace(&self, inputs: &[Arc<Segment>], output: Option<(&Segment, Sealed)>) -> Result<()> {
+    pub(crate) fn replace(&self, inputs: &[Arc<Segment>], output: Option<&Arc<Segment>>) -> Result<()> {
         self.checked(self.segments.replace(inputs, output))
     }
 

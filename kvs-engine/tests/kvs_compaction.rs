@@ -341,9 +341,9 @@ fn failed_compaction_is_retried_without_a_write() {
     let (began, written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
     let storage = {
         let (began, written) = (Arc::clone(&began), Arc::clone(&written));
-        Hooked::new(&MemoryStorage::new(), move |call, _| {
-            let by_compaction = std::thread::current().name() == Some("kvs-compact");
-            if call != "create" || !by_compaction || began.swap(true, Ordering::SeqCst) {
+        Hooked::new(&MemoryStorage::new(), move |call, name| {
+            let is_output = name.ends_with(".log") && std::thread::current().name() == Some("kvs-compact");
+            if call != "create" || !is_output || began.swap(true, Ordering::SeqCst) {
                 return Ok(());
             }
             // The first compaction fails after the last write, so no later write can request another compaction.

@@ -183,14 +183,14 @@ fn record_overwritten_by_a_slow_write_is_reclaimed_when_idle() {
     wait_until("the reclaimable space is freed", || store.stats().dead_bytes == 0);
 }
 
-/// The compaction times out while it waits for the segment with the dead record to be sealed.
+/// Sealing the segment with the dead record takes longer than the interval between two checks for work.
 #[test]
 fn segment_sealed_late_is_compacted_when_idle() {
     let store = set_twice(("set_length", "00000001.log"), Duration::from_millis(2_500));
     wait_until("the reclaimable space is freed", || store.stats().dead_bytes == 0);
 }
 
-/// The background compaction has already timed out on the same segment.
+/// The background compaction is waiting for the same segment.
 #[test]
 fn requested_compaction_waits_for_a_segment_that_is_sealed_late() {
     let store = set_twice(("set_length", "00000001.log"), Duration::from_secs(4));

@@ -34,18 +34,13 @@ use step::Step;
 use trigger::{is_due, missing_bytes};
 
 /// How often the background thread checks for work even if it was not woken. A full disk may have space again, or a
-/// segment may have been sealed after the last check.
+/// damaged segment may be due for another attempt.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay after a failed compaction. It doubles with each failure in a row, unless the error is temporary, such as a
 /// full disk.
 const RETRY: Duration = Duration::from_secs(1);
 /// The longest delay after a failed compaction.
 const MAX_RETRY: Duration = Duration::from_mins(1);
-/// How long the background thread waits for the active segment to be sealed. If sealing takes longer, the segment is
-/// compacted after a later check.
-const SEAL_WAIT: Duration = Duration::from_secs(2);
-/// How often to check whether the segment is sealed.
-const SEAL_POLL: Duration = Duration::from_millis(2);
 /// A step must free at least this percentage of what it reads, or it is not worth its writes.
 const MIN_GAIN_PERCENT: u64 = 10;
 /// While the disk is full and writes are refused, a step must free only this percentage of what it reads.
@@ -152,7 +147,7 @@ impl Compactor {
             segment.sealed.get().is_none() && is_worth_compacting(segment, self.min_gain_percent())
         };
         if self.candidates().is_empty() && self.log.segments.all().iter().any(needs_seal) {
-            self.retire_active(SEAL_WAIT);
+            self.log.seal_active();
         }
         self.rewrite(choose(self.candidates(), self.options.segment_bytes))
     }
@@ -179,9 +174,8 @@ impl Compactor {
     pub(super) fn compact_all(&self) -> Result<()> {
         let _running = self.background.begin_job();
         self.background.check_open()?;
-        // A full compaction must include the newest records. So wait without a time limit until the active segment is
-        // sealed.
-        self.retire_active(Duration::MAX);
+        // A full compaction must include the newest records.
+        self.log.seal_active();
         let mut left: Vec<_> = self.log.segments.all();
         left.retain(|segment| segment.sealed.get().is_some() && segment.may_shrink());
         left.sort_by_key(|segment| segment.id);
@@ -215,19 +209,6 @@ impl Compactor {
             has_gained |= self.compact(&[segment])?;
         }
         Ok(has_gained)
-    }
-
-    /// Requests the sealing of the active segment. Waits until the segment is sealed or can't be sealed, at most for
-    /// `longest`.
-    fn retire_active(&self, longest: Duration) {
-        let Some(segment) = self.log.retire_active() else { return };
-        let asked = Instant::now();
-        while segment.sealed.get().is_none() {
-            let is_blocked = self.log.is_seal_deferred() || self.log.commit.poisoned().is_some();
-            if is_blocked || asked.elapsed() > longest || self.background.pause(SEAL_POLL).is_err() {
-                return;
-            }
-        }
     }
 
     /// Applies the rate limit after `bytes` bytes of input.

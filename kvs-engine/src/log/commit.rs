@@ -182,18 +182,15 @@ impl<W: Waiter> GroupCommit<W> {
         self.stall_us.fetch_add(microseconds(began.elapsed()), Ordering::Relaxed);
     }
 
-    /// Schedules the active segment for sealing, so that a compaction can rewrite it. Returns that segment, or `None`
-    /// if it is empty or if there is no space for the next segment.
-    pub(super) fn retire_active(&self) -> Option<Arc<Segment>> {
+    /// Switches to the next segment, so that the active one can be sealed. Does nothing if the active segment is empty,
+    /// or if there is no space for the next segment.
+    pub(super) fn retire_active(&self) {
         let mut buffer = self.queue.lock();
-        let active = Arc::clone(&buffer.active.segment);
-        while buffer.active.segment.id == active.id {
-            if buffer.active.contents.records == 0 || buffer.check_open().is_err() {
-                return None;
-            }
-            buffer = self.next_segment(buffer, 0, Purpose::Grow).ok()?;
+        let active = buffer.active.segment.id;
+        while buffer.active.segment.id == active && buffer.active.contents.records > 0 && buffer.check_open().is_ok() {
+            let Ok(locked) = self.next_segment(buffer, 0, Purpose::Grow) else { return };
+            buffer = locked;
         }
-        Some(active)
     }
 
     /// Returns an error if the log takes no more appends.

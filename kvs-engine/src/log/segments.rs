@@ -13,6 +13,8 @@
 //!
 //! The file of one compacted input may be reused for the output of the next compaction; see `reuse.rs`.
 //!
+//! Invariant: a thread that holds the manifest's lock finds every listed segment in the table.
+//!
 //! After a method returns [`Error::Poisoned`], the state on disk is unknown: the caller must poison the log.
 
 pub(crate) mod ballast;
@@ -31,7 +33,7 @@ use arc_swap::ArcSwap;
 use rustix::fs::fstat;
 
 use crate::error::{Error, Result};
-use crate::log::format::manifest::{Manifest, Sealed, SegmentEntry};
+use crate::log::format::manifest::{Manifest, SegmentEntry};
 use crate::log::format::{EXPIRY_VERSION, name_of};
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -52,10 +54,8 @@ pub(crate) struct SegmentManager {
     has_expiry: AtomicBool,
     /// The highest fsynced sequence, which each new manifest records.
     synced_sequence: Arc<AtomicU64>,
-    /// Maps slots to segments. This lock has rank 3 in the lock order.
-    table: Mutex<SegmentTable>,
-    /// The contents of the table, which readers access without a lock.
-    view: ArcSwap<SegmentTable>,
+    /// Maps slots to segments. Readers access it without a lock.
+    table: ArcSwap<SegmentTable>,
     /// The number of the next segment.
     next_id: AtomicU64,
     /// The file of a compacted segment, kept for the output of the next compaction. The lock is never held with another
@@ -77,8 +77,7 @@ impl SegmentManager {
             has_expiry: AtomicBool::new(manifest.version >= EXPIRY_VERSION),
             manifest: Mutex::new(manifest),
             synced_sequence,
-            view: ArcSwap::from_pointee(table.clone()),
-            table: Mutex::new(table),
+            table: ArcSwap::from_pointee(table),
             next_id,
             reusable: Mutex::new(None),
         }
@@ -91,7 +90,7 @@ impl SegmentManager {
 
     /// The current segments, by slot.
     pub(crate) fn view(&self) -> View {
-        self.view.load()
+        self.table.load()
     }
 
     /// All segments, in arbitrary order.
@@ -99,23 +98,31 @@ impl SegmentManager {
         self.view().iter().cloned().collect()
     }
 
-    /// Changes the table, and publishes the change to new views.
-    pub(super) fn change_table(&self, change: impl FnOnce(&mut SegmentTable)) {
-        let mut table = self.table.locked();
-        change(&mut table);
-        self.view.store(table.clone().into());
+    /// Replaces the table by a changed copy. If another thread changes the table meanwhile, calls `change` again.
+    fn change_table(&self, change: impl Fn(&mut SegmentTable)) {
+        self.table.rcu(|table| {
+            let mut table = SegmentTable::clone(table);
+            change(&mut table);
+            table
+        });
     }
 
-    /// Changes the manifest and makes the change durable.
+    /// Changes the manifest and makes the change durable. If there is an `added` segment, also lists that segment and
+    /// assigns it a slot.
     ///
     /// # Errors
     /// [`Error::NoSpace`] and [`Error::TooManyFiles`]: nothing changed. [`Error::Poisoned`]: it is unknown whether the
     /// old or the new manifest is on disk.
-    pub(super) fn change_manifest(&self, change: impl FnOnce(&mut Manifest)) -> Result<()> {
+    pub(super) fn change_manifest(
+        &self,
+        added: Option<&Arc<Segment>>,
+        change: impl FnOnce(&mut Manifest),
+    ) -> Result<()> {
         let mut manifest = self.manifest.locked();
         let mut next = manifest.clone();
         next.durable = self.synced_sequence.load(Ordering::Relaxed);
         change(&mut next);
+        next.segments.extend(added.map(|added| SegmentEntry { id: added.id, sealed: added.sealed.get().copied() }));
         next.segments.sort_by_key(|entry| entry.id);
         next.generation += 1;
         next.stage(self.storage.as_ref()).map_err(|error| self.failure("writing the manifest", &error))?;
@@ -129,6 +136,9 @@ impl SegmentManager {
             _ => Error::Poisoned { reason: format!("replacing the manifest failed: {error}") },
         })?;
         *manifest = next;
+        if let Some(added) = added {
+            self.change_table(|table| table.insert(Arc::clone(added)));
+        }
         Ok(())
     }
 
@@ -143,7 +153,7 @@ impl SegmentManager {
     /// As [`change_manifest`](Self::change_manifest).
     pub(super) fn allow_expiry(&self) -> Result<()> {
         if !self.may_have_expiry() {
-            self.change_manifest(|manifest| manifest.version = EXPIRY_VERSION)?;
+            self.change_manifest(None, |manifest| manifest.version = EXPIRY_VERSION)?;
             self.has_expiry.store(true, Ordering::Release);
         }
         Ok(())
@@ -169,25 +179,16 @@ impl SegmentManager {
     ///
     /// # Errors
     /// I/O errors.
-    pub(super) fn create(&self, capacity: u64, preallocation: Preallocation) -> io::Result<Segment> {
-        Segment::create_next(self.storage.as_ref(), &self.log, &self.next_id, capacity, preallocation)
+    pub(super) fn create(&self, capacity: u64, preallocation: Preallocation) -> io::Result<Arc<Segment>> {
+        Segment::create_next(self.storage.as_ref(), &self.log, &self.next_id, capacity, preallocation).map(Arc::new)
     }
 
     /// Creates a segment and adds it to the manifest.
     pub(super) fn create_listed(&self, capacity: u64, preallocation: Preallocation) -> Result<Arc<Segment>> {
         let segment =
             self.create(capacity, preallocation).map_err(|error| self.failure("preparing a segment", &error))?;
-        let entry = SegmentEntry { id: segment.id, sealed: None };
-        let listed = self.change_manifest(|manifest| manifest.segments.push(entry));
-        listed.inspect_err(|error| self.discard(&segment, error))?;
-        Ok(self.insert(segment))
-    }
-
-    /// Assigns a slot to a segment.
-    fn insert(&self, segment: Segment) -> Arc<Segment> {
-        let segment = Arc::new(segment);
-        self.change_table(|table| table.insert(Arc::clone(&segment)));
-        segment
+        self.change_manifest(Some(&segment), |_| {}).inspect_err(|error| self.discard(&segment, error))?;
+        Ok(segment)
     }
 
     /// Truncates a full, fsynced segment to its records and marks it as sealed. Deletes a segment without records.
@@ -200,7 +201,7 @@ impl SegmentManager {
         segment.file.set_length(sealed.bytes).map_err(|error| self.failure(failed, &error))?;
         // A failed fsync must poison the log: if a second fsync succeeded, the data could still be lost.
         segment.file.sync_data().map_err(|error| Error::Poisoned { reason: format!("{failed} failed: {error}") })?;
-        self.change_manifest(|manifest| {
+        self.change_manifest(None, |manifest| {
             manifest.seal(segment.id, *sealed);
             manifest.sealed_through = manifest.sealed_through.max(sealed.last);
         })?;
@@ -234,26 +235,17 @@ impl SegmentManager {
     ///
     /// # Errors
     /// I/O errors.
-    pub(crate) fn create_output(&self) -> io::Result<Segment> {
+    pub(crate) fn create_output(&self) -> io::Result<Arc<Segment>> {
         let old = self.reusable.locked().take();
         let reused = old
             .and_then(|old| reuse(self.storage.as_ref(), &self.log, old, self.next_id.fetch_add(1, Ordering::Relaxed)));
-        reused.map_or_else(|| self.create(0, Preallocation::Zeros), Ok)
+        reused.map(Arc::new).map_or_else(|| self.create(0, Preallocation::Zeros), Ok)
     }
 
-    /// Replaces a compaction's inputs by its output in the manifest, durably. After that, the inputs can be deleted.
-    pub(super) fn replace(&self, inputs: &[Arc<Segment>], output: Option<(&Segment, Sealed)>) -> Result<()> {
-        self.change_manifest(|manifest| {
-            manifest.segments.retain(|entry| inputs.iter().all(|input| input.id != entry.id));
-            let entry = output.map(|(segment, sealed)| SegmentEntry { id: segment.id, sealed: Some(sealed) });
-            manifest.segments.extend(entry);
-        })
-    }
-
-    /// Assigns a slot to a compaction's output, so that the index can refer to it.
-    pub(crate) fn adopt(&self, segment: Segment, sealed: Sealed) -> Arc<Segment> {
-        segment.mark_sealed(sealed);
-        self.insert(segment)
+    /// See [`Log::replace`](super::Log::replace).
+    pub(super) fn replace(&self, inputs: &[Arc<Segment>], output: Option<&Arc<Segment>>) -> Result<()> {
+        let is_kept = |entry: &SegmentEntry| inputs.iter().all(|input| input.id != entry.id);
+        self.change_manifest(output, |manifest| manifest.segments.retain(is_kept))
     }
 
     /// Deletes the inputs of a compaction, except one file that the next compaction may overwrite.

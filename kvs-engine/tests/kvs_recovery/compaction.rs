@@ -1,6 +1,5 @@
 //! Compactions free space, and must never bring back removed or replaced values.
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use kvs_engine::storage::{MemoryStorage, Storage as _};
@@ -74,11 +73,16 @@ fn removal_is_kept_while_an_older_segment_holds_the_value() {
         let storage = MemoryStorage::new();
         let remover: Arc<Mutex<Option<KvStore>>> = Arc::default();
         let hooked = {
-            let (remover, asker, syncs) = (Arc::clone(&remover), std::thread::current().id(), AtomicU64::new(0));
+            let (remover, asker) = (Arc::clone(&remover), std::thread::current().id());
+            let last_synced = Mutex::new(String::new());
             Hooked::new(&storage, move |call, name| {
-                let is_output = call == "sync" && name.ends_with(".log") && std::thread::current().id() == asker;
-                // A compaction fsyncs its output twice: after the header, and after copying all records.
-                if is_output && remover.lock().unwrap().is_some() && syncs.fetch_add(1, Ordering::SeqCst) == 1 {
+                if call != "sync" || !name.ends_with(".log") || std::thread::current().id() != asker {
+                    return Ok(());
+                }
+                // A compaction fsyncs its output twice: after the header, and after copying all records. Sealing fsyncs
+                // a segment once.
+                let is_second = std::mem::replace(&mut *last_synced.lock().unwrap(), name.to_owned()) == name;
+                if is_second && remover.lock().unwrap().is_some() {
                     let store = remover.lock().unwrap().take();
                     store.expect("the store is set").remove("removed").unwrap();
                 }

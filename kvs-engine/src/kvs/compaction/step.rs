@@ -60,14 +60,12 @@ struct Move {
 
 /// The output segment while it is being written.
 struct Output {
-    segment: Segment,
+    segment: Arc<Segment>,
     /// Lines that are not in the file yet.
     buffer: Vec<u8>,
     /// The lines so far, including those in the buffer.
     sealed: Sealed,
     moves: Vec<Move>,
-    /// The size in bytes of the removal records that had to be copied to the output.
-    kept_bytes: u64,
 }
 
 /// The parts of a store that a step uses.
@@ -101,11 +99,11 @@ impl Step<'_> {
         let segment = self.log.segments.create_output().map_err(|error| output_failed("creating", error))?;
         let sealed = Sealed { bytes: segment.header_bytes, compacted_at: Some(known), ..Sealed::default() };
         let buffer = Vec::with_capacity(WRITE_BYTES);
-        let mut output = Output { segment, buffer, sealed, moves: Vec::new(), kept_bytes: 0 };
+        let mut output = Output { segment, buffer, sealed, moves: Vec::new() };
         let replaced = self.write_output(&inputs, &droppable, &mut output).and_then(|()| {
             // The writes that superseded the dropped records must be durable first.
             self.log.commit.wait_until_synced()?;
-            self.log.replace(&inputs, (output.sealed.records > 0).then_some((&output.segment, output.sealed)))
+            self.log.replace(&inputs, (output.sealed.records > 0).then_some(&output.segment))
         });
         replaced.inspect_err(|error| self.log.segments.discard(&output.segment, error))?;
         let read_bytes = inputs.iter().map(|segment| segment.record_bytes()).sum();
@@ -200,7 +198,7 @@ impl Step<'_> {
         for ((hash, old), json) in entries.iter().copied().zip(&kept) {
             output.moves.push(Move { hash, old, offset: output.sealed.bytes, bytes: bytes_of(json), batch });
         }
-        output.kept_bytes += kept[entries.len()..].iter().map(bytes_of).sum::<u64>();
+        output.segment.kept_bytes.fetch_add(kept[entries.len()..].iter().map(bytes_of).sum(), Ordering::Relaxed);
         let payload = record::join(&kept);
         frame::append_line(&mut output.buffer, line.sequence, line.durable_sequence(), &payload);
         output.sealed.add(line.sequence, frame::line_bytes(&payload));
@@ -208,10 +206,7 @@ impl Step<'_> {
     }
 
     /// Makes the index refer to the output.
-    fn move_index(&self, output: Output) {
-        let Output { segment, sealed, moves, kept_bytes, .. } = output;
-        segment.kept_bytes.store(kept_bytes, Ordering::Relaxed);
-        let segment = self.log.segments.adopt(segment, sealed);
+    fn move_index(&self, Output { segment, moves, .. }: Output) {
         for (count, Move { hash, old, offset, bytes, batch }) in moves.iter().copied().enumerate() {
             if count % prefetch::KEYS == 0 {
                 moves[count..].iter().take(prefetch::KEYS).for_each(|next| self.index.prefetch(next.hash));
@@ -227,13 +222,14 @@ impl Step<'_> {
 }
 
 impl Output {
-    /// Writes the remaining lines and fsyncs the file.
+    /// Writes the remaining lines, marks the segment as sealed, and fsyncs the file.
     fn finish(&mut self) -> std::io::Result<()> {
         self.write_buffer()?;
         // A reused file may be longer than the output.
         if self.segment.file.length()? > self.sealed.bytes {
             self.segment.file.set_length(self.sealed.bytes)?;
         }
+        self.segment.mark_sealed(self.sealed);
         self.segment.file.sync_data()
     }
 

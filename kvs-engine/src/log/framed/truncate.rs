@@ -27,7 +27,6 @@ use crate::error::{Error, Result};
 use crate::log::commit::AppendBlock;
 use crate::log::format::MAX_NUMBER;
 use crate::log::format::header::header_line;
-use crate::log::format::manifest::SegmentEntry;
 use crate::log::lines::{Lines, Position};
 use crate::log::segments::preallocation::Preallocation;
 use crate::log::segments::segment::{Segment, Unsealed};
@@ -116,7 +115,11 @@ pub(super) fn purge(core: &Core, before: u64) -> Result<()> {
             return Ok(());
         }
     }
-    seal_retired(core)?;
+    match core.log.seal_retired() {
+        // Purge the segments that are sealed already, which frees space.
+        Err(Error::NoSpace) => {}
+        sealed => sealed?,
+    }
     let below = core.index.locked().below(before);
     let removed: Vec<_> = below.into_iter().take_while(|segment| segment.sealed.get().is_some()).collect();
     if removed.is_empty() {
@@ -125,18 +128,6 @@ pub(super) fn purge(core: &Core, before: u64) -> Result<()> {
     core.log.with_ballast(|_| core.log.replace(&removed, None))?;
     core.index.locked().drop_oldest(removed.len());
     core.log.segments.forget(&removed);
-    Ok(())
-}
-
-/// Seals the retired segments, as far as there is space for that.
-fn seal_retired(core: &Core) -> Result<()> {
-    for retired in core.log.supply.retired() {
-        match core.log.seal(&retired) {
-            Err(Error::NoSpace) => return Ok(()),
-            sealed => sealed?,
-        }
-        core.log.supply.sealed(true);
-    }
     Ok(())
 }
 
@@ -163,7 +154,7 @@ fn create_end(core: &Core, end: &NewEnd, room_bytes: u64) -> Result<Arc<Segment>
     // the maximum file size: at least one line is removed, and a line is longer than the difference between two
     // headers.
     let capacity = room_bytes.max(header_line(core.log.segments.log(), MAX_NUMBER).len() as u64 + kept_bytes);
-    core.log.segments.create(capacity, Preallocation::Zeros).map(Arc::new).map_err(copy_failed)
+    core.log.segments.create(capacity, Preallocation::Zeros).map_err(copy_failed)
 }
 
 /// Copies the lines to keep to the new segment, verifies each one, and fsyncs them.
@@ -194,9 +185,8 @@ fn commit_end(core: &Core, end: &NewEnd, active: Unsealed, copied: Option<Segmen
     let mut removed = core.log.segments.all();
     removed.retain(|segment| !kept.contains(&segment.id));
     let durable = end.next_sequence - 1;
-    core.log.checked(core.log.segments.change_manifest(|manifest| {
+    core.log.checked(core.log.segments.change_manifest(Some(&active.segment), |manifest| {
         manifest.segments.retain(|entry| kept.contains(&entry.id));
-        manifest.segments.push(SegmentEntry { id: active.segment.id, sealed: None });
         // The first unsealed segment begins after `sealed_through`: that is the new segment, unless an earlier segment
         // is still unsealed.
         manifest.sealed_through = match end.removed_from {
@@ -205,7 +195,6 @@ fn commit_end(core: &Core, end: &NewEnd, active: Unsealed, copied: Option<Segmen
         };
         manifest.durable = durable;
     }))?;
-    core.log.segments.change_table(|table| table.insert(Arc::clone(&active.segment)));
     core.log.supply.retain(|retired| kept.contains(&retired.id));
     drop(core.log.supply.take_ready());
     core.log.commit.move_end(active, end.next_sequence, || {

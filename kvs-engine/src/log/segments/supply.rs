@@ -162,11 +162,6 @@ impl SegmentSupply {
         }
     }
 
-    /// Whether the last attempt to seal a segment failed and has not been retried yet.
-    pub(crate) fn is_seal_deferred(&self) -> bool {
-        self.state.locked().is_seal_deferred
-    }
-
     /// The segments that wait for sealing, oldest first.
     pub(crate) fn retired(&self) -> Vec<Unsealed> {
         self.state.locked().retired.iter().cloned().collect()

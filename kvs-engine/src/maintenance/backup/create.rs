@@ -37,7 +37,7 @@ impl<W: Waiter> BackupWriter<'_, W> {
         let log = self.log;
         log.commit.flush()?;
         let Snapshot { manifest, parts, mut last_sequence } =
-            Snapshot::of(&log.segments, log.commit.visible_sequence())?;
+            Snapshot::of(&log.segments, log.commit.visible_sequence());
         // Do not link the segment with the newest record: either the source or a store opened from the backup may
         // append to it.
         let newest = parts.iter().rev().find(|part| part.end > part.segment.header_bytes && !is_compacted(part));

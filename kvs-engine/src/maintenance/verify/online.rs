@@ -12,18 +12,15 @@ use crate::error::{Error, Result};
 use crate::log::Log;
 use crate::log::format::header::header_bytes_of;
 use crate::log::format::manifest::Sealed;
-use crate::log::segments::snapshot::Part;
+use crate::log::segments::snapshot::{Part, Snapshot};
 use crate::storage::read_all;
 
 /// Checks the manifest and all segments. The caller holds the lock of the log's directory.
 pub(crate) fn verify<W>(log: &Log<W>) -> Result<Report> {
     let mut report = Report::default();
     read_manifest(log.storage.as_ref(), &sorted_names(log.storage.as_ref())?, &mut report)?;
-    let mut segments = log.segments.all();
-    segments.sort_by_key(|segment| segment.id);
-    for segment in segments {
-        let sealed = segment.sealed.get().copied();
-        read_checked(log, &Part::of(segment, sealed), &mut report)?;
+    for part in Snapshot::of(&log.segments, 0).parts {
+        read_checked(log, &part, &mut report)?;
     }
     Ok(report)
 }
