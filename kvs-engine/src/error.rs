@@ -223,10 +223,13 @@ mod tests {
 
     #[test]
     fn io_errors_include_advice() {
-        let said = |number| Error::io("reading data", io::Error::from_raw_os_error(number)).to_string();
-        let (eio, eacces, enospc) = (said(5), said(13), said(28));
-        assert!(eacces.starts_with("reading data: ") && eacces.contains("this process is user"), "{eacces}");
-        assert!(eio.contains("repair that"), "{eio}");
+        let message = |number| Error::io("reading data", io::Error::from_raw_os_error(number)).to_string();
+        let (eio, eacces, enospc) = (message(5), message(13), message(28));
+        assert!(
+            eacces.starts_with("reading data: ") && eacces.contains(&format!("user {}", geteuid().as_raw())),
+            "{eacces}"
+        );
+        assert!(eio.contains("ddrescue"), "{eio}");
         assert!(enospc.ends_with("(os error 28)"), "{enospc}");
     }
 }

@@ -76,7 +76,7 @@ fn a_backup_opens_verifies_and_restores() {
     drop(opened);
     assert!(verify_storage(&target).unwrap().is_sound());
     let error = restore_storage(&target, &MemoryStorage::new()).unwrap_err();
-    assert!(matches!(error, Error::WrongFolder { .. }) && error.to_string().contains("holds no backup"), "{error}");
+    assert!(matches!(error, Error::WrongFolder { .. }) && error.to_string().contains("BACKUP"), "{error}");
 }
 
 #[test]

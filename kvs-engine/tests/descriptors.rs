@@ -41,7 +41,7 @@ fn limit(descriptors: Option<u64>) {
 
 /// Whether the error names the limit, and is marked as temporary.
 fn names_the_limit(error: &Error) -> bool {
-    error.is_temporary() && !matches!(error, Error::NoSpace) && error.to_string().contains("limit of open files")
+    error.is_temporary() && matches!(error, Error::TooManyFiles) && error.to_string().contains("ulimit")
 }
 
 #[test]

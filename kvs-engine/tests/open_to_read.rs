@@ -78,7 +78,8 @@ fn read_only_store_refuses_every_write() {
     let before = contents(&store);
     let refused = [store.set("key", "value"), store.remove("key-1"), store.clear(), store.compact()];
     for error in refused.map(Result::unwrap_err) {
-        assert!(error.to_string().contains("was opened for reading"), "{error}");
+        let Error::Io { source, .. } = &error else { panic!("{error}") };
+        assert_eq!(source.kind(), std::io::ErrorKind::ReadOnlyFilesystem, "{error}");
     }
     store.flush().unwrap();
     assert!(contents(&store) == before);

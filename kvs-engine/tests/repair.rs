@@ -510,10 +510,11 @@ fn incomplete_repair_does_not_open() {
         match open(&left) {
             Ok(store) => assert_eq!(store.stats().keys, 40, "call {call}: an incomplete repair opened"),
             Err(error) => {
-                assert!(error.to_string().contains("repair again"), "call {call}: {error}");
+                let names_repair = matches!(&error, Error::WrongFolder { reason, .. } if reason.contains("repair"));
+                assert!(names_repair, "call {call}: {error}");
                 // An incomplete store must not be reported as intact, or repaired as if it were complete.
                 for refused in [verify_storage(&left).map(drop), plan_storage(Arc::new(left)).map(drop)] {
-                    assert_eq!(refused.unwrap_err().to_string(), error.to_string(), "call {call}");
+                    assert_eq!(refused.unwrap_err(), error, "call {call}");
                 }
                 refused += 1;
             }

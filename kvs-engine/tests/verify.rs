@@ -331,7 +331,7 @@ fn all_damage_is_reported_in_one_run() {
     );
     let first = &report.findings[0];
     assert!(first.offset <= 400 && first.offset + first.bytes > 400 && first.bytes < 300, "{first:?}");
-    assert!(first.to_string().contains("restore a backup"), "{first}");
+    assert!(first.to_string().contains("`repair --dry-run`"), "{first}");
     let json = serde_json::to_value(&report).unwrap();
     assert_eq!(json["findings"][0]["kind"], "damagedRecord");
     assert_eq!(json["findings"][3]["file"], path(2).to_str().unwrap());
@@ -376,9 +376,7 @@ fn mismatched_manifest_loses_no_data() {
     let other = MemoryStorage::new();
     open(&other).unwrap().close().unwrap();
 
-    for (manifest, reason) in
-        [(older, "an older manifest"), (content_of(&other, "MANIFEST"), "belongs to another store")]
-    {
+    for (manifest, reason) in [(older, "older"), (content_of(&other, "MANIFEST"), "another")] {
         let names = disk.list().unwrap();
         replace(&disk, "MANIFEST", &manifest);
         let error = open(&disk).unwrap_err();
@@ -485,7 +483,7 @@ fn verification_refuses_a_missing_empty_or_locked_directory() {
     assert!(matches!(verify(&missing), Err(Error::Io { .. })));
     assert!(!missing.exists());
     let error = verify(here.path()).unwrap_err();
-    assert!(matches!(error, Error::WrongFolder { .. }) && error.to_string().contains("holds no store"), "{error}");
+    assert!(matches!(error, Error::WrongFolder { .. }) && error.to_string().contains("--data-dir"), "{error}");
     assert_eq!(std::fs::read_dir(here.path()).unwrap().count(), 0, "no file is created");
 
     let folder = here.path().join("store");
@@ -514,7 +512,9 @@ fn damaged_checkpoint_is_reported_and_loses_no_data() {
         disk.flip_bit("CHECKPOINT", bit);
         let report = verify_storage(&disk).unwrap();
         assert_eq!(kinds(&report), [FindingKind::DamagedCheckpoint], "bit {bit}");
-        assert!(!report.is_sound() && report.findings[0].to_string().contains("no data is lost"));
+        let message = report.findings[0].to_string();
+        assert!(!report.is_sound() && message.contains(FindingKind::DamagedCheckpoint.remedy()), "{message}");
+        assert!(!message.contains("backup"), "no data is lost, so no backup is needed: {message}");
         disk.flip_bit("CHECKPOINT", bit);
     }
     disk.flip_bit("CHECKPOINT", 999);

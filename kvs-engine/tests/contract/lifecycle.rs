@@ -211,7 +211,7 @@ pub(crate) fn open_store_cannot_be_opened_again<F: Fixture>() {
     engine.set("key", "value").unwrap();
     let error = fixture.try_open().unwrap_err();
     assert!(matches!(error, Error::Locked { .. }), "{error}");
-    assert!(error.to_string().contains("in use by another process"), "{error}");
+    assert!(error.to_string().contains("--data-dir"), "{error}");
     assert_eq!(engine.get("key").unwrap(), Some(b"value".to_vec()), "the open store must be unaffected");
     engine.close().unwrap();
     drop(engine);

@@ -373,11 +373,12 @@ fn store_and_log_refuse_each_others_directories() {
     let folder = tempfile::tempdir().unwrap();
     FramedLog::open(folder.path(), options()).unwrap().append(b"1").unwrap();
     let error = KvStore::open(folder.path()).unwrap_err();
-    assert!(matches!(error, Error::WrongFolder { .. }) && error.to_string().contains("not a store"), "{error}");
+    assert!(matches!(error, Error::WrongFolder { .. }) && error.to_string().contains("--data-dir"), "{error}");
     let other = tempfile::tempdir().unwrap();
     KvStore::open(other.path()).unwrap().set("key", "value").unwrap();
     let error = FramedLog::open(other.path(), options()).unwrap_err();
-    assert!(matches!(error, Error::WrongFolder { .. }) && error.to_string().contains("holds a store"), "{error}");
+    // A standalone log has no such flag.
+    assert!(matches!(error, Error::WrongFolder { .. }) && !error.to_string().contains("--data-dir"), "{error}");
     assert_eq!(FramedLog::open(folder.path(), options()).unwrap().last_sequence(), 1);
     assert_eq!(KvStore::open(other.path()).unwrap().get("key").unwrap(), Some(b"value".to_vec()));
 }

@@ -144,8 +144,9 @@ mod tests {
         let classified =
             |storage: &dyn Storage, ids: &[u64]| classify(storage, &manifest(LOG, Holds::Records, ids), 7, 6);
         assert_eq!(classified(&faulty, &[1, 9]).unwrap(), Orphan::Foreign);
-        let error = classified(&faulty, &[1, 6]).unwrap_err().to_string();
-        assert!(error.contains("00000007.log") && error.contains("move it away"), "{error}");
+        let error = classified(&faulty, &[1, 6]).unwrap_err();
+        let has_advice = |context: &str| context.contains("00000007.log") && context.contains("move");
+        assert!(matches!(&error, Error::Io { context, .. } if has_advice(context)), "{error}");
         assert_eq!(classified(&MemoryStorage::new(), &[1, 6]).unwrap(), Orphan::Foreign, "a dangling link");
     }
 }

@@ -333,8 +333,8 @@ mod tests {
         let storage = crate::storage::RealStorage::create(dir.path()).unwrap();
         Segment::create(&storage, "aaaa", 1, 4096, Preallocation::Zeros).unwrap();
         storage.open(&name_of(1)).unwrap().set_length(MAX_FILE_BYTES + 1).unwrap();
-        let error = Segment::open(&storage, "aaaa", 1).unwrap_err().to_string();
-        assert!(error.contains("larger than any segment"), "{error}");
+        let error = Segment::open(&storage, "aaaa", 1).unwrap_err();
+        assert!(matches!(error, Error::Corruption { .. }), "{error}");
     }
 
     #[test]
@@ -342,10 +342,10 @@ mod tests {
         let storage = MemoryStorage::new();
         Segment::create(&storage, "aaaa", 1, 4096, Preallocation::Zeros).unwrap();
         assert!(Segment::open(&storage, "aaaa", 1).is_ok());
-        let error = Segment::open(&storage, "bbbb", 1).unwrap_err().to_string();
-        assert!(error.contains("another segment or log"), "{error}");
-        let error = Segment::open(&storage, "aaaa", 2).unwrap_err().to_string();
-        assert!(error.contains("missing"), "{error}");
+        let error = Segment::open(&storage, "bbbb", 1).unwrap_err();
+        assert!(matches!(&error, Error::Corruption { reason, .. } if reason.contains("aaaa")), "{error}");
+        let error = Segment::open(&storage, "aaaa", 2).unwrap_err();
+        assert!(matches!(&error, Error::Corruption { reason, .. } if reason.contains("missing")), "{error}");
     }
 
     #[test]
