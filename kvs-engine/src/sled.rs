@@ -219,7 +219,7 @@ impl KvsEngine for SledEngine {
 
 impl std::fmt::Debug for SledEngine {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("SledEngine").field("folder", &self.inner.dir).finish_non_exhaustive()
+        formatter.debug_struct("SledEngine").field("dir", &self.inner.dir).finish_non_exhaustive()
     }
 }
 

@@ -51,7 +51,7 @@ impl<'a> Visitor<'a> for Bytes {
     fn visit_map<A: MapAccess<'a>>(self, mut map: A) -> Result<Vec<u8>, A::Error> {
         match map.next_entry::<String, String>()? {
             Some((field, text)) if field == BASE64_FIELD => BASE64.decode(text).map_err(A::Error::custom),
-            _ => Err(A::Error::custom("the only field is base64")),
+            _ => Err(A::Error::custom("expected an object with the single field base64")),
         }
     }
 }

@@ -403,20 +403,22 @@ fn backup_of_a_damaged_store_fails() {
 #[test]
 fn non_empty_target_directory_is_refused() {
     let here = tempfile::tempdir().unwrap();
-    let folder = |name: &str| here.path().join(name);
-    let store = KvStore::open(folder("source")).unwrap();
+    let directory = |name: &str| here.path().join(name);
+    let store = KvStore::open(directory("source")).unwrap();
     store.set("key", "value").unwrap();
-    std::fs::create_dir(folder("full")).unwrap();
-    std::fs::write(folder("full").join("notes.txt"), "mine").unwrap();
-    for error in [store.backup(folder("full"), &[]).unwrap_err(), store.backup(folder("source"), &[]).unwrap_err()] {
+    std::fs::create_dir(directory("full")).unwrap();
+    std::fs::write(directory("full").join("notes.txt"), "mine").unwrap();
+    for error in
+        [store.backup(directory("full"), &[]).unwrap_err(), store.backup(directory("source"), &[]).unwrap_err()]
+    {
         assert!(matches!(error, Error::WrongFolder { .. } | Error::Locked { .. }), "{error}");
     }
-    store.backup(folder("backup"), &[]).unwrap();
-    let error = restore(folder("backup"), folder("full")).unwrap_err();
+    store.backup(directory("backup"), &[]).unwrap();
+    let error = restore(directory("backup"), directory("full")).unwrap_err();
     assert!(matches!(error, Error::WrongFolder { .. }) && error.to_string().contains("notes.txt"), "{error}");
-    assert!(matches!(restore(folder("backup"), folder("source")).unwrap_err(), Error::Locked { .. }));
-    assert!(matches!(restore(folder("full"), folder("new")).unwrap_err(), Error::WrongFolder { .. }));
-    assert!(!folder("new").exists());
+    assert!(matches!(restore(directory("backup"), directory("source")).unwrap_err(), Error::Locked { .. }));
+    assert!(matches!(restore(directory("full"), directory("new")).unwrap_err(), Error::WrongFolder { .. }));
+    assert!(!directory("new").exists());
 }
 
 /// A backup also contains files that do not belong to the engine, such as `identity.json`. If a power loss left only

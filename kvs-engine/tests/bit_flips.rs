@@ -262,11 +262,11 @@ fn recovery_after_kill_truncates_only_an_unterminated_line() {
 #[test]
 fn every_flipped_bit_of_a_mapped_file_is_detected() {
     const NAME: &str = "00000001.log";
-    let folder = tempfile::tempdir().unwrap();
-    let store = KvStore::open_with(folder.path(), options()).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let store = KvStore::open_with(directory.path(), options()).unwrap();
     let value = "v".repeat(300);
     (0..20).for_each(|number| store.set(format!("key-{number}"), value.as_str()).unwrap());
-    let path = folder.path().canonicalize().unwrap().join(NAME);
+    let path = directory.path().canonicalize().unwrap().join(NAME);
     wait_until("the first segment is sealed, and mapped by a read", || {
         assert_eq!(store.get("key-0").unwrap().as_deref(), Some(value.as_bytes()));
         std::fs::read_to_string("/proc/self/maps").unwrap().contains(path.to_str().unwrap())

@@ -21,7 +21,7 @@ fn key(number: usize) -> Vec<u8> {
 }
 
 /// Fills and clears a store. Returns the recorded calls, and the positions at which `clear` began and returned.
-fn story(options: &Options) -> (Vec<Note>, usize, usize) {
+fn record_workload(options: &Options) -> (Vec<Note>, usize, usize) {
     let recording = Recording::new(MemoryStorage::new());
     let store = KvStore::open_storage(Arc::new(recording.clone()), options.clone()).unwrap();
     let numbers: Vec<usize> = (0..KEYS).collect();
@@ -32,9 +32,9 @@ fn story(options: &Options) -> (Vec<Note>, usize, usize) {
     store.flush().unwrap();
     let began = recording.notes().len();
     store.clear().unwrap();
-    let answered = recording.notes().len();
+    let returned = recording.notes().len();
     store.set("after", "value").unwrap();
-    (recording.notes(), began, answered)
+    (recording.notes(), began, returned)
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn interrupted_clear_leaves_only_old_values_and_completed_clear_is_durable() {
     for sync in [SyncPolicy::Always, SyncPolicy::Os] {
         let options =
             Options { sync, segment_bytes: 128 * 1024, compaction_threshold_bytes: u64::MAX, ..Options::default() };
-        let (notes, began, answered) = story(&options);
+        let (notes, began, returned) = record_workload(&options);
         let mut player = Player::new(MemoryStorage::new());
         let mut random = Random(7);
         let mut between = false;
@@ -56,22 +56,26 @@ fn interrupted_clear_leaves_only_old_values_and_completed_clear_is_durable() {
             for kept_percent in [0, 100, 50] {
                 let disk = player.disk.after_power_loss(|| random.below(100) < kept_percent);
                 let store = KvStore::open_storage(Arc::new(disk), options.clone()).unwrap();
-                let story = format!("{sync:?}, call {number} of {}, {kept_percent} %", notes.len());
+                let context = format!("{sync:?}, call {number} of {}, {kept_percent} %", notes.len());
                 let mut scan = Scan::default();
                 let mut found = 0;
                 loop {
                     let page = store.scan(&scan).unwrap();
                     for entry in page.entries.into_iter().filter(|entry| entry.key != b"after") {
                         let value = entry.value.unwrap();
-                        assert_eq!(entry.key, [&b"key-"[..], &value].concat(), "{story}: not an old value");
+                        assert_eq!(entry.key, [&b"key-"[..], &value].concat(), "{context}: not an old value");
                         found += 1;
                     }
                     let Some(next) = page.next else { break };
                     scan.after = Some(next);
                 }
-                assert_eq!(store.count().unwrap() - u64::from(store.get("after").unwrap().is_some()), found, "{story}");
-                if played >= answered {
-                    assert_eq!(found, 0, "{story}: keys survived although `clear` had returned");
+                assert_eq!(
+                    store.count().unwrap() - u64::from(store.get("after").unwrap().is_some()),
+                    found,
+                    "{context}"
+                );
+                if played >= returned {
+                    assert_eq!(found, 0, "{context}: keys survived although `clear` had returned");
                 }
                 between |= found > 0 && found < KEYS as u64;
                 states += 1;

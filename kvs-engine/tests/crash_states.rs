@@ -35,7 +35,7 @@ const WRITERS: usize = 3;
 const STEPS: u64 = 30;
 
 /// Records a workload: several writers with disjoint keys, compactions, and one reopening of the store.
-fn story(seed: u64) -> Vec<Note> {
+fn record_workload(seed: u64) -> Vec<Note> {
     let recording = Recording::new(MemoryStorage::new());
     let mut models = vec![Model::new(); WRITERS];
     let now = Arc::new(AtomicU64::new(0));
@@ -51,7 +51,7 @@ fn story(seed: u64) -> Vec<Note> {
                         let changes = changes(writer, &mut random, model);
                         recording.note(Note::Asked(writer, changes.clone()));
                         ask(store, &changes).expect("the disk works");
-                        recording.note(Note::Answered(writer));
+                        recording.note(Note::Returned(writer));
                         apply(model, &changes);
                         if writer == 0 && random.below(8) == 0 {
                             store.compact().expect("the disk works");
@@ -77,7 +77,7 @@ fn expire(store: &KvStore, recording: &Recording, models: &mut [Model], now: &At
     now.store(EXPIRES_AT, Ordering::SeqCst);
     for (writer, key) in expired() {
         assert_eq!(store.get(key.as_str()).expect("the disk works"), None);
-        recording.note(Note::Answered(writer));
+        recording.note(Note::Returned(writer));
         models[writer].remove(key);
     }
 }
@@ -118,24 +118,24 @@ fn fingerprint(disk: &MemoryStorage) -> u64 {
 }
 
 /// Opens a state and compares its contents with the acknowledged writes.
-fn check(state: &MemoryStorage, promises: &Promises, story: &str) {
+fn check(state: &MemoryStorage, promises: &Promises, context: &str) {
     let before = state.after_kill();
     let wrong = match open_with(state, &options()).and_then(|store| contents(&store, WRITERS)) {
         Ok(found) => broken_promise(promises, &found),
         Err(error) => Some(error.to_string()),
     };
     if let Some(wrong) = wrong {
-        let folder = save_for_debugging(&before, "crash-state");
-        panic!("{story}: {wrong}\nthe directory after the crash: {}", folder.display());
+        let directory = save_for_debugging(&before, "crash-state");
+        panic!("{context}: {wrong}\nthe directory after the crash: {}", directory.display());
     }
 }
 
 /// Opens a state, simulates a power loss at a random call of the recovery, and checks the result.
-fn check_second_crash(state: &MemoryStorage, promises: &Promises, random: &mut Random, story: &str) {
+fn check_second_crash(state: &MemoryStorage, promises: &Promises, random: &mut Random, context: &str) {
     let recording = Recording::new(state.after_kill());
     match KvStore::open_storage(Arc::new(recording.clone()), options()) {
         Ok(store) => drop(store),
-        Err(error) => panic!("{story}: {error}"),
+        Err(error) => panic!("{context}: {error}"),
     }
     let notes = recording.notes();
     let mut player = Player::new(state.after_kill());
@@ -149,7 +149,7 @@ fn check_second_crash(state: &MemoryStorage, promises: &Promises, random: &mut R
         _ => Choice::Random(random.below(101)),
     };
     let (again, _) = crash(&player.disk, choice, random);
-    check(&again, promises, &format!("{story}, then at call {end} of the recovery {choice:?}"));
+    check(&again, promises, &format!("{context}, then at call {end} of the recovery {choice:?}"));
 }
 
 #[test]
@@ -191,7 +191,7 @@ struct Counted<'a> {
 
 /// Creates states after each call of a workload until `go_on` returns `false`.
 fn check_workload(seed: u64, go_on: impl Fn() -> bool, counted: &Counted<'_>) {
-    let notes = story(seed);
+    let notes = record_workload(seed);
     let mut random = Random(seed);
     let mut player = Player::new(MemoryStorage::new());
     let mut checkpoint = None;
@@ -226,12 +226,12 @@ fn check_workload(seed: u64, go_on: impl Fn() -> bool, counted: &Counted<'_>) {
             if !seen.insert(fingerprint(&state)) {
                 continue;
             }
-            let story = format!("workload {seed}, call {number} ({}), {choice:?}", name_of(note));
+            let context = format!("workload {seed}, call {number} ({}), {choice:?}", name_of(note));
             if random.below(SECOND_CRASHES) == 0 {
-                check_second_crash(&state, &promises, &mut random, &story);
+                check_second_crash(&state, &promises, &mut random, &context);
                 counted.second.fetch_add(1, Ordering::Relaxed);
             }
-            check(&state, &promises, &story);
+            check(&state, &promises, &context);
             if !go_on() {
                 return;
             }

@@ -49,8 +49,8 @@ fn writes_fail_at_the_open_file_limit_and_resume_afterwards() {
     let _alone = LIMIT.lock().expect("the other test succeeded");
     // The number of free descriptors decides which file can't be opened: the segment, the ballast or the manifest.
     for left in [1, 2, 3] {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let store = KvStore::open_with(folder.path(), options()).expect("a new store");
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let store = KvStore::open_with(directory.path(), options()).expect("a new store");
         limit(Some(used_descriptors() + left));
         let mut written = 0;
         let error = loop {
@@ -82,7 +82,7 @@ fn writes_fail_at_the_open_file_limit_and_resume_afterwards() {
         assert_eq!(keys, written + 1 - u64::from(removed.is_ok()));
         store.close().expect("a clean shutdown");
         drop(store);
-        let store = KvStore::open_with(folder.path(), options()).expect("the store reopens");
+        let store = KvStore::open_with(directory.path(), options()).expect("the store reopens");
         assert_eq!(store.stats().keys, keys, "{left} left");
     }
 }
@@ -93,8 +93,8 @@ fn writes_fail_at_the_open_file_limit_and_resume_afterwards() {
 fn reopening_needs_no_additional_descriptors() {
     const KEYS: u64 = 600;
     let _alone = LIMIT.lock().expect("the other test succeeded");
-    let folder = tempfile::tempdir().expect("a temporary directory");
-    let open = |checkpoint_bytes| KvStore::open_with(folder.path(), Options { checkpoint_bytes, ..options() });
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let open = |checkpoint_bytes| KvStore::open_with(directory.path(), Options { checkpoint_bytes, ..options() });
     let store = open(1).expect("a new store");
     (0..KEYS).for_each(|number| store.set(key(number), "v".repeat(VALUE_BYTES)).expect("there is space"));
     drop(store);

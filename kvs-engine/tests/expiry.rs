@@ -14,7 +14,7 @@ use kvs_engine::storage::{MemoryStorage, Storage as _};
 use kvs_engine::{Action, Condition, Error, Expected, Expiry, KvStore, KvsEngine as _, Operation, Options};
 
 use crate::format::fixture::{self, differences, manifest_of};
-use crate::format::upgrade::folder_of;
+use crate::format::upgrade::directory_of;
 use crate::hooked::Hooked;
 use crate::support::read_only::ReadOnly;
 use crate::support::recording::{Note, Player, Recording};
@@ -31,7 +31,7 @@ fn version(disk: &MemoryStorage) -> u64 {
 /// Copies a fixture to in-memory storage and fsyncs it.
 fn copy_of(format: &str) -> MemoryStorage {
     let disk = MemoryStorage::new();
-    for entry in std::fs::read_dir(folder_of(format)).unwrap() {
+    for entry in std::fs::read_dir(directory_of(format)).unwrap() {
         let path = entry.unwrap().path();
         let file = disk.create(path.file_name().unwrap().to_str().unwrap()).unwrap();
         file.write_at(&std::fs::read(&path).unwrap(), 0).unwrap();

@@ -67,10 +67,10 @@ fn write_without_space_uses_the_ballast_and_later_sets_are_refused() {
     let storage = {
         let (is_full, disk) = (Arc::clone(&is_full), disk.clone());
         Hooked::new(&disk.clone(), move |call, name| {
-            let has_reserve = || disk.list().unwrap().iter().any(|name| name.starts_with("RESERVE"));
+            let has_ballast_file = || disk.list().unwrap().iter().any(|name| name.starts_with("RESERVE"));
             let is_refused = match call {
                 "create" => !name.starts_with("MANIFEST"),
-                "write" => name.ends_with(".log") && has_reserve(),
+                "write" => name.ends_with(".log") && has_ballast_file(),
                 _ => false,
             };
             if is_refused && is_full.load(Ordering::SeqCst) { Err(ErrorKind::StorageFull.into()) } else { Ok(()) }
@@ -117,9 +117,9 @@ fn reopening_leaves_no_partly_extended_segment() {
 #[test]
 fn a_store_on_a_full_disk_can_be_opened() {
     let options = Options { segment_bytes: 8 * 1024, compaction_threshold_bytes: 8 * 1024, ..Options::default() };
-    for (clean, reserves) in [(true, true), (true, false), (false, true), (false, false)] {
+    for (clean, keeps_ballast) in [(true, true), (true, false), (false, true), (false, false)] {
         for count in [5, 16] {
-            let context = format!("clean {clean}, reserves {reserves}, {count} keys");
+            let context = format!("clean {clean}, keeps_ballast {keeps_ballast}, {count} keys");
             let disk = MemoryStorage::new();
             let store = open_with(&disk, &options).unwrap();
             for number in 0..count {
@@ -130,11 +130,11 @@ fn a_store_on_a_full_disk_can_be_opened() {
                 store.close().unwrap();
             }
             let disk = disk.after_kill();
-            if !reserves {
+            if !keeps_ballast {
                 disk.remove("RESERVE.compaction").unwrap();
             }
             // Without the ballast, leave some space for the manifest.
-            disk.set_capacity(Some(used_bytes(&disk) + if reserves { 0 } else { 2048 }));
+            disk.set_capacity(Some(used_bytes(&disk) + if keeps_ballast { 0 } else { 2048 }));
             let store = open_with(&disk, &options).unwrap_or_else(|error| panic!("{context}: {error}"));
             for number in 0..count {
                 assert!(store.get(format!("key-{number}")).unwrap().is_some(), "{context}: key-{number}");

@@ -295,20 +295,20 @@ fn quiet() -> Options {
 }
 
 /// A slot for the result of a submitted operation.
-type Answer = Arc<Mutex<Option<kvs_engine::Result<Outcome>>>>;
+type Response = Arc<Mutex<Option<kvs_engine::Result<Outcome>>>>;
 
 /// Submits a set, whose result is checked later.
-fn submit_set(store: &KvStore, key: &str) -> Answer {
-    let answer = Answer::default();
-    let there = Arc::clone(&answer);
+fn submit_set(store: &KvStore, key: &str) -> Response {
+    let response = Response::default();
+    let there = Arc::clone(&response);
     let completion =
         Completion::call(move |result| *there.lock().expect("no thread panics while holding the lock") = Some(result));
     store.submit(Operation::Set { key: key.into(), value: b"value".to_vec() }, completion);
-    answer
+    response
 }
 
-fn is_answered(answer: &Answer) -> bool {
-    answer.lock().expect("no thread panics while holding the lock").is_some()
+fn has_returned(response: &Response) -> bool {
+    response.lock().expect("no thread panics while holding the lock").is_some()
 }
 
 /// Replacing a manifest fails and poisons the store while one commit group is being written and the next group is
@@ -335,19 +335,19 @@ fn waiters_fail_when_another_thread_poisons_the_store() {
     let store = KvStore::open_storage(storage, quiet()).unwrap();
     wait_until("the next segment is prepared", || renames.load(Ordering::SeqCst) == 3);
     sync.store(false, Ordering::SeqCst);
-    let flying = submit_set(&store, "flying");
+    let committing = submit_set(&store, "committing");
     // Wait for the write, which precedes the blocked fsync.
-    let is_written = || String::from_utf8_lossy(&content_of(&disk, "00000001.log")).contains("flying");
+    let is_written = || String::from_utf8_lossy(&content_of(&disk, "00000001.log")).contains("committing");
     wait_until("the first set is written", is_written);
     let queued = submit_set(&store, "queued");
     refuse.store(true, Ordering::SeqCst);
     wait_until("the store is poisoned", || store.fatal().is_some());
-    wait_until("the queued set has returned", || is_answered(&queued));
+    wait_until("the queued set has returned", || has_returned(&queued));
     assert!(matches!(*queued.lock().unwrap(), Some(Err(Error::Poisoned { .. }))), "{queued:?}");
     sync.store(true, Ordering::SeqCst);
-    wait_until("the set that was being written has returned", || is_answered(&flying));
+    wait_until("the set that was being written has returned", || has_returned(&committing));
     // This set's fsync succeeded, but only after the store was poisoned. So the set must fail too.
-    assert!(matches!(*flying.lock().unwrap(), Some(Err(Error::Poisoned { .. }))), "{flying:?}");
+    assert!(matches!(*committing.lock().unwrap(), Some(Err(Error::Poisoned { .. }))), "{committing:?}");
     assert!(matches!(store.set("later", "value"), Err(Error::Poisoned { .. })));
 }
 

@@ -62,7 +62,7 @@ fn removals_do_not_accumulate_behind_static_data() {
 
 /// After each compaction, counts the deleted files of a directory that are still open, and keeps the maximum.
 struct OpenDeletedFiles {
-    folder: PathBuf,
+    directory: PathBuf,
     most: AtomicUsize,
 }
 
@@ -71,7 +71,7 @@ impl Observer for OpenDeletedFiles {
         let descriptors = std::fs::read_dir("/proc/self/fd").expect("a process can list its own descriptors");
         let links = descriptors.filter_map(|entry| entry.ok()?.path().read_link().ok());
         let is_deleted =
-            |path: &PathBuf| path.starts_with(&self.folder) && path.to_string_lossy().ends_with("(deleted)");
+            |path: &PathBuf| path.starts_with(&self.directory) && path.to_string_lossy().ends_with("(deleted)");
         self.most.fetch_max(links.filter(is_deleted).count(), Ordering::SeqCst);
     }
 }
@@ -80,12 +80,12 @@ impl Observer for OpenDeletedFiles {
 /// log would be on the disk twice.
 #[test]
 fn dropping_removals_does_not_double_the_disk_usage() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let open_deleted =
-        Arc::new(OpenDeletedFiles { folder: folder.path().canonicalize().unwrap(), most: AtomicUsize::new(0) });
+        Arc::new(OpenDeletedFiles { directory: directory.path().canonicalize().unwrap(), most: AtomicUsize::new(0) });
     let options =
         Options { sync: SyncPolicy::Os, observer: Arc::clone(&open_deleted) as Arc<dyn Observer>, ..options() };
-    let store = KvStore::open_with(folder.path(), options).unwrap();
+    let store = KvStore::open_with(directory.path(), options).unwrap();
     (0..1200).for_each(|number| store.set(format!("stays-{number}"), "x".repeat(500)).unwrap());
     let segments = store.stats().segments;
     assert!(segments > 60, "{segments}");

@@ -57,8 +57,8 @@ fn number_of_a_checkpointed_segment_is_never_reused() {
             disk.remove(name).unwrap();
         }
         let storage = Hooked::new(disk, |call, name| {
-            let reserves = call == "create" && name.starts_with("RESERVE");
-            if reserves { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+            let creates_ballast = call == "create" && name.starts_with("RESERVE");
+            if creates_ballast { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
         });
         KvStore::open_storage(storage, options.clone()).unwrap()
     };

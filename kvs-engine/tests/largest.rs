@@ -10,8 +10,8 @@ fn largest() -> Options {
 /// Text is stored unchanged; binary data is stored as base64.
 #[test]
 fn largest_values_round_trip_and_larger_ones_are_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = KvStore::open_with(folder.path(), largest()).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let store = KvStore::open_with(directory.path(), largest()).unwrap();
     let key = vec![b'k'; MAX_KEY_BYTES];
     for byte in [b'v', 0xff] {
         let value = vec![byte; HIGHEST_MAX_VALUE_BYTES];
@@ -38,7 +38,7 @@ fn largest_values_round_trip_and_larger_ones_are_refused() {
     drop(store);
 
     // Existing values can be read whatever the current limit is.
-    let store = KvStore::open(folder.path()).unwrap();
+    let store = KvStore::open(directory.path()).unwrap();
     assert!(store.get(key).unwrap() == Some(vec![0xff; HIGHEST_MAX_VALUE_BYTES]));
     assert_eq!(store.get("over").unwrap(), None);
     store.close().unwrap();
@@ -46,12 +46,12 @@ fn largest_values_round_trip_and_larger_ones_are_refused() {
 
 #[test]
 fn limit_above_the_maximum_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for limits in [
         Limits { value_bytes: HIGHEST_MAX_VALUE_BYTES + 1, ..Limits::default() },
         Limits { key_bytes: MAX_KEY_BYTES + 1, ..Limits::default() },
     ] {
-        let error = KvStore::open_with(folder.path(), Options { limits, ..Options::default() }).unwrap_err();
+        let error = KvStore::open_with(directory.path(), Options { limits, ..Options::default() }).unwrap_err();
         assert!(matches!(error, Error::TooLarge { .. }), "{error}");
     }
 }

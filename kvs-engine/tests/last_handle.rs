@@ -49,12 +49,12 @@ fn last_handle_can_be_dropped_in_a_completion() {
     let last = store.clone();
     let closed = Arc::new(Mutex::new(None));
     let told = Arc::clone(&closed);
-    let answer = move |_| {
+    let on_result = move |_| {
         let result = last.close();
         drop(last);
         *told.lock().unwrap() = Some(result);
     };
-    store.submit(set("key"), Completion::call(answer));
+    store.submit(set("key"), Completion::call(on_result));
     drop(store);
     sync.store(true, Ordering::SeqCst);
     wait_until("the store is closed", || closed.lock().unwrap().is_some());
@@ -98,18 +98,18 @@ fn last_handle_can_be_dropped_during_a_directory_change() {
         store.set("large", large(b'2')).unwrap();
         wait_until(&context, || reached.load(Ordering::SeqCst));
 
-        let (sender, answered) = mpsc::channel();
+        let (sender, receiver) = mpsc::channel();
         let (last, copied) = (store.clone(), disk.clone());
-        let answer = move |result| {
+        let on_result = move |result| {
             drop(last);
             // Take a snapshot of the directory. It must open with all data, whether or not the close has finished.
             sender.send((result, copied.after_kill())).unwrap();
         };
-        store.enqueue(set("key"), Completion::call(answer));
+        store.enqueue(set("key"), Completion::call(on_result));
         drop(store);
         resume.store(true, Ordering::SeqCst);
 
-        let (result, left) = answered.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("{context}: no result"));
+        let (result, left) = receiver.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("{context}: no result"));
         assert!(
             if fails { matches!(result, Err(Error::Poisoned { .. })) } else { result.is_ok() },
             "{context}: {result:?}"

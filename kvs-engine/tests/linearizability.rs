@@ -174,7 +174,7 @@ impl Request {
 struct Call {
     called: u64,
     request: Request,
-    answer: Option<(u64, Vec<Step>)>,
+    response: Option<(u64, Vec<Step>)>,
 }
 
 /// All calls, with logical timestamps.
@@ -192,30 +192,30 @@ impl Journal {
     fn call(&self, store: &KvStore, request: Request) {
         let place = {
             let mut calls = self.calls.lock().expect("no thread panics while holding the lock");
-            calls.push(Call { called: self.tick(), request: request.clone(), answer: None });
+            calls.push(Call { called: self.tick(), request: request.clone(), response: None });
             calls.len() - 1
         };
         let steps = request.ask(store).expect("the disk works");
         let answered = self.tick();
-        self.calls.lock().expect("no thread panics while holding the lock")[place].answer = Some((answered, steps));
+        self.calls.lock().expect("no thread panics while holding the lock")[place].response = Some((answered, steps));
     }
 
-    fn answers(&self) -> usize {
+    fn responses(&self) -> usize {
         self.calls
             .lock()
             .expect("no thread panics while holding the lock")
             .iter()
-            .filter(|call| call.answer.is_some())
+            .filter(|call| call.response.is_some())
             .count()
     }
 
     /// Converts the calls of one run into events. The power failed between the times `before` and `after`.
     fn events(&self, before: u64, after: u64) -> Vec<Event> {
         let mut events = Vec::new();
-        for Call { called, request, answer } in
+        for Call { called, request, response } in
             self.calls.lock().expect("no thread panics while holding the lock").drain(..)
         {
-            let (answered, steps, optional) = match answer {
+            let (answered, steps, optional) = match response {
                 Some((answered, steps)) if answered < before => (answered, steps, false),
                 _ if called > after => continue,
                 _ => (after, request.steps(), true),
@@ -240,7 +240,7 @@ fn run_until_power_loss(
         journal.call(&store, Request::Get(key));
     }
     let dead = AtomicBool::new(false);
-    let last_answer = journal.answers() + random.index(usize::try_from(workers * ACTIONS).expect("a small number"));
+    let last_response = journal.responses() + random.index(usize::try_from(workers * ACTIONS).expect("a small number"));
     std::thread::scope(|scope| {
         for _ in 0..workers {
             let mut random = Random(random.next());
@@ -256,7 +256,7 @@ fn run_until_power_loss(
                 }
             });
         }
-        wait_until("enough operations have returned", || journal.answers() >= last_answer);
+        wait_until("enough operations have returned", || journal.responses() >= last_response);
         let before = journal.tick();
         let kept = random.below(101);
         let left = disk.after_power_loss(|| random.below(100) < kept);

@@ -80,10 +80,10 @@ fn fill(store: &KvStore) {
 /// A compaction deletes, renames and rewrites segment files after the check for missing files has listed the segments.
 #[test]
 fn files_deleted_by_a_concurrent_compaction_are_not_reported_missing() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let before_check = Hook::default();
     let storage = Watched {
-        inner: RealStorage::create(folder.path()).unwrap(),
+        inner: RealStorage::create(directory.path()).unwrap(),
         before_check: Arc::clone(&before_check),
         before_rename: Hook::default(),
     };
@@ -101,15 +101,15 @@ fn files_deleted_by_a_concurrent_compaction_are_not_reported_missing() {
 /// `rm -r` on the data directory can delete the new manifest before the store renames it over the old manifest.
 #[test]
 fn store_recovers_after_another_program_deletes_its_new_manifest() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let before_rename = Hook::default();
     let storage = Watched {
-        inner: RealStorage::create(folder.path()).unwrap(),
+        inner: RealStorage::create(directory.path()).unwrap(),
         before_check: Hook::default(),
         before_rename: Arc::clone(&before_rename),
     };
     let store = KvStore::open_storage(Arc::new(storage), options()).unwrap();
-    let manifest = folder.path().join("MANIFEST.new");
+    let manifest = directory.path().join("MANIFEST.new");
     *before_rename.lock().unwrap() = Some(Box::new(move || std::fs::remove_file(manifest).unwrap()));
     for number in 0..50 {
         // Sets are refused until the manifest is written again.
@@ -120,38 +120,38 @@ fn store_recovers_after_another_program_deletes_its_new_manifest() {
     }
     assert!(before_rename.lock().unwrap().is_none(), "the manifest must have been deleted");
     store.close().unwrap();
-    assert_eq!(KvStore::open(folder.path()).unwrap().count().unwrap(), 50);
+    assert_eq!(KvStore::open(directory.path()).unwrap().count().unwrap(), 50);
 }
 
 #[test]
 fn a_compaction_replaces_a_missing_segment() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = KvStore::open_with(folder.path(), options()).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let store = KvStore::open_with(directory.path(), options()).unwrap();
     fill(&store);
-    let first = folder.path().join("00000001.log");
+    let first = directory.path().join("00000001.log");
     std::fs::remove_file(&first).unwrap();
     assert_eq!(store.missing_files().unwrap(), [first]);
     store.compact().unwrap();
     assert_eq!(store.missing_files().unwrap(), Vec::<PathBuf>::new(), "the compaction moved the records to a new file");
     store.close().unwrap();
-    assert_eq!(KvStore::open(folder.path()).unwrap().count().unwrap(), 30);
+    assert_eq!(KvStore::open(directory.path()).unwrap().count().unwrap(), 30);
 }
 
 /// After the close, another process may open the directory, and delete files.
 #[test]
 fn a_closed_store_reports_the_files_that_were_missing_when_it_was_closed() {
     for is_removed in [true, false] {
-        let folder = tempfile::tempdir().unwrap();
-        let store = KvStore::open_with(folder.path(), options()).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let store = KvStore::open_with(directory.path(), options()).unwrap();
         fill(&store);
-        let first = folder.path().join("00000001.log");
+        let first = directory.path().join("00000001.log");
         if is_removed {
             std::fs::remove_file(&first).unwrap();
         }
         // The close writes a new manifest.
-        std::fs::remove_file(folder.path().join("MANIFEST")).unwrap();
+        std::fs::remove_file(directory.path().join("MANIFEST")).unwrap();
         store.close().unwrap();
-        std::fs::remove_file(folder.path().join("MANIFEST")).unwrap();
+        std::fs::remove_file(directory.path().join("MANIFEST")).unwrap();
         let missing = if is_removed { vec![first] } else { Vec::new() };
         assert_eq!(store.missing_files().unwrap(), missing);
     }

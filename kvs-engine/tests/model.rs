@@ -134,7 +134,7 @@ impl Pair {
             Step::Remove(key) => match (self.store.remove(key.clone()), next.remove(&key)) {
                 (Ok(()), Some(_)) => self.acknowledged(next),
                 (Err(Error::KeyNotFound), None) => {}
-                (answer, expected) => return Err(TestCaseError::fail(format!("{answer:?}, had {expected:?}"))),
+                (response, expected) => return Err(TestCaseError::fail(format!("{response:?}, had {expected:?}"))),
             },
             Step::Get(key) => {
                 let found = self.store.get(key.clone()).map_err(failed)?;
@@ -203,8 +203,8 @@ impl Pair {
     fn open(&mut self, disk: MemoryStorage) -> Result<(), TestCaseError> {
         let left = disk.after_kill();
         self.store = open_with(&disk, &self.options).map_err(|error| {
-            let folder = support::save_for_debugging(&left, "model");
-            TestCaseError::fail(format!("opening {}: {error}", folder.display()))
+            let directory = support::save_for_debugging(&left, "model");
+            TestCaseError::fail(format!("opening {}: {error}", directory.display()))
         })?;
         self.disk = disk;
         let found = self.contents()?;

@@ -44,10 +44,10 @@ struct Hold {
 /// A directory that blocks the first compaction after `Hold::armed` is set.
 fn holding(disk: &MemoryStorage) -> (Arc<Hooked>, Arc<Hold>) {
     let hold = Arc::new(Hold::default());
-    let (told, folder) = (Arc::clone(&hold), disk.clone());
+    let (told, directory) = (Arc::clone(&hold), disk.clone());
     let storage = Hooked::new(disk, move |call, name| {
         let Hold { armed, held, go_on } = &*told;
-        let is_output = || call == "sync" && name.ends_with(".log") && is_output(&folder, name);
+        let is_output = || call == "sync" && name.ends_with(".log") && is_output(&directory, name);
         if armed.load(Ordering::SeqCst) && is_output() && armed.swap(false, Ordering::SeqCst) {
             held.store(true, Ordering::SeqCst);
             wait_until("the racing writes are done", || go_on.load(Ordering::SeqCst));

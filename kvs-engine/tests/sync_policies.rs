@@ -229,9 +229,9 @@ fn observer_receives_the_records_and_bytes_of_each_fsync() {
 
 /// Counts the results of operations.
 #[derive(Default)]
-struct Answered(AtomicU64);
+struct Returned(AtomicU64);
 
-impl Complete for Answered {
+impl Complete for Returned {
     fn complete(&self, _token: u64, result: kvs_engine::Result<Outcome>) {
         result.expect("the disk works");
         self.0.fetch_add(1, Ordering::SeqCst);
@@ -241,17 +241,17 @@ impl Complete for Answered {
 #[test]
 fn enqueued_writes_share_an_fsync_and_a_long_queue_commits_without_a_kick() {
     let (_disk, store) = acknowledged(SyncPolicy::Always, 0..1);
-    let answered = Arc::new(Answered::default());
+    let returned = Arc::new(Returned::default());
     let enqueue = |number: u64| {
-        let completion = Completion::new(Arc::clone(&answered) as Arc<dyn Complete>, number);
+        let completion = Completion::new(Arc::clone(&returned) as Arc<dyn Complete>, number);
         store.enqueue(Operation::Set { key: key(number).into(), value: b"v".to_vec() }, completion);
     };
     let before = store.stats().syncs;
     (0..10).for_each(enqueue);
     store.kick();
-    wait_until("all writes have completed", || answered.0.load(Ordering::SeqCst) == 10);
+    wait_until("all writes have completed", || returned.0.load(Ordering::SeqCst) == 10);
     assert_eq!(store.stats().syncs - before, 1);
     // The test does not request a commit with `kick`, so the log must start writing by itself.
     (10..1_000).for_each(enqueue);
-    wait_until("nearly all writes have completed", || answered.0.load(Ordering::SeqCst) >= 900);
+    wait_until("nearly all writes have completed", || returned.0.load(Ordering::SeqCst) >= 900);
 }

@@ -486,13 +486,13 @@ fn verification_refuses_a_missing_empty_or_locked_directory() {
     assert!(matches!(error, Error::WrongFolder { .. }) && error.to_string().contains("--data-dir"), "{error}");
     assert_eq!(std::fs::read_dir(here.path()).unwrap().count(), 0, "no file is created");
 
-    let folder = here.path().join("store");
-    let store = KvStore::open(&folder).unwrap();
+    let directory = here.path().join("store");
+    let store = KvStore::open(&directory).unwrap();
     store.set("key", "value").unwrap();
-    assert!(matches!(verify(&folder), Err(Error::Locked { .. })), "an open store is locked");
+    assert!(matches!(verify(&directory), Err(Error::Locked { .. })), "an open store is locked");
     store.close().unwrap();
     drop(store);
-    assert!(verify(&folder).unwrap().is_sound());
+    assert!(verify(&directory).unwrap().is_sound());
 }
 
 /// The log contains all data of the checkpoint. So recovery ignores a damaged checkpoint, but verification reports it.

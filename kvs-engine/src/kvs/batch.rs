@@ -26,7 +26,7 @@ pub(super) const LINE_BYTES: usize = 640;
 pub(super) type Shards<'a> = Vec<(usize, MutexGuard<'a, Shard>)>;
 
 /// The writes of a batch, at most one for each key, encoded as JSON and split into lines.
-pub(super) struct Lines<'a> {
+pub(super) struct EncodedBatch<'a> {
     pub(super) writes: &'a [Write<'a>],
     pub(super) hashes: &'a [KeyHash],
     /// The JSON of each write.
@@ -36,7 +36,7 @@ pub(super) struct Lines<'a> {
     pub(super) purpose: Purpose,
 }
 
-impl<'a> Lines<'a> {
+impl<'a> EncodedBatch<'a> {
     /// Encodes the writes. If `uses_ballast` is true, sets may also use the space that is reserved for removals.
     pub(super) fn of(writes: &'a [Write<'a>], hashes: &'a [KeyHash], uses_ballast: bool) -> Self {
         let elements: Vec<Vec<u8>> = writes.iter().map(|write| record::encode(*write)).collect();

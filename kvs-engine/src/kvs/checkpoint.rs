@@ -107,7 +107,7 @@ pub(crate) fn read(storage: &dyn Storage, manifest: &Manifest) -> Result<Start, 
     if log != manifest.log {
         return Err(Unusable::OtherLog);
     }
-    let hash_key = u128::from_str_radix(&hash_key, 16).map_err(|_| Unusable::Damaged("its hash key"))?;
+    let hash_key = u128::from_str_radix(&hash_key, 16).map_err(|_| Unusable::Damaged("its hash key is invalid"))?;
     let whole = reader.part()?;
     if whole.sequence != sequence {
         return Err(Unusable::Damaged("its first and last lines have different sequences"));
@@ -126,7 +126,7 @@ pub(crate) fn read(storage: &dyn Storage, manifest: &Manifest) -> Result<Start, 
     let index = Index::new(HashKey(hash_key.to_be_bytes()));
     let last = LastCheckpoint { full_bytes, bytes, ..LastCheckpoint::default() };
     let mut start = Start { index, last, torn_bytes: file_bytes - bytes, ..Start::empty() };
-    let newest = parts.last().expect("the first is there");
+    let newest = parts.last().expect("the list has at least the first part");
     start.known.sequence = newest.sequence;
     // Count the segments of older parts too. If a later crash damages the newest part, recovery uses an older part, so
     // the segment numbers in that part must not be reused either.

@@ -6,7 +6,7 @@
 //! pipeline reads its own writes, and of two removals of one key only one succeeds.
 
 use super::background::Background;
-use super::batch::{Lines, Shards, find_and_lock_all, last_of_each_key};
+use super::batch::{EncodedBatch, Shards, find_and_lock_all, last_of_each_key};
 use super::checkpoint::scheduler::CheckpointScheduler;
 use super::index::{KeyHash, Shard};
 use super::location::Location;
@@ -108,16 +108,17 @@ impl Writer {
         let writes: Vec<Write<'_>> = last_of_each_key(mutations).into_iter().map(Write::from).collect();
         let keys: Vec<&[u8]> = writes.iter().map(|write| write.key).collect();
         let hashes: Vec<KeyHash> = keys.iter().map(|key| self.reader.index.hash(key)).collect();
-        let lines = Lines::of(&writes, &hashes, false);
+        let batch = EncodedBatch::of(&writes, &hashes, false);
         let (found, shards) = find_and_lock_all(&self.reader, &keys, &hashes, false)?;
         let places = found.into_iter().map(|found| found.place);
-        self.write_all(&lines, places, shards, Ok(Outcome::Done), completion)
+        self.write_all(&batch, places, shards, Ok(Outcome::Done), completion)
     }
 
-    /// Appends the lines, and makes the index refer to them. `places` are the locations of the keys' old records.
+    /// Appends the lines of a batch, and makes the index refer to them. `places` are the locations of the keys' old
+    /// records.
     pub(super) fn write_all(
         &self,
-        lines: &Lines<'_>,
+        batch: &EncodedBatch<'_>,
         mut places: impl Iterator<Item = Option<Location>>,
         mut shards: Shards<'_>,
         result: Result<Outcome>,
@@ -125,21 +126,21 @@ impl Writer {
     ) -> Result<()> {
         let _poison_on_panic = self.reader.log.commit.or_poison(APPEND_AND_INDEX);
         let response = || PendingResponse { completion: completion.take().expect(PENDING), result };
-        let placed = self.reader.log.commit.append_group(&lines.payloads, lines.purpose, response)?;
-        for (line, placed) in lines.lines.iter().zip(&placed) {
+        let placed = self.reader.log.commit.append_group(&batch.payloads, batch.purpose, response)?;
+        for (line, placed) in batch.lines.iter().zip(&placed) {
             let alone = line.len() == 1;
-            let sets = lines.writes[line.clone()].iter().filter(|write| write.value.is_some()).count();
+            let sets = batch.writes[line.clone()].iter().filter(|write| write.value.is_some()).count();
             for place in line.clone() {
-                let Write { value, expires_at, .. } = lines.writes[place];
+                let Write { value, expires_at, .. } = batch.writes[place];
                 let bytes = match alone {
                     true => placed.bytes,
-                    false => record::counted_bytes(lines.elements[place].len(), Some(sets)),
+                    false => record::counted_bytes(batch.elements[place].len(), Some(sets)),
                 };
                 let new = value.map(|_| Location::new(placed.segment.slot(), placed.offset, !alone, bytes));
                 if let Some(at) = expires_at {
                     placed.segment.first_expiry.fetch_min(at, Ordering::Release);
                 }
-                let hash = lines.hashes[place];
+                let hash = batch.hashes[place];
                 let shard = shards.binary_search_by_key(&hash.shard, |(shard, _)| *shard).expect("it was locked");
                 self.update_index(&mut shards[shard].1, hash, places.next().flatten(), new, placed.sequence);
             }

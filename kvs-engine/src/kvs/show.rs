@@ -51,7 +51,7 @@ fn show_one(
         Ok(Some(may_show && show(value.as_deref())))
     });
     match shown {
-        Ok(Some((_, goes_on))) => goes_on,
+        Ok(Some((_, continues))) => continues,
         Ok(None) => *removed_at <= visible_sequence && show(None),
         // The caller falls back to a `get`, which reports the error.
         Err(_) => false,

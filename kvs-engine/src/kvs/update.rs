@@ -4,7 +4,7 @@
 //! Invariant: a response that a key has expired waits until the key's removal is durable. Otherwise, the key could
 //! reappear after a crash, if the system clock went backwards.
 
-use super::batch::{Lines, find_and_lock_all};
+use super::batch::{EncodedBatch, find_and_lock_all};
 use super::index::KeyHash;
 use super::mutate::{PENDING, Writer};
 use super::record::Write;
@@ -90,8 +90,8 @@ impl Updater {
         if writes.iter().any(|write| write.expires_at.is_some()) {
             reader.log.allow_expiry()?;
         }
-        let lines = Lines::of(&writes, &written_hashes, uses_ballast);
-        match self.writer.write_all(&lines, places.into_iter(), shards, result.clone(), completion) {
+        let batch = EncodedBatch::of(&writes, &written_hashes, uses_ballast);
+        match self.writer.write_all(&batch, places.into_iter(), shards, result.clone(), completion) {
             // The only writes were removals of expired keys, and the log has no room for them. The operation still
             // succeeds, and treats these keys as missing.
             Err(Error::NoSpace | Error::TooManyFiles) if !is_changed => {

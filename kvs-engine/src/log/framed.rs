@@ -127,7 +127,7 @@ impl FramedLog {
     /// `durable` is not called in these cases.
     pub fn when_durable(&self, sequence: u64, durable: impl FnOnce(Result<u64>) + Send + 'static) -> Result<()> {
         let core = &self.handle.core;
-        core.watch(sequence, Box::new(durable))?;
+        core.when_durable(sequence, Box::new(durable))?;
         core.log.commit.request_commit();
         Ok(())
     }
@@ -138,7 +138,7 @@ impl FramedLog {
     /// As [`when_durable`](Self::when_durable).
     pub fn wait_durable(&self, sequence: u64) -> Result<()> {
         let slot = Slot::new();
-        self.handle.core.watch(sequence, listener_for(&slot))?;
+        self.handle.core.when_durable(sequence, listener_for(&slot))?;
         self.handle.core.log.commit.wait_for_result(&slot).map(drop)
     }
 

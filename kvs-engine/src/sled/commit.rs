@@ -211,7 +211,7 @@ impl Committer {
     /// Flushes sled and fsyncs its files, because sled's flush alone does not protect against a power loss.
     fn sync(&mut self) -> Result<()> {
         let begin = Instant::now();
-        let failed = |files: &str, error| self.queue.set_poison(format!("sync of sled's {files} failed: {error}"));
+        let failed = |files: &str, error| self.queue.set_poison(format!("fsync of sled's {files} failed: {error}"));
         self.barrier.prepare().map_err(|error| failed("blobs", error))?;
         self.flush_sled()?;
         let written_after = begin.elapsed();

@@ -31,8 +31,8 @@ pub(crate) fn two_removals_of_one_key_never_both_succeed<F: Fixture>() {
                 let mut pipeline = Pipeline::new(&engine);
                 start.wait();
                 (0..KEYS).for_each(|key| pipeline.submit(remove(key.to_string())));
-                for (key, answer) in pipeline.finish().into_iter().enumerate() {
-                    match answer {
+                for (key, response) in pipeline.finish().into_iter().enumerate() {
+                    match response {
                         Ok(_) => drop(successes[key].fetch_add(1, Ordering::Relaxed)),
                         Err(error) => assert!(matches!(error, Error::KeyNotFound), "{error}"),
                     }
@@ -66,14 +66,14 @@ pub(crate) fn every_set_is_removed_at_most_once<F: Fixture>() {
                     pipeline.submit(remove("key"));
                     pipeline.submit(remove("key"));
                 }
-                for answers in pipeline.finish().chunks(4) {
-                    assert!(matches!(answers[0], Ok(Outcome::Done)));
-                    match &answers[1] {
+                for responses in pipeline.finish().chunks(4) {
+                    assert!(matches!(responses[0], Ok(Outcome::Done)));
+                    match &responses[1] {
                         Ok(Outcome::Value(None)) => {}
                         Ok(Outcome::Value(Some(value))) => assert_eq!(value, b"value"),
                         other => panic!("a get returned {other:?}"),
                     }
-                    let successes = answers[2..].iter().filter(|answer| answer.is_ok()).count();
+                    let successes = responses[2..].iter().filter(|response| response.is_ok()).count();
                     removed.fetch_add(u32::try_from(successes).unwrap(), Ordering::Relaxed);
                 }
             });

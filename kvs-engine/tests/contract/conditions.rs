@@ -56,8 +56,8 @@ pub(crate) fn conditional_set_returns_the_old_value<F: Fixture>() {
         (swap("key", "e", Condition::Always), value("d"), Some("e")),
         (swap("other", "f", Condition::Always), Outcome::Value(None), Some("e")),
     ];
-    for (number, (operation, answer, after)) in steps.into_iter().enumerate() {
-        assert_eq!(engine.execute(operation).unwrap(), answer, "step {number}");
+    for (number, (operation, response, after)) in steps.into_iter().enumerate() {
+        assert_eq!(engine.execute(operation).unwrap(), response, "step {number}");
         assert_eq!(engine.get("key").unwrap().as_deref(), after.map(str::as_bytes), "step {number}");
     }
     // A value in a batch must be read like any other.
@@ -102,8 +102,8 @@ pub(crate) fn pipeline_evaluates_conditions_in_order<F: Fixture>() {
         pipeline.submit(set_if("key", "fourth", Condition::Present));
         pipeline.submit(get("key"));
     }
-    for (round, answers) in pipeline.finish().chunks(7).enumerate() {
-        let found: Vec<&Outcome> = answers.iter().map(|answer| answer.as_ref().unwrap()).collect();
+    for (round, responses) in pipeline.finish().chunks(7).enumerate() {
+        let found: Vec<&Outcome> = responses.iter().map(|response| response.as_ref().unwrap()).collect();
         let expected = [
             Outcome::Stored(true),
             Outcome::Stored(false),
@@ -113,7 +113,7 @@ pub(crate) fn pipeline_evaluates_conditions_in_order<F: Fixture>() {
             Outcome::Stored(false),
             Outcome::Value(None),
         ];
-        assert!(found.into_iter().eq(expected.iter()), "round {round}: {answers:?}");
+        assert!(found.into_iter().eq(expected.iter()), "round {round}: {responses:?}");
     }
 }
 
@@ -132,8 +132,8 @@ pub(crate) fn exactly_one_concurrent_set_if_missing_succeeds<F: Fixture>() {
                 for key in 0..KEYS {
                     pipeline.submit(set_if(&key.to_string(), &thread.to_string(), Condition::Missing));
                 }
-                for (key, answer) in pipeline.finish().into_iter().enumerate() {
-                    if answer.unwrap() == Outcome::Stored(true) {
+                for (key, response) in pipeline.finish().into_iter().enumerate() {
+                    if response.unwrap() == Outcome::Stored(true) {
                         winners[key].lock().unwrap().push(thread);
                     }
                 }
@@ -165,8 +165,8 @@ pub(crate) fn every_set_is_taken_at_most_once<F: Fixture>() {
                     pipeline.submit(swap("key", &format!("{thread}/{round}"), Condition::Always));
                     pipeline.submit(take("key"));
                 }
-                for answer in pipeline.finish() {
-                    match answer.unwrap() {
+                for response in pipeline.finish() {
+                    match response.unwrap() {
                         Outcome::Value(Some(value)) => gone.lock().unwrap().push(value),
                         Outcome::Value(None) => {}
                         other => panic!("{other:?}"),

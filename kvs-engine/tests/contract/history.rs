@@ -89,14 +89,15 @@ fn search<'a>(events: &'a [Event], done: u128, values: &Values<'a>, seen: &mut H
     assert!(events.len() < 128, "a history must fit a 128-bit mask");
     let open = || events.iter().enumerate().filter(|(index, _)| done >> index & 1 == 0);
     // An event can come next only if it was called before any other remaining event returned.
-    let Some(first_answer) = open().filter(|(_, event)| !event.optional).map(|(_, event)| event.answered).min() else {
+    let Some(first_response) = open().filter(|(_, event)| !event.optional).map(|(_, event)| event.answered).min()
+    else {
         return true;
     };
     if !seen.insert((done, values.clone())) {
         return false;
     }
     // Try optional events last, because each of them doubles the search space.
-    let ready = |optional| open().filter(move |(_, event)| event.optional == optional && event.called < first_answer);
+    let ready = |optional| open().filter(move |(_, event)| event.optional == optional && event.called < first_response);
     ready(false).chain(ready(true)).any(|(index, event)| {
         // An operation that a crash interrupted can't take effect after a call that followed the crash.
         let too_late = open().filter(|(_, other)| other.optional && other.answered < event.called);

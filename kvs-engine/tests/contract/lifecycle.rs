@@ -68,14 +68,14 @@ pub(crate) fn every_operation_completes_once_during_close<F: Fixture>() {
         engine.close().unwrap();
         closed.store(true, Ordering::Relaxed);
         for worker in workers {
-            let answers = worker.join().unwrap();
-            let first_refusal = answers.iter().position(|answer| matches!(answer, Err(Error::Closed)));
+            let responses = worker.join().unwrap();
+            let first_refusal = responses.iter().position(|response| matches!(response, Err(Error::Closed)));
             let first_refusal = first_refusal.expect("the last operations come after the close");
-            for answer in &answers[..first_refusal] {
-                assert!(matches!(answer, Ok(_) | Err(Error::KeyNotFound)), "{answer:?}");
+            for response in &responses[..first_refusal] {
+                assert!(matches!(response, Ok(_) | Err(Error::KeyNotFound)), "{response:?}");
             }
-            for answer in &answers[first_refusal..] {
-                assert!(matches!(answer, Err(Error::Closed)), "after the close: {answer:?}");
+            for response in &responses[first_refusal..] {
+                assert!(matches!(response, Err(Error::Closed)), "after the close: {response:?}");
             }
         }
     });
@@ -91,11 +91,11 @@ pub(crate) fn flush_completes_all_earlier_operations<F: Fixture>() {
     engine.flush().unwrap();
     // All operations are durable now, but another thread may still be delivering results.
     let begin = Instant::now();
-    while pipeline.answered() < 100 {
+    while pipeline.returned() < 100 {
         assert!(begin.elapsed() < DEADLINE, "results are missing after a flush");
         thread::yield_now();
     }
-    assert!(pipeline.finish().iter().all(|answer| matches!(answer, Ok(Outcome::Done))));
+    assert!(pipeline.finish().iter().all(|response| matches!(response, Ok(Outcome::Done))));
     engine.flush().unwrap();
 }
 
@@ -169,13 +169,13 @@ pub(crate) fn thousands_of_keys_survive_reopening<F: Fixture>() {
     for number in 0..KEYS {
         pipeline.submit(get(format!("key {number}")));
     }
-    for (number, answer) in (0..).zip(pipeline.finish()) {
+    for (number, response) in (0..).zip(pipeline.finish()) {
         let expected = match number % 5 {
             0 => None,
             1 => Some(b"an early value".to_vec()),
             _ => Some(value(number).into_bytes()),
         };
-        assert_eq!(answer.unwrap(), Outcome::Value(expected), "key {number}");
+        assert_eq!(response.unwrap(), Outcome::Value(expected), "key {number}");
     }
 }
 
@@ -184,7 +184,7 @@ pub(crate) fn writes_acknowledged_before_close_survive_reopening<F: Fixture>() {
     let acknowledged = {
         let engine = fixture.open();
         let mut pipeline = Pipeline::new(&engine);
-        let answers = thread::scope(|scope| {
+        let responses = thread::scope(|scope| {
             let closer = engine.clone();
             for number in 0..500_u32 {
                 pipeline.submit(set(number.to_string(), "value"));
@@ -196,8 +196,8 @@ pub(crate) fn writes_acknowledged_before_close_survive_reopening<F: Fixture>() {
             closer.join().unwrap();
             pipeline.finish()
         });
-        assert!(answers[..500].iter().all(Result::is_ok), "operations submitted before the close must succeed");
-        (0_u32..).zip(answers).filter(|(_, answer)| answer.is_ok()).map(|(number, _)| number).collect::<Vec<_>>()
+        assert!(responses[..500].iter().all(Result::is_ok), "operations submitted before the close must succeed");
+        (0_u32..).zip(responses).filter(|(_, response)| response.is_ok()).map(|(number, _)| number).collect::<Vec<_>>()
     };
     let engine = fixture.open();
     for number in acknowledged {

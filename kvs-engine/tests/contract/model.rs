@@ -88,16 +88,16 @@ fn play<E: kvs_engine::KvsEngine>(
         expected.push((format!("{operation:?}"), apply(map, now, operation.clone())));
         pipeline.submit(operation);
     }
-    for (answer, (operation, expected)) in pipeline.finish().into_iter().zip(expected) {
-        match (answer, expected) {
+    for (response, (operation, expected)) in pipeline.finish().into_iter().zip(expected) {
+        match (response, expected) {
             (Ok(Outcome::All(results)), Some(expected)) => {
                 let result = |result: Result<Outcome, Error>| result.map_err(|_| Error::KeyNotFound);
                 prop_assert_eq!(Outcome::All(results.into_iter().map(result).collect()), expected, "{}", operation);
             }
-            (Ok(answer), Some(expected)) => prop_assert_eq!(answer, expected, "{}", operation),
+            (Ok(response), Some(expected)) => prop_assert_eq!(response, expected, "{}", operation),
             (Err(Error::KeyNotFound | Error::WrongValue { .. }), None) => {}
-            (answer, expected) => {
-                return Err(TestCaseError::fail(format!("{operation}: {answer:?} instead of {expected:?}")));
+            (response, expected) => {
+                return Err(TestCaseError::fail(format!("{operation}: {response:?} instead of {expected:?}")));
             }
         }
     }

@@ -12,8 +12,8 @@ pub(crate) fn submits_of_one_thread_take_effect_in_order<F: Fixture>() {
     for number in 0..2_000_u32 {
         pipeline.submit(set(format!("key {}", number % 7), number.to_string()));
     }
-    for answer in pipeline.finish() {
-        assert_eq!(answer.unwrap(), Outcome::Done);
+    for response in pipeline.finish() {
+        assert_eq!(response.unwrap(), Outcome::Done);
     }
     for key in 0..7_u32 {
         let newest = (0..2_000_u32).rev().find(|number| number % 7 == key).expect("each key was written");
@@ -32,12 +32,12 @@ pub(crate) fn a_pipeline_reads_its_own_writes<F: Fixture>() {
         pipeline.submit(get("key"));
         pipeline.submit(get("other"));
     }
-    let answers = pipeline.finish();
-    for (number, answers) in answers.chunks(5).enumerate() {
+    let responses = pipeline.finish();
+    for (number, responses) in responses.chunks(5).enumerate() {
         let value = Outcome::Value(Some(number.to_string().into_bytes()));
         let expected = [Outcome::Done, value.clone(), Outcome::Done, Outcome::Value(None), value];
-        for (answer, expected) in answers.iter().zip(expected) {
-            assert_eq!(*answer.as_ref().unwrap(), expected, "round {number}");
+        for (response, expected) in responses.iter().zip(expected) {
+            assert_eq!(*response.as_ref().unwrap(), expected, "round {number}");
         }
     }
 }
@@ -52,11 +52,11 @@ pub(crate) fn pipeline_evaluates_removals_in_order<F: Fixture>() {
         pipeline.submit(remove("key"));
         pipeline.submit(get("key"));
     }
-    for (round, answers) in pipeline.finish().chunks(4).enumerate() {
-        assert!(matches!(answers[0], Ok(Outcome::Done)), "round {round}: set");
-        assert!(matches!(answers[1], Ok(Outcome::Done)), "round {round}: first removal");
-        assert!(matches!(answers[2], Err(Error::KeyNotFound)), "round {round}: second removal");
-        assert!(matches!(answers[3], Ok(Outcome::Value(None))), "round {round}: get");
+    for (round, responses) in pipeline.finish().chunks(4).enumerate() {
+        assert!(matches!(responses[0], Ok(Outcome::Done)), "round {round}: set");
+        assert!(matches!(responses[1], Ok(Outcome::Done)), "round {round}: first removal");
+        assert!(matches!(responses[2], Err(Error::KeyNotFound)), "round {round}: second removal");
+        assert!(matches!(responses[3], Ok(Outcome::Value(None))), "round {round}: get");
     }
 }
 
@@ -73,12 +73,12 @@ pub(crate) fn enqueued_operations_complete_in_order<F: Fixture>() {
             engine.kick();
         }
     }
-    for (number, answers) in pipeline.finish().chunks(4).enumerate() {
-        assert_eq!(*answers[0].as_ref().unwrap(), Outcome::Done, "round {number}");
+    for (number, responses) in pipeline.finish().chunks(4).enumerate() {
+        assert_eq!(*responses[0].as_ref().unwrap(), Outcome::Done, "round {number}");
         let value = Outcome::Value(Some(number.to_string().into_bytes()));
-        assert_eq!(*answers[1].as_ref().unwrap(), value, "round {number}");
-        assert_eq!(*answers[2].as_ref().unwrap(), Outcome::Done, "round {number}");
-        assert!(matches!(answers[3], Err(Error::KeyNotFound)), "round {number}: {:?}", answers[3]);
+        assert_eq!(*responses[1].as_ref().unwrap(), value, "round {number}");
+        assert_eq!(*responses[2].as_ref().unwrap(), Outcome::Done, "round {number}");
+        assert!(matches!(responses[3], Err(Error::KeyNotFound)), "round {number}: {:?}", responses[3]);
     }
     // An enqueued operation must complete even if the caller never requests a commit with `kick`.
     let mut pipeline = Pipeline::new(&engine);

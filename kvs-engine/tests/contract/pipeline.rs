@@ -11,18 +11,18 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(120);
 /// Pending operations and their results.
 pub(crate) struct Pipeline<'a, E> {
     engine: &'a E,
-    answers: Arc<Answers>,
+    responses: Arc<Responses>,
     submitted: usize,
 }
 
 /// The results by token. All results of a token are kept, so that a duplicate is detected.
 #[derive(Default)]
-struct Answers {
+struct Responses {
     by_token: Mutex<Vec<Vec<Result<Outcome>>>>,
     arrived: Condvar,
 }
 
-impl Complete for Answers {
+impl Complete for Responses {
     fn complete(&self, token: u64, result: Result<Outcome>) {
         let token = usize::try_from(token).expect("tokens count the operations of a test");
         let mut by_token = self.by_token.lock().unwrap();
@@ -36,26 +36,26 @@ impl Complete for Answers {
 
 impl<'a, E: KvsEngine> Pipeline<'a, E> {
     pub(crate) fn new(engine: &'a E) -> Self {
-        Self { engine, answers: Arc::default(), submitted: 0 }
+        Self { engine, responses: Arc::default(), submitted: 0 }
     }
 
     /// Submits an operation without waiting.
     pub(crate) fn submit(&mut self, operation: Operation) {
-        let sink = Arc::clone(&self.answers) as Arc<dyn Complete>;
+        let sink = Arc::clone(&self.responses) as Arc<dyn Complete>;
         self.engine.submit(operation, Completion::new(sink, self.submitted as u64));
         self.submitted += 1;
     }
 
     /// Enqueues an operation. The engine may delay it until `kick`.
     pub(crate) fn enqueue(&mut self, operation: Operation) {
-        let sink = Arc::clone(&self.answers) as Arc<dyn Complete>;
+        let sink = Arc::clone(&self.responses) as Arc<dyn Complete>;
         self.engine.enqueue(operation, Completion::new(sink, self.submitted as u64));
         self.submitted += 1;
     }
 
     /// The number of results so far.
-    pub(crate) fn answered(&self) -> usize {
-        self.answers.by_token.lock().unwrap().iter().filter(|answers| !answers.is_empty()).count()
+    pub(crate) fn returned(&self) -> usize {
+        self.responses.by_token.lock().unwrap().iter().filter(|responses| !responses.is_empty()).count()
     }
 
     /// Waits for all results and returns them in the order of submission.
@@ -64,18 +64,18 @@ impl<'a, E: KvsEngine> Pipeline<'a, E> {
     /// If a result is missing after the deadline, or is delivered twice.
     pub(crate) fn finish(self) -> Vec<Result<Outcome>> {
         let begin = Instant::now();
-        let mut by_token = self.answers.by_token.lock().unwrap();
+        let mut by_token = self.responses.by_token.lock().unwrap();
         while by_token.len() < self.submitted || by_token.iter().any(Vec::is_empty) {
             let left = DEADLINE.saturating_sub(begin.elapsed());
             assert!(!left.is_zero(), "an operation never returned a result");
-            by_token = self.answers.arrived.wait_timeout(by_token, left).unwrap().0;
+            by_token = self.responses.arrived.wait_timeout(by_token, left).unwrap().0;
         }
-        let answers = std::mem::take(&mut *by_token);
+        let responses = std::mem::take(&mut *by_token);
         drop(by_token);
         let mut single = Vec::new();
-        for (token, mut answers) in answers.into_iter().enumerate() {
-            assert_eq!(answers.len(), 1, "operation {token} returned {} results", answers.len());
-            single.append(&mut answers);
+        for (token, mut responses) in responses.into_iter().enumerate() {
+            assert_eq!(responses.len(), 1, "operation {token} returned {} results", responses.len());
+            single.append(&mut responses);
         }
         single
     }

@@ -126,7 +126,7 @@ pub(crate) fn show_values_yields_only_durable_values<F: Fixture>() {
         let shown = shown(&engine, &[b"stays", key.as_bytes(), b"stays"], 3);
         assert_eq!(shown, std::slice::from_ref(&old), "{key}");
     }
-    assert_eq!(pipeline.answered(), 0);
+    assert_eq!(pipeline.returned(), 0);
     drop(closed);
     assert!(pipeline.finish().iter().all(Result::is_ok));
     assert_eq!(shown(&engine, &[b"stays", b"changes", b"goes", b"comes"], 4), [old, new.clone(), None, new]);
@@ -154,10 +154,14 @@ pub(crate) fn results_wait_until_the_writes_they_depend_on_are_durable<F: Fixtur
         pipeline.submit(get(key));
         pipeline.submit(remove(key));
     }
-    assert_eq!(pipeline.answered(), 0);
+    assert_eq!(pipeline.returned(), 0);
     drop(closed);
-    let answers = pipeline.finish();
-    assert_eq!(answers.iter().filter(|answer| matches!(answer, Err(Error::KeyNotFound))).count(), 2, "{answers:?}");
+    let responses = pipeline.finish();
+    assert_eq!(
+        responses.iter().filter(|response| matches!(response, Err(Error::KeyNotFound))).count(),
+        2,
+        "{responses:?}"
+    );
 }
 
 pub(crate) fn keys_and_values_may_contain_any_byte<F: Fixture>() {

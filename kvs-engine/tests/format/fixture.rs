@@ -231,10 +231,10 @@ fn fixture_contents_survive_a_kill() {
 #[test]
 #[ignore = "writes the fixture of a new format"]
 fn write_the_fixture() {
-    let folder = std::env::var_os("KVS_FIXTURE_FOLDER").expect("KVS_FIXTURE_FOLDER is the path of a new directory");
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(folder);
-    std::fs::create_dir(&folder).expect("the fixture exists already, and must not be written again");
-    let is = |kind: &str| folder.file_name().is_some_and(|name| name.to_string_lossy().starts_with(kind));
+    let directory = std::env::var_os("KVS_FIXTURE_FOLDER").expect("KVS_FIXTURE_FOLDER is the path of a new directory");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(directory);
+    std::fs::create_dir(&directory).expect("the fixture exists already, and must not be written again");
+    let is = |kind: &str| directory.file_name().is_some_and(|name| name.to_string_lossy().starts_with(kind));
     let (disk, lines) = if is("log-") {
         let (disk, entries) = log::write();
         (disk, log::to_lines(&entries))
@@ -247,7 +247,7 @@ fn write_the_fixture() {
         (disk, to_lines(&contents))
     };
     for name in disk.list().expect("in memory") {
-        std::fs::write(folder.join(&name), content_of(&disk, &name)).expect("the directory is writable");
+        std::fs::write(directory.join(&name), content_of(&disk, &name)).expect("the directory is writable");
     }
-    std::fs::write(folder.with_extension("jsonl"), lines).expect("the directory is writable");
+    std::fs::write(directory.with_extension("jsonl"), lines).expect("the directory is writable");
 }

@@ -9,7 +9,7 @@ use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{KvStore, KvsEngine as _};
 
 use crate::format::fixture;
-use crate::format::upgrade::folder_of;
+use crate::format::upgrade::directory_of;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/format/verify.py");
 
@@ -61,13 +61,13 @@ fn script_accepts_segments_written_by_the_engine() {
     for name in kvs_engine::storage::Storage::list(&disk).expect("in memory") {
         fs::write(written.path().join(&name), fixture::content_of(&disk, &name)).expect("the directory is writable");
     }
-    for folder in [written.path(), &folder_of("format-1"), &folder_of("format-2"), &folder_of("format-3")] {
-        let manifest = fs::read(folder.join("MANIFEST")).expect("a manifest");
+    for directory in [written.path(), &directory_of("format-1"), &directory_of("format-2"), &directory_of("format-3")] {
+        let manifest = fs::read(directory.join("MANIFEST")).expect("a manifest");
         let manifest: serde_json::Value = serde_json::from_slice(&manifest[40..]).expect("JSON");
         let segments = manifest["manifest"]["segments"].as_array().expect("a list");
         assert!(segments.len() >= 4, "{} segments", segments.len());
         for entry in segments {
-            let path = folder.join(format!("{:08}.log", entry["id"].as_u64().expect("a number")));
+            let path = directory.join(format!("{:08}.log", entry["id"].as_u64().expect("a number")));
             accepts(&path, entry["sealed"]["compacted_at"].is_u64())
                 .unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         }
@@ -80,8 +80,8 @@ fn the_script_refuses_every_flipped_bit_and_every_missing_record() {
     let store = KvStore::open_storage(Arc::new(disk.clone()), fixture::options()).expect("the directory is empty");
     (0..8).for_each(|number| store.set(format!("key-{number}"), "the value of a key").expect("in memory"));
     let disk = disk.after_kill();
-    let folder = tempfile::tempdir().expect("a temporary directory");
-    let path = folder.path().join("00000001.log");
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let path = directory.path().join("00000001.log");
     let manifest = fixture::manifest_of(&disk);
     let entries = manifest["segments"].as_array().expect("a list");
     // Use the last segment with records. Keep its header, a few records and a few zeros, so that the test stays fast.

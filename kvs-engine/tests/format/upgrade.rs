@@ -14,7 +14,7 @@ use crate::format::log;
 const FORMATS: &[(&str, u32)] =
     &[("format-1", 1), ("format-2", 2), ("checkpoint-3", 2), ("format-3", 3), ("checkpoint-4", 3), ("format-4", 4)];
 
-pub(crate) fn folder_of(format: &str) -> PathBuf {
+pub(crate) fn directory_of(format: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(format)
 }
 
@@ -29,13 +29,13 @@ const LOGS: &[(&str, u32)] = &[("log-3", 3)];
 
 /// The expected contents of a fixture, as lines.
 fn lines_of(format: &str) -> String {
-    std::fs::read_to_string(folder_of(&format!("{format}.jsonl"))).expect("text")
+    std::fs::read_to_string(directory_of(&format!("{format}.jsonl"))).expect("text")
 }
 
 /// A copy of a fixture, which may be changed.
 pub(crate) fn copy_of(format: &str) -> tempfile::TempDir {
     let copy = tempfile::tempdir().expect("a temporary directory");
-    for entry in std::fs::read_dir(folder_of(format)).expect("the fixture is there") {
+    for entry in std::fs::read_dir(directory_of(format)).expect("the fixture is there") {
         let path = entry.expect("readable").path();
         std::fs::copy(&path, copy.path().join(path.file_name().expect("a file"))).expect("a copy");
     }
@@ -71,8 +71,8 @@ fn every_checkpoint_version_shortens_log_replay() {
         let checkpoint = std::fs::read(copy.path().join("CHECKPOINT")).expect("the fixture has a checkpoint");
         let head = String::from_utf8_lossy(&checkpoint[..100]).into_owned();
         assert!(head.contains(&format!("{{\"checkpoint\":{{\"version\":{version},")), "{format}: {head}");
-        let replayed_bytes = |folder: &Path| {
-            let store = KvStore::open_with(folder, options()).expect("an old format opens");
+        let replayed_bytes = |directory: &Path| {
+            let store = KvStore::open_with(directory, options()).expect("an old format opens");
             assert_eq!(differences(&store, &from_lines(&lines_of(format))), Vec::<String>::new(), "{format}");
             store.stats().replayed_bytes
         };
@@ -113,8 +113,8 @@ fn every_backup_version_verifies_restores_and_opens() {
         let restored = tempfile::tempdir().expect("a temporary directory");
         restore(copy.path(), restored.path()).expect("an old backup is restored");
         // A backup that is opened in place becomes a store.
-        for folder in [restored.path(), copy.path()] {
-            let store = KvStore::open_with(folder, options()).expect("an old backup opens");
+        for directory in [restored.path(), copy.path()] {
+            let store = KvStore::open_with(directory, options()).expect("an old backup opens");
             assert_eq!(differences(&store, &from_lines(&lines_of(backup))), Vec::<String>::new(), "{backup}");
         }
     }
@@ -163,7 +163,7 @@ fn current_format_versions_have_fixtures() {
 #[test]
 fn every_fixture_is_used_by_a_test() {
     let opened = [FORMATS, CHECKPOINTS, BACKUPS, LOGS].concat();
-    for entry in std::fs::read_dir(folder_of("")).expect("the fixtures are there") {
+    for entry in std::fs::read_dir(directory_of("")).expect("the fixtures are there") {
         let path = entry.expect("readable").path();
         let is_opened = opened.iter().any(|(name, _)| path.ends_with(name));
         assert!(is_opened || !path.is_dir(), "no test uses the fixture {}", path.display());
@@ -173,13 +173,13 @@ fn every_fixture_is_used_by_a_test() {
 /// A newer format is refused with an error that names its version, whatever else the manifest contains.
 #[test]
 fn newer_format_is_refused_and_the_error_names_its_version() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
+    let directory = tempfile::tempdir().expect("a temporary directory");
     let payload = br#"{"manifest":{"version":4000,"and":"what nobody knows yet"}}"#;
     let rest = format!(" {:08x} {:016x} {:04x} ", payload.len(), 1, 0).into_bytes();
     let rest = [&rest[..], payload].concat();
     let line = [format!("{:08x}", crc32c::crc32c(&rest)).as_bytes(), &rest, b"\n"].concat();
-    std::fs::write(folder.path().join("MANIFEST"), line).expect("the directory is writable");
-    let error = KvStore::open(folder.path()).expect_err("an unknown format is refused");
+    std::fs::write(directory.path().join("MANIFEST"), line).expect("the directory is writable");
+    let error = KvStore::open(directory.path()).expect_err("an unknown format is refused");
     assert!(matches!(error, kvs_engine::Error::WrongFolder { .. }), "{error}");
     assert!(error.to_string().contains("format 4000"), "{error}");
 }

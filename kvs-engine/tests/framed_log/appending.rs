@@ -250,17 +250,17 @@ fn failed_fsync_poisons_the_log_and_fails_all_waiters() {
         }))
     };
     fill(&log, 1, 3);
-    let answers = Arc::new(Mutex::new(Vec::new()));
-    let answer = || {
-        let answers = Arc::clone(&answers);
-        move |result: kvs_engine::Result<u64>| answers.lock().unwrap().push(result)
+    let responses = Arc::new(Mutex::new(Vec::new()));
+    let response = || {
+        let responses = Arc::clone(&responses);
+        move |result: kvs_engine::Result<u64>| responses.lock().unwrap().push(result)
     };
-    log.when_durable(100, answer()).unwrap();
+    log.when_durable(100, response()).unwrap();
     fail.store(true, Ordering::SeqCst);
-    log.submit(b"4", answer()).unwrap();
-    wait_until("both are notified", || answers.lock().unwrap().len() == 2);
+    log.submit(b"4", response()).unwrap();
+    wait_until("both are notified", || responses.lock().unwrap().len() == 2);
     let poisoned = |result: &kvs_engine::Result<u64>| matches!(result, Err(Error::Poisoned { .. }));
-    assert!(answers.lock().unwrap().iter().all(poisoned), "{answers:?}");
+    assert!(responses.lock().unwrap().iter().all(poisoned), "{responses:?}");
     assert!(poisoned(&log.append(b"5")));
     assert!(matches!(log.wait_durable(4), Err(Error::Poisoned { .. })));
     assert!(matches!(log.truncate_after(1), Err(Error::Poisoned { .. })));
@@ -282,17 +282,17 @@ fn close_wakes_all_waiters_and_makes_all_entries_durable() {
         let log = log.clone();
         std::thread::spawn(move || log.wait_durable(100))
     };
-    let answer = Arc::new(Mutex::new(None));
+    let response = Arc::new(Mutex::new(None));
     {
-        let answer = Arc::clone(&answer);
-        log.when_durable(100, move |result| *answer.lock().unwrap() = Some(result)).unwrap();
+        let response = Arc::clone(&response);
+        log.when_durable(100, move |result| *response.lock().unwrap() = Some(result)).unwrap();
     }
     log.enqueue(&payload(1, 1)).unwrap();
     log.close().unwrap();
     log.close().unwrap();
     wait_until("the waiting thread returns", || waiting.is_finished());
     assert!(matches!(waiting.join().unwrap(), Err(Error::Closed)));
-    assert!(matches!(*answer.lock().unwrap(), Some(Err(Error::Closed))));
+    assert!(matches!(*response.lock().unwrap(), Some(Err(Error::Closed))));
     assert!(matches!(log.append(b"2"), Err(Error::Closed)));
     assert!(matches!(log.read(1, ReadLimits::default()), Err(Error::Closed)));
     assert!(matches!(log.truncate_after(0), Err(Error::Closed)));
@@ -358,27 +358,27 @@ fn panic_in_a_background_thread_fails_all_waiters() {
 
 #[test]
 fn open_log_cannot_be_opened_again() {
-    let folder = tempfile::tempdir().unwrap();
-    let log = FramedLog::open(folder.path(), options()).unwrap();
-    assert!(matches!(FramedLog::open(folder.path(), options()), Err(Error::Locked { .. })));
+    let directory = tempfile::tempdir().unwrap();
+    let log = FramedLog::open(directory.path(), options()).unwrap();
+    assert!(matches!(FramedLog::open(directory.path(), options()), Err(Error::Locked { .. })));
     log.append(b"1").unwrap();
     drop(log);
-    assert_eq!(FramedLog::open(folder.path(), options()).unwrap().last_sequence(), 1);
+    assert_eq!(FramedLog::open(directory.path(), options()).unwrap().last_sequence(), 1);
 }
 
 /// A store would treat the entries of a standalone log as damaged records. A standalone log would append entries that a
 /// store can't parse.
 #[test]
 fn store_and_log_refuse_each_others_directories() {
-    let folder = tempfile::tempdir().unwrap();
-    FramedLog::open(folder.path(), options()).unwrap().append(b"1").unwrap();
-    let error = KvStore::open(folder.path()).unwrap_err();
+    let directory = tempfile::tempdir().unwrap();
+    FramedLog::open(directory.path(), options()).unwrap().append(b"1").unwrap();
+    let error = KvStore::open(directory.path()).unwrap_err();
     assert!(matches!(error, Error::WrongFolder { .. }) && error.to_string().contains("--data-dir"), "{error}");
     let other = tempfile::tempdir().unwrap();
     KvStore::open(other.path()).unwrap().set("key", "value").unwrap();
     let error = FramedLog::open(other.path(), options()).unwrap_err();
     // A standalone log has no such flag.
     assert!(matches!(error, Error::WrongFolder { .. }) && !error.to_string().contains("--data-dir"), "{error}");
-    assert_eq!(FramedLog::open(folder.path(), options()).unwrap().last_sequence(), 1);
+    assert_eq!(FramedLog::open(directory.path(), options()).unwrap().last_sequence(), 1);
     assert_eq!(KvStore::open(other.path()).unwrap().get("key").unwrap(), Some(b"value".to_vec()));
 }

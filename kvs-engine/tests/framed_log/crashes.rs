@@ -69,7 +69,7 @@ fn crash_during_truncation_or_purge_leaves_the_old_or_the_new_log() {
         };
         recording.note(Note::Asked(0, Vec::new()));
         cut(&log).unwrap();
-        recording.note(Note::Answered(0));
+        recording.note(Note::Returned(0));
         let new = contents(&log);
         let next = log.last_sequence() + 1;
         let after = entries(2, next, next + 9);
@@ -78,24 +78,24 @@ fn crash_during_truncation_or_purge_leaves_the_old_or_the_new_log() {
 
         let mut player = Player::new(MemoryStorage::new());
         let mut random = Random(7);
-        let (mut asked, mut answered) = (false, false);
+        let (mut asked, mut returned) = (false, false);
         for (number, note) in recording.notes().iter().enumerate() {
             asked |= matches!(note, Note::Asked(..));
-            answered |= matches!(note, Note::Answered(_));
+            returned |= matches!(note, Note::Returned(_));
             if !player.play(note) || !asked {
                 continue;
             }
             for disk in crashes(&player.disk, &mut random) {
                 let copy = disk.after_kill();
                 let broken = |what: &str| -> ! {
-                    let folder = save_for_debugging(&copy, "framed_log");
-                    panic!("{case}, after note {number} ({note:?}): {what}; see {}", folder.display())
+                    let directory = save_for_debugging(&copy, "framed_log");
+                    panic!("{case}, after note {number} ({note:?}): {what}; see {}", directory.display())
                 };
                 let log = try_open(&disk).unwrap_or_else(|error| broken(&error.to_string()));
                 let found = contents(&log);
                 let is_new = found.starts_with(&new) && after.starts_with(&found[new.len()..]);
                 let is_empty_new = new.is_empty() && log.first_sequence() != next;
-                let is_old = !answered && (found == old || found == between);
+                let is_old = !returned && (found == old || found == between);
                 if !is_old && (!is_new || is_empty_new) {
                     broken(&format!("found {:?}", found.iter().map(|entry| entry.sequence).collect::<Vec<_>>()));
                 }

@@ -12,11 +12,11 @@ use crate::support::wait_until;
 /// the store is open.
 #[test]
 fn file_names_that_are_taken_are_skipped() {
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::create_dir(folder.path().join("00000001.log")).unwrap();
-    let store = KvStore::open_with(folder.path(), options()).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::create_dir(directory.path().join("00000001.log")).unwrap();
+    let store = KvStore::open_with(directory.path(), options()).unwrap();
     // Opening the store creates two segments, so use higher numbers.
-    let theirs: Vec<_> = (6..12).map(|number| folder.path().join(format!("{number:08}.log"))).collect();
+    let theirs: Vec<_> = (6..12).map(|number| directory.path().join(format!("{number:08}.log"))).collect();
     theirs.iter().for_each(|path| std::fs::write(path, "theirs").unwrap());
     for round in 0..3 {
         (0..10).for_each(|key| store.set(format!("key-{key}"), format!("{round} {}", "x".repeat(3000))).unwrap());
@@ -25,15 +25,15 @@ fn file_names_that_are_taken_are_skipped() {
     assert!(theirs.iter().all(|path| std::fs::read(path).unwrap() == b"theirs"));
     store.close().unwrap();
     drop(store);
-    assert_eq!(KvStore::open_with(folder.path(), options()).unwrap().stats().keys, 10);
+    assert_eq!(KvStore::open_with(directory.path(), options()).unwrap().stats().keys, 10);
 }
 
 /// The ballast file holds no data, so the store must replace a ballast file that it can't open.
 #[test]
 fn dangling_ballast_symlink_does_not_block_writes() {
-    let folder = tempfile::tempdir().unwrap();
-    let open = || KvStore::open_with(folder.path(), options());
-    let path = folder.path().join("RESERVE.compaction");
+    let directory = tempfile::tempdir().unwrap();
+    let open = || KvStore::open_with(directory.path(), options());
+    let path = directory.path().join("RESERVE.compaction");
     let link = || {
         let _ = std::fs::remove_file(&path);
         std::os::unix::fs::symlink("nowhere", &path).unwrap();
@@ -45,7 +45,7 @@ fn dangling_ballast_symlink_does_not_block_writes() {
     store.set("key", "value").unwrap();
     store.close().unwrap();
     link();
-    let report = kvs_engine::verify::verify(folder.path()).unwrap();
+    let report = kvs_engine::verify::verify(directory.path()).unwrap();
     assert!(report.is_sound() && report.findings.len() == 1, "{report:?}");
     // A directory with the ballast's name may contain a user's files, so the store must not replace it.
     std::fs::remove_file(&path).and_then(|()| std::fs::create_dir(&path)).unwrap();
@@ -88,14 +88,14 @@ fn a_missing_file_is_corruption() {
 /// A file that became huge is reported as damaged, and no memory is allocated for it.
 #[test]
 fn oversized_sealed_segment_is_corruption() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = KvStore::open(folder.path()).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let store = KvStore::open(directory.path()).unwrap();
     store.set("key", "value").unwrap();
     store.close().unwrap();
     drop(store);
-    let file = std::fs::OpenOptions::new().write(true).open(folder.path().join("00000001.log")).unwrap();
+    let file = std::fs::OpenOptions::new().write(true).open(directory.path().join("00000001.log")).unwrap();
     file.set_len(1 << 40).unwrap();
-    let refused = KvStore::open(folder.path()).unwrap_err();
+    let refused = KvStore::open(directory.path()).unwrap_err();
     assert!(matches!(refused, Error::Corruption { .. }), "{refused}");
 }
 
@@ -135,25 +135,25 @@ fn store_keeps_using_its_directory_after_a_move() {
 
 #[test]
 fn open_directory_cannot_be_opened_again() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = KvStore::open(folder.path()).unwrap();
-    let error = KvStore::open(folder.path()).unwrap_err();
+    let directory = tempfile::tempdir().unwrap();
+    let store = KvStore::open(directory.path()).unwrap();
+    let error = KvStore::open(directory.path()).unwrap_err();
     assert!(matches!(error, Error::Locked { .. }), "{error}");
     drop(store);
-    assert!(KvStore::open(folder.path()).is_ok());
+    assert!(KvStore::open(directory.path()).is_ok());
 }
 
 /// The directory of a sled store must be refused before anything is written to it.
 #[test]
 fn sled_directory_is_refused_and_left_unchanged() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for name in ["conf", "db"] {
-        std::fs::write(folder.path().join(name), "precious").unwrap();
+        std::fs::write(directory.path().join(name), "precious").unwrap();
     }
-    let error = KvStore::open(folder.path()).unwrap_err();
+    let error = KvStore::open(directory.path()).unwrap_err();
     assert!(matches!(error, Error::WrongFolder { .. }), "{error}");
     assert!(error.to_string().contains("--engine sled"), "{error}");
-    let mut names: Vec<_> = std::fs::read_dir(folder.path())
+    let mut names: Vec<_> = std::fs::read_dir(directory.path())
         .unwrap()
         .map(|entry| entry.unwrap().file_name().into_string().unwrap())
         .collect();
@@ -163,13 +163,13 @@ fn sled_directory_is_refused_and_left_unchanged() {
 
 #[test]
 fn the_log_can_be_read_with_common_tools() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = KvStore::open(folder.path()).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let store = KvStore::open(directory.path()).unwrap();
     store.set("k1", "v1").unwrap();
     store.set("k2", "line\nbreak \"quoted\"").unwrap();
     store.remove("k1").unwrap();
     let script = "grep -a . 00000001.log | cut -d' ' -f5- | tr -d '\\0' | grep -v '\"segment\":'";
-    let output = std::process::Command::new("sh").arg("-c").arg(script).current_dir(folder.path()).output().unwrap();
+    let output = std::process::Command::new("sh").arg("-c").arg(script).current_dir(directory.path()).output().unwrap();
     let lines: Vec<serde_json::Value> = String::from_utf8(output.stdout)
         .unwrap()
         .lines()

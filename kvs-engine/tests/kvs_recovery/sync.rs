@@ -41,8 +41,8 @@ fn weaker_sync_policies_lose_only_an_unflushed_suffix() {
 
 #[test]
 fn concurrent_writers_share_fsyncs() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = KvStore::open(folder.path()).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let store = KvStore::open(directory.path()).unwrap();
     let before = store.stats().syncs;
     std::thread::scope(|scope| {
         for writer in 0..16 {
@@ -66,12 +66,12 @@ fn panicking_callback_does_not_stop_other_callbacks() {
     let (sender, receiver) = std::sync::mpsc::channel();
     for number in 0..20_u32 {
         let sender = sender.clone();
-        let answer = kvs_engine::Completion::call(move |result| {
+        let response = kvs_engine::Completion::call(move |result| {
             assert!(number % 5 != 0, "a panic injected by a test");
             sender.send(result.is_ok()).expect("the receiver exists");
         });
         let operation = kvs_engine::Operation::Set { key: number.to_le_bytes().to_vec(), value: Vec::new() };
-        store.submit(operation, answer);
+        store.submit(operation, response);
     }
     for _ in 0..16 {
         assert!(receiver.recv_timeout(std::time::Duration::from_secs(20)).expect("a result"));

@@ -29,7 +29,7 @@ fn checkpoint_during_writes_is_consistent_with_the_log() {
             store.compact().unwrap();
         });
         start_late();
-        let acknowledged = if responses.is_answered(4) { 4 } else { 3 };
+        let acknowledged = if responses.has_returned(4) { 4 } else { 3 };
         let value = get_after_power_loss(&disk, "key");
         assert!(value >= Some(acknowledged), "{acknowledged} was acknowledged, but the store has {value:?}");
         join([writer, compactor]);

@@ -43,15 +43,15 @@ fn completion_may_drop_the_last_handle() {
     try_schedules(|| {
         let disk = Disk::default();
         let store = open(&disk);
-        let (answered, hear) = shuttle::sync::mpsc::channel();
+        let (sender, receiver) = shuttle::sync::mpsc::channel();
         let last = store.clone();
         let completion = Completion::call(move |result| {
             drop(last);
-            answered.send(result.is_ok()).unwrap();
+            sender.send(result.is_ok()).unwrap();
         });
         store.submit(Operation::Set { key: "key".into(), value: "1".into() }, completion);
         drop(store);
-        assert!(hear.recv().unwrap(), "a write submitted before the drop must succeed");
+        assert!(receiver.recv().unwrap(), "a write submitted before the drop must succeed");
         assert_eq!(get_after_power_loss(&disk, "key"), Some(1));
     });
 }

@@ -119,7 +119,7 @@ fn a_power_loss_at_any_moment_of_a_compaction_loses_nothing() {
             })
         };
         start_late();
-        let acknowledged = if responses.is_answered(5) { 5 } else { 3 };
+        let acknowledged = if responses.has_returned(5) { 5 } else { 3 };
         let value = get_after_power_loss(&disk, "key");
         assert!(value >= Some(acknowledged), "{acknowledged} was acknowledged, but the store has {value:?}");
         assert_eq!(get_after_power_loss(&disk, "other"), Some(4));

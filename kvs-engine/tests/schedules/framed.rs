@@ -1,4 +1,4 @@
-//! Tests that callers who wait on a standalone log are woken, whichever thread makes their entry durable.
+//! Tests that callers that wait on a standalone log are woken, whichever thread makes their entry durable.
 
 use std::sync::Arc;
 

@@ -43,7 +43,7 @@ impl Responses {
     }
 
     /// Whether a write has returned.
-    pub(crate) fn is_answered(&self, value: u64) -> bool {
+    pub(crate) fn has_returned(&self, value: u64) -> bool {
         self.given.lock().unwrap().contains_key(&value)
     }
 

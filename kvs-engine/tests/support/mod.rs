@@ -132,11 +132,11 @@ pub(crate) fn data_files(disk: &MemoryStorage) -> Vec<String> {
 
 /// Writes the files of a directory to disk for inspection; returns their location.
 pub(crate) fn save_for_debugging(disk: &MemoryStorage, label: &str) -> PathBuf {
-    let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(label);
-    let _ = std::fs::remove_dir_all(&folder);
-    std::fs::create_dir_all(&folder).expect("a directory for the failed state");
+    let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(label);
+    let _ = std::fs::remove_dir_all(&directory);
+    std::fs::create_dir_all(&directory).expect("a directory for the failed state");
     for name in disk.list().expect("the directory is in memory") {
-        std::fs::write(folder.join(&name), content_of(disk, &name)).expect("a copy of a small file");
+        std::fs::write(directory.join(&name), content_of(disk, &name)).expect("a copy of a small file");
     }
-    folder
+    directory
 }

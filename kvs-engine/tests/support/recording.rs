@@ -31,7 +31,7 @@ pub(crate) enum Note {
     /// A writer requests changes that take effect together.
     Asked(usize, Vec<Change>),
     /// A writer's changes were acknowledged as durable.
-    Answered(usize),
+    Returned(usize),
 }
 
 #[derive(Default)]
@@ -242,7 +242,7 @@ impl Player {
                 self.writers.entry(*writer).or_default().asked = Some(changes.clone());
                 return false;
             }
-            Note::Answered(writer) => {
+            Note::Returned(writer) => {
                 let writer = self.writers.get_mut(writer).expect("the writer has a pending request");
                 let changes = writer.asked.take().expect("the writer has a pending request");
                 apply(&mut writer.acknowledged, &changes);

@@ -155,14 +155,14 @@ impl BodyLayout {
         let mut entries = Vec::with_capacity(self.count);
         let mut last = 0_u32;
         for number in 0..self.count {
-            let distance = take_number(&mut hashes).ok_or("a hash")?;
+            let distance = take_number(&mut hashes).ok_or("a block has an invalid hash")?;
             last = last.checked_add(distance).filter(|hash| *hash > 0).ok_or("the hashes are not in order")?;
             let bit = number * self.widths.sum() as usize;
             let bytes = padded[bit / 8..].first_chunk().expect("padded");
             let bits = u64::try_from(u128::from_le_bytes(*bytes) >> (bit % 8) & mask).expect("the mask has 64 bits");
-            entries.push((last, self.widths.unpack(bits).ok_or("an empty location")?));
+            entries.push((last, self.widths.unpack(bits).ok_or("a block has an invalid location")?));
         }
-        if hashes.is_empty() { Ok(entries) } else { Err("extra bytes after its hashes") }
+        if hashes.is_empty() { Ok(entries) } else { Err("a block has extra bytes after its hashes") }
     }
 }
 

@@ -74,7 +74,7 @@ impl Reader<'_> {
             let widths = self.take(block::WIDTHS_BYTES)?;
             checksum = crc32c::crc32c_append(checksum, &widths);
             let read = BodyLayout::read(count, widths.first_chunk().expect("the buffer has this size"));
-            layout = read.ok_or(Unusable::Damaged("a block's lengths"))?;
+            layout = read.ok_or(Unusable::Damaged("a block has an invalid length"))?;
         }
         Ok(Block { wanted, checksum, start: self.pass(layout.bytes())?, layout })
     }

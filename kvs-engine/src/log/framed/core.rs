@@ -101,12 +101,12 @@ impl Core {
         Ok(placed.sequence)
     }
 
-    pub(super) fn watch(&self, sequence: u64, listener: Listener) -> Result<()> {
-        let watch = self.waiters.watch(sequence, listener)?;
+    pub(super) fn when_durable(&self, sequence: u64, listener: Listener) -> Result<()> {
+        let number = self.waiters.register(sequence, listener)?;
         // The sequence may have become durable before the waiter was registered. Check that under the buffer's lock: if
         // the sequence is not visible yet, its notification is certain to come later.
         if sequence <= self.log.commit.visible_sequence_now() {
-            self.waiters.notify_one(watch);
+            self.waiters.notify_one(number);
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use crate::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use crate::sync::{Arc, Condvar, Lock as _, Mutex, PoisonError};
 
 /// The limit for callbacks that wait for sequences: each callback takes memory until its sequence is durable.
-const MAX_WATCHES: usize = 100_000;
+const MAX_SEQUENCE_WAITERS: usize = 100_000;
 
 /// Receives a sequence when its entry is durable, or the error that prevents it.
 pub(super) type Listener = Box<dyn FnOnce(Result<u64>) + Send>;
@@ -50,14 +50,14 @@ impl Drop for EntryWaiter {
         self.notify_once(&Err(Error::Closed));
         let is_last = self.waiters.pending.fetch_sub(1, Ordering::SeqCst) == 1;
         if is_last && self.waiters.draining_threads.load(Ordering::SeqCst) > 0 {
-            drop(self.waiters.watches.locked());
+            drop(self.waiters.registry.locked());
             self.waiters.drained.notify_all();
         }
     }
 }
 
 /// A caller that waits for a sequence.
-struct Watch {
+struct SequenceWaiter {
     number: u64,
     sequence: u64,
     listener: Listener,
@@ -72,70 +72,70 @@ pub(super) struct DurabilityWaiters {
     draining_threads: AtomicUsize,
     drained: Condvar,
     /// This lock is the last in the lock order (rank 4). No callback runs and no lock is taken while it is held.
-    watches: Mutex<Watches>,
+    registry: Mutex<Registry>,
 }
 
 #[derive(Default)]
-struct Watches {
-    waiting: Vec<Watch>,
-    /// Number of watches that were ever registered.
+struct Registry {
+    waiting: Vec<SequenceWaiter>,
+    /// Number of waiters that were ever registered.
     registered: u64,
-    /// Set when the log is closed or poisoned. All later watches get this error.
+    /// Set when the log is closed or poisoned. All later registrations get this error.
     ended: Option<Error>,
 }
 
 impl DurabilityWaiters {
-    /// Registers a waiter for a sequence; returns the number of the watch. Afterwards, the caller must check under the
+    /// Registers a waiter for a sequence; returns the number of the waiter. Afterwards, the caller must check under the
     /// write buffer's lock whether the sequence is durable already, and if so call [`notify_one`](Self::notify_one):
     /// the notification may have been sent before the registration.
     ///
     /// # Errors
     /// [`Error::TooLarge`] if too many callers wait; the error that was set when the log was closed or poisoned.
-    pub(super) fn watch(&self, sequence: u64, listener: Listener) -> Result<u64> {
-        let mut watches = self.watches.locked();
-        if let Some(error) = &watches.ended {
+    pub(super) fn register(&self, sequence: u64, listener: Listener) -> Result<u64> {
+        let mut registry = self.registry.locked();
+        if let Some(error) = &registry.ended {
             return Err(error.clone());
         }
-        limits::check("waiting calls", watches.waiting.len() + 1, MAX_WATCHES)?;
-        watches.registered += 1;
-        let number = watches.registered;
-        watches.waiting.push(Watch { number, sequence, listener });
+        limits::check("waiting calls", registry.waiting.len() + 1, MAX_SEQUENCE_WAITERS)?;
+        registry.registered += 1;
+        let number = registry.registered;
+        registry.waiting.push(SequenceWaiter { number, sequence, listener });
         Ok(number)
     }
 
-    /// Notifies one watch that its sequence is durable, unless that was done already.
+    /// Notifies one waiter that its sequence is durable, unless that was done already.
     pub(super) fn notify_one(&self, number: u64) {
-        self.notify_where(|watch| watch.number == number, &Ok(()));
+        self.notify_where(|waiter| waiter.number == number, &Ok(()));
     }
 
-    /// Notifies the watches for all sequences up to this one.
+    /// Notifies the waiters for all sequences up to this one.
     pub(super) fn notify(&self, sequence: u64, result: &Result<()>) {
-        self.notify_where(|watch| result.is_err() || watch.sequence <= sequence, result);
+        self.notify_where(|waiter| result.is_err() || waiter.sequence <= sequence, result);
     }
 
-    fn notify_where(&self, is_due: impl Fn(&Watch) -> bool, result: &Result<()>) {
-        let mut watches = self.watches.locked();
-        let due: Vec<_> = watches.waiting.extract_if(.., |watch| is_due(watch)).collect();
-        drop(watches);
-        for watch in due {
-            run_callback(|| (watch.listener)(result.clone().map(|()| watch.sequence)));
+    fn notify_where(&self, is_due: impl Fn(&SequenceWaiter) -> bool, result: &Result<()>) {
+        let mut registry = self.registry.locked();
+        let due: Vec<_> = registry.waiting.extract_if(.., |waiter| is_due(waiter)).collect();
+        drop(registry);
+        for waiter in due {
+            run_callback(|| (waiter.listener)(result.clone().map(|()| waiter.sequence)));
         }
     }
 
-    /// Fails all registered watches with this error, and refuses new ones. Called when the log is closed or poisoned.
+    /// Fails all registered waiters with this error, and refuses new ones. Called when the log is closed or poisoned.
     pub(super) fn end(&self, error: &Error) {
-        self.watches.locked().ended.get_or_insert_with(|| error.clone());
+        self.registry.locked().ended.get_or_insert_with(|| error.clone());
         self.notify(0, &Err(error.clone()));
     }
 
     /// Waits until all notifications were delivered. Call it only while nothing is appended, and after a flush.
     pub(super) fn drain(&self) {
         self.draining_threads.fetch_add(1, Ordering::SeqCst);
-        let mut watches = self.watches.locked();
+        let mut registry = self.registry.locked();
         while self.pending.load(Ordering::SeqCst) > 0 {
-            watches = self.drained.wait(watches).unwrap_or_else(PoisonError::into_inner);
+            registry = self.drained.wait(registry).unwrap_or_else(PoisonError::into_inner);
         }
-        drop(watches);
+        drop(registry);
         self.draining_threads.fetch_sub(1, Ordering::SeqCst);
     }
 }

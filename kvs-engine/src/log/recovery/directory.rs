@@ -39,7 +39,7 @@ pub(crate) fn read_or_create(storage: &dyn Storage, holds: Holds) -> Result<Mani
 /// outdated or from another store. Returns a number above those of all existing segments of this log. `last` is the
 /// last sequence in the listed segments.
 pub(super) fn remove_orphans(storage: &dyn Storage, manifest: &Manifest, last: u64) -> Result<u64> {
-    let failed = |error| Error::io("deleting files that a crash left over", error);
+    let failed = |error| Error::io("deleting orphaned files", error);
     let mut highest = manifest.segments.iter().map(|entry| entry.id).max().unwrap_or(0);
     let mut deletable = Vec::new();
     for name in storage.list().map_err(failed)? {

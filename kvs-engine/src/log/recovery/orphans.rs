@@ -55,7 +55,7 @@ pub(crate) fn classify(storage: &dyn Storage, manifest: &Manifest, id: u64, last
         }
         let reason = format!(
             "it lists no files, but {name} belongs to another log; \
-             move away the one of the two that belongs to another store"
+             one of these two files is from another store: move that file away"
         );
         return Ok(Orphan::Data(reason));
     }
