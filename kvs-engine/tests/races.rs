@@ -44,10 +44,10 @@ struct Hold {
 /// A directory that blocks the first compaction after `Hold::armed` is set.
 fn holding(disk: &MemoryStorage) -> (Arc<Hooked>, Arc<Hold>) {
     let hold = Arc::new(Hold::default());
-    let (told, folder) = (Arc::clone(&hold), disk.clone());
+    let (told, directory) = (Arc::clone(&hold), disk.clone());
     let storage = Hooked::new(disk, move |call, name| {
         let Hold { armed, held, go_on } = &*told;
-        let is_output = || call == "sync" && name.ends_with(".log") && is_output(&folder, name);
+        let is_output = || call == "sync" && name.ends_with(".log") && is_output(&directory, name);
         if armed.load(Ordering::SeqCst) && is_output() && armed.swap(false, Ordering::SeqCst) {
             held.store(true, Ordering::SeqCst);
             wait_until("the racing writes are done", || go_on.load(Ordering::SeqCst));
@@ -183,14 +183,14 @@ fn record_overwritten_by_a_slow_write_is_reclaimed_when_idle() {
     wait_until("the reclaimable space is freed", || store.stats().dead_bytes == 0);
 }
 
-/// The compaction times out while it waits for the segment with the dead record to be sealed.
+/// Sealing the segment with the dead record takes longer than the interval between two checks for work.
 #[test]
 fn segment_sealed_late_is_compacted_when_idle() {
     let store = set_twice(("set_length", "00000001.log"), Duration::from_millis(2_500));
     wait_until("the reclaimable space is freed", || store.stats().dead_bytes == 0);
 }
 
-/// The background compaction has already timed out on the same segment.
+/// The background compaction is waiting for the same segment.
 #[test]
 fn requested_compaction_waits_for_a_segment_that_is_sealed_late() {
     let store = set_twice(("set_length", "00000001.log"), Duration::from_secs(4));

@@ -55,7 +55,7 @@ pub(crate) fn classify(storage: &dyn Storage, manifest: &Manifest, id: u64, last
         }
         let reason = format!(
             "it lists no files, but {name} belongs to another log; \
-             move away the one of the two that belongs to another store"
+             one of these two files is from another store: move that file away"
         );
         return Ok(Orphan::Data(reason));
     }
@@ -144,8 +144,9 @@ mod tests {
         let classified =
             |storage: &dyn Storage, ids: &[u64]| classify(storage, &manifest(LOG, Holds::Records, ids), 7, 6);
         assert_eq!(classified(&faulty, &[1, 9]).unwrap(), Orphan::Foreign);
-        let error = classified(&faulty, &[1, 6]).unwrap_err().to_string();
-        assert!(error.contains("00000007.log") && error.contains("move it away"), "{error}");
+        let error = classified(&faulty, &[1, 6]).unwrap_err();
+        let has_advice = |context: &str| context.contains("00000007.log") && context.contains("move");
+        assert!(matches!(&error, Error::Io { context, .. } if has_advice(context)), "{error}");
         assert_eq!(classified(&MemoryStorage::new(), &[1, 6]).unwrap(), Orphan::Foreign, "a dangling link");
     }
 }
