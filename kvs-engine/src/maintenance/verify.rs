@@ -20,13 +20,14 @@ use crate::directory::{existing, lock_store, no_store, sorted_names};
 use crate::error::{Error, Result};
 use crate::kvs::checkpoint::{self, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME, Unusable};
 use crate::log::format::manifest::{Holds, MANIFEST_NAME, Manifest, NEW_MANIFEST_NAME, needs_manifest};
-use crate::log::format::{BACKUP_NAME, MAX_FILE_BYTES, id_of};
+use crate::log::format::{BACKUP_NAME, id_of};
 use crate::log::recovery::orphans::{self, Orphan};
 use crate::log::segments::ballast;
-use crate::log::segments::used::read_used;
 use crate::maintenance::backup::Contents;
-use crate::storage::Storage;
+use crate::storage::{Storage, read_exact_at};
 
+/// A ballast file is read in chunks of this many bytes, which limits the memory that the check needs.
+const CHUNK_BYTES: usize = 1024 * 1024;
 /// Files that are expected in the directory, but do not belong to the engine: the lock file and three files of the
 /// server.
 const KNOWN_NAMES: [&str; 4] = ["LOCK", "identity.json", "restored.json", "last-failure.json"];
@@ -183,8 +184,17 @@ fn first_not_zero(storage: &dyn Storage, name: &str, report: &mut Report) -> io:
     let file = storage.open_to_read(name)?;
     let length = file.length()?;
     report.count_file(length);
-    let used = read_used(file.as_ref(), length.min(MAX_FILE_BYTES))?;
-    Ok(used.iter().position(|byte| *byte != 0).map(|offset| offset as u64))
+    let mut chunk = vec![0; CHUNK_BYTES];
+    let mut offset = 0;
+    while offset < length {
+        let count = usize::try_from(length - offset).unwrap_or(usize::MAX).min(CHUNK_BYTES);
+        read_exact_at(file.as_ref(), &mut chunk[..count], offset)?;
+        if let Some(position) = chunk[..count].iter().position(|byte| *byte != 0) {
+            return Ok(Some(offset + position as u64));
+        }
+        offset += count as u64;
+    }
+    Ok(None)
 }
 
 #[cfg(test)]
