@@ -104,6 +104,8 @@ impl Compactor {
             let (record_bytes, kept_bytes) = (sum(Segment::record_bytes), sum(Segment::kept_bytes));
             let reclaimable_bytes =
                 sum(|segment| if is_recently_damaged(segment) { 0 } else { segment.reclaimable_bytes() });
+            // A damaged segment can't be rewritten, so its removals can't be dropped.
+            let removal_bytes = sum(|segment| if segment.is_damaged() { 0 } else { segment.kept_bytes() });
             self.usage.record_bytes.store(record_bytes, Ordering::Relaxed);
             self.usage.kept_bytes.store(kept_bytes, Ordering::Relaxed);
             // Read this before compacting: space that becomes reclaimable during the compaction must count towards the
@@ -114,7 +116,7 @@ impl Compactor {
             let is_due = |bytes| is_due(bytes, record_bytes, &self.options);
             let is_wanted = is_due(reclaimable_bytes) || self.can_free_missing_space();
             let has_gained = !self.background.is_closed()
-                && (is_wanted && self.compact_most_reclaimable()? || is_due(kept_bytes) && self.drop_removals()?);
+                && (is_wanted && self.compact_most_reclaimable()? || is_due(removal_bytes) && self.drop_removals()?);
             if !has_gained {
                 let more_bytes = match is_due(reclaimable_bytes) {
                     true => self.options.compaction_threshold_bytes,
@@ -143,10 +145,13 @@ impl Compactor {
     /// Compacts the segments with the largest share of reclaimable space. Returns the result of
     /// [`rewrite`](Self::rewrite).
     fn compact_most_reclaimable(&self) -> Result<bool> {
-        let needs_seal = |segment: &Arc<Segment>| {
-            segment.sealed.get().is_none() && is_worth_compacting(segment, self.min_gain_percent())
-        };
-        if self.candidates().is_empty() && self.log.segments.all().iter().any(needs_seal) {
+        let mut unsealed = self.log.segments.all();
+        unsealed.retain(|segment| segment.sealed.get().is_none() && segment.record_bytes() > 0);
+        // If several segments are unsealed, the segment thread is behind. Sealing them all here would delay writers,
+        // because the next segment can't be prepared meanwhile.
+        let needs_seal = matches!(&unsealed[..], [active] if is_worth_compacting(active, self.min_gain_percent()));
+        drop(unsealed);
+        if needs_seal && self.candidates().is_empty() {
             self.log.seal_active();
         }
         self.rewrite(choose(self.candidates(), self.options.segment_bytes))

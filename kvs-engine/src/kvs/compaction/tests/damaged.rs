@@ -3,8 +3,10 @@
 use std::time::{Duration, Instant};
 
 use crate::kvs::compaction::picker::DAMAGE_RETRY;
+use crate::log::segments::segment::Segment;
 use crate::storage::MemoryStorage;
 use crate::sync::Arc;
+use crate::sync::atomic::Ordering;
 use crate::{KvStore, KvsEngine as _, Options};
 
 #[test]
@@ -58,5 +60,24 @@ fn removals_pinned_by_a_damaged_segment_cause_no_rewrite() {
     let compactions = store.stats().compactions;
     let _running = core.background.begin_job();
     assert!(!core.compactor.drop_removals().unwrap());
+    assert_eq!(store.stats().compactions, compactions);
+}
+
+#[test]
+fn removals_inside_a_damaged_segment_cause_no_rewrite() {
+    let options = Options { segment_bytes: 4 * 1024, compaction_threshold_bytes: 2 * 1024, ..Options::default() };
+    let store = KvStore::open_storage(Arc::new(MemoryStorage::new()), options).unwrap();
+    for _ in 0..2 {
+        (0..30).for_each(|number| store.set(format!("key-{number}"), "x".repeat(300)).unwrap());
+    }
+    store.set("key-29", "last").unwrap();
+    store.compact().unwrap();
+    let core = store.core();
+    let is_output = |segment: &Arc<Segment>| segment.sealed.get().is_some_and(|sealed| sealed.compacted_at.is_some());
+    let output = core.reader.log.segments.all().into_iter().find(is_output).unwrap();
+    let compactions = store.stats().compactions;
+    output.note_damage();
+    output.kept_bytes.store(4 * 1024, Ordering::Relaxed);
+    core.compactor.compact_while_due().unwrap();
     assert_eq!(store.stats().compactions, compactions);
 }
