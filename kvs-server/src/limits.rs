@@ -90,9 +90,10 @@ pub const MAX_NUMBERED_CURSORS: usize = 1024;
 /// Memory that a connection may use without a reservation, in bytes. Idle connections and those with small requests
 /// stay below this allowance.
 pub const CONNECTION_ALLOWANCE_BYTES: usize = 16 * 1024;
-/// Replaces [`MAX_PIPELINE_BYTES`] while the memory pool is full. About 30 small requests fit, and their responses
-/// share one write to the socket. With a write for each response, 200 clients that read nothing would occupy a core.
-pub(crate) const FULL_POOL_PIPELINE_BYTES: usize = CONNECTION_ALLOWANCE_BYTES / 2;
+/// While the memory pool is full, this limit applies to each connection's pending requests, queued values and unread
+/// responses. About 30 small requests fit, and their responses share one write to the socket. With a write for each
+/// response, 200 clients that read nothing would occupy a core.
+pub(crate) const FULL_POOL_BATCH_BYTES: usize = CONNECTION_ALLOWANCE_BYTES / 2;
 /// Memory that all connections together may use beyond their allowances, in bytes. This memory is called the *bytes in
 /// flight*. The value is a quarter of a small pod's memory.
 pub const MIN_IN_FLIGHT_BYTES: usize = 64 * 1024 * 1024;

@@ -24,7 +24,7 @@ use kvs_engine::{Complete, Completion, Error, Outcome};
 use kvs_protocol::WireError;
 
 use crate::diagnostics::slowlog::Times;
-use crate::limits::TURN_BYTES;
+use crate::limits::{FULL_POOL_BATCH_BYTES, TURN_BYTES};
 use crate::memory::{MemoryPool, MemoryReservation, too_many_bytes};
 use crate::operation::OperationName;
 
@@ -102,7 +102,9 @@ impl ResponseQueue {
 
     /// Whether there is room for the value of another request.
     pub(crate) fn has_room(&self) -> bool {
-        self.lock().value_bytes < self.max_value_bytes
+        let state = self.lock();
+        let is_batch_complete = state.value_bytes >= FULL_POOL_BATCH_BYTES && state.memory.pool().is_full();
+        state.value_bytes < self.max_value_bytes && !is_batch_complete
     }
 
     /// Ends a job, and returns the requests that it has not begun to the connection.

@@ -3,8 +3,8 @@
 //! Invariants:
 //! * the memory of a connection is bounded, and so is the memory of all connections together;
 //! * while a client has `limits.outputBytes` of unread responses, its requests wait;
-//! * if the client then sends more than [`READ_AHEAD_BYTES`](crate::limits::READ_AHEAD_BYTES) of requests, the server
-//!   runs these requests until the unread responses take a quarter of `limits.inFlightBytes`.
+//! * exception: if that client sends more than [`READ_AHEAD_BYTES`](crate::limits::READ_AHEAD_BYTES) of further
+//!   requests, the server runs them until the unread responses reach a quarter of `limits.inFlightBytes`.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -13,7 +13,7 @@ use super::client::Client;
 use super::pipeline::Pipeline;
 use super::reader::RequestReader;
 use super::writer::ResponseWriter;
-use crate::limits::{CONNECTION_ALLOWANCE_BYTES, FULL_POOL_PIPELINE_BYTES};
+use crate::limits::{CONNECTION_ALLOWANCE_BYTES, FULL_POOL_BATCH_BYTES};
 use crate::memory::MemoryReservation;
 use crate::responses::ResponseQueue;
 
@@ -62,6 +62,9 @@ impl Buffers {
     /// Maximum size of unread responses, in bytes. The maximum is higher for a client that sends all requests before it
     /// reads: otherwise client and server would wait for each other.
     pub(super) fn max_output_bytes(&self) -> usize {
+        if self.memory.pool().is_full() {
+            return self.client.limits.output_bytes.min(FULL_POOL_BATCH_BYTES);
+        }
         let is_still_sending = self.reader.is_full() && !self.is_memory_short();
         if is_still_sending { self.client.limits.unread_bytes() } else { self.client.limits.output_bytes }
     }
@@ -76,8 +79,7 @@ impl Buffers {
         let limits = &self.client.limits;
         let (is_unauthenticated, is_full) = (self.client.session.is_unauthenticated(), self.memory.pool().is_full());
         let max_requests = if is_unauthenticated { 1 } else { limits.pipeline_requests };
-        let max_bytes =
-            if is_full { limits.pipeline_bytes.min(FULL_POOL_PIPELINE_BYTES) } else { limits.pipeline_bytes };
+        let max_bytes = if is_full { limits.pipeline_bytes.min(FULL_POOL_BATCH_BYTES) } else { limits.pipeline_bytes };
         let must_read = (is_unauthenticated || is_full) && !self.writer.output.is_empty();
         let follows_backup = self.writer.is_sending_backup() || self.pipeline.ends_with_backup();
         !must_read && !follows_backup && self.pipeline.len() < max_requests && self.pipeline.bytes() < max_bytes

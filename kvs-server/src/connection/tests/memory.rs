@@ -119,6 +119,29 @@ async fn a_pipeline_gets_responses_in_small_batches_while_the_memory_pool_is_ful
     assert!((5..=20).contains(&writes.len()), "{} writes", writes.len());
 }
 
+/// A server whose memory pool has no room at all, and whose key `k` has a value of `bytes` bytes.
+fn full_server_with_value(bytes: usize) -> Server {
+    let engine = MemoryEngine::new();
+    engine.set("k", vec![b'v'; bytes]).unwrap();
+    server_of(engine, Limits { in_flight_bytes: 0, ..Limits::for_values(100_000) }, None)
+}
+
+#[tokio::test]
+async fn full_memory_pool_does_not_refuse_a_pipeline_of_small_gets() {
+    const REQUESTS: usize = 100;
+    let requests = io::Cursor::new("{\"get\":{\"key\":\"k\"}}\n".repeat(REQUESTS));
+    let (sender, writes) = mpsc::channel();
+    connection_of(&full_server_with_value(1_000), tokio::io::join(requests, Writes(sender))).serve().await;
+    let responses = String::from_utf8(writes.try_iter().flatten().collect()).unwrap();
+    assert_eq!(responses.lines().filter(|line| line.starts_with("{\"ok\":\"vvv")).count(), REQUESTS);
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_memory_pool_keeps_the_output_of_a_stalled_reader_small() {
+    let used = used_by_floods(&full_server_with_value(10_000), 1, b"{\"get\":{\"key\":\"k\"}}\n").await;
+    assert!(used <= 3 * CONNECTION_ALLOWANCE_BYTES, "{used} bytes");
+}
+
 #[tokio::test]
 async fn full_memory_pool_refuses_a_get_before_reading_the_value() {
     let engine = CountingEngine::default();
