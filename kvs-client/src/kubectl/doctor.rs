@@ -117,19 +117,15 @@ fn degraded(store: &Value, id: &StoreName) -> Option<Finding> {
     Some(Finding::new(cause, &degraded.message, format!("condition Degraded: {}", degraded.summary()), next))
 }
 
-/// The commands that recover from a damaged log. If a majority of the members serves, that majority has all data, so
-/// the damaged member gets a new volume and copies the data. Otherwise the log must be repaired.
+/// The next command for a damaged log. If a majority of the members serves, the damaged member copies their data when
+/// it restarts, and the user only has to watch. Otherwise the log must be repaired.
 fn recover(store: &Value, id: &StoreName) -> String {
     let members = store["status"]["members"].as_array().map(Vec::as_slice).unwrap_or_default();
     let serving = members.iter().filter(|member| member["ready"] == true && member["role"].is_string()).count();
     if members.len() <= 1 || serving * 2 <= members.len() {
         return format!("{} && {}", id.plugin("hibernate"), id.plugin("repair"));
     }
-    let unready: Vec<&Value> = members.iter().filter(|member| member["ready"] != true).collect();
-    // If several members are not ready, the user must insert the pod that the condition names.
-    let pod = if let [member] = unready[..] { member["name"].as_str().unwrap_or_default() } else { "POD" };
-    let delete_pvc = id.kubectl(&format!("delete pvc data-{pod} --wait=false"));
-    format!("{delete_pvc} && {}", id.kubectl(&format!("delete pod {pod}")))
+    id.plugin("status")
 }
 
 /// The command that creates the Secret with the token.

@@ -159,7 +159,7 @@ fn each_fault_gives_one_finding_with_a_next_command() {
 }
 
 #[test]
-fn a_damaged_member_is_replaced_only_if_a_majority_is_ready() {
+fn a_damaged_member_needs_a_repair_only_without_a_ready_majority() {
     let next = |ready: &[bool]| {
         let mut collected = healthy();
         set(&mut collected, "Degraded", "True", "LogCorrupted", "any: text");
@@ -168,10 +168,7 @@ fn a_damaged_member_is_replaced_only_if_a_majority_is_ready() {
         find(&collected).remove(0).next
     };
     assert!(next(&[false, true, false]).contains("kubectl kvs repair"), "no other member may have the data");
-    let one = next(&[true, false, true]);
-    assert!(one.contains("delete pvc data-orders-1 --wait=false") && one.contains("delete pod orders-1"), "{one}");
-    let two = next(&[false, true, false, true, true]);
-    assert!(two.contains("delete pvc data-POD") && !two.contains("orders-"), "either member may be intact: {two}");
+    assert_eq!(next(&[true, false, true]), id().plugin("status"));
 }
 
 #[test]
