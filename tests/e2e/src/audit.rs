@@ -11,7 +11,7 @@ use crate::cluster::{OPERATOR_NAMESPACE, OPERATOR_RELEASE};
 use crate::failure::Failure;
 use crate::waiting::{NotYet, until};
 
-/// The time without a write after which the operator has finished its work.
+/// The operator counts as idle after this long without a write.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);
 /// The time limit for the operator to stop writing.
 const IDLE_LIMIT: Duration = Duration::from_secs(60);
@@ -46,7 +46,7 @@ pub struct Request {
 pub struct Write {
     /// The account that sent it.
     pub user: String,
-    /// The time of its receipt, in RFC 3339 with microseconds, so that the texts sort chronologically.
+    /// When the API server received the write. The format is RFC 3339 with microseconds, which sorts chronologically.
     pub at: String,
     /// The action and its object.
     pub action: String,
@@ -101,8 +101,8 @@ impl AuditLog {
         Ok(String::from_utf8_lossy(&text).into_owned())
     }
 
-    /// The writes of a program in a namespace since this position, without Leases, in the order of their completion.
-    /// This finds the writes of an operator that runs with a user's account.
+    /// A program's writes in a namespace since this position, in order of completion. Writes to Leases are excluded.
+    /// Matches the user agent, so it also finds an operator that runs under a user's account.
     ///
     /// # Errors
     /// When the log can't be read.
@@ -117,8 +117,8 @@ impl AuditLog {
             .collect())
     }
 
-    /// The writes in a namespace by its service accounts since this position, without Leases, in the order of their
-    /// receipt.
+    /// The successful writes that a namespace's service accounts made in that namespace since this position, in order
+    /// of arrival. Writes to Leases are excluded.
     ///
     /// # Errors
     /// When the log can't be read.
@@ -159,7 +159,7 @@ impl AuditLog {
 }
 
 impl Write {
-    /// Parses a line that reports a successful write of these accounts in this namespace.
+    /// Parses a line that reports a successful write in `namespace` by a user whose name starts with `accounts`.
     fn parse(line: &str, namespace: &str, accounts: &str) -> Option<Self> {
         if !line.contains(accounts) {
             return None;
@@ -205,8 +205,7 @@ impl Request {
         let subresource = if object_field("subresource").is_empty() { "" } else { "/" };
         let resource = format!("{}{subresource}{}", object_field("resource"), object_field("subresource"));
         let group = if object_field("apiGroup").is_empty() { "core" } else { object_field("apiGroup") };
-        // Requests about the API server itself, such as discovery, are not about an object and are allowed for every
-        // account.
+        // Non-resource requests, such as discovery, are allowed for every account.
         let is_about_objects = !object_field("resource").is_empty();
         let mut permissions = if is_about_objects { vec![format!("{verb} {group}/{resource}")] } else { Vec::new() };
         // A server-side apply is a patch. If it creates the object, it also needs the permission to create.

@@ -1,7 +1,7 @@
 //! `Cluster`: the real Kubernetes cluster on which the tests run, and the programs that use it.
 //!
-//! Invariants: the operator that the tests install is the only one running. The tests refuse to run on a cluster that
-//! contains other stores.
+//! Invariants: the operator that the tests install is the only one running. The tests refuse to run on a cluster whose
+//! KvsStore CRD belongs to another installation.
 
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -44,7 +44,7 @@ pub struct Cluster {
     pub audit: AuditLog,
     /// The end of the audit log when this run started.
     pub start_position: Position,
-    /// The home directory of the programs, so that their caches are deleted with it.
+    /// A temporary home directory for kubectl, Helm and the other programs, so that they leave no caches behind.
     home: TempDir,
 }
 
@@ -63,8 +63,8 @@ impl Cluster {
     /// # Errors
     /// If the kubeconfig is unusable or the API server does not respond.
     pub async fn connect(settings: Settings) -> Result<Self, Failure> {
-        // Two dependencies could each install a default TLS provider, so it is chosen here. An error means that it was
-        // installed before.
+        // Choose the TLS provider explicitly, because two dependencies could each install a default. An error means
+        // that a provider is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let unusable = |error: &dyn std::error::Error| {
             Failure::Setup(format!("{} is unusable: {error}", settings.kubeconfig.display()))
@@ -185,8 +185,8 @@ impl Cluster {
         Api::namespaced_with(self.client.clone(), namespace, &kvs_stores())
     }
 
-    /// Prepares the cluster for this run: removes everything that an interrupted run left. Refuses a cluster that
-    /// contains other stores.
+    /// Prepares the cluster for this run: removes everything that an interrupted run left. Refuses a cluster whose
+    /// KvsStore CRD belongs to another installation.
     ///
     /// # Errors
     /// If the cluster is not for tests, or the objects of an earlier run can't be deleted.
@@ -205,9 +205,9 @@ impl Cluster {
         Ok(())
     }
 
-    /// Deletes everything that the tests created, including the operator and the CRDs. The order is deliberately the
-    /// worst one: the operator may be deleted before the stores, which would block any object that needs the operator
-    /// for its deletion.
+    /// Deletes everything that the tests created, including the operator and the CRDs. The operator may be deleted
+    /// before the stores. This is deliberate: an object that can't be deleted without the operator then fails the
+    /// purge.
     ///
     /// # Errors
     /// If an object is not deleted in time.

@@ -14,7 +14,7 @@ use crate::process::Program;
 /// The time limit of each command.
 const LIMIT: Duration = Duration::from_secs(15);
 
-/// Collects all diagnostics. If a part is not available, the reason takes its place.
+/// Collects all diagnostics. If one can't be collected, the report shows the error instead.
 pub async fn of_namespace(namespace: &Namespace) -> String {
     let mut report = conditions(namespace).await;
     let kinds = "kvsstores,kvsbackups,kvsbackupschedules,jobs,statefulsets,pods,persistentvolumeclaims,services";

@@ -21,7 +21,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Duplex for S {}
 
 /// A stream to a pod.
 pub type Stream = Box<dyn Duplex>;
-/// A client of the protocol over such a stream.
+/// A KVS client that uses a stream to a pod.
 pub type KvsClient = kvs_protocol::Client<Stream>;
 
 /// Opens a stream to a port of a pod.
@@ -44,7 +44,7 @@ pub async fn open(pods: &Api<Pod>, pod: &str, port: u16) -> Result<Stream, Failu
 pub struct PortForward {
     /// The local address.
     pub address: SocketAddr,
-    /// Dropping this process stops it.
+    /// Held so that kubectl is killed on drop.
     _kubectl: Background,
 }
 

@@ -1,7 +1,7 @@
 //! `Kubelet`: a fake kubelet, for tests with more pods than the machine can run.
 //!
 //! Invariants: it sets the status only of pods that no node can run, so that it never conflicts with a real kubelet. It
-//! reports that they are running and ready, or that a backup is complete. Dropping this value stops it.
+//! reports a backup pod as completed, and any other pod as running and ready. Dropping this value stops it.
 
 use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::{Container, Pod};
@@ -17,7 +17,7 @@ use crate::failure::Failure;
 pub const NO_NODE: &str = "scheduling: {nodeSelector: {example.com/no-such-node: 'true'}}";
 /// The label of a backup's pod.
 const BACKUP_LABEL: &str = "kvs.aryavarth.io/backup";
-/// The report of every backup, regardless of its store.
+/// The termination message of every simulated backup pod.
 const REPORT: &str = "{\"folder\": \"/backups\", \"files\": 3, \"bytes\": 99, \"last_sequence\": 7, \"sha256\": \"0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef\"}";
 /// The maximum number of concurrent status updates.
 const CONCURRENCY: usize = 8;
@@ -59,7 +59,7 @@ impl Drop for Kubelet {
     }
 }
 
-/// Whether a pod has no status from a kubelet yet.
+/// Whether a pod is unscheduled, is not being deleted, and has no simulated status yet.
 fn needs_status(pod: &Pod) -> bool {
     let has_node = pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some());
     let has_status =

@@ -58,7 +58,7 @@ impl Namespace {
         Ok(Self { cluster, name })
     }
 
-    /// Starts to delete the namespace with its contents. [`Cluster::purge`] waits for the end.
+    /// Starts to delete the namespace with its contents. [`Cluster::purge`] waits until the deletion is complete.
     ///
     /// # Errors
     /// If the API server refuses.

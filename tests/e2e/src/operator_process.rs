@@ -44,7 +44,7 @@ pub struct Options<'a> {
     pub program: &'a Path,
     /// The kubeconfig of its cluster.
     pub kubeconfig: &'a Path,
-    /// The namespace that it manages, which also contains its Lease.
+    /// The namespace that the operator manages. The operator's Lease is in the same namespace.
     pub namespace: &'a str,
     /// Its identity in the leader election. A process with the same identity takes over the Lease of its dead
     /// predecessor at once.
@@ -141,14 +141,14 @@ impl OperatorProcess {
         self.child.try_wait().map_err(Failure::io("checking whether the operator has exited"))
     }
 
-    /// Whether it exited because it could not renew its Lease for 10 s. This is the intended behaviour, and an
-    /// overloaded machine can cause it without any injected fault. Call this after [`Self::wait_for_exit`].
+    /// Whether the operator exited because it could not renew its Lease for 10 s. This is the intended behaviour, and
+    /// an overloaded machine can cause it without any injected fault. Call this after [`Self::wait_for_exit`].
     #[must_use]
     pub fn lost_lease(&self) -> bool {
         self.log().contains(LEASE_LOST_MESSAGE)
     }
 
-    /// Waits until it has logged a line with this text.
+    /// Waits until the operator has logged a line with this text.
     ///
     /// # Errors
     /// If it does not do so in time. The error contains the log.

@@ -85,7 +85,7 @@ impl Page {
     }
 }
 
-/// The code between backticks, each in one line.
+/// The spans of code between backticks, each as a single line.
 fn inline_code(text: &str) -> impl Iterator<Item = String> {
     let parts: Vec<&str> = text.split('`').collect();
     let mut found = Vec::new();

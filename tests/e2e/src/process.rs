@@ -1,7 +1,7 @@
 //! `Program`: runs a program with a time limit, as a user would call it.
 //!
-//! Invariants: a program can't use the caller's own kubeconfig. It is killed at the end of its time limit or of its
-//! test.
+//! Invariants: a program can't use the caller's own kubeconfig. The program is killed when its time limit expires or
+//! its test ends.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -140,8 +140,8 @@ impl Program {
         if output.status.success() { Err(output.into_failure()) } else { Ok(output) }
     }
 
-    /// Starts the program in the background. Its standard input stays open. Its standard error is read only at the end,
-    /// so it must fit into the buffer of a pipe.
+    /// Starts the program in the background. Its standard input stays open. Its standard error is not read until the
+    /// end, so that output must fit into a pipe buffer.
     ///
     /// # Errors
     /// If it can't be started.

@@ -1,7 +1,7 @@
 //! `Proxy`: simulates a faulty API server, between the operator and the real one.
 //!
-//! It listens on loopback without TLS and forwards requests with administrator permissions. A function of the test, the
-//! policy, selects the fault for each request. All requests are recorded, so that a test can count them.
+//! It listens on loopback without TLS and forwards requests with administrator permissions. The test supplies a policy:
+//! a function that selects the fault for each request. All requests are recorded, so that a test can count them.
 //!
 //! Invariants: the proxy simulates only faults that a real network or API server can have. In particular, a request
 //! with a successful response always took effect. The size of bodies and the number of recorded requests are limited.
@@ -38,8 +38,8 @@ const MAX_REQUESTS: usize = 200_000;
 pub struct RecordedRequest {
     /// The number of writes so far, including this request if it is a write. Writes of Leases are not counted.
     pub writes: u64,
-    /// The number of writes in progress when it arrived, including this request if it is a write. Writes of Leases are
-    /// not counted.
+    /// The number of writes in progress when this request arrived, including this request if it is a write. Writes of
+    /// Leases are not counted.
     pub in_progress: usize,
     /// Its method.
     pub method: Method,
@@ -82,8 +82,8 @@ pub enum Verdict {
 }
 
 impl RecordedRequest {
-    /// Whether the request is a write. A dry run is not: an operator that is killed after each dry run would never make
-    /// progress.
+    /// Whether the request is a write. Dry runs do not count, because an operator that is killed after each dry run
+    /// would never make progress.
     #[must_use]
     pub fn is_write(&self) -> bool {
         !matches!(self.method, Method::GET | Method::HEAD) && !self.path.contains("dryRun=All")
@@ -221,7 +221,7 @@ async fn handle(request: Request<Incoming>, inner: Arc<Inner>) -> HandlerResult 
     let verdict = policy(&recorded);
     let (mut parts, body) = request.into_parts();
     let body = Limited::new(body, MAX_BYTES).collect().await?.to_bytes();
-    // These headers belong to this connection, and the forwarded request has its own.
+    // These headers describe the incoming connection. The forwarded request gets new ones.
     for name in [HOST, CONNECTION, CONTENT_LENGTH] {
         parts.headers.remove(name);
     }
@@ -344,6 +344,6 @@ fn text(status: StatusCode, text: String) -> Response<UnsyncBoxBody<Bytes, Error
 }
 
 fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // The content is consistent between any two calls, so it is usable after a panic in another thread.
+    // Ignore poisoning: the guarded values are consistent even after a panic in another thread.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

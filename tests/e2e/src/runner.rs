@@ -33,12 +33,12 @@ pub type TestResult = Result<(), Failure>;
 /// A test on a real cluster.
 pub struct Test {
     name: &'static str,
-    /// If set, the test creates this namespace for other tests, and it is not deleted after the test. Otherwise the
-    /// test gets its own namespace, which is deleted with it.
+    /// If set, the test creates this namespace for other tests, and the namespace outlives the test. Otherwise the test
+    /// gets its own namespace, which is deleted afterwards.
     shared_namespace: Option<&'static str>,
     /// The time limit.
     limit: Duration,
-    /// Whether `make test` leaves this test to `make test-long`.
+    /// Whether `make test` skips this test. `make test-long` runs it.
     is_long: bool,
     run: Box<dyn Fn(Namespace) -> LocalBoxFuture<'static, TestResult>>,
 }
@@ -65,7 +65,7 @@ impl Test {
         Self { limit, ..self }
     }
 
-    /// Leaves this test to `make test-long`.
+    /// Marks this test as long: `make test` skips it, and `make test-long` runs it.
     #[must_use]
     pub fn long(self) -> Self {
         Self { is_long: true, ..self }
@@ -112,8 +112,8 @@ impl fmt::Display for Summary {
     }
 }
 
-/// Selects the tests whose names contain one of the filters. Without filters, selects all tests of the short or the
-/// long version.
+/// Selects the tests whose names contain one of the filters. Without filters, selects all tests, except that a short
+/// run skips those marked `long`.
 pub fn select(tests: Vec<Test>, filters: &[String], summary: &mut Summary) -> Vec<Test> {
     let (selected, others): (Vec<_>, Vec<_>) = tests.into_iter().partition(|test| match filters {
         [] => !test.is_long || is_long(),

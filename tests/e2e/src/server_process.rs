@@ -1,8 +1,9 @@
 //! `ServerProcess`: the server's process on this machine, for faults that Kubernetes can't cause: kill the process with
 //! SIGKILL, or damage its volume while it is running.
 //!
-//! Invariant: only the process of the given container is killed. It is identified by its cgroup, which contains the
-//! container's id. A pidfd is open during the check, so that the process id can't be reused by another process.
+//! Invariant: only the process of the given container is killed. The process is identified by its cgroup path, which
+//! contains the container's id. The cgroup is checked again after a pidfd is opened, so a reused process id can't cause
+//! a wrong kill.
 
 use std::fs;
 use std::os::fd::OwnedFd;

@@ -60,7 +60,7 @@ impl Store {
         self.namespace.apply(self.manifest(spec)?).await
     }
 
-    /// Its manifest with that spec, see [`apply`](Self::apply).
+    /// The store's manifest with `spec`; see [`apply`](Self::apply).
     ///
     /// # Errors
     /// If the spec is not valid YAML.
@@ -106,7 +106,7 @@ impl Store {
         .await
     }
 
-    /// Its pods.
+    /// The pod API for the store's namespace.
     #[must_use]
     pub fn pods(&self) -> Api<Pod> {
         Api::namespaced(self.namespace.cluster.client.clone(), &self.namespace.name)

@@ -82,7 +82,7 @@ impl Terminal {
         Ok(())
     }
 
-    /// Creates an object. If it is one of our resources, waits until the operator has done its work.
+    /// Creates an object. If it is one of the operator's custom resources, waits until the operator has processed it.
     async fn create(&self, manifest: String) -> Result<(), Failure> {
         let name = self.command("kubectl create --output name --filename -").input(manifest).succeed().await?;
         let condition = match name.split('.').next() {

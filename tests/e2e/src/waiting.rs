@@ -14,7 +14,7 @@ const POLL: Duration = Duration::from_millis(100);
 pub struct NotYet(pub String);
 
 impl From<Failure> for NotYet {
-    /// A failed call is retried. If it keeps failing, the error at the deadline contains it.
+    /// A failed call is retried. If the call keeps failing, the deadline error includes the last failure.
     fn from(failure: Failure) -> Self {
         Self(failure.to_string())
     }

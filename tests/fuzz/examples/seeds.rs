@@ -41,7 +41,7 @@ fn main() -> io::Result<()> {
                 b'[' => "pair".into(),
                 _ => String::from_utf8_lossy(&payload[2..5]),
             };
-            // The two-letter kind `rm` still has its closing quotation mark.
+            // `kind` is three bytes long, so for `rm` it includes the closing quotation mark.
             let kind = kind.trim_end_matches('"');
             write("record", &format!("{kind}-{}", payload.len()), b"\x01a", payload)?;
         }

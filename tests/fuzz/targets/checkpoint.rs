@@ -8,7 +8,7 @@
 //! | then | 13 bytes for each entry: shard, hash and location, all little-endian |
 //!
 //! If an entry's shard byte is 15 or less, that number is used as a key, and the entry gets that key's real shard and
-//! hash. In version 4, each entry is in a separate part of the file.
+//! hash. In version 4, the first entry forms the full checkpoint, and each further entry forms a delta.
 #![no_main]
 
 use kvs_engine::fuzzing;
@@ -55,7 +55,7 @@ fn checkpoint_of(input: &[u8], version: u8) -> Vec<u8> {
     file
 }
 
-/// Builds a part with these entries.
+/// Builds the body of a full checkpoint or of a delta, with these entries.
 fn part_of(entries: &[u8], segments: &[u8], sequence: u64) -> Vec<u8> {
     let mut shards: Vec<Vec<(u32, u64)>> = vec![Vec::new(); SHARDS];
     let mut count = 0;

@@ -1,4 +1,5 @@
-//! `ControlGroup`: limits and measures the memory of a process. Supports cgroups v1 and v2, and requires root.
+//! `ControlGroup`: limits and measures the memory of a process. Creates a cgroup (v1 or v2) under `/sys/fs/cgroup`,
+//! which requires root.
 //!
 //! Invariant: dropping a `ControlGroup` removes the cgroup, once its processes have exited.
 

@@ -38,7 +38,7 @@ pub(crate) struct Driver<'a> {
     unsent: Vec<usize>,
     begun: bool,
     is_over: bool,
-    /// A request is due, but every connection has its maximum of pending requests.
+    /// A request is due, but every connection is at its limit of pending requests.
     is_full: bool,
     outcome: Outcome,
 }
@@ -120,8 +120,8 @@ impl<'a> Driver<'a> {
         self.send()
     }
 
-    /// Distributes the requests of an open loop to the connections in turn. Skips connections with the maximum of
-    /// pending requests.
+    /// Distributes the requests of an open loop to the connections in turn. Skips connections that are at their limit
+    /// of pending requests.
     fn queue_due_requests(&mut self, now_ns: u64) {
         let slots = self.sockets.len();
         self.is_full = false;

@@ -1,6 +1,6 @@
 //! `Histogram`: counts numbers in buckets whose size grows with the number (after HdrHistogram by Gil Tene).
 //!
-//! Invariants: a reported quantile is never below the exact value and at most 1/256 above it. The maximum is exact.
+//! Invariants: a reported quantile is between `exact` and `exact * (1 + 1/256)`. The maximum is exact.
 
 /// The base-2 logarithm of the number of buckets per doubling.
 const STEP_BITS: u32 = 8;

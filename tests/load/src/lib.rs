@@ -1,6 +1,6 @@
-//! Generates load on a running server from one thread, in both protocols. In closed loops, a connection sends the next
-//! request after the previous response; in open loops, requests have a fixed rate, and latencies count from the time at
-//! which a request was due. Also measures CPU time and memory of the server process.
+//! Generates load on a running server from one thread, over TCP, in JSON lines or RESP. In a closed loop, a connection
+//! sends the next request after the previous response. In an open loop, requests have a fixed rate, and latency counts
+//! from the time at which a request was due. Also measures CPU time and memory of the server process.
 //!
 //! Invariants: the generator is the same for every server that is measured; if a request can't be sent when it is due,
 //! the delay counts as latency (no coordinated omission); every wait has a deadline.

@@ -24,7 +24,7 @@ pub struct Outcome {
     pub first_error: Option<String>,
     /// Requests that still had no response at the end of the grace period.
     pub unanswered: u64,
-    /// Requests that were due but not sent, because every connection had its maximum of pending requests.
+    /// Requests that were due but not sent, because every connection was at its limit of pending requests.
     pub unsent: u64,
     /// Connections that the server closed.
     pub closed: u64,

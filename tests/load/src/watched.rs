@@ -1,4 +1,4 @@
-//! `Watched`: reads CPU time and memory of another process from the kernel.
+//! `Watched`: reads CPU time and memory of another process from `/proc`.
 
 use std::fs;
 use std::io;

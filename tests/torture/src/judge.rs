@@ -155,7 +155,7 @@ pub fn probe(program: &Path, task: &Task, oracle: &mut Oracle) -> Result<u64, St
 
 /// Checks the backup that a workload started. A completed backup must restore all data that the store held at backup
 /// time. An incomplete backup must either restore that data too, or fail to restore. The check is skipped if the
-/// workload wrote after the backup.
+/// workload wrote after the backup began.
 ///
 /// # Errors
 /// A description of the violated guarantee.

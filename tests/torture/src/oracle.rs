@@ -141,7 +141,8 @@ impl Oracle {
             self.forget_replaced(key);
             return Ok(());
         }
-        // The value may have been replaced between the read and its report, but it must have been written to this key.
+        // The value may have been replaced between the read and its report. So check only that it is a well-formed
+        // value of some operation.
         let mut parts = value.splitn(3, '.').map(str::parse::<u64>);
         match (parts.next(), parts.next()) {
             (Some(Ok(run)), Some(Ok(number))) if value_of(run, number) == value => Ok(()),

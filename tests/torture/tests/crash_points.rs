@@ -23,8 +23,9 @@ const LARGE_BYTES: usize = 256 * 1024;
 const PHASES: [&str; 9] = ["open", "set", "remove", "batch", "rotate", "compact", "checkpoint", "backup", "close"];
 /// Calls that a crash must hit, by name and file. An empty file name stands for the parent of the data directory.
 ///
-/// The list includes fsyncs, because other checks would miss an omitted fsync: it loses no data on an in-memory file
-/// system, and rarely any on a real disk. It includes directory operations to prove that the tracer intercepts them.
+/// The list includes fsyncs, because no other check would detect a missing one. A missing fsync loses no data on an
+/// in-memory file system, and rarely any on a real disk. The directory operations in the list prove that the tracer
+/// intercepts such calls.
 const CALLS: [(&str, &str); 8] = [
     ("fsync", ""),
     ("fsync", "data"),

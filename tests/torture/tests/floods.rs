@@ -22,7 +22,7 @@ use kvs_torture::{Server, is_full, machine, say};
 const GROUP_BYTES: u64 = 512 * 1024 * 1024;
 /// The limit for the server's resident memory during the test.
 const RESIDENT_BYTES: u64 = 256 * 1024 * 1024;
-/// The largest allowed increase of the 99th percentile of the latency, as a factor.
+/// The largest allowed ratio `p99 latency with the crowd / p99 latency without it`.
 const MAX_SLOWDOWN: f64 = 2.0;
 /// Number of keys that well-behaved clients use.
 const KEYS: u64 = 10_000;
@@ -30,8 +30,8 @@ const KEYS: u64 = 10_000;
 const OVERLOAD: f64 = 4.0;
 /// The share of its capacity that the server must still reach under overload.
 const GOODPUT: f64 = 0.9;
-/// The server's limit of bytes in flight for the short version, whose clients have fewer pending requests. The normal
-/// load stays below it; the overload exceeds it.
+/// The server's `--limits-in-flight-bytes` in the short version, where clients have fewer pending requests. The normal
+/// load stays below this limit; the overload exceeds it.
 const SHORT_IN_FLIGHT: &str = "8388608";
 /// How long `accept` keeps failing: long enough for the server's backoff to reach its maximum.
 const FAILS_FOR: Duration = Duration::from_secs(2);
@@ -107,8 +107,7 @@ fn fill(addr: SocketAddr) {
     assert_eq!(response.unwrap(), "{\"ok\":null}\n");
 }
 
-/// Runs well-behaved clients and returns their results. Each sends about ten requests a second, of which one in five is
-/// a set.
+/// Runs well-behaved clients and returns their results. Each client sends about ten requests a second; 20% are sets.
 fn well_behaved(addr: SocketAddr, clients: usize, time: Duration) -> Outcome {
     let pace = Pace::PerSecond(10.0 * clients as f64);
     // Keep few requests pending, because pending requests compete for memory with the unread large responses.
@@ -267,7 +266,8 @@ fn overload_is_refused_without_losing_throughput() {
         assert!(due >= OVERLOAD * 0.95, "only {due:.2} times its capacity was due, instead of {OVERLOAD} times");
         assert_eq!((overloaded.errors, overloaded.closed), (0, 0));
         assert!(overloaded.done + overloaded.late > 0, "no request succeeded under overload");
-        // In a short run without enough CPU time, the limit of pending requests may hold back the whole load.
+        // Only the long version checks this. A short run may lack CPU time, and the clients' limit of pending requests
+        // may then prevent any overload.
         if is_full() {
             assert!(
                 overloaded.rate() >= peak * GOODPUT,

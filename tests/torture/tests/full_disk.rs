@@ -118,7 +118,7 @@ fn full_disk_refuses_sets_but_allows_reads_removals_and_compaction() {
         check(&store, 0..full_again, &|number| number < full_at && removed(number));
         std::fs::remove_file(&filler).unwrap();
         let after_room = wait_until_writable(&store, full_again);
-        // The statistics change when the next segment is created, shortly after the first accepted write.
+        // `read_only` is cleared when the store creates the next segment, shortly after the first accepted write.
         let deadline = Instant::now() + RESUME;
         while store.stats().read_only {
             assert!(Instant::now() < deadline, "the store accepts writes, but still reports read-only mode");
@@ -225,7 +225,7 @@ fn a_backup_on_btrfs_shares_the_blocks_of_its_store() {
     let written = store.backup(&backup, &[]).unwrap();
     let usage = Command::new("btrfs").args(["filesystem", "du", "--summarize", "--raw"]).arg(&backup).output().unwrap();
     let usage = String::from_utf8(usage.stdout).unwrap();
-    // The backup copies unsealed segments, so it may have some exclusive bytes.
+    // The backup copies unsealed segments, so some of its bytes may be exclusive (not shared with the store's files).
     let exclusive_bytes: u64 = usage.lines().last().unwrap().split_whitespace().nth(1).unwrap().parse().unwrap();
     assert!(exclusive_bytes < written.bytes / 2, "{} bytes: {usage}", written.bytes);
     drop(store);

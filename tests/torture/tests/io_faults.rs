@@ -37,7 +37,8 @@ const SERVER_ENDS_WITHIN: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// Number of writes that a client sends to a server, one after another.
 const SERVER_SETS: u64 = 30;
-/// The list omits a permanent EINTR: interrupted calls are always retried, and no kernel interrupts a call forever.
+/// The faults to inject. A permanent EINTR is omitted: interrupted calls are always retried, and no kernel interrupts a
+/// call forever.
 const FAULTS: [Fault; 7] = [
     Fault::Once(Errno::EIO),
     Fault::Always(Errno::EIO),
@@ -332,7 +333,7 @@ fn write_until_failure(errors: &Path, has_ended: &AtomicBool) -> Option<Instant>
     let deadline = Instant::now() + TIMEOUT;
     let addr = loop {
         let log = std::fs::read_to_string(errors).unwrap_or_default();
-        // The event with which the server starts to listen is the first that has both fields.
+        // The first log event with both `addr` and `data_dir` says that the server is listening.
         let mut events = log.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
         let event = events.find(|event| event["addr"].is_string() && event["data_dir"].is_string());
         if let Some(addr) = event.and_then(|event| Some(event["addr"].as_str()?.to_owned())) {
@@ -402,7 +403,8 @@ fn server_exits_after_a_failed_fsync() {
         let most = if is_full() { SERVER_ENDS_WITHIN } else { TIMEOUT };
         assert!(!end.while_serving || took < most, "{:?} failed, and the server kept running for {took:?}", hit.call);
         slowest = slowest.max(took);
-        // The segment thread may fsync while a write is being committed, so that write may still be acknowledged.
+        // The segment thread is an exception: its fsync can fail during the commit of a write, and the server may still
+        // acknowledge that write.
         let own = hit.call.thread != "kvs-segments";
         let late = end.last_ack.is_some_and(|at| at > hit.at);
         assert!(!(own && late), "{:?} failed, and a write was acknowledged after it", hit.call);

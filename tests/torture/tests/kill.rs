@@ -47,8 +47,8 @@ const FULL: Coverage = Coverage {
     checkpoints: 60,
     openings: 100,
 };
-/// Kills land at random, so the test continues until it reaches the coverage goal. The test gives up after this
-/// multiple of the planned number of kills.
+/// Kills land at random, so the test continues until it reaches the coverage goal. The test gives up after
+/// `MAX_KILL_FACTOR * planned kills`.
 const MAX_KILL_FACTOR: u64 = 10;
 
 impl Coverage {

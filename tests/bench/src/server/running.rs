@@ -63,7 +63,7 @@ impl Running {
         Ok(running)
     }
 
-    /// The protocol that loads use with this server.
+    /// The protocol that the load generator uses with this server.
     pub const fn wire(&self) -> Wire {
         Wire::Resp
     }
@@ -86,7 +86,7 @@ impl Running {
         }
     }
 
-    /// Waits until the process is nearly idle, or until a timeout.
+    /// Waits until the server is nearly idle, for at most 30 s.
     pub fn wait_until_idle(&self) -> Result<()> {
         const QUIET: Duration = Duration::from_millis(500);
         const LONGEST: Duration = Duration::from_secs(30);

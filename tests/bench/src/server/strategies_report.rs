@@ -49,7 +49,7 @@ pub fn table(rows: &[RowResult]) -> String {
     text
 }
 
-/// Each strategy's rate as a share of the best rate, averaged (geometric mean) over all rows of an engine.
+/// For each strategy, the geometric mean of `rate / best rate in the row` over all rows of an engine.
 fn mean_shares(rows: &[RowResult], engine: &str) -> BTreeMap<&'static str, f64> {
     let mut sums: BTreeMap<&'static str, (f64, f64)> = BTreeMap::new();
     for row in rows.iter().filter(|row| names(row)[0] == engine) {

@@ -1,4 +1,4 @@
-//! Tests that a new operator continues the work of one that was killed, at any point.
+//! Kills the operator at any point of its work, and tests that the next operator completes that work.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -66,15 +66,15 @@ pub(super) fn kill_at(fixture: &Fixture, nth: u64, verdict: Verdict) -> impl Fn(
     move || base.store(fixture.proxy.writes().len() as u64, Ordering::Relaxed)
 }
 
-/// Checks that the operator was killed often.
+/// Checks that the operator was killed at least 10 times.
 pub(super) fn assert_killed_often(fixture: &Fixture, name: &str) {
     let exits = fixture.exits.get();
     eprintln!("    {name}: the operator was killed {exits} times");
     assert!(exits >= 10, "the operator was killed only {exits} times");
 }
 
-/// Runs the whole sequence once for each write, and kills the operator only before or after that write. The short
-/// version tests two writes, the long version all of them.
+/// Repeats the whole scenario with a single kill per run, just before or just after one chosen write. The short version
+/// tests two writes, the long version all of them.
 pub(super) async fn at_a_single_write(namespace: Namespace) -> TestResult {
     let baseline = SPEC_CHANGES.baseline(&namespace).await?;
     let chosen = if is_torture() {
@@ -86,7 +86,7 @@ pub(super) async fn at_a_single_write(namespace: Namespace) -> TestResult {
     kill_at_writes(&namespace, "crash-c", baseline, chosen).await
 }
 
-/// Every write of a run, each with a kill before and after it.
+/// Two kill points for every write of a run: one before the write and one after it.
 fn all_kill_points(baseline: &Baseline) -> Vec<(u64, bool)> {
     (1..=baseline.writes).flat_map(|write| [(write, false), (write, true)]).collect()
 }

@@ -1,4 +1,4 @@
-//! Tests that the operator restores every field that it manages after a change or removal, and deleted objects.
+//! Tests that the operator restores each managed field that was changed or removed, and recreates deleted objects.
 
 use std::time::{Duration, Instant};
 
@@ -19,7 +19,7 @@ const LIMIT: Duration = Duration::from_secs(30);
 /// The maximum duration of a repair. Only the long version checks it, because the short version shares its machine with
 /// other tests.
 const REPAIR_LIMIT: Duration = Duration::from_secs(2);
-/// The short version tests one in this many fields.
+/// The short version tests only every `SAMPLE`-th change of a field.
 const SAMPLE: usize = 5;
 /// The polling interval for a repair.
 const POLL: Duration = Duration::from_millis(10);
@@ -41,8 +41,9 @@ pub(super) async fn every_field(namespace: Namespace) -> TestResult {
     fixture.tear_down().await
 }
 
-/// Like `every_field`, for optional objects whose kinds only some clusters have. This test installs CRDs, which all
-/// operators in the cluster detect, so it must run alone. The CRDs are deleted at the end, with those of the operator.
+/// Like `every_field`, for optional objects whose kinds only some clusters have. This test must run alone, because it
+/// installs CRDs that every operator in the cluster detects. The CRDs are deleted at the end, with those of the
+/// operator.
 pub(super) async fn every_field_of_optional_kinds(namespace: Namespace) -> TestResult {
     let kinds = [
         kind("cert-manager.io", "Certificate", "certificates"),
@@ -194,7 +195,7 @@ async fn time_repair(
         Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 409 | 422) => return Ok(None),
         Err(error) => return Err(Failure::kubernetes(format!("changing {pointer} of {name}"))(error)),
     };
-    // A default replaced the field, or the new value has the same meaning.
+    // Nothing to repair: the API server restored a default, or normalized the new value to the old one.
     if changed == *expected {
         return Ok(None);
     }
@@ -252,7 +253,7 @@ fn json(object: &DynamicObject) -> Value {
     serde_json::to_value(object).unwrap_or_default()
 }
 
-/// An object without the fields that change by themselves.
+/// Returns the object as JSON, with its status and volatile metadata cleared.
 fn stable_fields(object: &DynamicObject) -> Value {
     let mut stable_fields = json(object);
     stable_fields["status"] = Value::Null;

@@ -38,7 +38,8 @@ pub(super) async fn converges(namespace: Namespace) -> TestResult {
             let faults = Arc::new(AtomicU64::new(0));
             let injector = FaultInjector { random: RequestRng::new(seed, &fixture), faults: Arc::clone(&faults) };
             fixture.proxy.set_policy(move |request| injector.verdict_for(request));
-            // The run with Secrets and backups takes longer, so the seeds of the short version omit it.
+            // The scenario with Secrets and backups is slower, so only every third seed uses it. The short version has
+            // no such seed.
             let baseline =
                 if seed.is_multiple_of(3) { SECRETS_AND_BACKUPS.baseline(namespace).await? } else { spec_changes };
             let result = baseline.replay(&fixture, || {}).await;
@@ -72,10 +73,11 @@ impl RequestRng {
         Self { seed, namespace: fixture.store.namespace.name.clone(), counts: Mutex::default() }
     }
 
-    /// The number for a request, and whether the request is the first of its kind.
+    /// The pseudorandom number for a request, and whether the request is the first with its method and path. Watches
+    /// are counted separately.
     pub(crate) fn roll_for(&self, request: &RecordedRequest) -> (u64, bool) {
         let path = request.path_without_query().replace(&self.namespace, "");
-        // The name of an event contains the time.
+        // Drop an event's name from the path, because the name contains a timestamp.
         let path = path.split_inclusive("/events").next().unwrap_or_default();
         let key = format!("{} {} {path}", request.method, request.is_watch());
         let mut all = self.counts.lock().unwrap_or_else(PoisonError::into_inner);

@@ -27,7 +27,7 @@ use tempfile::TempDir;
 pub(crate) const CLASS: &str = "kvs-faults";
 /// The label of a backup Job's pods.
 const BACKUP_LABEL: &str = "kvs.aryavarth.io/backup";
-/// The number of characters of a backup's uid in the name of its directory.
+/// The length of the uid prefix in the name of a backup's directory.
 const UID_PART: usize = 8;
 /// The maximum lifetime of an operator. In the long version, an operator may live through a whole test.
 pub(crate) const OPERATOR_LIFETIME_LIMIT: Duration = Duration::from_secs(3600);
@@ -117,7 +117,7 @@ impl Fixture {
             program: &self.namespace.cluster.settings.kvs_operator,
             kubeconfig,
             namespace: &self.namespace.name,
-            // As with a container that restarts in its pod, the operator need not wait for its own Lease.
+            // Reuse the identity, as a restarted container does, so that the old Lease need not expire first.
             identity: "operator",
             settings,
         })
@@ -159,7 +159,7 @@ impl Fixture {
         namespace.delete().await
     }
 
-    /// The state of all managed objects in the namespace, without values that differ between runs.
+    /// The state of all managed objects in the namespace. Values that vary between runs are removed.
     pub(crate) async fn snapshot(&self) -> Result<Snapshot, Failure> {
         let client = &self.namespace.cluster.client;
         let selector = ListParams::default().labels("app.kubernetes.io/managed-by=kvs-operator");
@@ -196,7 +196,7 @@ impl Fixture {
         Ok(Snapshot(normalized.collect::<Result<_, Failure>>()?))
     }
 
-    /// An object without values that differ between runs.
+    /// Serializes an object, after removing the values that vary between runs.
     fn normalized(&self, kind: &str, object: DynamicObject) -> Result<String, Failure> {
         let unreadable = |error| Failure::Unexpected(format!("an object has no JSON form: {error}"));
         let live = serde_json::to_value(object).map_err(unreadable)?;
@@ -238,7 +238,7 @@ impl Fixture {
     }
 }
 
-/// Removes hashes, because the hashed texts contain the name of the namespace.
+/// Masks hashes. They depend on the name of the namespace, which varies between runs.
 fn mask_hashes(value: &mut Value) {
     match value {
         Value::Object(fields) => fields.iter_mut().for_each(|(name, field)| {
@@ -303,7 +303,7 @@ pub(crate) fn kind(group: &str, kind: &str, plural: &str) -> ApiResource {
     }
 }
 
-/// Triggers a reconcile of the store by a change that affects no field of the operator or the user.
+/// Triggers a reconcile of the store by setting an unrelated annotation.
 pub(crate) async fn touch(store: &Store, value: &str) -> Result<(), Failure> {
     let stores = Api::<DynamicObject>::namespaced_with(
         store.namespace.cluster.client.clone(),

@@ -22,7 +22,7 @@ const LIMIT: Duration = Duration::from_secs(30);
 const SPEC: &str = "{update: {strategy: OnDelete}, imagePullSecrets: [{name: registry}], podTemplate: {spec: {\
     volumes: [{name: more, emptyDir: {}}], containers: [{name: kvs-server, env: [{name: A, value: b}], volumeMounts: [{name: more, mountPath: /more}]}]}}}";
 
-/// Successive specs, each of which removes what the previous one had set.
+/// Specs to apply in order. Each spec removes the fields that the previous spec set.
 const CHANGES: [&str; 6] = [
     "{service: {type: LoadBalancer, externalTrafficPolicy: Local, loadBalancerSourceRanges: [10.0.0.0/8]}, update: {strategy: OnDelete}}",
     "{service: {type: NodePort, port: 4443}, podTemplate: {spec: {volumes: [{name: more, configMap: {name: more, optional: true}}]}}}",
@@ -94,7 +94,7 @@ async fn add_foreign_fields(fixture: &Fixture) -> TestResult {
     .await
 }
 
-/// A condition that another program adds to the status must not be mistaken for a sign of an older CRD.
+/// If another program adds a condition to the status, the operator must keep it and must not warn of an outdated CRD.
 async fn check_foreign_condition_is_kept(fixture: &Fixture) -> TestResult {
     let foreign = json!({"status": {"conditions": [{
         "type": "Synced", "status": "True", "reason": "Synced", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z",
@@ -151,7 +151,7 @@ async fn wait_until_accepted(fixture: &Fixture) -> TestResult {
     .await
 }
 
-/// The objects of a kind that have the store's name.
+/// The API for one kind of managed resource in the store's namespace.
 fn api(fixture: &Fixture, kind: &str) -> Api<DynamicObject> {
     let found: Vec<ApiResource> = managed_kinds().into_iter().filter(|found| found.kind == kind).collect();
     let namespace = &fixture.store.namespace;

@@ -35,7 +35,7 @@ use specs::{Rng, Specs};
 const LONG_SEEDS: u64 = 6;
 /// The time limit until the operator has finished its work on all stores.
 const LIMIT: Duration = Duration::from_secs(180);
-/// The time without a write after which the operator has finished its work.
+/// The operator counts as idle after this long without a write.
 const QUIET_PERIOD: Duration = Duration::from_millis(1500);
 /// The time for which stores are observed, to detect endless writes.
 const OBSERVATION_PERIOD: Duration = Duration::from_secs(5);
@@ -46,7 +46,7 @@ const MAX_WRITES: usize = 12;
 const HASH_ANNOTATION: &str = "kvs.aryavarth.io/applied-hash";
 /// Kinds that other controllers create from the operator's objects.
 const FOREIGN_KINDS: [&str; 3] = ["PersistentVolumeClaim", "Pod", "Job"];
-/// One in this many writes kills the operator, while this is enabled.
+/// While kills are enabled, each write kills the operator with probability `1 / KILL_ONE_IN`.
 const KILL_ONE_IN: u64 = 25;
 
 /// The amount of work for one seed.
@@ -203,8 +203,8 @@ async fn compare_create_validation(
     }
 }
 
-/// Checks that the API server and the Rust types reject a spec because of the same rules. The types need not detect
-/// violations of the schema.
+/// Checks that the API server and the Rust types reject a spec because of the same rules. Skips specs that were made
+/// invalid on purpose, because the types need not detect schema violations.
 fn assert_same_rules(
     rules: &BTreeSet<String>,
     api_message: &str,
@@ -225,7 +225,8 @@ fn assert_same_rules(
     );
 }
 
-/// Changes existing stores to the specs of others. The Rust types must give the same verdict as the API server.
+/// Updates each existing store with other generated specs, as dry runs. The Rust types must give the same verdict as
+/// the API server.
 async fn compare_update_validation(
     fixture: &Fixture,
     rules: &BTreeSet<String>,
@@ -335,7 +336,7 @@ async fn damage_resources(fixture: &Fixture, before: &Snapshot, count: usize, rn
     let namespace = &fixture.store.namespace;
     let mut all = Vec::new();
     let managed = ListParams::default().labels("app.kubernetes.io/managed-by=kvs-operator");
-    // While a user must correct a store or has paused its rollout, the operator does not repair its objects.
+    // The operator does not repair the objects of a store that needs manual action or whose rollout is paused.
     let list = stores(fixture).list(&ListParams::default()).await.map_err(Failure::kubernetes("listing stores"))?;
     let is_healthy = |store: &&DynamicObject| {
         condition(store, "SpecAccepted")["status"] == "True"
@@ -375,7 +376,7 @@ async fn damage_resources(fixture: &Fixture, before: &Snapshot, count: usize, rn
             until(format!("{description}, and the resource is restored"), LIMIT, async || {
                 let now = managed_only(fixture.snapshot().await?);
                 let current = api.get_opt(name).await.map_err(Failure::kubernetes(format!("reading {name}")))?;
-                // A snapshot does not contain hashes.
+                // Snapshots mask hashes, so compare the hash annotation separately.
                 let has_hash =
                     current.as_ref().is_some_and(|current| current.annotations().get(HASH_ANNOTATION) == hash);
                 if now == *before && has_hash { Ok(()) } else { Err(NotYet(now.difference(before))) }
@@ -386,7 +387,8 @@ async fn damage_resources(fixture: &Fixture, before: &Snapshot, count: usize, rn
     Ok(broken)
 }
 
-/// The managed resources in a snapshot. Conditions and objects of other controllers may differ.
+/// Keeps only the managed resources of a snapshot. The stores' conditions and other controllers' objects may differ
+/// after a repair.
 fn managed_only(snapshot: Snapshot) -> Snapshot {
     let is_managed =
         |name: &str| name.split(' ').next().is_some_and(|kind| kind != "KvsStore" && !FOREIGN_KINDS.contains(&kind));

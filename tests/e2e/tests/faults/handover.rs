@@ -24,8 +24,8 @@ use tokio::time::sleep;
 use crate::fixture::Fixture;
 use crate::is_torture;
 
-/// The time limit for a new leader. It takes over 15 s after the old leader dies; the rest is a margin for a busy
-/// machine.
+/// The time limit for a new leader. The takeover happens 15 s after the old leader dies; the rest is a margin for a
+/// busy machine.
 const LIMIT: Duration = Duration::from_secs(60);
 /// The maximum time without a leader after SIGTERM, and after SIGKILL. Only the long version checks these, because the
 /// short version shares its machine with other tests.
@@ -98,8 +98,8 @@ impl Account {
     }
 }
 
-/// A leader that can't renew its Lease, although all other calls succeed, continues until the Lease is about to expire.
-/// It stops before another operator can acquire the Lease.
+/// Only the leader's Lease renewals fail. The leader keeps working until the Lease is about to expire, and stops before
+/// another operator can acquire the Lease.
 pub(super) async fn cut_off(namespace: Namespace) -> TestResult {
     let fixture = Fixture::new(&namespace, "cut-off").await?;
     let is_cut = Arc::new(AtomicBool::new(false));
@@ -197,8 +197,8 @@ async fn hand_over(namespace: &Namespace, one: &Account, two: &Account, begin: P
     Ok(())
 }
 
-/// Waits until the leader has renewed its Lease. Returns a time shortly before the renewal: other operators wait at
-/// least for the Lease's duration from then on, even if this process notices the renewal late.
+/// Waits until the leader has renewed its Lease. Returns the start of the last poll before the renewal. So the Lease is
+/// valid for at least its full duration from the returned time, even if this process notices the renewal late.
 async fn wait_for_renewal(namespace: &Namespace) -> Result<Instant, Failure> {
     let leases = Api::<Lease>::namespaced(namespace.cluster.client.clone(), &namespace.name);
     let mut last: Option<(Option<String>, Instant)> = None;

@@ -15,12 +15,12 @@ use tokio::time::sleep;
 use crate::fixture::{Fixture, OPERATOR_LIFETIME_LIMIT, touch, versions};
 use crate::scale::{MAX_KIB, create, kib};
 
-/// The time limit for the end of all writes, and for all reconciles.
+/// The time limit for the operator to stop writing, and also for the triggered reconciles to complete.
 const LIMIT: Duration = Duration::from_secs(300);
 /// The number of stores.
 const STORES: usize = 20;
-/// The maximum number of operators. An operator that can't renew its Lease for 10 s exits, and the test must start
-/// again with a new one.
+/// The maximum number of attempts, each with a new operator. An operator that can't renew its Lease for 10 s exits, and
+/// the test must start again with a new one.
 const MAX_ATTEMPTS: u32 = 3;
 /// The maximum number of concurrent reconciles, which is much lower than the number of stores.
 const CONCURRENCY: usize = 2;
@@ -28,7 +28,7 @@ const CONCURRENCY: usize = 2;
 const RECONCILES: f64 = 100.0;
 /// The duration of the idle period in seconds, which includes several renewals of the Lease.
 const IDLE_S: u64 = 120;
-/// The time without a write after which the operator has finished its work.
+/// The operator counts as idle after this long without a write.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);
 
 /// After many reconciles and an idle period, the only writes are renewals of the Lease, and no object has a new
@@ -97,8 +97,8 @@ async fn run_with_operator(fixture: &Fixture, address: SocketAddr) -> TestResult
     Ok(())
 }
 
-/// Triggers reconciles of these stores until there were enough, and returns their number. The changes affect no field
-/// of the operator or the user. Several changes at the same time cause only one reconcile.
+/// Annotates these stores until the operator has run at least `RECONCILES` reconciles, and returns the actual count.
+/// The count comes from the operator's metrics, because several changes in quick succession cause only one reconcile.
 pub(crate) async fn trigger_reconciles(stores: &[Store], address: SocketAddr) -> Result<f64, Failure> {
     let before = reconciles(address).await?;
     let mut turn = 0;

@@ -38,12 +38,12 @@ use kvs_e2e::namespace::Namespace;
 use kvs_e2e::runner::{self, Summary, Test};
 use kvs_e2e::{Failure, Settings, is_torture};
 
-/// The maximum number of parallel tests. More would slow each test down without a shorter total duration.
+/// The maximum number of parallel tests. More would slow each test down without shortening the whole run.
 const PARALLELISM: usize = 4;
 /// The time limit of a test in the long version, which has hundreds of runs. Each wait has its own time limit.
 const TORTURE_LIMIT: Duration = Duration::from_secs(6 * 3600);
 
-/// The tests that run in parallel. The longest come first, so that none runs alone at the end.
+/// The tests that run in parallel. The longest come first, so that no long test is left running alone at the end.
 fn parallel_tests() -> Vec<Test> {
     if is_scale() {
         return vec![

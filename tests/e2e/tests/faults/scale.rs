@@ -26,7 +26,7 @@ use tokio::time::sleep;
 use crate::fixture::{Fixture, versions};
 use crate::idle::trigger_reconciles;
 
-/// The time limit. Kubernetes' controllers make 20 calls a second, and need about eight for the pod of each store.
+/// The time limit. Kubernetes' controllers make 20 calls a second, and each store's pod takes about eight calls.
 const LIMIT: Duration = Duration::from_secs(1200);
 /// The time limit from the apply to the creation of the last object.
 const RESOURCES_LIMIT: Duration = Duration::from_secs(60);
@@ -42,7 +42,7 @@ const IDLE: Duration = Duration::from_secs(600);
 const CHANGES: usize = 200;
 /// The interval between these changes.
 const PAUSE: Duration = Duration::from_millis(50);
-/// The time without a write after which the operator has finished its work.
+/// The operator counts as idle after this long without a write.
 const QUIET_PERIOD: Duration = Duration::from_secs(5);
 /// The limit for the operator's peak memory with a thousand stores, in KiB.
 pub(crate) const MAX_KIB: u64 = 64 * 1024;
@@ -164,7 +164,7 @@ pub(crate) async fn create(fixture: &Fixture, count: usize) -> TestResult {
     Ok(())
 }
 
-/// The word for whether a time limit was met. A slow machine does not fail the test.
+/// Formats whether a time limit was met. A slow machine does not fail the test.
 const fn met(is_met: bool) -> &'static str {
     if is_met { "met" } else { "NOT met" }
 }

@@ -25,7 +25,7 @@ pub(crate) struct Step {
     name: &'static str,
     /// Makes the change. Afterwards the test waits for the expected state.
     act: for<'a> fn(&'a Fixture) -> LocalBoxFuture<'a, Result<(), Failure>>,
-    /// Texts that these objects must contain after the step.
+    /// Pairs of an object (kind and name) and a text that the object must contain after the step.
     expected_texts: &'static [(&'static str, &'static str)],
 }
 
@@ -126,7 +126,7 @@ const STORE: &str = "KvsStore orders";
 const STATEFUL_SET: &str = "StatefulSet orders";
 /// The spec of a store with another image.
 const NEW_IMAGE: &str = ", image: 'localhost/other/server:2', threadPool: {strategy: rayon, size: 2}";
-/// The time without a write after which an undisturbed operator has finished its work.
+/// In a run without faults, the operator counts as idle after this long without a write.
 const QUIET_PERIOD: Duration = Duration::from_millis(800);
 /// The time limit of a step. After errors, the operator's back-off is up to 30 s for each watch and up to 300 s for
 /// each store.
@@ -142,7 +142,7 @@ pub(crate) struct Baseline {
 }
 
 impl Scenario {
-    /// The run without faults, with which all others are compared. The first caller executes it.
+    /// The result of a run without faults, with which all other runs are compared. The first call performs the run.
     pub(crate) async fn baseline(&'static self, parent: &Namespace) -> Result<&'static Baseline, Failure> {
         self.baseline.get_or_try_init(|| self.record_baseline(parent)).await
     }
@@ -191,7 +191,7 @@ impl Scenario {
 }
 
 impl Baseline {
-    /// Repeats the run while something disturbs the operator, and compares the state after each step.
+    /// Repeats the scenario with the faults of `fixture`, and compares the state after each step with this baseline.
     pub(crate) async fn replay(&self, fixture: &Fixture, on_start: impl Fn()) -> Result<(), Failure> {
         let run = async {
             let _kubelet = self.scenario.prepare(fixture).await?;

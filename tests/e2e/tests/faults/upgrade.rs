@@ -21,8 +21,8 @@ use crate::fixture::touch;
 
 /// The environment variable with the path of the previous operator, which tests/bin/previous builds.
 const PREVIOUS: &str = "KVS_OPERATOR_PREVIOUS";
-/// The default image of both operators. It must be the same, because the current operator replaces an image that can't
-/// be pulled by its own default.
+/// The default image of both operators. They must share it, because the current operator switches to its own default
+/// image if a pod's image can't be pulled.
 const SERVER_IMAGE: (&str, &str) = ("KVS_SERVER_IMAGE", "localhost/aryavarth/kvs-server:none");
 /// Stores with fields that the previous operator supports. A newer field would change the pods, because the installed
 /// CRD is the current one and keeps the field.

@@ -21,9 +21,9 @@ const RELOAD_LIMIT: Duration = Duration::from_secs(180);
 pub(super) const SECURED: &str = "{auth: {mode: Token, tokenSecretRef: {name: orders-token, key: token}}, tls: {mode: Server, secretName: orders-tls}}";
 const MUTUAL: &str = "{auth: {mode: Token, tokenSecretRef: {name: orders-token, key: token}}, tls: {mode: Mutual, secretName: orders-tls}}";
 
-/// A store waits for its Secrets and reports this. kvs-client then finds the token and the CA by itself. The running
-/// pod reloads a new token, certificate and log level. A key that does not match its certificate is reported but does
-/// not stop the server. With Mutual, kvs-client presents a client certificate.
+/// A store reports missing Secrets and waits for them. Once they exist, kvs-client finds the token and the CA by
+/// itself. The running pod reloads a new token, certificate and log level. A key that does not match its certificate is
+/// reported but does not stop the server. In TLS mode `Mutual`, kvs-client presents a client certificate.
 pub(super) async fn token_and_tls(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     store.apply(SECURED).await?;
@@ -82,7 +82,7 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> TestResult {
 
 /// Connections without TLS, or with TLS but without a token, get no data.
 async fn check_unauthenticated_access_fails(store: &Store) -> TestResult {
-    // kubectl ends a port forward whose connection the server closed, so each attempt needs a new one.
+    // kubectl ends a port forward when the server closes a connection, so each attempt needs a new port forward.
     let refused = async |arguments: &[&str]| {
         let forward = PortForward::start(&store.namespace, &format!("service/{}", store.name), CLIENT_PORT).await?;
         let client = store.namespace.cluster.kvs_client();

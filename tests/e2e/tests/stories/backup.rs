@@ -21,7 +21,7 @@ use super::doctor::{json_of, plugin};
 const BACKUP_LIMIT: Duration = Duration::from_secs(120);
 /// The time limit for a schedule's second backup: up to two minutes until its scheduled time, plus its duration.
 const SCHEDULE_LIMIT: Duration = Duration::from_secs(300);
-/// The time without writes at the end of a test.
+/// How long a test checks, at its end, that the operator writes nothing.
 const OBSERVATION_PERIOD: Duration = Duration::from_secs(3);
 /// Mounts the backups' volume in the store's pod as well, so that a test can damage a backup.
 const BACKUP_VOLUME_MOUNT: &str = "podTemplate: {spec: {volumes: [{name: look, persistentVolumeClaim: {claimName: backups}}], \
@@ -30,9 +30,9 @@ const BACKUP_VOLUME_MOUNT: &str = "podTemplate: {spec: {volumes: [{name: look, p
 const KEYS: u32 = 20;
 
 /// A backup starts as soon as its prerequisites exist, and reports what it waits for. A new store can be restored from
-/// it and does not need it afterwards. A recreated KvsBackup finds its old backup, and a store can also be restored
-/// from the directory alone. A damaged backup is refused, and the error names the backup and the file. The backup and
-/// the restore are each created once with kubectl-kvs and once with a manifest.
+/// the backup, and does not depend on the backup afterwards. A recreated KvsBackup finds its old backup, and a store
+/// can also be restored from the directory alone. A damaged backup is refused, and the error names the backup and the
+/// file. The backup and the restore are each created once with kubectl-kvs and once with a manifest.
 pub(super) async fn backup_is_restored(namespace: Namespace) -> TestResult {
     let orders = namespace.store("orders");
     back_up_orders(&namespace, "early", "").await?;
@@ -221,7 +221,7 @@ fn objects(namespace: &Namespace, kind: &kube::api::ApiResource) -> Api<DynamicO
     Api::namespaced_with(namespace.cluster.client.clone(), &namespace.name, kind)
 }
 
-/// The directory of the store's backups, through the file system of its pod.
+/// The directory of the store's backups, as a path on this machine into the pod's file system.
 async fn backups_directory(store: &Store) -> Result<PathBuf, Failure> {
     Ok(ServerProcess::of(&store.pod().await?)?.root().join("look/orders"))
 }

@@ -1,4 +1,4 @@
-//! Runs the commands that the documents and the charts' notes show for Kubernetes.
+//! Runs the Kubernetes commands from the documents and from the charts' notes.
 //!
 //! Invariant: the commands run as the document shows them. Each test names the placeholders and values that it
 //! replaces.
@@ -58,7 +58,7 @@ pub(super) async fn of_charts(namespace: Namespace) -> TestResult {
     install_parent_chart(&namespace).await
 }
 
-/// Cleans up even after a failure, because the documents use their own namespaces.
+/// Cleans up even after a failure, because the documented commands create objects outside the test's namespace.
 async fn clean_up(namespace: &Namespace, result: TestResult) -> TestResult {
     let cleaned = namespace.cluster.shell(CLEAN_UP).limit(COMMAND_LIMIT).succeed().await;
     result.and(cleaned.map(drop))
@@ -77,7 +77,7 @@ async fn install_parent_chart(namespace: &Namespace) -> TestResult {
         PARENT.replace("DIRECTORY", &directory.path().display().to_string()).replace("NAMESPACE", OPERATOR_NAMESPACE);
     let line = line.replace("FIRST", first).replace("SECOND", second);
     let installed = namespace.cluster.shell(&line).limit(COMMAND_LIMIT).succeed().await;
-    // This operator has its own Lease, so it would also manage the stores of later tests.
+    // Always uninstall this operator. It has its own Lease, so it would also manage the stores of later tests.
     let helm = namespace.cluster.helm(Helm::Four, OPERATOR_NAMESPACE).limit(COMMAND_LIMIT);
     let uninstalled = helm.args(["uninstall", "shop", "--ignore-not-found", "--wait"]).succeed().await;
     installed.and(uninstalled).map(drop)
@@ -194,7 +194,7 @@ pub(super) async fn of_high_availability(namespace: Namespace) -> TestResult {
 const LOST_NODE: &str = "lost-node";
 
 /// Runs each command of docs/troubleshooting.md, docs/runbooks.md and docs/connect.md about Kubernetes once, on a store
-/// with a Certificate, a PodMonitor and backups. The tests of the monitoring run the queries of these pages.
+/// with a Certificate, a PodMonitor and backups. `monitoring.rs` runs the Prometheus queries of these pages.
 pub(super) async fn of_troubleshooting(namespace: Namespace) -> TestResult {
     foreign_crds(&namespace, &["create"]).succeed().await?;
     namespace.apply(format!("{{apiVersion: v1, kind: Node, metadata: {{name: {LOST_NODE}}}}}")).await?;
@@ -226,7 +226,7 @@ async fn troubleshoot(namespace: &Namespace) -> TestResult {
 
     let server = ServerProcess::of(&orders.pod().await?)?;
     let volume = orders.pvc().await?.spec.and_then(|spec| spec.volume_name).unwrap_or_default();
-    // A placeholder must precede the shorter ones that it contains.
+    // Order matters: `NEWSTORE` must be replaced before `STORE`, which is a substring of it.
     let mut commands = troubleshooting_commands(&[
         ("kvs-system", OPERATOR_NAMESPACE),
         ("NAMESPACE", &namespace.name),
@@ -270,7 +270,7 @@ async fn troubleshoot(namespace: &Namespace) -> TestResult {
     incidents::delete_with_namespace(namespace, &volume).await
 }
 
-/// The different commands of the pages, with values for their placeholders.
+/// The distinct commands of the troubleshooting pages, with values for their placeholders.
 fn troubleshooting_commands(values: &[(&str, &str)]) -> Result<BTreeSet<String>, Failure> {
     let mut steps = Page::read("docs/troubleshooting.md")?.steps();
     steps.extend(Page::read("docs/runbooks.md")?.steps());

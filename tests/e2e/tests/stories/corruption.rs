@@ -15,11 +15,12 @@ use super::incidents::wait_until_degraded;
 
 /// The data directory in the server's file system.
 pub(super) const DATA_DIRECTORY: &str = "var/lib/kvs/data";
-/// Limits for the search: the number of files, and the size of each. A store with few keys is smaller.
+/// The maximum number of files that `flip_a_bit` searches. A store with few keys has fewer files.
 const MAX_FILES: usize = 64;
-/// The number of keys. Records follow the damaged one, so that the log can detect that it was durable.
+/// The number of keys. Further records must follow the damaged record: they prove to recovery that the damaged record
+/// was durable.
 const KEYS: u32 = 20;
-/// The time limit for a restart, which follows one of the kubelet's first back-off pauses of 10 s and 20 s.
+/// The time limit for a restart. It includes the kubelet's back-off, which starts with 10 s and 20 s.
 const RESTART_LIMIT: Duration = Duration::from_secs(120);
 
 /// After a bit flip in an acknowledged record, the server serves no data. The conditions name the file, byte and
@@ -60,7 +61,7 @@ async fn restarts(store: &Store) -> Result<i32, Failure> {
     Ok(statuses.and_then(|statuses| Some(statuses.first()?.restart_count)).unwrap_or(0))
 }
 
-/// Flips a bit in the only place in a directory's files that contains these bytes. Returns the file's name.
+/// Searches a directory's files for `bytes`, and flips a bit in the first match. Returns the file's name.
 pub(super) fn flip_a_bit(directory: &Path, bytes: &[u8]) -> Result<String, Failure> {
     for path in files(directory)? {
         let content = fs::read(&path).map_err(Failure::io(format!("reading {}", path.display())))?;

@@ -17,7 +17,7 @@ use crate::{access, corruption};
 
 /// The time limit for each diagnosis, as documented in docs/client.md.
 const PROMISED_LIMIT: Duration = Duration::from_secs(5);
-/// The size of a value in bytes, and the number of values that certainly fills the preallocated space.
+/// The size of a value in bytes. `MAX_VALUES` such values are enough to fill the preallocated segments.
 const VALUE_BYTES: usize = 1_000_000;
 const MAX_VALUES: u32 = 100;
 const TOKEN: &str = "canary-of-a-real-token";
@@ -49,7 +49,7 @@ pub(super) async fn reports_spec_faults(namespace: Namespace) -> TestResult {
 pub(super) async fn reports_volume_faults(namespace: Namespace) -> TestResult {
     access::secret(&namespace, "orders-token", &[("token", TOKEN)]).await?;
     let store = namespace.store("orders");
-    // The repair keeps the damaged directory, so the volume must have space for the data twice.
+    // The repair keeps the damaged directory, so the volume must have space for two copies of the data.
     let spec = "{storage: {size: 128Mi}, auth: {mode: Token, tokenSecretRef: {name: orders-token, key: token}}}";
     store.apply(spec).await?;
     store.ready().await?;
@@ -128,15 +128,15 @@ pub(super) async fn fill(store: &Store, filler: &std::path::Path) -> TestResult 
     Err(Failure::Unexpected(format!("a full volume accepted {MAX_VALUES} values")))
 }
 
-/// Waits until the doctor reports this cause first, within the documented time and with a command to type.
+/// Waits until the doctor reports this cause first, within the documented time, and suggests a command.
 pub(super) async fn wait_for_first_finding(store: &Store, cause: &str) -> TestResult {
     until(format!("the doctor's first finding for {} is {cause}", store.name), READY_LIMIT, async || {
         let begin = Instant::now();
         let report = doctor(store).await?;
         let took = begin.elapsed();
         let first = &report["findings"][0];
-        // An administrator has all permissions, so the doctor must skip no check. It skips some while a server is
-        // starting or stopping.
+        // An administrator has all permissions, so the doctor must skip no check. Keep polling if it does, because it
+        // skips some checks while a server is starting or stopping.
         if first["cause"] != cause || report["notLookedAt"] != json!([]) {
             return Err(NotYet(report.to_string()));
         }

@@ -18,8 +18,9 @@ use kvs_protocol::{Answer, ClientError, Request, Verb};
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::{sleep, timeout};
 
-/// The number of imported lines after which the server is killed, and after which its pod is deleted. The import pauses
-/// at the next mark until that has happened, so that both occur during the import on any machine.
+/// The test kills the server after `KILL_AFTER_LINES` imported lines, and deletes the pod after `DELETE_AFTER_LINES`.
+/// The import pauses at the following threshold until the fault has happened, so both faults hit the import on any
+/// machine.
 const KILL_AFTER_LINES: usize = 10_000;
 const DELETE_AFTER_LINES: usize = 22_000;
 const END_AFTER_LINES: usize = 33_000;
@@ -27,7 +28,8 @@ const END_AFTER_LINES: usize = 33_000;
 const LINES_AT_ONCE: usize = 500;
 /// The time limit for a response, because a stream to a dead pod may stay silent.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(5);
-/// The number of keys of a writer. It then overwrites them, so that the volume does not fill up on a slow cluster.
+/// The number of keys per writer. A writer cycles through its keys, so that the volume does not fill up on a slow
+/// cluster.
 const KEYS_PER_WRITER: u32 = 4_000;
 /// The number of pipelined requests when everything is read back.
 const PIPELINE: usize = 1_000;
@@ -47,8 +49,8 @@ struct Progress {
 /// The acknowledged keys and values of the writers.
 type Acknowledged = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// 35,000 names are imported while other clients write. During the import, the server is killed with SIGKILL, which an
-/// event reports, and later its pod is deleted. Then every acknowledged key must still have its value.
+/// 35,000 names are imported while other clients write. During the import, the test kills the server with SIGKILL, and
+/// later deletes the pod. An event must report the kill. Then every acknowledged key must still have its value.
 pub(super) async fn acknowledged_keys_survive(namespace: Namespace) -> TestResult {
     let characters = unicode::characters()?;
     let store = namespace.store("names");
@@ -68,7 +70,7 @@ pub(super) async fn acknowledged_keys_survive(namespace: Namespace) -> TestResul
     read_back(&store, &expected).await
 }
 
-/// The faults during the writes.
+/// Kills the server and later deletes its pod, while the clients write.
 async fn inject_faults(store: &Store, progress: &Progress) -> TestResult {
     wait_until("the import is in its first third", || progress.lines_written.get() >= KILL_AFTER_LINES).await?;
     wait_until("a write is acknowledged", || progress.acknowledged.get() > 0).await?;

@@ -43,8 +43,8 @@ async fn upgrade_roll_back_and_adopt(namespace: &Namespace, helm_version: Helm) 
     let helm = |arguments: &[&str]| cluster.helm(helm_version, OPERATOR_NAMESPACE).args(arguments).limit(HELM_LIMIT);
     uninstall_operator_and_crds(namespace, helm_version).await?;
 
-    // The previous operator is not built here, because tests/faults runs it. So this release uses an image that does
-    // not exist.
+    // This release uses an image that does not exist, because only the previous chart matters here. tests/faults tests
+    // the previous operator.
     let none = ["--set=image.repository=none", "--set=image.pullPolicy=Never"];
     let previous = repository().join(PREVIOUS);
     helm(&["install", OPERATOR_RELEASE]).args([&previous]).args(none).succeed().await?;
@@ -61,8 +61,8 @@ async fn upgrade_roll_back_and_adopt(namespace: &Namespace, helm_version: Helm) 
     helm(&["rollback", OPERATOR_RELEASE, "1"]).succeed().await?;
     assert_eq!(new_fields(namespace).await?, [false; 3], "a rollback must restore the previous CRD");
     check_untouched(&store, pod.as_deref()).await?;
-    // Upgrade instead of rolling forward with `helm rollback`. The previous chart lacks some CRDs, so these CRDs belong
-    // to no release, and Helm 3 can't adopt them in a rollback.
+    // Upgrade instead of rolling forward with `helm rollback`. The CRDs that the previous chart lacks belong to no
+    // release at this point, and Helm 3 can't adopt them in a rollback.
     upgrade(helm(&["upgrade", OPERATOR_RELEASE])).await?;
     assert_eq!(new_fields(namespace).await?, [true; 3], "a second upgrade must update the CRD again");
     store.ready().await?;
@@ -121,7 +121,7 @@ const OWNER_ANNOTATIONS: [&str; 3] =
 
 /// Upgrades to this chart and waits for the operator.
 async fn upgrade(helm: Program) -> TestResult {
-    // The previous release's values contain an image that does not exist.
+    // Reset the values, because those of the previous release name an image that does not exist.
     helm.args([chart("kvs-operator")]).args(["--reset-values", "--wait", "--timeout=150s"]).succeed().await.map(drop)
 }
 

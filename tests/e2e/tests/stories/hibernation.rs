@@ -39,7 +39,8 @@ pub(super) async fn store_resumes_with_its_data(namespace: Namespace) -> TestRes
     Ok(())
 }
 
-/// The operator writes nothing to a paused store and reports the pending changes. With Managed, it applies all of them.
+/// The operator writes nothing to a paused store and reports the pending changes. When the pause ends, the operator
+/// applies all of them.
 pub(super) async fn paused_store_is_only_observed(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     store.apply("{}").await?;

@@ -136,8 +136,8 @@ pub(super) async fn disk_fails(namespace: Namespace) -> TestResult {
     wait_until_healthy(&store).await
 }
 
-/// A configuration that was damaged while the operator was paused is reported, and repaired as soon as the operator is
-/// active.
+/// If a configuration is damaged while reconciliation is paused, the operator reports the damage. It repairs the
+/// configuration as soon as reconciliation resumes.
 pub(super) async fn configuration_broken(namespace: Namespace) -> TestResult {
     let store = store_with_one_key(&namespace).await?;
     store.apply("{reconcilePolicy: Paused}").await?;

@@ -46,8 +46,8 @@ pub(super) async fn volume_with_delete_policy_expands(namespace: Namespace) -> T
     .await
 }
 
-/// While a rollout is paused, a recreated pod keeps the old template. A store that was hibernated in the meantime
-/// resumes with the configuration of its template.
+/// While a rollout is paused, a recreated pod keeps the old template. However, a store that is hibernated during the
+/// pause resumes with the new configuration.
 pub(super) async fn hibernates_during_paused_rollout(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     store.apply("{}").await?;

@@ -52,7 +52,7 @@ use kvs_e2e::{Failure, Settings, is_torture};
 /// The maximum number of parallel tests. They mostly wait for pods, and two cores can start about this many at the same
 /// time.
 const PARALLELISM: usize = 7;
-/// The time limit of a test that follows a long page, and starts about ten pods one after the other.
+/// The time limit of a test that runs the commands of a long document, which start about ten pods one after the other.
 const PAGE_LIMIT: Duration = Duration::from_secs(600);
 
 /// The test that installs the operator, and runs before all others.

@@ -47,15 +47,15 @@ const RANGE: &str = "1m";
 const VALUE_BYTES: usize = 8_192;
 const SETS: usize = 64;
 
-/// Alerts about all stores and backups together, which may be caused by other tests.
+/// Alerts that cover all stores and backups. They are ignored, because other tests may trigger them.
 const CLUSTER_WIDE_ALERTS: [&str; 4] =
     ["KvsStoreNotReady", "KvsBackupFailed", "KvsOperatorReconcileErrors", "KvsOperatorStoresFailing"];
 
 /// The number of members. Some queries have a result only for a replicated store.
 const SERVERS: usize = 3;
 
-/// Under load, every query of the dashboards and documents and every series of the alerts has a result, and the targets
-/// have the labels that the alerts need.
+/// Under load, every query in the dashboards and documents returns data, as does every series that an alert uses. The
+/// scrape targets have the labels that the alerts need.
 pub(super) async fn every_query_has_data(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     let pool = "threadPool: {strategy: sharedQueue, size: 2}";
@@ -92,7 +92,7 @@ pub(super) async fn every_query_has_data(namespace: Namespace) -> TestResult {
         .await?;
     }
 
-    // A late scrape briefly removes a target, and may raise an alert.
+    // Poll, because a late scrape briefly removes a target and may raise an alert.
     let labels = |series: &Series| ["job", "namespace", "kvsstore", "pod"].map(|name| series.label(name).to_owned());
     let server = ["kvs-server", &namespace.name, "orders", &store.pod_name()].map(str::to_owned);
     until("the servers and both operators are scraped, and nothing else", RESULT_LIMIT, async || {
@@ -118,7 +118,7 @@ pub(super) async fn every_query_has_data(namespace: Namespace) -> TestResult {
     .await
 }
 
-/// The code in the documents that names a metric.
+/// The documents' code snippets that mention a metric.
 fn documented_queries() -> Result<BTreeSet<String>, Failure> {
     let mut queries = BTreeSet::new();
     for path in ["docs/production.md", "docs/runbooks.md", "docs/troubleshooting.md"] {
@@ -183,8 +183,8 @@ impl Drop for Monitor {
     }
 }
 
-/// Tests the script behind `make up MONITORING=1`: it starts a Prometheus outside of the cluster, which finds the
-/// store's pod, has results for the three printed queries, follows changes of the pods, and stops.
+/// Tests the script behind `make up MONITORING=1`, which starts a Prometheus outside of the cluster. That Prometheus
+/// must find the store's pod, return data for the three queries that the script prints, follow pod changes, and stop.
 pub(super) async fn printed_queries_have_data(namespace: Namespace) -> TestResult {
     let store = namespace.store("quickstart");
     store.apply("{}").await?;
@@ -247,8 +247,8 @@ pub(super) async fn printed_queries_have_data(namespace: Namespace) -> TestResul
     Ok(())
 }
 
-/// Writes the files that Prometheus needs, and returns its configuration: the shipped one, changed to use this
-/// cluster's API server, the pods from a file, and short intervals.
+/// Writes the files that Prometheus needs, and returns its configuration. This is the shipped configuration, changed to
+/// use this cluster's API server, the pods from a file, and short intervals.
 fn prepare(namespace: &Namespace, directory: &Path) -> Result<String, Failure> {
     let write = |name: &str, bytes: &[u8]| {
         fs::write(directory.join(name), bytes).map_err(Failure::io(format!("writing {name}")))
@@ -287,8 +287,8 @@ fn prepare(namespace: &Namespace, directory: &Path) -> Result<String, Failure> {
     Ok(text.replace("API_SERVER", server))
 }
 
-/// The ports of a namespace's pods, with those labels of Prometheus' service discovery (role `pod`) that the
-/// relabelling rules need.
+/// One scrape target for each pod port in a namespace. Each target has the service discovery labels (role `pod`) that
+/// the relabelling rules need.
 async fn pods(namespace: &Namespace, name: &str) -> Result<Vec<serde_json::Value>, Failure> {
     let api = kube::Api::<Pod>::namespaced(namespace.cluster.client.clone(), name);
     let list = api.list(&ListParams::default()).await.map_err(Failure::kubernetes("listing pods"))?;

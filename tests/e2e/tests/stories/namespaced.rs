@@ -45,8 +45,8 @@ pub(super) async fn serves_with_a_role(namespace: Namespace) -> TestResult {
     access::secret(&other_namespace, "token", &[("token", "a-token-of-another-namespace")]).await?;
 
     let store = namespace.store("orders");
-    // The spec has no field for another namespace, and a name can't contain one. The Secret with this name in the other
-    // namespace is not found.
+    // A Secret reference has no namespace field, and its name can't include a namespace. The Secret with this name in
+    // the other namespace is not found.
     let manifest =
         store.manifest("{auth: {mode: Token, tokenSecretRef: {name: token, key: token, namespace: elsewhere}}}")?;
     let strict = ["apply", "--validate=strict", "--filename", "-"];

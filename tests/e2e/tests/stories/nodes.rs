@@ -13,8 +13,8 @@ use super::incidents::{store_with_one_key, wait_until_degraded, wait_until_healt
 /// The time limit until Kubernetes reports a node as unreachable, which takes 50 s by default.
 const UNREACHABLE_LIMIT: Duration = Duration::from_secs(180);
 
-/// The store does not block the drain. Its member waits for the node of its volume, reports this, and recovers with the
-/// node.
+/// The store does not block the drain. The member's volume ties it to the drained node, so the status reports
+/// `Unschedulable`. The member recovers when the node is uncordoned.
 pub(super) async fn drained(namespace: Namespace) -> TestResult {
     let store = store_with_one_key(&namespace).await?;
     let node = node(&store).await?;

@@ -12,7 +12,7 @@ use tokio::time::{Duration, sleep};
 
 use super::access::{self, wait_for_reason};
 
-/// The time without writes after the operator has finished its work.
+/// How long a test checks that an idle operator writes nothing.
 const OBSERVATION_PERIOD: Duration = Duration::from_secs(2);
 /// Values for which the API server adds defaults or changes the notation, so that a pod could look changed at each
 /// reconcile.
@@ -89,7 +89,7 @@ pub(super) async fn kinds_are_discovered(namespace: Namespace) -> TestResult {
     wait_for_reason(&monitored, "ConfigurationWarning", "NoPodMonitors").await?;
     wait_for_reason(&issued, "TLSReady", "CertManagerMissing").await?;
 
-    // The label makes it possible to find and delete remaining CRDs.
+    // Label the CRDs, so that the cleanup finds and deletes any that are left over.
     crds(&["create"]).succeed().await?;
     crds(&["label", "app.kubernetes.io/part-of=aryavarth-kvs"]).succeed().await?;
     check_chart_monitors_are_accepted(&namespace).await?;

@@ -9,8 +9,8 @@ use kvs_e2e::cluster::{OPERATOR_NAMESPACE, OPERATOR_RELEASE};
 use kvs_e2e::namespace::Namespace;
 use kvs_e2e::runner::TestResult;
 
-/// The API server never refused a request of the operator. This test runs before the operator is uninstalled, because a
-/// role that is deleted shortly before the pod would cause refusals.
+/// The API server never refused a request of the operator. This test must run before the operator is uninstalled:
+/// uninstalling may delete a role before the operator's pod, which causes refusals.
 pub(super) async fn are_sufficient(namespace: Namespace) -> TestResult {
     let cluster = &namespace.cluster;
     let requests = cluster.audit.operator_requests(cluster.start_position)?;

@@ -117,7 +117,8 @@ async fn replaced_image_is_restored(store: &Store) -> TestResult {
     .await
 }
 
-/// The StatefulSet's controller may still be creating a pod from the damaged spec, which is then replaced.
+/// Waits until the pod is ready and has the restored revision. The StatefulSet's controller may first create a pod from
+/// the damaged spec, and then replace that pod.
 async fn wait_for_restored_revision(store: &Store) -> TestResult {
     until("the pod has the revision of the restored StatefulSet", READY_LIMIT, async || {
         let set = stateful_set(store).await?;

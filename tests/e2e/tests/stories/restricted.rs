@@ -1,8 +1,8 @@
 //! Enforces security requirements for all pods of the tests, regardless of whether the operator, a StatefulSet, a Job
 //! or `helm test` creates them.
 //!
-//! Invariant: an admission policy that exists before the first test checks each pod when it is created. The namespaces
-//! of the tests additionally enforce the Pod Security Standard `restricted`.
+//! Invariant: an admission policy checks each pod at creation. The policy is installed before the first test. The
+//! namespaces of the tests additionally enforce the Pod Security Standard `restricted`.
 
 use kvs_e2e::namespace::{Namespace, TEST_NAMESPACE_LABEL};
 use kvs_e2e::runner::TestResult;
@@ -51,7 +51,8 @@ pub(super) async fn install_admission_policy(namespace: &Namespace) -> TestResul
     wait_for_rejection(namespace, true, true, NO_UNUSED_TOKEN.0).await
 }
 
-/// Waits until such a pod is rejected with this message. No pod is created.
+/// Waits until the API server rejects a pod with the given settings with `message`. Uses a dry run, so no pod is
+/// created.
 async fn wait_for_rejection(namespace: &Namespace, is_read_only: bool, has_token: bool, message: &str) -> TestResult {
     let pod = json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "judged"},

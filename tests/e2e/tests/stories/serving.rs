@@ -1,5 +1,5 @@
-//! Tests every engine and every thread pool strategy in deploy/examples, with both ways to connect from outside of the
-//! cluster.
+//! Tests every engine and every thread pool strategy in deploy/examples, connecting from outside of the cluster both
+//! with `--store` and through `kubectl port-forward`.
 
 use std::path::PathBuf;
 use std::time::Duration;

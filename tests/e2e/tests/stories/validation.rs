@@ -24,7 +24,7 @@ struct Case {
     #[serde(default)]
     accept: bool,
     reject: Option<String>,
-    /// Whether the schema or a rule rejects the case. Here this makes no difference.
+    /// Whether the schema or a rule rejects the case. This test ignores the field.
     #[serde(rename = "by")]
     _by: Option<String>,
 }

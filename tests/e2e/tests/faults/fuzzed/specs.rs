@@ -1,7 +1,7 @@
 //! `Specs`: generates specs from a CRD's schema and a seed: valid ones, edge cases, and ones with an invalid field.
 //!
-//! Invariants: the same seed generates the same specs. Unless a spec is invalid on purpose, it satisfies the schema, so
-//! it can only be rejected because of a validation rule.
+//! Invariants: the same seed generates the same specs. A spec satisfies the schema unless it is invalid on purpose, so
+//! only a validation rule can reject the other specs.
 
 use serde_json::{Map, Value, json};
 
