@@ -1,10 +1,11 @@
 //! Tests a power loss at any point of a small workload, where the disk keeps any subset of the unsynced data.
 //!
-//! Invariants: every resulting state opens, has all acknowledged writes, has no removed key, and has each batch and
-//! transaction completely or not at all. A key that a reader found expired stays missing, even if the clock moves
-//! backwards.
+//! Invariants, for every crash state:
+//! - The store opens, and has all acknowledged writes and no removed key.
+//! - Each batch and each transaction is applied completely or not at all.
+//! - If a read reported a key as expired, the key stays missing, even if the clock moves backwards.
 //!
-//! A workload is recorded once, and its storage calls are replayed one by one. After each call, the test creates crash
+//! The test records a workload once, and replays its storage calls one by one. After each call, the test creates crash
 //! states: all unsynced changes lost, all kept, one lost, one kept, and random subsets. For some states, the power
 //! fails again during recovery.
 
@@ -24,10 +25,10 @@ use support::{Model, Random, content_of, figure, is_full, open_with, save_for_de
 /// Number of states to check.
 const STATES: u64 = 10_000;
 const STATES_IN_FULL: u64 = 100_000;
-/// Maximum number of states after one call.
+/// Maximum number of crash states to create after one storage call.
 const STATES_PER_CALL: u64 = 12;
-/// The short version creates crash states for only one in `CALLS_PER_SAMPLE` calls, so that it covers several
-/// workloads.
+/// Without `KVS_TORTURE=full`, the test creates crash states for only one in `CALLS_PER_SAMPLE` calls. The `STATES`
+/// states then cover several workloads.
 const CALLS_PER_SAMPLE: u64 = 5;
 /// For one in `SECOND_CRASHES` states, the power fails again during recovery.
 const SECOND_CRASHES: u64 = 8;
@@ -61,7 +62,7 @@ fn record_workload(seed: u64) -> Vec<Note> {
             }
         });
         expire(&store, &recording, &mut models, &now);
-        // Without a close, the second round begins as after a crash.
+        // For odd seeds, skip the close, so that the second round begins with a crash recovery.
         if seed.is_multiple_of(2) {
             store.close().expect("the disk works");
         }

@@ -1,6 +1,6 @@
-//! Tests a process that has reached its limit of open files. Reads continue, and writes fail with an error that names
-//! the limit. The store is not poisoned, and writes resume automatically. A store must also reopen with no more file
-//! descriptors than it used before.
+//! Tests a process that has reached its limit of open files. Reads continue, and writes fail with an error that
+//! mentions `ulimit`. The store is not poisoned, and writes resume automatically. A store must also reopen with no more
+//! file descriptors than it used before.
 //!
 //! The limit applies to the whole process, so these tests run one after another, in their own test binary.
 
@@ -12,7 +12,7 @@ use kvs_engine::{Error, KvStore, KvsEngine, Options};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use support::wait_until;
 
-/// The running test holds this lock, because the limit applies to the whole process.
+/// The running test holds this lock, because the limit of open files applies to the whole process.
 static LIMIT: Mutex<()> = Mutex::new(());
 
 /// A segment has room for a dozen values of this size.
@@ -39,7 +39,7 @@ fn limit(descriptors: Option<u64>) {
     setrlimit(Resource::Nofile, Rlimit { current, maximum }).expect("below the hard limit");
 }
 
-/// Whether the error names the limit, and is marked as temporary.
+/// Whether the error mentions `ulimit`, and is marked as temporary.
 fn names_the_limit(error: &Error) -> bool {
     error.is_temporary() && matches!(error, Error::TooManyFiles) && error.to_string().contains("ulimit")
 }
@@ -63,7 +63,7 @@ fn writes_fail_at_the_open_file_limit_and_resume_afterwards() {
         assert!(names_the_limit(&error), "{left} left: {error}");
         let removed = store.remove(key(0));
         assert!(removed.as_ref().err().is_none_or(names_the_limit), "{left} left: {removed:?}");
-        // `compact` waits a while for a segment to be sealed, so test it in only one round.
+        // `compact` is slow here, because it waits for a segment to be sealed. So call it in only one iteration.
         let compacted = if left == 2 { store.compact() } else { Ok(()) };
         assert!(compacted.as_ref().err().is_none_or(names_the_limit), "{left} left: {compacted:?}");
         for number in 1..written {

@@ -95,7 +95,7 @@ fn backups_restores_and_repairs_keep_version_and_expiry() {
     }
 }
 
-/// Reads the key `key` and returns whether it is missing.
+/// A function that reads the key named "key" and returns whether that key is missing.
 type IsMissing = fn(&KvStore) -> bool;
 
 const READS: [(&str, IsMissing); 5] = [

@@ -92,8 +92,8 @@ fn write_without_space_uses_the_ballast_and_later_sets_are_refused() {
     assert_eq!(open_with(&disk, &Options::default()).unwrap().count().unwrap(), 2);
 }
 
-/// A reopened store appends to its last segment only if the disk has space to extend the segment to its full size. A
-/// partly extended segment would waste the space.
+/// A reopened store must extend its last segment to the full size before appending to it. If the disk lacks space for
+/// that, the store does not append to this segment. A partly extended segment would waste the space.
 #[test]
 fn reopening_leaves_no_partly_extended_segment() {
     const MIB: u64 = 1024 * 1024;
@@ -202,7 +202,8 @@ fn remove_soon(store: &KvStore, key: &str) {
     wait_until("a removal is accepted", || store.remove(key).is_ok());
 }
 
-/// The values are short, so the removal records that fit into the ballast free less than one segment.
+/// The values are short, so each removal frees little space. Even if removal records fill the ballast, they free less
+/// than one segment.
 #[test]
 fn all_keys_can_be_removed_on_a_full_disk() {
     let disk = MemoryStorage::new();
@@ -210,7 +211,7 @@ fn all_keys_can_be_removed_on_a_full_disk() {
     let storage = {
         let is_full = Arc::clone(&is_full);
         Hooked::new(&disk, move |call, name| {
-            // During this delay, sets fill the last segment, so that removals can only use the ballast.
+            // During this delay, sets fill the last segment, so that only the ballast has space for removals.
             if call == "create" && name.ends_with(".log") && is_full.load(Ordering::SeqCst) {
                 std::thread::sleep(Duration::from_millis(50));
             }
@@ -267,8 +268,8 @@ fn removals_succeed_after_reopening_on_a_full_disk() {
     (0..20_000).for_each(|number| remove_soon(&store, &format!("key-{number}")));
 }
 
-/// After scattered removals, every segment still has live records. So a compaction has to write an output, and removals
-/// must not use the ballast's share for that output.
+/// After scattered removals, every segment still has live records. So a compaction has to write an output file.
+/// Removals must not use the ballast space that is reserved for that file.
 #[test]
 fn removals_leave_the_compaction_part_of_an_undersized_ballast() {
     let disk = MemoryStorage::new();
@@ -296,7 +297,7 @@ fn large_value_without_space_does_not_block_small_values() {
     let store = open_with(&disk, &options).unwrap();
     wait_until("the next segment is prepared", || store.stats().segments == 2);
     disk.set_capacity(Some(used_bytes(&disk) + 200 * 1024));
-    // The periodic check for free space runs once a second. Small values must be accepted sooner.
+    // The periodic check for free space runs once a second. The store must accept small values before the next check.
     let is_taken_soon = |round: u32| {
         let outcome = store.set("large", vec![b'x'; 300 * 1024]);
         assert!(matches!(outcome, Err(Error::NoSpace)), "round {round}: {outcome:?}");
@@ -308,7 +309,7 @@ fn large_value_without_space_does_not_block_small_values() {
 }
 
 /// A large value needs its own segment, but no file descriptor is free. The next normal segment is already prepared, so
-/// small writes must continue and the statistics must not report read-only mode.
+/// small writes must continue. The statistics must not report read-only mode.
 #[test]
 fn large_value_without_a_descriptor_does_not_leave_the_store_read_only() {
     const EMFILE: i32 = 24;
@@ -420,7 +421,7 @@ fn ballast_space_is_shared_by_removals_and_denied_to_sets() {
             }
             // With this call, the log tries to restore the ballast space that the removals used.
             if (call, name) == ("reserve", "RESERVE.compaction") && is_used.load(Ordering::SeqCst) {
-                // Wait with a timeout: on a slow machine, one of the removals may still be waiting for this call.
+                // Wait with a timeout: on a slow machine, a removal may be blocked until this call returns.
                 let end = Instant::now() + Duration::from_secs(2);
                 while !tried.load(Ordering::SeqCst) && Instant::now() < end {
                     std::thread::sleep(Duration::from_millis(1));
@@ -456,7 +457,7 @@ fn ballast_space_is_shared_by_removals_and_denied_to_sets() {
     assert!(matches!(outcome, Err(Error::NoSpace)), "{outcome:?}");
 }
 
-/// The statistics must include all files, with the ballast and the checkpoint, so that a user can see what fills a
+/// The statistics must count all files, including the ballast and the checkpoint, so that a user can see what fills a
 /// volume.
 #[test]
 fn disk_bytes_include_all_files() {

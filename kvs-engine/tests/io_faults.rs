@@ -1,10 +1,12 @@
-//! Fails every disk operation, once or permanently, with every possible error.
+//! Injects a failure into every disk operation, once or permanently, with every possible error.
 //!
-//! Invariants: no acknowledged data is lost, no write is acknowledged after a failed fsync, no wrong data is returned,
-//! and the kind of error tells the caller how to react.
+//! Invariants:
+//! - No acknowledged data is lost, and no wrong data is returned.
+//! - No write is acknowledged after a failed fsync.
+//! - The kind of error tells the caller how to react.
 //!
-//! The main test repeats one workload and fails a later call each time. Each of the other tests fails one particular
-//! call.
+//! The main test repeats one workload, and injects the fault at a later storage call in each run. Each of the other
+//! tests injects a fault at one particular call.
 
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
@@ -48,8 +50,8 @@ struct Run {
     poisoned: bool,
 }
 
-/// Whether one of the failed calls was an fsync that the store depends on: of the directory, or of a segment that still
-/// exists.
+/// Whether an fsync failed that the store depends on. This includes fsyncs of the directory and of segments that still
+/// exist.
 fn lost_sync(failed: &[String], disk: &MemoryStorage) -> bool {
     let names = disk.list().unwrap();
     failed.iter().any(|call| match call.strip_prefix("sync ") {
@@ -96,7 +98,7 @@ fn run_workload(seed: u64, steps: u64, fault: Option<Fault>) -> Run {
             let _ = store.close();
         }
         if run.poisoned {
-            // The process would have to exit now, so do not open the directory again here.
+            // A real process must exit when its store is poisoned, so do not reopen the directory in this run.
             break;
         }
     }
@@ -178,7 +180,7 @@ fn io_errors_are_reported_and_lose_no_acknowledged_data() {
         check_run(&run, "nothing fails");
         let mut kinds = vec![FaultKind::ShortWrite];
         kinds.extend([EIO, ENOSPC, EINTR, EMFILE].map(FaultKind::Errno));
-        // The store handles `ENFILE` like `EMFILE`, so only the long version tests it.
+        // The store handles `ENFILE` like `EMFILE`, so test `ENFILE` only with `KVS_TORTURE=full`.
         kinds.extend(is_full().then_some(FaultKind::Errno(ENFILE)));
         for kind in kinds {
             for call in 0..run.calls {
@@ -311,8 +313,8 @@ fn has_returned(response: &Response) -> bool {
     response.lock().expect("no thread panics while holding the lock").is_some()
 }
 
-/// Replacing a manifest fails and poisons the store while one commit group is being written and the next group is
-/// queued. The waiters of both groups must be notified.
+/// One commit group is being written, and the next group is queued. At that moment, a manifest update fails and poisons
+/// the store. The waiters of both groups must be notified.
 #[test]
 fn waiters_fail_when_another_thread_poisons_the_store() {
     let disk = MemoryStorage::new();
@@ -376,8 +378,8 @@ fn failed_fsync_is_reported_as_poisoning_not_corruption() {
     assert_eq!(store.get("old").unwrap(), Some(b"value".to_vec()), "durable data stays readable");
 }
 
-/// A scan waits until the writes that its result depends on are durable, including removals. If they can't become
-/// durable, the scan must return an error. `count` must wait and fail in the same way.
+/// A scan waits until the writes that its result depends on are durable, including removals. If those writes can't
+/// become durable, the scan must return an error. `count` must wait and fail in the same way.
 #[test]
 fn scan_and_count_fail_if_pending_writes_cannot_become_durable() {
     for remove in [false, true] {

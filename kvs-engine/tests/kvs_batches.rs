@@ -66,7 +66,8 @@ fn batch_torn_at_any_byte_is_discarded() {
     assert_eq!(seen(&open(&after).unwrap(), 40, "new"), (40, true));
 }
 
-/// A sector in the middle of a batch never reached the disk. If the batch was never durable, this is a torn write.
+/// A sector in the middle of a batch never reached the disk. If the batch was never durable, recovery discards it as a
+/// torn write. Otherwise, recovery reports corruption.
 #[test]
 fn batch_with_a_hole_is_discarded_if_unsynced_and_corrupt_if_durable() {
     let storage = MemoryStorage::new();

@@ -51,7 +51,7 @@ fn fill(store: &KvStore, model: &mut Model) {
     store.write_batch(mutations.collect()).expect("written");
 }
 
-/// Changes some of 200 keys, by single operations and batches; `round` decides which.
+/// Changes some of 200 keys, by single operations and batches. `round` selects the keys.
 fn work(store: &KvStore, model: &mut Model, round: u64) {
     for step in 0..60_u64 {
         let number = (round * 7919 + step * 104_729) % 200;
@@ -120,8 +120,8 @@ fn ends_of(checkpoint: &[u8]) -> Vec<usize> {
     (0..checkpoint.len()).filter(is_last_line).filter_map(end_of).collect()
 }
 
-/// Changes and compacts the store until this process has written three parts of the checkpoint; returns the directory
-/// as after a crash at that moment.
+/// Changes and compacts the store until it has written three checkpoints, and the checkpoint file has at least two
+/// deltas. Returns the directory that a crash at that moment would leave.
 fn killed_with_parts(disk: &MemoryStorage, store: &KvStore, model: &mut Model) -> MemoryStorage {
     for round in 0..1_000 {
         work(store, model, round);
@@ -231,7 +231,7 @@ fn removals_survive_a_failed_checkpoint_delta() {
     let storage = {
         let fails = Arc::clone(&fails);
         Hooked::new(&disk, move |call, name| {
-            // The full checkpoint is written under a temporary name, so only a delta matches.
+            // A full checkpoint is written under a temporary name, so only a delta is written directly to `NAME`.
             let is_hit = (call, name) == ("write", NAME) && fails.swap(false, Ordering::SeqCst);
             if is_hit { Err(io::Error::other("injected error")) } else { Ok(()) }
         })
@@ -253,8 +253,8 @@ fn removals_survive_a_failed_checkpoint_delta() {
     assert_eq!(open_large(&disk.after_kill(), 1).get("filler-7").unwrap(), None);
 }
 
-/// A torn or damaged delta and all later deltas must be ignored. They must also be truncated, because the disk might
-/// return the correct bytes later.
+/// Recovery must ignore a torn or damaged delta and all later deltas. It must also truncate them from the file.
+/// Otherwise, a later read might return the correct bytes, and the ignored deltas would become valid again.
 #[test]
 fn torn_or_damaged_delta_loses_no_data() {
     let disk = MemoryStorage::new();
@@ -325,8 +325,8 @@ fn a_checkpoint_with_any_flipped_bit_is_not_used() {
     work(&store, &mut model, 1);
     store.close().unwrap();
     let bits = content_of(&disk).len() as u64 * 8;
-    // Opening a store for each bit is slow. So the short version flips every bit in the first and last 200 bytes, and
-    // every 37th bit in between.
+    // Opening a store for each bit is slow. So without `KVS_TORTURE=full`, the test flips every bit in the first and
+    // last 200 bytes, and every 37th bit in between.
     let step = |bit: u64| if is_full() || bit < 1600 || bit > bits - 1600 { 1 } else { 37 };
     let mut bit = 0;
     while bit < bits {
@@ -481,9 +481,9 @@ fn segment_numbers_in_a_checkpoint_are_not_reused() {
     assert_eq!(store.stats().keys, 60);
 }
 
-/// After a store is emptied, newer checkpoints omit the old segment numbers, so new segments may reuse them. If an
-/// older checkpoint is restored, recovery must not mistake a new segment for the old segment with that number, even if
-/// both have the same length.
+/// After a store is emptied, newer checkpoints omit the old segment numbers, so new segments may reuse them. The test
+/// then restores an older checkpoint. Recovery must not mistake a new segment for an old segment that had the same
+/// number and length.
 #[test]
 fn outdated_checkpoint_does_not_hide_data_of_a_refilled_store() {
     let storage = MemoryStorage::new();
@@ -592,7 +592,7 @@ fn swapped_records_are_reported_as_corruption() {
     }
 }
 
-/// An incomplete checkpoint wastes space, and the next checkpoint, which would replace it, may come much later.
+/// An incomplete checkpoint wastes space. The next checkpoint would replace it, but may be written much later.
 #[test]
 fn incomplete_checkpoint_is_deleted_on_opening() {
     let storage = MemoryStorage::new();

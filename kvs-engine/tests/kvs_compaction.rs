@@ -1,5 +1,5 @@
-//! Tests which records a compaction drops and keeps, and how much space it needs and frees: with concurrent writes, on
-//! a full disk, and after a failure.
+//! Tests which records a compaction drops and keeps, and how much space it needs and frees. The tests cover concurrent
+//! writes, a full disk, and failures.
 
 mod support;
 
@@ -60,7 +60,8 @@ fn removals_do_not_accumulate_behind_static_data() {
     check(&open(&disk.after_kill()).unwrap());
 }
 
-/// After each compaction, counts the deleted files of a directory that are still open, and keeps the maximum.
+/// After each compaction, counts the files in `directory` that are unlinked but still open, and records the highest
+/// count.
 struct OpenDeletedFiles {
     directory: PathBuf,
     most: AtomicUsize,
@@ -77,7 +78,7 @@ impl Observer for OpenDeletedFiles {
 }
 
 /// To drop removal records, a compaction rewrites the whole log. It must delete the old segments step by step, or the
-/// log would be on the disk twice.
+/// disk usage would double.
 #[test]
 fn dropping_removals_does_not_double_the_disk_usage() {
     let directory = tempfile::tempdir().unwrap();
@@ -123,7 +124,7 @@ impl Observer for Neighbour {
     }
 }
 
-/// A compaction recycles files: each step after the first renames an obsolete file of the previous step to the name of
+/// A compaction recycles files: a step takes a file that the previous step made obsolete, and renames it to the name of
 /// the next segment.
 #[test]
 fn compaction_never_renames_over_a_foreign_file() {
@@ -239,10 +240,11 @@ fn disk_usage_is_bounded_during_a_full_compaction_of_a_busy_store() {
     const MIB: u64 = 1024 * 1024;
     /// The writer writes one 2 KB value for each `PAUSED_US` microseconds of pause, which is 8 MB/s.
     const PAUSED_US: u64 = 250;
-    // Space that is reclaimable at the start does not raise the compaction rate. Compacting a segment takes several
-    // steps. At the initial rate, the compaction pauses for a second at each step. The rate normally rises after the
-    // first pause. If it never rose, there would be a dozen pauses, and the writes during three pauses already exceed
-    // the disk usage limit.
+    // These options make the test fail if the compaction rate never rises:
+    // - Space that is reclaimable at the start does not raise the rate.
+    // - Compacting a segment takes several steps. At the initial rate, each step pauses for a second.
+    // - The rate normally rises after the first pause. At a constant rate, there would be a dozen pauses.
+    // - The writes during three pauses are enough to exceed the 27 MiB that the test allows.
     let options = Options {
         segment_bytes: MIB,
         compaction_threshold_bytes: 6 * MIB,
@@ -282,8 +284,8 @@ fn disk_usage_is_bounded_during_a_full_compaction_of_a_busy_store() {
     assert!(store.stats().compaction_throttled_us > 0, "the compaction never paused, so nothing was written during it");
 }
 
-/// The live records of one large segment need more space than there is, including the ballast. The store must still
-/// compact the other segments to free space.
+/// The live records of one large segment need more space than the free space and the ballast together. The store must
+/// still compact the other segments to free space.
 #[test]
 fn segment_larger_than_the_ballast_does_not_block_other_compactions() {
     const LARGE: usize = 16;
@@ -393,7 +395,8 @@ fn failed_compaction_keeps_the_files_of_both_manifests() {
     }
 }
 
-/// A bit flips in a dead record. Compactions can't delete its segment, but must continue with all the others.
+/// A bit flips in a dead record. Compactions can't delete the damaged segment, but must continue with all other
+/// segments.
 #[test]
 fn damaged_segment_does_not_block_other_compactions() {
     let disk = MemoryStorage::new();

@@ -16,7 +16,7 @@ use support::{content_of, data_files, open_with, tiny, wait_until};
 
 const KEYS: u32 = 20;
 
-/// Whether the last segment has only its header, and the checkpoint includes it.
+/// Whether the last segment has only its header, and the checkpoint lists that segment.
 fn checkpoint_lists_an_empty_segment(disk: &MemoryStorage) -> bool {
     let files = data_files(disk);
     let Some(last) = files.iter().rfind(|name| name.ends_with(".log")) else { return false };
@@ -41,7 +41,7 @@ fn number_of_a_checkpointed_segment_is_never_reused() {
             store.set(format!("key-{key}"), format!("{round} {}", "x".repeat(100))).unwrap();
         }
     }
-    // Wait until a checkpoint includes a segment without records, which is the last one.
+    // Wait until a checkpoint lists the last segment while that segment has no records.
     let mut killed = disk.after_kill();
     let mut number = 0;
     wait_until("a checkpoint lists the prepared segment", || {

@@ -67,8 +67,8 @@ fn last_handle_can_be_dropped_in_a_completion() {
     assert_eq!(found.expect("the store reopened").get("key").unwrap(), Some(b"value".to_vec()));
 }
 
-/// A background thread is blocked before a storage call until a completion holds the last handle. Then the call
-/// succeeds or fails.
+/// The test blocks a background thread before a storage call, until a completion holds the last handle. Depending on
+/// the test case, the storage call then succeeds or fails.
 #[test]
 fn last_handle_can_be_dropped_during_a_directory_change() {
     for (thread, call, fails) in

@@ -1,9 +1,12 @@
 //! Tests linearizability across power losses, with many threads on few keys.
 //!
-//! Every operation that returned before a crash took effect, including reads: a value that was read must survive the
-//! crash. An operation in progress took effect before the crash or never. A batch is one operation on all its keys; a
-//! scan and a clear are separate operations on each key, in any order. The checker is in `contract/history.rs`. The
-//! contract tests use it without crashes.
+//! Invariants:
+//! - If an operation returned before a crash, its effect survives the crash. So does any value that a read returned.
+//! - If a crash interrupted an operation, the operation took effect either before the crash or never.
+//! - A batch counts as one operation on all its keys.
+//! - A scan or a clear counts as one operation per key, in any order.
+//!
+//! The checker is in `contract/history.rs`. The contract tests use the same checker without crashes.
 
 use crate::support;
 
@@ -22,7 +25,7 @@ use support::{Random, figure, is_full, tiny, wait_until};
 /// Number of histories to check.
 const HISTORIES: u64 = 120;
 const HISTORIES_IN_FULL: u64 = 3_000;
-/// The test with batches checks `BATCHED_SHARE` times fewer histories than the test without batches.
+/// The test with batches checks `histories() / BATCHED_SHARE` histories.
 const BATCHED_SHARE: u64 = 3;
 /// Number of crashes in each history.
 const CRASHES: u64 = 3;
@@ -32,7 +35,7 @@ const WORKERS: u64 = 5;
 const BATCHING_WORKERS: u64 = 3;
 const ACTIONS: u64 = 6;
 const KEYS: [&str; 2] = ["even", "odd"];
-/// The size of a filler value that splits a batch over two lines of the log, in bytes.
+/// The size of a filler value, in bytes. The filler makes a batch span two lines of the log.
 const FILLER_BYTES: usize = 1_400;
 
 /// The next operation of a worker.

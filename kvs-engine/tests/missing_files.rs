@@ -1,5 +1,5 @@
-//! Tests that an open store reports files that another program has deleted, but not files that the store itself has
-//! deleted.
+//! Tests that an open store reports a file as missing if another program has deleted it. The store must not report
+//! files that it deleted itself.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::io;
@@ -137,7 +137,8 @@ fn a_compaction_replaces_a_missing_segment() {
     assert_eq!(KvStore::open(directory.path()).unwrap().count().unwrap(), 30);
 }
 
-/// After the close, another process may open the directory, and delete files.
+/// After the close, another process may open the directory and delete files. The closed store must not report those
+/// files as missing.
 #[test]
 fn a_closed_store_reports_the_files_that_were_missing_when_it_was_closed() {
     for is_removed in [true, false] {

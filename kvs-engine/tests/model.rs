@@ -1,5 +1,5 @@
-//! Compares the store with a `BTreeMap` under random operations, restarts, compactions, crashes and power losses. A
-//! failing sequence is shrunk.
+//! Compares the store with a `BTreeMap` under random operations, restarts, compactions, crashes and power losses. If a
+//! sequence of operations fails, proptest shrinks it.
 //!
 //! The model is the list of the store's states, starting with the last one that is certainly durable. After a clean
 //! shutdown or a process crash, the store must be in the last state. After a power loss, it may be in any state of the
@@ -42,7 +42,7 @@ enum Step {
     Reopen,
     /// The process crashes.
     Kill,
-    /// The power fails. The disk keeps this percentage of the unsynced data, chosen by the seed.
+    /// The power fails. The fields are a random seed and the percentage of unsynced data that survives.
     PowerLoss(u64, u64),
 }
 

@@ -1,6 +1,6 @@
-//! Tests races between writes and compactions. In one race, a write arrives after the compaction has copied the old
-//! value but before the index refers to the copy. In another race, a compaction starts while the record that triggered
-//! it is still being written.
+//! Tests races between writes and compactions. There are two kinds:
+//! - A write arrives after the compaction has copied the old value, but before the index refers to the copy.
+//! - A compaction starts while the record that triggered it is still being written.
 
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
@@ -23,8 +23,8 @@ fn key(number: u32) -> String {
     format!("key-{number}")
 }
 
-/// Whether a file is a complete compaction output that is not committed yet: no manifest lists it, it has more than a
-/// header, and it ends with a complete line instead of zeros.
+/// Whether a file is a complete compaction output that no manifest lists yet. Such a file has more than a header, and
+/// ends with a complete line instead of zeros.
 fn is_output(disk: &MemoryStorage, name: &str) -> bool {
     let id: u64 = name.trim_end_matches(".log").parse().unwrap();
     let manifest = String::from_utf8(content_of(disk, "MANIFEST")).unwrap();
@@ -138,7 +138,8 @@ fn records_overwritten_during_a_futile_compaction_are_reclaimed_when_idle() {
         let (storage, hold) = holding(&MemoryStorage::new());
         let options = Options { segment_bytes: 64 * 1024, compaction_threshold_bytes: 8 * 1024, ..Options::default() };
         let store = KvStore::open_storage(storage, options).unwrap();
-        // Write more than one segment. The first segment forces the compaction to keep the removals.
+        // Write more than one segment. The compaction must then keep the removals, because an older segment may contain
+        // their keys.
         write_all(&store);
         hold.armed.store(true, Ordering::SeqCst);
         // One batch, so that the compaction is requested only once.
@@ -190,7 +191,7 @@ fn segment_sealed_late_is_compacted_when_idle() {
     wait_until("the reclaimable space is freed", || store.stats().dead_bytes == 0);
 }
 
-/// The background compaction is waiting for the same segment.
+/// A requested compaction and the background compaction both wait for the same segment to be sealed.
 #[test]
 fn requested_compaction_waits_for_a_segment_that_is_sealed_late() {
     let store = set_twice(("set_length", "00000001.log"), Duration::from_secs(4));

@@ -108,7 +108,7 @@ fn repair_of_an_undamaged_store_loses_nothing() {
     store.set("later", "value").unwrap();
     let locked = plan_storage(Arc::new(disk.clone())).unwrap_err();
     assert!(matches!(locked, Error::Locked { .. }), "{locked}");
-    // The output of a compaction has older records than the files before it.
+    // The output of a compaction has a higher file number than the existing files, but contains older records.
     store.compact().unwrap();
     (0..20).for_each(|number| store.set(format!("key-{number:02}"), "newest").unwrap());
     let newest = self::contents(&store);
@@ -439,7 +439,7 @@ fn all_records_are_saved_despite_an_outdated_manifest() {
     assert!(saved(&disk) == all);
 }
 
-/// The log contains all data of the checkpoint.
+/// A damaged checkpoint loses nothing, because the index can be rebuilt from the log.
 #[test]
 fn damaged_checkpoint_is_not_a_loss() {
     let disk = MemoryStorage::new();
@@ -495,7 +495,8 @@ fn incomplete_repair_does_not_open() {
     drop(store);
     let plan = plan_storage(Arc::new(disk)).unwrap();
     let mut refused = 0;
-    // Fail every third storage call in turn, until a repair finishes without reaching the failing call.
+    // Move the fault three storage calls later in each iteration. Stop when a repair finishes before it reaches the
+    // fault.
     for call in (2..).step_by(3) {
         let target = MemoryStorage::new();
         let fault = Fault { call, kind: FaultKind::Errno(EIO), for_ever: true };
@@ -537,7 +538,7 @@ fn repair_saves_more_keys_than_fit_in_one_batch() {
     assert_eq!(repaired.keys, MAX_BATCH_OPERATIONS as u64 + 1);
 }
 
-/// During a repair, the error must not advise the user to delete the directory.
+/// While a repair is running, the error for its target directory must not advise the user to delete that directory.
 #[test]
 fn directory_of_a_running_repair_is_reported_as_locked() {
     let target = MemoryStorage::new();

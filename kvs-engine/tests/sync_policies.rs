@@ -60,8 +60,8 @@ fn found(disk: &MemoryStorage) -> u64 {
     count
 }
 
-/// The number of keys in each of several states after a power loss: with none, all or random parts of the unsynced
-/// data.
+/// Simulates several power losses, and returns the number of surviving keys for each. The power losses keep none, all
+/// or random parts of the unsynced data.
 fn losses(disk: &MemoryStorage) -> Vec<u64> {
     let mut random = Random(3);
     let mut left = vec![found(&disk.after_power_loss(|| false)), found(&disk.after_power_loss(|| true))];

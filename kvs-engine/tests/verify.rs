@@ -248,7 +248,7 @@ fn verification_and_opening_agree_about_a_torn_batch() {
     }
 }
 
-/// The missing end of a shortened file may have been acknowledged, so it does not count as a torn write.
+/// A shortened file counts as damage, not as a torn write, because its missing records may have been acknowledged.
 #[test]
 fn shortened_file_after_a_kill_is_damage() {
     let disk = MemoryStorage::new();
@@ -392,7 +392,7 @@ fn mismatched_manifest_loses_no_data() {
     assert_eq!(open(&disk).unwrap().count().unwrap(), 201);
 }
 
-/// The user may still need the file.
+/// The store must keep a segment file of another store, because the user may still need that file.
 #[test]
 fn segment_of_another_store_is_not_deleted() {
     let (disk, other) = (MemoryStorage::new(), MemoryStorage::new());
@@ -426,7 +426,7 @@ fn foreign_files_are_kept_and_do_not_advance_segment_numbers() {
     }
     assert_eq!(kinds(&verify_storage(&disk).unwrap()), [FindingKind::UnknownFile; 2]);
     assert!(names.iter().all(|name| content_of(&disk, name) == b"a note\n"));
-    // An empty file may be left from a crash, so it is deleted.
+    // Empty files are the exception: a crash can leave one behind, so the store deletes it.
     disk.remove(names[1]).and_then(|()| disk.create(names[1])).unwrap();
     for number in 12..18 {
         open(&disk).unwrap().set(number.to_string(), "x".repeat(1000)).unwrap();
@@ -495,7 +495,7 @@ fn verification_refuses_a_missing_empty_or_locked_directory() {
     assert!(verify(&directory).unwrap().is_sound());
 }
 
-/// The log contains all data of the checkpoint. So recovery ignores a damaged checkpoint, but verification reports it.
+/// The index can be rebuilt from the log alone. So recovery ignores a damaged checkpoint, but verification reports it.
 #[test]
 fn damaged_checkpoint_is_reported_and_loses_no_data() {
     let disk = MemoryStorage::new();
@@ -523,8 +523,8 @@ fn damaged_checkpoint_is_reported_and_loses_no_data() {
 }
 
 /// With `SyncPolicy::Os`, no log line marks an earlier line as durable. But a checkpoint proves that the records it
-/// covers were durable, because the store fsyncs the log first. So recovery, verification and repair must all treat
-/// missing records before the checkpoint as damage, not as a torn tail.
+/// covers were durable, because the store fsyncs the log first. So recovery, verification and repair must all report
+/// damage, not a torn tail, if a covered record is missing.
 #[test]
 fn damage_before_a_checkpoint_is_not_a_torn_tail() {
     let disk = MemoryStorage::new();

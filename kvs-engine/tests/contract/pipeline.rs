@@ -1,4 +1,4 @@
-//! A client that submits operations without waiting, and checks that each returns exactly one result.
+//! A client that submits operations without waiting, and checks that each operation returns exactly one result.
 
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
@@ -46,7 +46,7 @@ impl<'a, E: KvsEngine> Pipeline<'a, E> {
         self.submitted += 1;
     }
 
-    /// Enqueues an operation. The engine may delay it until `kick`.
+    /// Enqueues an operation. The engine may delay the operation until `kick` is called.
     pub(crate) fn enqueue(&mut self, operation: Operation) {
         let sink = Arc::clone(&self.responses) as Arc<dyn Complete>;
         self.engine.enqueue(operation, Completion::new(sink, self.submitted as u64));

@@ -127,7 +127,7 @@ pub(crate) fn cursor_round_trips_as_text_and_foreign_cursor_is_refused<F: Fixtur
     assert_eq!(text.parse::<Cursor>().unwrap(), cursor);
     assert_eq!(Cursor::from_bytes(cursor.as_bytes()), cursor);
     let mut cursors = vec![text.parse().unwrap()];
-    // If the cursor has a numeric form, that form must continue the scan at the same position.
+    // If the cursor has a numeric form, a scan from that number must continue at the same position.
     if let Some(number) = cursor.to_number() {
         assert_ne!(number, 0, "zero is reserved for the start of a scan");
         assert!(number < 1 << 53, "the cursor must fit a floating-point number: {number}");

@@ -212,7 +212,7 @@ pub(crate) fn version_condition_detects_a_changed_key<F: Fixture>() {
 fn is_missing<E: KvsEngine>(engine: &E, key: &str) -> bool {
     let scanned = engine.scan(&Scan { prefix: key.into(), ..Scan::default() }).unwrap().entries;
     let missing = engine.get(key).unwrap().is_none();
-    // An engine is allowed to skip the callback.
+    // `show_values` may return without calling the callback.
     engine.show_values(&[key.as_bytes()], &mut |value| {
         assert_eq!(value.is_none(), missing);
         true

@@ -94,8 +94,8 @@ pub(crate) fn show_values_agrees_with_get<F: Fixture>() {
     assert!(shown(&engine, &asked, usize::MAX).is_empty());
 }
 
-/// Blocks commits while a test holds the lock. This works because an engine calls `Observer::written` on the committing
-/// thread, before it marks the group as durable.
+/// Blocks commits while a test holds the mutex. This works because the committing thread calls `Observer::written`
+/// before it marks the commit group as durable.
 #[derive(Default)]
 struct Gate(Mutex<()>);
 
@@ -105,8 +105,8 @@ impl Observer for Gate {
     }
 }
 
-/// `show_values` does not wait, and can't retract a value. So it must stop at a key with a pending write. The caller
-/// then reads that key with a get, which waits.
+/// `show_values` does not wait, and can't retract a value. So `show_values` must stop at a key with a pending write.
+/// The caller then reads that key with a get, which waits.
 pub(crate) fn show_values_yields_only_durable_values<F: Fixture>() {
     let fixture = F::new();
     let gate = Arc::new(Gate::default());
@@ -219,8 +219,8 @@ pub(crate) fn sizes_up_to_the_limits_are_accepted<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     let key = vec![b'k'; MAX_KEY_BYTES];
-    // A control character takes six bytes in JSON, so a maximum-size value of control characters gives the longest
-    // record.
+    // A control character takes six bytes in JSON. So the longest record is a maximum-size value that contains only
+    // control characters.
     for byte in [b'v', 1, 0xff] {
         let value = vec![byte; DEFAULT_MAX_VALUE_BYTES];
         engine.set(key.clone(), value.clone()).unwrap();

@@ -84,7 +84,7 @@ fn batch(store: &KvStore, contents: &mut Contents, mutations: Vec<Mutation>) {
     store.write_batch(mutations).expect("the directory is in memory");
 }
 
-/// Writes a store to memory; returns its directory as after a crash of the process, and its contents.
+/// Writes a store to memory. Returns the directory that a process crash would leave, and the store's contents.
 pub(crate) fn write() -> (MemoryStorage, Contents) {
     let disk = MemoryStorage::new();
     let store = KvStore::open_storage(Arc::new(disk.clone()), options()).expect("the directory is empty");
@@ -140,7 +140,8 @@ pub(crate) fn parts_of(checkpoint: &[u8]) -> usize {
     checkpoint.windows(last_line.len()).filter(|bytes| bytes.starts_with(last_line)).count()
 }
 
-/// Writes a backup of the store of [`write()`] to memory, with a file that does not belong to the engine.
+/// Backs up the store that [`write()`] creates, in memory. The backup includes a file that does not belong to the
+/// engine.
 pub(crate) fn write_backup() -> (MemoryStorage, Contents) {
     let (disk, contents) = write();
     disk.create("identity.json").and_then(|file| file.write_at(b"{}", 0)).expect("the directory is in memory");

@@ -12,7 +12,7 @@ pub(crate) fn options() -> LogOptions {
     LogOptions { segment_bytes: 4 * 1024, ..LogOptions::default() }
 }
 
-/// Writes a log to memory; returns its directory as after a crash of the process, and its entries.
+/// Writes a log to memory. Returns the directory that a process crash would leave, and the log's entries.
 pub(crate) fn write() -> (MemoryStorage, Vec<Entry>) {
     let disk = MemoryStorage::new();
     let log = FramedLog::open_storage(Arc::new(disk.clone()), options()).expect("the directory is empty");

@@ -4,8 +4,13 @@
 //! `KVS_FIXTURE_FOLDER=kvs-engine/tests/fixtures/format-N cargo test -p kvs-engine --test integration
 //! -- --ignored format::`. Then add a line to `upgrade.rs`.
 //!
-//! The name of the directory determines the contents: `format-N` is a store, `checkpoint-N` a store whose checkpoint
-//! has deltas, `backup-N` a backup of a store, `log-N` a standalone log. Never regenerate an existing fixture.
+//! The name of the directory determines the contents:
+//! - `format-N`: a store;
+//! - `checkpoint-N`: a store whose checkpoint has deltas;
+//! - `backup-N`: a backup of a store;
+//! - `log-N`: a standalone log.
+//!
+//! Never regenerate an existing fixture.
 
 pub(crate) mod fixture;
 mod log;

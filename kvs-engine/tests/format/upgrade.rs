@@ -32,7 +32,7 @@ fn lines_of(format: &str) -> String {
     std::fs::read_to_string(directory_of(&format!("{format}.jsonl"))).expect("text")
 }
 
-/// A copy of a fixture, which may be changed.
+/// Copies a fixture to a temporary directory, so that a test can change the files.
 pub(crate) fn copy_of(format: &str) -> tempfile::TempDir {
     let copy = tempfile::tempdir().expect("a temporary directory");
     for entry in std::fs::read_dir(directory_of(format)).expect("the fixture is there") {

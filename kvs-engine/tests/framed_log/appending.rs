@@ -16,8 +16,8 @@ use crate::support::{content_of, wait_until};
 /// The error number of an I/O error.
 const EIO: i32 = 5;
 
-/// Opens a log and returns it with a flag and a counter. While the flag is set, fsyncs of the first segment block. The
-/// counter counts these fsyncs.
+/// Opens a log and returns it with a flag and a counter. The flag blocks every fsync of the first segment while it is
+/// set. The counter counts these fsyncs.
 fn gated(storage: &MemoryStorage) -> (FramedLog, Arc<AtomicBool>, Arc<AtomicU64>) {
     let (shut, syncs) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let (hook_shut, hook_syncs) = (Arc::clone(&shut), Arc::clone(&syncs));
@@ -98,7 +98,8 @@ fn waiters_are_notified_exactly_once_after_the_fsync() {
     let notified = Arc::new(Mutex::new(Vec::new()));
     let notify = |name: &'static str| {
         let notified = Arc::clone(&notified);
-        // Ignore errors while the log is dropped: a second panic would hide why the test failed.
+        // If the test fails, dropping the log passes an error to this callback. Ignore that error, because a second
+        // panic would hide the first.
         move |result: kvs_engine::Result<u64>| notified.lock().unwrap().extend(result.map(|sequence| (name, sequence)))
     };
     log.when_durable(3, notify("watch of 3")).unwrap();
@@ -320,7 +321,8 @@ fn closing_a_poisoned_log_fails_each_time() {
 #[test]
 fn panicking_callback_does_not_block_other_callbacks() {
     let log = open(&MemoryStorage::new());
-    // Do not panic if the log is closed first: a second panic while the test fails would abort the process.
+    // Panic only on success. If the test fails, closing the log passes an error to this callback, and a second panic
+    // would abort the process.
     let fault = |durable: kvs_engine::Result<u64>| assert!(durable.is_err(), "a panic injected by a test");
     let notified = Arc::new(AtomicBool::new(false));
     let notify = Arc::clone(&notified);
@@ -330,7 +332,8 @@ fn panicking_callback_does_not_block_other_callbacks() {
     wait_until("the other callback has run", || notified.load(Ordering::SeqCst));
 }
 
-/// If a background thread of the log panics, all callers that wait for that thread or for a sequence must get an error.
+/// If a background thread of the log panics, every waiting caller must get an error. A caller may be waiting for that
+/// thread or for a sequence.
 #[test]
 fn panic_in_a_background_thread_fails_all_waiters() {
     let armed = Arc::new(AtomicBool::new(false));
@@ -346,7 +349,7 @@ fn panic_in_a_background_thread_fails_all_waiters() {
         let log = log.clone();
         std::thread::spawn(move || log.wait_durable(1_000))
     };
-    // Append on a separate thread, because the append would block forever if the test fails.
+    // Append on a separate thread, because a bug could block the append forever.
     let filling = {
         let log = log.clone();
         std::thread::spawn(move || (1..1_000).find_map(|number| log.append(&payload(1, number)).err()))
@@ -377,7 +380,7 @@ fn store_and_log_refuse_each_others_directories() {
     let other = tempfile::tempdir().unwrap();
     KvStore::open(other.path()).unwrap().set("key", "value").unwrap();
     let error = FramedLog::open(other.path(), options()).unwrap_err();
-    // A standalone log has no such flag.
+    // The error of a standalone log must not mention `--data-dir`, because that flag applies only to stores.
     assert!(matches!(error, Error::WrongFolder { .. }) && !error.to_string().contains("--data-dir"), "{error}");
     assert_eq!(FramedLog::open(directory.path(), options()).unwrap().last_sequence(), 1);
     assert_eq!(KvStore::open(other.path()).unwrap().get("key").unwrap(), Some(b"value".to_vec()));

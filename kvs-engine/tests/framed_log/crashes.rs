@@ -11,7 +11,7 @@ use crate::framed_log::fixture::{contents, entries, fill, open, open_on, payload
 use crate::support::recording::{Note, Player, Recording};
 use crate::support::{Random, is_full, save_for_debugging};
 
-/// The name and the function of an operation that removes entries from a log with 30 entries.
+/// A named truncation or purge, to be applied to a log with 30 entries.
 type Cut = (&'static str, fn(&FramedLog) -> kvs_engine::Result<()>);
 
 const CUTS: [Cut; 9] = [
@@ -107,8 +107,8 @@ fn crash_during_truncation_or_purge_leaves_the_old_or_the_new_log() {
     assert!(states > 500, "only {states} states");
 }
 
-/// Fails each storage call of a truncation or purge, once or permanently. After an error, the log must be in its old or
-/// its new state. After success, the log must be in its new state.
+/// Injects an error into each storage call of a truncation or purge, once or permanently. After an error, the log must
+/// be in its old or its new state. After success, the log must be in its new state.
 #[test]
 fn io_error_during_truncation_or_purge_leaves_the_old_or_the_new_log() {
     const EIO: i32 = 5;

@@ -53,8 +53,8 @@ impl Model {
         self.durable = self.durable.saturating_sub(count);
     }
 
-    /// Checks the entries that were recovered after a crash, and copies them into the model. They must include all
-    /// durable entries.
+    /// Checks the entries that were recovered after a crash, and copies them into the model. The recovered entries must
+    /// include all durable entries.
     fn survive(&mut self, found: &[Entry], seed: u64) {
         assert!(self.entries.starts_with(found), "seed {seed}: found an entry that was never written");
         assert!(

@@ -85,8 +85,8 @@ fn truncation_skips_file_names_that_are_taken() {
     }
 }
 
-/// If no caller blocks on an entry, the background thread commits it. After a truncation, that thread must use the new
-/// sequences to detect queued entries.
+/// If no caller blocks on an entry, the background thread commits it. After a truncation, that thread must still detect
+/// queued entries, although their sequences are lower than before.
 #[test]
 fn background_commits_continue_after_truncation() {
     let log = open(&MemoryStorage::new());
@@ -175,7 +175,7 @@ fn truncation_waits_for_pending_callbacks() {
         let (entered, notified, truncating) = (Arc::clone(&entered), Arc::clone(&notified), Arc::clone(&truncating));
         log.submit(&payload(1, number), move |result| {
             entered.store(true, Ordering::SeqCst);
-            // A truncation that does not wait for this callback would start within this time.
+            // If the truncation did not wait for this callback, it would start before this deadline.
             let deadline = Instant::now() + Duration::from_millis(100);
             while !truncating.load(Ordering::SeqCst) && Instant::now() < deadline {
                 std::thread::sleep(Duration::from_millis(1));
@@ -203,7 +203,7 @@ fn append_during_truncation_follows_the_new_last_entry() {
         open_on(Hooked::new(&storage, move |call, name| {
             if call == "create" && name == "00000003.log" {
                 truncating.store(true, Ordering::SeqCst);
-                // An append that does not wait for the truncation would finish within this time.
+                // If the append did not wait for the truncation, it would finish before this deadline.
                 let deadline = Instant::now() + Duration::from_millis(200);
                 while appended.load(Ordering::SeqCst) == 0 && Instant::now() < deadline {
                     std::thread::sleep(Duration::from_millis(1));
@@ -229,8 +229,9 @@ fn append_during_truncation_follows_the_new_last_entry() {
     assert_eq!(contents(&open(&storage.after_power_loss(|| false))), expected);
 }
 
-/// Several threads append while the log is truncated again and again. Sequences must have no gaps, every entry that was
-/// appended after the last truncation must be there, and after a crash the log must have one of its earlier states.
+/// Several threads append while the log is truncated again and again. Sequences must have no gaps. The log must contain
+/// every entry that was appended after the last truncation. After a crash, the log must be in one of its earlier
+/// states.
 #[test]
 fn concurrent_appends_and_truncations_leave_no_gaps() {
     let storage = MemoryStorage::new();
@@ -337,7 +338,8 @@ fn purge_wakes_waiters_for_purged_sequences() {
     assert_eq!(notified.recv_timeout(Duration::from_secs(10)).expect("the callback runs").unwrap(), 10);
 }
 
-/// A caller might pass `u64::MAX` to remove everything. A log with such a next sequence could not be opened again.
+/// A caller might pass `u64::MAX` to remove everything. If the log accepted that value as its next sequence, it could
+/// not be opened again.
 #[test]
 fn purge_to_an_unreachable_sequence_is_refused() {
     let storage = MemoryStorage::new();

@@ -26,8 +26,8 @@ fn closing_a_poisoned_store_fails_each_time() {
         let faulty = FaultyStorage::new(Arc::new(MemoryStorage::new()), fault);
         (faulty.clone(), KvStore::open_storage(Arc::new(faulty), options()))
     };
-    // The store prepares the ballast and the next segment in the background. So count the storage calls needed to open
-    // a store, and start the fault well after that number.
+    // The store prepares the ballast and the next segment in the background. So count the storage calls of a run
+    // without faults, and start the fault at twice that count, after the store has opened.
     let (faulty, store) = opened(None);
     drop(store.unwrap());
     let call = faulty.calls() * 2;

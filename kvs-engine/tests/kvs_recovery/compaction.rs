@@ -80,7 +80,7 @@ fn removal_is_kept_while_an_older_segment_holds_the_value() {
                     return Ok(());
                 }
                 // A compaction fsyncs its output twice: after the header, and after copying all records. Sealing fsyncs
-                // a segment once.
+                // a segment only once. So a repeated fsync of one file means that a compaction has copied all records.
                 let is_second = std::mem::replace(&mut *last_synced.lock().unwrap(), name.to_owned()) == name;
                 if is_second && remover.lock().unwrap().is_some() {
                     let store = remover.lock().unwrap().take();

@@ -42,8 +42,8 @@ fn acknowledged_writes_survive_a_process_crash() {
     }
 }
 
-/// Several threads replay the unsealed last segment in chunks of about 1,000 records. In any order of the chunks, the
-/// last record of a key must win, even if it is a removal.
+/// Several threads replay the unsealed last segment in chunks of about 1,000 records. The last record of a key must
+/// win, even if it is a removal. The order in which the threads finish must not matter.
 #[test]
 fn last_record_of_a_key_wins_in_parallel_replay() {
     let disk = MemoryStorage::new();
@@ -164,7 +164,7 @@ fn torn_tail_of_any_length_is_truncated() {
     }
 }
 
-/// The power fails during two writes: the last record of a segment is torn, and the first record of the next segment is
+/// The power fails during two writes. The last record of a segment is torn, but the first record of the next segment is
 /// complete. Recovery must drop both records, and leave no bytes of the torn record after the new end of the log.
 #[test]
 fn torn_tail_also_discards_the_next_segment() {
@@ -196,8 +196,8 @@ fn torn_tail_also_discards_the_next_segment() {
     assert_eq!((again.stats().keys, again.stats().torn_bytes), (2, 0));
 }
 
-/// Simulates a process crash or a power loss before each storage call of opening a store, both after a clean shutdown
-/// and after a crash. The next recovery must find all data.
+/// Simulates a process crash or a power loss before each storage call while a store is being opened. The store's
+/// previous run ended with either a clean shutdown or a crash. The next recovery must find all data.
 #[test]
 fn a_crash_at_any_step_of_an_opening_loses_nothing() {
     // The last segment is less than half full, so the store appends to it again after a clean shutdown.

@@ -85,7 +85,7 @@ fn a_missing_file_is_corruption() {
     assert!(error.contains("20260131.log") && error.contains("move"), "{error}");
 }
 
-/// A file that became huge is reported as damaged, and no memory is allocated for it.
+/// The store must report an oversized segment file as damaged, without allocating memory for its contents.
 #[test]
 fn oversized_sealed_segment_is_corruption() {
     let directory = tempfile::tempdir().unwrap();
@@ -99,8 +99,8 @@ fn oversized_sealed_segment_is_corruption() {
     assert!(matches!(refused, Error::Corruption { .. }), "{refused}");
 }
 
-/// The directory is moved and another store takes its path, as when a backup is restored while the server is running.
-/// Each store must use only its own files.
+/// The directory is moved, and another store takes its path. This happens if a user restores a backup while the server
+/// is running. Each store must use only its own files.
 #[test]
 fn store_keeps_using_its_directory_after_a_move() {
     let here = tempfile::tempdir().unwrap();

@@ -21,7 +21,7 @@ fn every_write_completes_once_and_only_when_durable() {
             let responses = responses.clone();
             go(&store, move |store| values.map(|value| responses.submit(store, "other", value)).into_iter().collect())
         });
-        // Check this before the store is closed: the close would hide a missing wake-up.
+        // Wait for the results before closing the store, because the close would hide a missing wake-up.
         responses.wait_for(4);
         join(blocking.into_iter().chain(submitting));
         (3..=6).for_each(|value| drop(responses.of(value).expect("the disk works")));

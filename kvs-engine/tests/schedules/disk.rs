@@ -1,5 +1,5 @@
-//! A directory in memory that lets the scheduler choose a thread at every call, and whose fsyncs can fail like those of
-//! a disk.
+//! An in-memory directory that yields to the Shuttle scheduler at every call. Its fsyncs can fail like those of a real
+//! disk.
 //!
 //! Invariant: if an fsync fails, its data never becomes durable, even if later fsyncs succeed.
 
@@ -37,7 +37,7 @@ fn choose() {
 }
 
 impl Disk {
-    /// The disk after a power loss at this moment that removes all unsynced data.
+    /// The disk as a power loss at this moment would leave it, with all unsynced data lost.
     pub(crate) fn after_power_loss(&self) -> Self {
         Self { memory: self.memory.after_power_loss(|| false), faults: Arc::default() }
     }

@@ -1,4 +1,4 @@
-//! Tests that callers that wait on a standalone log are woken, whichever thread makes their entry durable.
+//! Tests that a standalone log wakes each waiting caller, whichever thread makes the caller's entry durable.
 
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
-//! Runs the engine's own code under thousands of schedules: at every lock, atomic, wait and storage call, a scheduler
-//! chooses the next thread. This detects lost, early and wrong results, and deadlocks.
+//! Runs the engine's own code under thousands of thread schedules. At every lock, atomic, wait and storage call, a
+//! scheduler chooses the next thread. This detects lost, early and wrong results, and deadlocks.
 //!
 //! Requires a special build: `RUSTFLAGS="--cfg shuttle" cargo test -p kvs-engine --test schedules`, with its own target
-//! directory. With `KVS_TORTURE=full`, it runs a hundred times as many schedules. A failure prints its seed; to begin
-//! with that seed, set `SHUTTLE_RANDOM_SEED`.
+//! directory. With `KVS_TORTURE=full`, the tests run a hundred times as many schedules. A failure prints its seed; to
+//! begin with that seed, set `SHUTTLE_RANDOM_SEED`.
 #![cfg(shuttle)]
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 

@@ -1,5 +1,5 @@
-//! Tests segment rotation: writers that fill a segment get the next segment, and a close wakes the writers that wait
-//! for a segment.
+//! Tests segment rotation. Writers that fill a segment must get the next segment. A close must wake all writers that
+//! are waiting for a segment.
 
 use kvs_engine::KvsEngine;
 

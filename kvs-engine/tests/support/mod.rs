@@ -43,8 +43,8 @@ impl Random {
         usize::try_from(self.below(length as u64)).expect("the index is less than the length")
     }
 
-    /// Random text of up to `longest_bytes` bytes. It includes spaces and `@`, which one bit flip turns into a zero
-    /// byte.
+    /// Random text of up to `longest_bytes` bytes. It includes spaces and `@`, because a single bit flip turns either
+    /// character into a zero byte.
     pub(crate) fn text(&mut self, longest_bytes: u64) -> String {
         const CHARACTERS: &[u8] = b"abcdefgh 01234567@ABC  ";
         let length = self.below(longest_bytes + 1);
@@ -57,8 +57,8 @@ pub(crate) fn is_full() -> bool {
     std::env::var("KVS_TORTURE").is_ok_and(|value| value == "full")
 }
 
-/// Prints a line of statistics in the long version. Writes directly to standard error, so that the test runner does not
-/// capture it.
+/// Prints a line of statistics if `KVS_TORTURE=full` is set. Writes directly to standard error, so that the test runner
+/// does not capture it.
 pub(crate) fn figure(text: &str) {
     if is_full() {
         let _ = writeln!(std::io::stderr(), "    {text}");

@@ -1,9 +1,9 @@
-//! [`Recording`] is a storage that records every call that changes or fsyncs a file, together with the requests and
+//! [`Recording`] is a storage that records every call that changes or fsyncs a file. It also records the requests and
 //! acknowledgements of writers. [`Player`] replays the calls up to any point.
 //!
 //! Invariants: the recorded events (notes) are in the order in which the calls took effect. A request is recorded
-//! before it is submitted, and an acknowledgement after it is delivered. So each point shows which writes were
-//! certainly acknowledged.
+//! before it is submitted, and an acknowledgement after it is delivered. So at any point of a replay, every write with
+//! a recorded acknowledgement was certainly acknowledged.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -246,8 +246,8 @@ impl Player {
                 let writer = self.writers.get_mut(writer).expect("the writer has a pending request");
                 let changes = writer.asked.take().expect("the writer has a pending request");
                 apply(&mut writer.acknowledged, &changes);
-                // An acknowledgement changes the guarantees, so the directory must be checked again although no file
-                // changed.
+                // No file changed, but an acknowledgement changes the guarantees. So the test must check the directory
+                // again.
                 return true;
             }
         }

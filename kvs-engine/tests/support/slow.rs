@@ -1,5 +1,5 @@
-//! A directory in memory whose fsyncs take some time, like those of a disk, so that tests can observe data that is
-//! written but not durable.
+//! A directory in memory whose fsyncs take some time, like those of a disk. Tests can then observe data that is written
+//! but not durable.
 
 use std::io;
 use std::path::PathBuf;

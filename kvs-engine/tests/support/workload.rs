@@ -1,7 +1,7 @@
 //! Random write workloads and their expected results.
 //!
-//! The first key of a writer often gets an expiring value, which begins with [`EXPIRING`]. A store's clock starts at 0.
-//! A test advances it to [`EXPIRES_AT`] while no writer is active.
+//! The first key of a writer often gets an expiring value. Such a value begins with [`EXPIRING`]. A store's clock
+//! starts at 0. A test advances the clock to [`EXPIRES_AT`] while no writer is active.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -33,7 +33,7 @@ pub(crate) fn options() -> Options {
     options_at(&Arc::default())
 }
 
-/// The key of a writer that expires at [`EXPIRES_AT`], if there is one.
+/// The writer's expiring key, if it has one. The key expires at [`EXPIRES_AT`].
 pub(crate) fn expiring_key(writer: usize, model: &Model) -> Option<String> {
     keys_of(writer).find(|key| model.get(key).is_some_and(|value| value.starts_with(EXPIRING)))
 }
