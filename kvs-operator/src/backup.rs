@@ -38,7 +38,8 @@ use crate::store::validate::Settings;
 const RESYNC: Duration = Duration::from_secs(3600);
 /// The time until the next reconcile while a backup waits for something that no watch reports.
 const WAITING_RETRY: Duration = Duration::from_secs(10);
-/// The time until the next reconcile while a Job runs. No watch reports a pod of the Job that can't start.
+/// The time until the next reconcile while a Job runs. The operator must poll, because no watch triggers a reconcile if
+/// the Job's pod can't start.
 const RUNNING_RETRY: Duration = Duration::from_secs(15);
 
 /// Reconciles backups and schedules.

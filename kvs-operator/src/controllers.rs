@@ -1,5 +1,5 @@
-//! Starts the watches and the three controllers for stores, backups and schedules. At its start, the leader also
-//! relabels the PVCs of deleted stores.
+//! Starts the watches and the three controllers for stores, backups and schedules. When this process becomes the
+//! leader, it also relabels the PVCs of deleted stores.
 //!
 //! Invariant: no reconcile starts before every watch is synchronized and this process is the leader.
 
@@ -51,7 +51,8 @@ pub async fn run(
     metrics.count_stores_of(stores.clone());
     metrics.count_backups_of(backups.clone(), schedules.clone());
 
-    // The observer needs the first two watches, which report whether the cluster has these optional kinds.
+    // Keep Certificate and PodMonitor first. The `Observer` below uses the first two watches to detect whether the
+    // cluster has these optional kinds.
     let kinds = [
         ManagedKind::Certificate.resource(),
         ManagedKind::PodMonitor.resource(),
@@ -123,7 +124,8 @@ pub async fn run(
     }
 }
 
-/// Replaces a label on the PVCs of deleted stores. With the old label, Argo CD would delete these PVCs.
+/// Replaces the label `names::INSTANCE` with `names::STORE` on the PVCs of deleted stores. Otherwise, Argo CD would
+/// delete these PVCs.
 async fn relabel_claims(cluster: &Cluster, namespace: Option<&str>, stores: &Store<KvsStore>) -> Result<(), Error> {
     let api: Api<PersistentVolumeClaim> = match namespace {
         Some(namespace) => Api::namespaced(cluster.client.clone(), namespace),

@@ -21,12 +21,12 @@ use crate::quantity::capacity;
 pub const VOLUME_FULL: &str = "VolumeFull";
 /// The reason for an image that a node can't pull.
 pub const IMAGE_PULL_FAILED: &str = "ImagePullFailed";
-/// The reason for a pod that is not ready although it has no problem.
+/// The reason for a pod that has no problem but is not ready.
 pub const WAITING_FOR_MEMBERS: &str = "WaitingForMembers";
 
 /// A container counts as crash-looping once it has restarted this many times.
 const LOOP_RESTARTS: i32 = 2;
-/// A busy node may take this long after the restart of a container to report that the pod is not ready.
+/// After a container restarts, a busy node may take this long to report that the pod is not ready.
 const REPORT_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// Diagnoses a pod; `None` if it is ready, starting or stopping normally. `claim` is the PVC of its data.
@@ -52,7 +52,8 @@ pub fn explain(pod: &Pod, claim: Option<&PersistentVolumeClaim>) -> Option<Probl
         return Some(Problem::waits("ReadinessGatesNotReady", message));
     }
     if has(pod, "ContainersReady") {
-        // Only the node controller sets Ready to False while the containers are ready.
+        // Ready is not True, although the containers are ready. Only the node controller causes this state, when a node
+        // stops responding.
         let message = format!(
             "{name}: node {node} does not respond, so the pod receives no requests; see kubectl describe node {node}"
         );
@@ -106,7 +107,8 @@ fn of_scheduling(pod: &Pod) -> Option<Problem> {
         .then(|| Problem::degrades("Unschedulable", format!("{name}: no node can run the pod: {message}")))
 }
 
-/// Explains why a PVC has no volume. Kubernetes sets the default storage class in each PVC that names none.
+/// Explains why a PVC has no volume. Kubernetes fills in the default storage class, so a PVC without a class means that
+/// the cluster has no default.
 fn of_claim(claim: &PersistentVolumeClaim) -> Option<Problem> {
     let (name, spec) = (claim.name_any(), claim.spec.as_ref()?);
     let class = spec.storage_class_name.as_deref().unwrap_or_default();
@@ -121,8 +123,8 @@ fn of_claim(claim: &PersistentVolumeClaim) -> Option<Problem> {
     capacity(claim).is_none().then(|| Problem::waits("WaitingForVolume", message))
 }
 
-/// The first problem of a container, in the order in which the containers start. Among containers that start together,
-/// the server comes first.
+/// Returns the first problem among a pod's containers. Checks the init containers first, then the server, and then the
+/// other containers.
 fn of_containers(pod: &Pod) -> Option<Problem> {
     let status = pod.status.as_ref()?;
     let init = status.init_container_statuses.iter().flatten();
@@ -188,8 +190,8 @@ fn reason_of(message: &TerminationMessage) -> &'static str {
     }
 }
 
-/// Describes the last exit of a server that its node is restarting. A single exit is not a problem, but explains why
-/// the pod is not ready.
+/// Describes the last exit of the server while the kubelet is restarting it. A single exit is not a problem, but
+/// explains why the pod is not ready.
 fn last_exit_of_server(pod: &Pod) -> Option<Problem> {
     let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
     let server = statuses.iter().find(|status| status.name == SERVER_CONTAINER)?;

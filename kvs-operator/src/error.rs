@@ -14,11 +14,12 @@ pub const CALL_LIMIT: Duration = Duration::from_secs(15);
 /// The start of the API server's message if it can't merge a body, for example because a list contains a key twice.
 const NOT_MERGED: &str = "failed to create typed patch object";
 
-/// The maximum length of a response in a message, in characters. A rejected value can have any length.
+/// How many characters of the API server's response an error message includes. The response may quote a rejected value
+/// of any length.
 const MESSAGE_LIMIT: usize = 2_000;
 
-/// The number of consecutive failures after which the status reports a failure that may be temporary. The number is
-/// high enough that a restart of the API server is not reported.
+/// The status reports a possibly temporary failure only after this many consecutive failures. The number is high enough
+/// that a restart of the API server is not reported.
 const FAILURES_BEFORE_REPORT: u32 = 3;
 
 /// Why a reconcile could not finish.
@@ -69,7 +70,8 @@ impl Error {
     }
 
     /// Whether the status must report this failure. `failures_before` is the number of consecutive earlier failures. A
-    /// rejection is reported at once, and a failure of the API server after some retries. A conflict is never reported.
+    /// rejection is reported at once. A timeout or server error is reported after `FAILURES_BEFORE_REPORT` consecutive
+    /// failures. A conflict is never reported.
     #[must_use]
     pub fn is_reportable(&self, failures_before: u32) -> bool {
         let is_server_failure = matches!(self, Self::TimedOut { .. }) || self.status_code() >= Some(500);
@@ -123,8 +125,8 @@ impl Error {
     }
 }
 
-/// The message of the API server with its causes in sorted order. The API server lists them in a random order, and each
-/// change of the status would trigger another reconcile.
+/// The message of the API server with its causes in sorted order. The API server lists the causes in a random order.
+/// Without sorting, the status would keep changing, and each change would trigger another reconcile.
 fn describe(error: &kube::Error) -> String {
     let kube::Error::Api(status) = error else { return error.to_string() };
     let causes = status.details.iter().filter(|_| status.code == 422).flat_map(|details| &details.causes);

@@ -1,7 +1,7 @@
 //! Defines the names, labels and annotations of a store's objects.
 //!
 //! Invariants: selector labels never change, because the selector of a StatefulSet is immutable. Every object has the
-//! label [`MANAGED_BY`], because the operator's watches select it.
+//! label [`MANAGED_BY`], because the operator's watches filter on that label.
 
 use std::collections::BTreeMap;
 
@@ -17,8 +17,8 @@ pub use MANAGED_SELECTOR as ALL_CHILDREN;
 pub const OPERATOR: &str = "kvs-operator";
 /// The label that names the program which created an object.
 pub const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
-/// The label that names an object's store. If an object has this label and no owner, Argo CD treats it as a part of the
-/// application of that name, and prunes it.
+/// The label that names an object's store. If an object has this label and no owner, Argo CD assigns the object to the
+/// application that has the store's name. Argo CD then prunes the object.
 pub const INSTANCE: &str = "app.kubernetes.io/instance";
 /// The label that replaces [`INSTANCE`] on objects that must outlive their store: PVCs, and KvsBackups of a schedule.
 pub const STORE: &str = "kvs.aryavarth.io/store";
@@ -70,8 +70,8 @@ pub fn config_map(store: &str) -> String {
     format!("{store}-config")
 }
 
-/// The service account of the server. It can't have the store's own name, because each namespace has an account called
-/// `default`.
+/// The service account of the server. The name has a suffix. Otherwise, a store named `default` would collide with the
+/// account `default` that every namespace has.
 #[must_use]
 pub fn service_account(store: &str) -> String {
     format!("{store}-server")
@@ -108,15 +108,17 @@ pub fn claim(store: &str, ordinal: u8) -> String {
     claim_of_member(&member(store, ordinal))
 }
 
-/// The PVC of the member that has this pod.
+/// The PVC of a member, given the name of the member's pod.
 #[must_use]
 pub fn claim_of_member(pod: &str) -> String {
     format!("{DATA_VOLUME}-{pod}")
 }
 
-/// The merge patch that replaces [`INSTANCE`] by [`STORE`], for an object that the operator created and that has no
-/// owner. Returns `None` for other objects. Also returns `None` if the object has both labels, because then a GitOps
-/// tool has restored the old label and would restore it again after each patch.
+/// The merge patch that replaces [`INSTANCE`] by [`STORE`], for an object that must outlive its store.
+///
+/// Returns `None` if the operator did not create the object, or if the object lacks `INSTANCE`. Also returns `None` if
+/// the object has both labels. In that case, a GitOps tool has restored `INSTANCE`, and would restore it again after
+/// each patch.
 #[must_use]
 pub fn lasting_patch(labels: &BTreeMap<String, String>) -> Option<Value> {
     let store = labels.get(INSTANCE).filter(|_| !labels.contains_key(STORE))?;

@@ -1,4 +1,4 @@
-//! Defines the paths, ports, volumes and security settings that all pods created by the operator share.
+//! Defines the paths, ports, volumes and security settings that are common to the pods of stores and backups.
 //!
 //! Caution: a change of a value here changes the pod template of every store, so the upgrade of the operator restarts
 //! all pods.
@@ -82,7 +82,8 @@ pub fn pod_security() -> PodSecurityContext {
         run_as_user: Some(USER_ID),
         run_as_group: Some(USER_ID),
         fs_group: Some(USER_ID),
-        // Otherwise each start would change the owner of every file, which takes minutes on a large volume.
+        // With the default policy, each start of a pod would change the owner of every file, which takes minutes on a
+        // large volume.
         fs_group_change_policy: Some("OnRootMismatch".to_owned()),
         seccomp_profile: Some(SeccompProfile { type_: "RuntimeDefault".to_owned(), localhost_profile: None }),
         ..PodSecurityContext::default()

@@ -10,7 +10,7 @@ pub struct Problem {
     pub message: String,
     /// The effect on the store or backup.
     pub effect: Effect,
-    /// Set if other modules treat this problem specially, so that they need not compare `reason`.
+    /// Identifies the pod failures that other modules treat specially, so that those modules need not compare `reason`.
     pub pod_failure: Option<PodFailure>,
 }
 

@@ -1,7 +1,7 @@
 //! Parses Kubernetes quantities such as `1Gi`, `500m` and `2`, and compares them by value.
 //!
 //! Invariants: different notations of a value are equal, because the API server stores `1024Mi` as `1Gi`. Like the API
-//! server, this type stores a value in billionths, rounded up, with a maximum of 2^63 - 1. It accepts everything that
+//! server, `Amount` stores a value in billionths, rounded up, with a maximum of 2^63 - 1. It accepts everything that
 //! the CRD's validation rules accept (`isQuantity`).
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -53,7 +53,7 @@ impl Amount {
         }
         let (factor, exponent) = unit_nanos(suffix)?;
         let fraction = fraction.trim_end_matches('0');
-        // A part that overflows is saturated, because the result has a lower maximum.
+        // Saturate intermediate results on overflow. The final result is capped at `MOST_NANOS` anyway.
         let digits: u128 = format!("0{whole}{fraction}").parse().unwrap_or(u128::MAX);
         let exponent = exponent.saturating_sub(i32::try_from(fraction.len()).ok()?);
         let (value, scale) = (digits.saturating_mul(factor), 10_u128.saturating_pow(exponent.unsigned_abs()));
@@ -71,7 +71,8 @@ fn unit_nanos(suffix: &str) -> Option<(u128, i32)> {
         return Some((1024_u128.pow(power), 9));
     }
     let exponent: i64 = suffix.strip_prefix(['e', 'E'])?.parse().ok()?;
-    // Beyond these limits, every value except zero is the minimum or the maximum.
+    // Clamp the exponent. Beyond -99 or 99, a nonzero value rounds up to one billionth or is capped at `MOST_NANOS`
+    // anyway.
     Some((1, i32::try_from(exponent.clamp(-99, 99)).ok()? + 9))
 }
 

@@ -37,7 +37,7 @@ const SHUTDOWN_LIMIT: Duration = Duration::from_millis(1500);
 /// The time limit for connecting to the API server.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// The time limit for the next bytes of a response. A watch may be silent until the API server ends it after 5 minutes.
-/// This is also the only time limit for the initial list of a watch.
+/// The initial list request of a watch has no other time limit.
 const SILENCE_LIMIT: Duration = Duration::from_mins(6);
 
 /// The reason why the program exits with an error.
@@ -134,7 +134,7 @@ async fn work(
     stop: impl Future<Output = ()> + Clone,
 ) -> Result<(), Error> {
     let is_elected = tokio::select! {
-        // Check the signal first, because the same signal ends the controllers.
+        // Poll `stop` first. The stop signal also ends the controllers, so both branches can be ready.
         biased;
         () = stop.clone() => false,
         () = &mut controllers => false,
@@ -184,12 +184,12 @@ async fn fenced_client(write_deadline: &Arc<WriteDeadline>) -> Result<Client, Er
 /// The configuration for the connection to the cluster.
 async fn configuration() -> Result<Config, Error> {
     let mut config = Config::infer().await.map_err(|error| Error::NoCluster(error.into()))?;
-    // Otherwise kube would retry a failed call for up to 1,000 s within a reconcile. The operator has its own back-off
-    // for each object.
+    // Disable the retries of the `kube` crate, which could block a reconcile for up to 1,000 s. The operator has its
+    // own back-off for each object.
     config.default_retry = false;
     config.connect_timeout = Some(CONNECT_LIMIT);
     config.read_timeout = Some(SILENCE_LIMIT);
-    // Otherwise the read timeout would start at the connection's last use instead of at the request.
+    // Start the read timeout at each request, not at the connection's last use.
     config.reset_reader_on_write = true;
     // The user agent identifies the operator's calls in an audit log.
     let agent = HeaderValue::from_static(concat!("kvs-operator/", env!("CARGO_PKG_VERSION")));

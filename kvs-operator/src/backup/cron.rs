@@ -6,10 +6,12 @@
 //! ```
 //!
 //! A field is `*`, a number or a range `a-b`, each with an optional step `/n`, or a comma-separated list of these. If
-//! both fields for days are restricted, a day needs to match only one of them, as in other cron implementations.
+//! both the day of the month and the day of the week are restricted, a date needs to match only one of them. Other cron
+//! implementations do the same.
 //!
 //! Invariants: if the change to daylight saving time skips a scheduled time, the backup runs at the next time that
-//! exists. An hour that repeats in autumn counts once. A search ends even if the schedule has no times.
+//! exists. An hour that repeats in autumn counts once. The search for a scheduled time terminates even if the schedule
+//! matches no date.
 
 use std::ops::RangeInclusive;
 
@@ -34,7 +36,8 @@ pub struct Cron {
     months: u64,
     /// The days of the week; bit 0 is Sunday.
     weekdays: u64,
-    /// Whether both fields for days are restricted, so that matching one of them is enough.
+    /// Whether both the day of the month and the day of the week are restricted. If so, a date needs to match only one
+    /// of them.
     either_day: bool,
 }
 
@@ -63,7 +66,7 @@ impl Cron {
         Ok(cron)
     }
 
-    /// The first scheduled time after `after`; `None` if there is none within eight years or before the end of the
+    /// The first scheduled time after `after`; `None` if there is none within `MOST_DAYS` days or before the end of the
     /// calendar.
     #[must_use]
     pub fn next(&self, after: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
@@ -87,7 +90,7 @@ impl Cron {
         has(self.months, date.month()) && matches
     }
 
-    /// The scheduled times on a date of the zone, in the order of the local clock.
+    /// The scheduled times on `date` in the time zone `zone`, ordered by local time.
     fn times(&self, date: Date, zone: &TimeZone) -> impl Iterator<Item = Timestamp> {
         let (hours, minutes) = (if self.has_day(date) { self.hours } else { 0 }, self.minutes);
         let local = (0..24).filter(move |hour| has(hours, *hour)).flat_map(move |hour| {

@@ -1,9 +1,11 @@
-//! Finds the backups of a former store. A backup belongs to a former store if the store of that name was lost, replaced
-//! or restored afterwards, and therefore has another storeId.
+//! Finds the backups of a former store. A store gets a new storeId when it loses its data, is replaced or is restored.
+//! Backups with an earlier storeId then belong to a former store.
 //!
-//! Invariant: such a backup may be the only copy of its data, so no schedule counts or removes it. A backup without a
-//! recorded storeId counts as a backup of the current store. Before a Job removes a backup, it reads the storeId from
-//! the volume, and keeps the backup if the storeId differs.
+//! Invariant: such a backup may be the only copy of its data, so no schedule counts or removes it.
+//!
+//! A backup without a recorded storeId counts as a backup of the current store at first. Before a Job removes a backup,
+//! it reads the storeId from the volume. If that storeId differs, the Job keeps the backup, which then counts as a
+//! backup of a former store.
 
 use std::collections::BTreeMap;
 

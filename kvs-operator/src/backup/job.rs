@@ -37,16 +37,16 @@ const SEARCH_TTL_SECONDS: i32 = 300;
 /// The time limit for the server's next response during a backup, in seconds.
 const SILENCE_SECONDS: u32 = 60;
 
-/// If this environment variable is set and an earlier KvsBackup of the same name left a complete backup, the client
-/// reports that backup and makes no new one. This option and the next two are not flags, because an older client would
-/// reject an unknown flag.
+/// If this environment variable is set, the client looks for a complete backup from an earlier KvsBackup of the same
+/// name. If one exists, the client reports it and makes no new backup. This option, `EXISTING_ONLY` and
+/// `REMOVE_SAME_STORE` are environment variables, because an older client would reject an unknown flag.
 const REPORT_EXISTING: &str = "KVS_BACKUP_REPORT_EXISTING";
 /// If this environment variable is set, the client only searches for an existing backup and never makes a new one.
 const EXISTING_ONLY: &str = "KVS_BACKUP_EXISTING_ONLY";
 /// If set, the client does not remove backups with another storeId.
 const REMOVE_SAME_STORE: &str = "KVS_BACKUP_REMOVE_SAME_STORE";
 
-/// The number of characters of the uid in the name of a backup's directory.
+/// How many characters of the KvsBackup's uid appear in the name of the backup's directory.
 const UID_PART: usize = 8;
 
 /// The name of a backup's Job.
@@ -71,8 +71,8 @@ pub fn build(backup: &KvsBackup, store: &ValidStore) -> Job {
 }
 
 /// Builds a Job that only searches for a backup made by an earlier KvsBackup of this name. `store` is the store that
-/// waits to be restored from that backup. If the Job finds nothing, Kubernetes deletes it soon, and the next Job
-/// searches again or makes a backup.
+/// waits to be restored from that backup. If the Job finds nothing, Kubernetes deletes the Job after
+/// `SEARCH_TTL_SECONDS`. The next Job then searches again or makes a backup.
 #[must_use]
 pub fn build_search(backup: &KvsBackup, store: &ValidStore) -> Job {
     let mut variables = environment(backup);

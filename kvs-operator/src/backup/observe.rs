@@ -1,5 +1,5 @@
-//! Reads the state of a backup from the API server, and writes nothing. If the backup has a Job, it reads the Job and
-//! the reports of its pods. Otherwise it reads the objects that a new Job needs.
+//! Reads the state of a backup from the API server, and writes nothing. If the backup has a Job, this module reads the
+//! Job and the reports of its pods. Otherwise it reads the objects that a new Job needs.
 
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, PersistentVolumeClaim, Pod};
@@ -91,8 +91,8 @@ fn awaiting(stores: &Store<KvsStore>, backup: &KvsBackup) -> Option<KvsStore> {
     store.filter(|_| Timestamp::now().duration_since(created) >= STORE_MISSING).map(|store| KvsStore::clone(&store))
 }
 
-/// Returns the result of a Job's pods. The result is the report if a pod wrote one, otherwise the last failure, and
-/// otherwise the reason why a pod can't start.
+/// Returns the result of a Job's pods. In order of preference, the result is a pod's report, the last failure, or the
+/// reason why a pod can't start.
 fn result_of(pods: &[Pod]) -> Option<PodResult> {
     let mut exits: Vec<_> = pods.iter().filter_map(termination).collect();
     exits.sort_by_key(|end| end.finished_at.as_ref().map(|time| time.0));

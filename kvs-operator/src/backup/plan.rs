@@ -132,7 +132,8 @@ fn check(prerequisites: &Prerequisites, backup: &KvsBackup) -> Result<Job, Probl
         return wait("ClaimMissing", message);
     }
     if let (true, Ok(valid)) = (store.awaits(backup), validation) {
-        // The store and the backup would wait for each other, so search for an existing backup.
+        // The store waits to be restored from this backup, and a new backup needs a running store. To avoid this
+        // deadlock, search the volume for an existing backup.
         return Ok(job::build_search(backup, valid));
     }
     if store.spec.desired_state == DesiredState::Hibernated {
@@ -142,7 +143,8 @@ fn check(prerequisites: &Prerequisites, backup: &KvsBackup) -> Result<Job, Probl
     let Ok(valid) = validation else {
         return wait("StoreRefused", format!("the spec of KvsStore {name} is invalid; see its condition SpecAccepted"));
     };
-    // If the operator may not read a Secret, the Job will show whether it is usable.
+    // If the operator lacks permission to read a Secret, start the Job anyway. The Job shows whether the Secret is
+    // usable.
     if let Some(problem) = secrets.problems().find(|problem| problem.effect != Effect::Degrades) {
         return wait(problem.reason, problem.message.clone());
     }

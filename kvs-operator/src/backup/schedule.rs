@@ -6,7 +6,7 @@
 //! * The name of a backup is derived from its scheduled time, so a retry does not create a second backup.
 //! * An old backup is deleted when the backup that replaces it is complete. A failed backup is deleted when a newer
 //!   one is complete.
-//! * A new backup never replaces a backup that a store waits to be restored from, or a backup of a former store (see
+//! * A new backup never replaces a backup that a pending restore needs, or a backup of a former store (see
 //!   `former.rs`).
 
 use std::sync::Arc;
@@ -45,8 +45,8 @@ pub struct Plan {
     pub next: Option<Timestamp>,
 }
 
-/// Decides the actions. `backups` are those with the schedule's label, `stores` are all stores. Both can have any
-/// order.
+/// Decides the actions. `backups` contains the backups with the schedule's label, and `stores` contains all stores.
+/// Both lists can be in any order.
 #[must_use]
 pub fn plan(schedule: &KvsBackupSchedule, backups: &[KvsBackup], stores: &[Arc<KvsStore>], now: Timestamp) -> Plan {
     let spec = &schedule.spec;
@@ -66,8 +66,8 @@ pub fn plan(schedule: &KvsBackupSchedule, backups: &[KvsBackup], stores: &[Arc<K
     if let (Ok((cron, zone)), None, false) = (&parsed, active, spec.suspend)
         && let Some(due) = cron.latest(last_schedule_time.unwrap_or(created), now, zone)
     {
-        // The retention limit neither counts nor removes a backup that a store still needs for its restore, or a backup
-        // of a former store.
+        // Two kinds of backups are exempt from `keep.last`: backups that a pending restore needs, and backups of a
+        // former store.
         let is_free = |backup: &&KvsBackup| {
             !stores.iter().any(|store| store.awaits(backup)) && !former.iter().any(|kept| std::ptr::eq(*kept, *backup))
         };
@@ -149,8 +149,9 @@ fn backup(schedule: &KvsBackupSchedule, complete: &[&KvsBackup], due: Timestamp)
     backup
 }
 
-/// Returns the backups to delete: each backup whose data a newer backup has removed, and each failed backup that is
-/// older than the newest complete backup.
+/// Returns the backups to delete:
+/// * backups whose data a newer backup has removed;
+/// * failed backups that are older than the newest complete backup.
 fn superseded(backups: &[&KvsBackup], complete: &[&KvsBackup]) -> Vec<(String, String)> {
     let newest = complete.first().and_then(|backup| scheduled_at(backup));
     let is_superseded = |backup: &&&KvsBackup| {

@@ -20,8 +20,8 @@ use crate::runtime::reporter::Event;
 // Aliases with the names of version 0.1.0.
 pub use self::report as assess;
 
-/// The time limit for a manually created backup to wait for its prerequisites. A scheduled backup waits without a
-/// limit, because a schedule has only one waiting backup at a time.
+/// How long a manually created backup may wait for its prerequisites. A scheduled backup waits without a limit, because
+/// a schedule has only one waiting backup at a time.
 const LONGEST_WAIT: SignedDuration = SignedDuration::from_hours(24);
 
 /// If a Job has no pod after this time, the status reports a problem. Kubernetes normally creates the pod in less than
@@ -53,7 +53,8 @@ pub fn report(
         return (previous, None);
     }
     let mut status = KvsBackupStatus { completed_at: None, ..previous.clone() };
-    // If the backup waits although a Job exists, the Job belongs to another owner, so its start time is ignored.
+    // If the backup is waiting although a Job exists, that Job belongs to another owner. Ignore the start time of such
+    // a Job.
     if let Some(job) = observed.job.as_ref().filter(|job| !matches!(step, Step::Wait(_)) && !job::is_search(job)) {
         status.started_at = status.started_at.or(job.creation_timestamp().map(|time| time.0.to_string()));
     }
@@ -159,14 +160,14 @@ fn completed(backup: &KvsBackup, report: &Report) -> ConditionValue {
     ConditionValue::yes("BackupFound", message).warn()
 }
 
-/// Whether a manually created backup has reached the time limit without getting a Job.
+/// Whether a manually created backup has waited for `LONGEST_WAIT` without getting a Job.
 fn never_began(backup: &KvsBackup, now: Timestamp) -> bool {
     let has_begun = backup.status.as_ref().is_some_and(|status| status.started_at.is_some());
     let made = backup.metadata.creation_timestamp.as_ref().map_or(now, |time| time.0);
     !has_begun && !backup.labels().contains_key(names::BACKUP_SCHEDULE) && now.duration_since(made) >= LONGEST_WAIT
 }
 
-/// Whether a Job has existed for a while without ever getting a pod.
+/// Whether a Job has existed for `LONGEST_WITHOUT_POD` without ever getting a pod.
 fn gets_no_pod(job: &Job, now: Timestamp) -> bool {
     let pods = job.status.iter().flat_map(|status| [status.active, status.succeeded, status.failed]);
     let made = job.metadata.creation_timestamp.as_ref().map_or(now, |time| time.0);

@@ -1,8 +1,8 @@
 //! Generates the schema for the values of the chart kvs-store from the spec of `KvsStore`.
 //!
 //! Invariants: the schema rejects an unknown field in every object whose fields the CRD lists. It accepts the values
-//! `global` and `enabled`, so that another chart can depend on this chart. It accepts every spec that the API server
-//! and the operator accept.
+//! `global` and `enabled`, so that another chart can depend on this chart. The schema also accepts every spec that the
+//! API server and the operator accept.
 
 use serde_json::{Map, Value, json};
 
@@ -56,8 +56,8 @@ pub fn store_values_schema() -> String {
     let Value::Object(mut properties) = spec else { panic!("a spec has fields") };
     for (name, property) in &mut properties {
         plain(&format!("spec/{name}"), property);
-        // The chart does not render an empty field, so the schema must accept a field without its required properties.
-        // The API server checks the fields that the chart renders.
+        // The chart omits empty fields from the KvsStore. So the schema must accept an empty field, even if the CRD
+        // lists required properties for it. The API server checks the fields that the chart renders.
         if let Some(property) = property.as_object_mut() {
             property.remove("required");
         }

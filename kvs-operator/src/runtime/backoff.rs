@@ -15,7 +15,8 @@ use crate::telemetry::metrics::Metrics;
 
 /// The delay after the first failure.
 const FIRST: Duration = Duration::from_secs(1);
-/// The first delay after a conflict. It is short, because the next attempt reads the other program's change.
+/// The first delay after a conflict. It is short, because a conflict resolves when the next attempt reads the changed
+/// object.
 const FIRST_AFTER_CONFLICT: Duration = Duration::from_millis(50);
 /// The maximum delay.
 const LONGEST: Duration = Duration::from_secs(300);

@@ -1,8 +1,8 @@
 //! Reads and writes objects in the API server on behalf of the reconcilers.
 //!
 //! Invariants: each call has a time limit. Each write is counted, except for dry runs. Reads and applies are retried
-//! after a transient failure. A reconcile makes about 20 calls, and without these retries one failure would repeat all
-//! of them.
+//! after a transient failure. A reconcile makes about 20 calls. Without these retries, one failure would force the
+//! operator to repeat all of them.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -81,7 +81,7 @@ impl Cluster {
     /// When the API server refuses the status or does not respond.
     pub async fn write_status<K: Namespaced>(&self, object: &K, status: &impl Serialize) -> Result<Option<K>, Error> {
         let (name, objects) = (object.name_any(), self.objects::<K>(&object.namespace().unwrap_or_default()));
-        // With the uid, the API server rejects the write if the name belongs to another object.
+        // Include the uid, so that the API server rejects the write if the object was recreated under the same name.
         let metadata = json!({"name": name, "namespace": objects.namespace, "uid": object.uid()});
         let body =
             json!({"apiVersion": K::api_version(&()), "kind": objects.kind, "metadata": metadata, "status": status});

@@ -1,8 +1,10 @@
 //! Builds the conditions of stores, backups and schedules, and the events for their changes.
 //!
-//! Invariants: `lastTransitionTime` changes only when the condition's status changes; otherwise each reconcile would
-//! write to the API server. An event is created only for a change. A previous condition is only compared with the new
-//! one; its message is never parsed.
+//! Invariants:
+//! * `lastTransitionTime` changes only when the condition's status changes. Otherwise, each reconcile would write to
+//!   the API server.
+//! * An event is created only when a condition changes.
+//! * This module compares a previous condition with the new one, but never parses its message.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;

@@ -1,9 +1,8 @@
 //! Runs the leader election by reading and writing a Lease. Only the operator that holds the Lease reconciles. The
 //! other operators stand by and write nothing.
 //!
-//! Invariants: if a leader can't renew its Lease in time, its process exits. A leader that is stopped releases the
-//! Lease after its last write. [`election`] makes the decisions, and [`write_fence`] blocks the writes of a former
-//! leader.
+//! Invariants: if a leader can't renew its Lease in time, its process exits. On shutdown, a leader releases the Lease
+//! after its last write. [`election`] makes the decisions, and [`write_fence`] blocks the writes of a former leader.
 
 pub mod election;
 pub mod write_fence;
@@ -83,7 +82,7 @@ impl Candidate {
         tracing::info!(lease = %self.full_name(), identity = self.options.identity, "is the leader");
     }
 
-    /// Starts a task that renews the Lease, so that no reconcile delays a renewal.
+    /// Renews the Lease in a separate task, so that no reconcile delays a renewal.
     #[must_use]
     pub fn begin(mut self) -> Term {
         let (stop, stopped) = oneshot::channel();

@@ -2,8 +2,9 @@
 //!
 //! Invariants:
 //! * This module is pure: time and responses are parameters.
-//! * A leader stops `RENEW_DEADLINE` after it **sent** its last confirmed write. Another candidate waits the longer
-//!   `LEASE_SECONDS` after it **read** that write. So there are never two leaders.
+//! * Leadership ends `RENEW_DEADLINE` after the leader **sent** its last confirmed write. Another candidate waits at
+//!   least `LEASE_SECONDS` after it **read** that write. `LEASE_SECONDS` is the longer time, so there are never two
+//!   leaders.
 //! * The timestamps in the Lease only inform users. The election never relies on them, because clocks of two machines
 //!   may differ.
 //! * Each write contains the resource version that was read, so the API server accepts only one of two concurrent
@@ -80,8 +81,8 @@ struct Known {
 }
 
 impl Known {
-    /// The time at which the holder loses the Lease without a renewal. The duration is that in the Lease, but at least
-    /// [`LEASE_SECONDS`].
+    /// The time at which the Lease expires unless its holder renews it:
+    /// `since + max(leaseDurationSeconds, LEASE_SECONDS)`.
     fn expires(&self) -> Instant {
         let seconds = self.lease.spec.as_ref().and_then(|spec| spec.lease_duration_seconds).unwrap_or(0);
         self.since + Duration::from_secs(u64::try_from(seconds).unwrap_or(0).max(LEASE_SECONDS.into()))
@@ -138,7 +139,7 @@ impl Election {
         let mut released = lease.as_ref().clone();
         let spec = released.spec.get_or_insert_default();
         spec.holder_identity = None;
-        // The API server requires at least 1. The value has no effect on a Lease without a holder.
+        // The API server requires a duration of at least 1 second. The value has no effect on a Lease without a holder.
         spec.lease_duration_seconds = Some(1);
         spec.renew_time = Some(different(clock, spec.renew_time.as_ref()));
         Some(Call::Replace(Box::new(released)))
@@ -184,16 +185,16 @@ impl Election {
         }
     }
 
-    /// The time at which this version of the Lease was first received; `None` if the version is new. Versions are
-    /// compared instead of contents, because any change may be a renewal.
+    /// The time at which this version of the Lease was first received; `None` if the version is new. Compares resource
+    /// versions instead of contents, because any change may be a renewal.
     fn first_received(&self, lease: &Lease) -> Option<Instant> {
         let known = self.known.as_ref()?;
         let (old, new) = (&known.lease.metadata, &lease.metadata);
         (old.uid == new.uid && old.resource_version == new.resource_version).then_some(known.since)
     }
 
-    /// Whether this process may write the Lease: it is the holder, there is no holder, or the holder's time has
-    /// expired.
+    /// Whether this process may write the Lease. That is the case if the Lease has no holder, is held by this process,
+    /// or has expired.
     fn may_write(&self, known: &Known, now: Instant) -> bool {
         holder(&known.lease).is_none_or(|holder| holder == self.identity || now >= known.expires())
     }
@@ -223,7 +224,7 @@ fn holder(lease: &Lease) -> Option<&str> {
     lease.spec.as_ref()?.holder_identity.as_deref().filter(|holder| !holder.is_empty())
 }
 
-/// Returns `clock`, plus one microsecond if it equals `before`, so that each renewal changes the Lease.
+/// Returns `clock`. If `clock` equals `before`, adds one microsecond, so that each renewal changes the Lease.
 fn different(clock: &MicroTime, before: Option<&MicroTime>) -> MicroTime {
     // A Lease stores times with a precision of microseconds.
     if before.is_none_or(|before| before.0.as_microsecond() != clock.0.as_microsecond()) {
