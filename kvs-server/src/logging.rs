@@ -20,7 +20,7 @@ pub use backlog::{WrittenLog, last_word};
 /// The default log level.
 pub(crate) const DEFAULT_LOG_LEVEL: &str = "info";
 
-/// Changes the filter of the running log. It is global because a process has one log.
+/// The handle that changes the filter of the running log. The handle is global because a process has one log.
 static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
 
 /// Checks the configured log level.
@@ -40,7 +40,7 @@ pub(crate) fn set_level(config: &LogConfig) {
 }
 
 /// Silences openraft, which logs every step and every failed heartbeat. `kvs_raft` logs the events that matter to
-/// users. A configured filter for openraft overrides this one.
+/// users. A directive for openraft in the configured level overrides this directive.
 const REPLICATION_LIBRARY: &str = "openraft=off";
 
 fn filter(config: &LogConfig) -> Result<EnvFilter, ServerError> {
@@ -51,8 +51,8 @@ fn filter(config: &LogConfig) -> Result<EnvFilter, ServerError> {
     let has_word = parts.iter().any(|part| part.bytes().all(|byte| byte.is_ascii_alphabetic()));
     // Module names have no spaces, so `info kvs_engine=debug` is a mistake. The fields of a span may have spaces.
     let has_space = parts.iter().any(|part| part.split(['=', '[']).next().unwrap_or("").contains(char::is_whitespace));
-    // The filter must contain a valid level. Otherwise `EnvFilter` would treat a misspelled level as the name of a
-    // module, and all other modules would log nothing.
+    // A filter that is empty or has a bare word must contain a valid level. Otherwise `EnvFilter` would treat a
+    // misspelled level as the name of a module, and all other modules would log nothing.
     if has_space || !has_level && (has_word || parts.is_empty()) {
         let levels = "use one of: error, warn, info, debug, trace, or a filter such as kvs_engine=debug,info";
         return Err(ServerError::Configuration(format!("log level '{level}' is unknown; {levels}")));
@@ -74,14 +74,14 @@ pub fn start(config: &LogConfig) -> Result<(), ServerError> {
         LogFormat::Text => false,
         LogFormat::Json => true,
     };
-    // By the convention of no-color.org, any text in the variable disables colours.
+    // By the convention of no-color.org, a non-empty `NO_COLOR` disables colours.
     let colours = terminal && std::env::var_os("NO_COLOR").is_none_or(|text| text.is_empty());
     let lines = tracing_subscriber::fmt::layer().with_writer(|| backlog::Writer).with_ansi(colours);
     let lines = if json { lines.json().flatten_event(true).boxed() } else { lines.boxed() };
     // Both calls fail only if logging was already started, as in tests.
     let _ = FILTER.set(handle);
     let _ = Registry::default().with(filter).with(lines).try_init();
-    // Limits the log lines about panics, because a panic that every request triggers must not fill the disk.
+    // Limits the log lines about panics, so that the log does not fill the disk if every request panics.
     let faults = LogThrottle::default();
     std::panic::set_hook(Box::new(move |panic| {
         if let Some(failed) = faults.count() {
@@ -91,7 +91,7 @@ pub fn start(config: &LogConfig) -> Result<(), ServerError> {
     Ok(())
 }
 
-/// The log configuration of commands: text, and only warnings and errors.
+/// The log configuration of subcommands such as `backup`: text format, with only warnings and errors.
 #[must_use]
 pub fn for_commands() -> LogConfig {
     LogConfig { level: Some("warn".into()), format: Some(LogFormat::Text) }

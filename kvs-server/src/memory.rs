@@ -45,13 +45,13 @@ impl MemoryPool {
         self.used_bytes() >= self.limit_bytes() / 8 * 7
     }
 
-    /// Whether the pool is used up. Each connection then has only a few requests at a time.
+    /// Whether the pool is used up. Each connection may then have only a few pending requests.
     pub(crate) fn is_full(&self) -> bool {
         self.used_bytes() >= self.limit_bytes()
     }
 
-    /// Reserves memory for an item of `item_bytes`, if there is room. Small items may exceed the limit by a quarter:
-    /// otherwise a few clients that read nothing would block all others.
+    /// Reserves `bytes` for an item of `item_bytes`, if there is room. For small items, the pool may exceed its limit
+    /// by a quarter. Otherwise a few clients that read nothing would block all others.
     fn try_take(&self, bytes: usize, item_bytes: usize) -> bool {
         let limit_bytes = self.limit_bytes();
         let max_bytes = if item_bytes <= SMALL_SHARE_BYTES { limit_bytes + limit_bytes / 4 } else { limit_bytes };
@@ -63,7 +63,7 @@ impl MemoryPool {
     }
 }
 
-/// The memory of one connection beyond the small allowance that every connection has.
+/// The memory that one connection uses beyond its allowance, `CONNECTION_ALLOWANCE_BYTES`.
 #[derive(Debug)]
 pub(crate) struct MemoryReservation {
     pool: Arc<MemoryPool>,

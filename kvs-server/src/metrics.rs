@@ -1,7 +1,7 @@
 //! Holds all metrics of the catalogue, and renders them as text for Prometheus.
 //!
-//! Invariant: no metric is looked up by a label's text while a request is served. Values that the engine and the pool
-//! count themselves are read at each scrape.
+//! Invariant: serving a request never looks up a metric by the text of a label. The engine and the thread pool keep
+//! their own counters, which each scrape reads.
 
 pub mod catalogue;
 mod engine;
@@ -61,7 +61,7 @@ pub(crate) struct Metrics {
     reload_success_time: IntGauge,
 }
 
-/// The names of all exported metrics, to compare them with the catalogue.
+/// The names of all exported metrics, for comparison with the catalogue.
 #[must_use]
 pub fn registered_metrics() -> BTreeSet<&'static str> {
     let labels = Labels { engine: EngineName::Kvs, pool: PoolStrategy::Inline, sync: SyncMode::Always };

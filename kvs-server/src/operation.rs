@@ -37,8 +37,8 @@ labels! {
 }
 
 impl OperationName {
-    /// The label of the duration histogram. Operations without a key share one histogram, because each histogram adds
-    /// two dozen series.
+    /// The label of the duration histogram. Each histogram adds two dozen series, so some operations share one: `ttl`
+    /// uses the label `expire`, and operations such as `ping` and `info` use `other`.
     pub(crate) const fn duration_label(self) -> &'static str {
         match self {
             Self::Ping | Self::Auth | Self::Count | Self::Clear | Self::Info | Self::Backup | Self::Invalid => "other",
@@ -47,8 +47,8 @@ impl OperationName {
         }
     }
 
-    /// Whether the duration is short regardless of the store's size. `auth` is not short, because the response to an
-    /// unknown token is delayed.
+    /// Whether the operation is fast regardless of the store's size. `auth` is excluded, because the server delays its
+    /// response to an unknown token.
     pub(crate) const fn is_short(self) -> bool {
         !matches!(self, Self::Auth | Self::Scan | Self::Count | Self::Clear | Self::Info | Self::Backup | Self::Invalid)
     }

@@ -1,4 +1,4 @@
-//! Provides four thread pools behind the trait [`Pool`]. They also work without the server.
+//! Provides four thread pools behind the trait [`Pool`]. The pools also work without the server.
 //!
 //! Invariants of every pool:
 //! * an accepted job runs exactly once; a refused job is dropped without running;
@@ -37,7 +37,7 @@ pub const MAX_THREADS: u32 = 1024;
 /// Default maximum number of jobs that wait for a worker. A job takes about ten microseconds, so a full queue delays a
 /// job by tens of milliseconds. A longer queue would only add latency.
 pub const DEFAULT_QUEUE_JOBS: usize = 4096;
-/// Maximum number of threads that a [`NaivePool`] runs at the same time, because it starts one for each job.
+/// Maximum number of threads that a [`NaivePool`] runs at the same time. That pool starts one thread for each job.
 pub const MAX_NAIVE_THREADS: usize = 1024;
 
 /// The pool has no room for a job, or is shutting down. The job was dropped without running; the caller may retry

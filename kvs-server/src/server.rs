@@ -1,7 +1,8 @@
-//! Runs a server: binds its addresses, opens the store, serves clients and shuts down.
+//! Runs a server: binds its addresses, opens the store, serves clients and shuts down. Handles SIGTERM, SIGINT and
+//! SIGHUP.
 //!
-//! The server binds its ports before it opens the store, so that a start that fails on an occupied port changes no
-//! data. At shutdown, it reports that it is not ready, stops accepting clients, completes pending requests and closes
+//! The server binds its ports before it opens the store, so that no data changes if a port is already in use. At
+//! shutdown, the server reports that it is not ready, stops accepting clients, completes pending requests and closes
 //! the engine.
 //!
 //! Invariants:
@@ -74,8 +75,8 @@ pub struct Server {
 }
 
 /// Runs a server until a signal or `stop` ends it. If the server is stopped while it opens the store, this function
-/// returns without waiting for the opening thread, and the caller must end the process. On SIGHUP, and when the
-/// configuration file changes, the server reads its settings from `source` again.
+/// does not wait for the opening thread. The caller must then end the process. On SIGHUP, and when the configuration
+/// file changes, the server reads its settings from `source` again.
 ///
 /// # Errors
 /// Every [`ServerError`].
@@ -147,7 +148,8 @@ impl Server {
     }
 
     /// Shuts the server down on SIGTERM and SIGINT; a second signal skips the wait for pending requests. SIGHUP reloads
-    /// the settings. Call this before the store is opened, so that a signal during that time does not kill the process.
+    /// the settings. Call this before opening the store, so that a signal does not kill the process while the store
+    /// opens.
     fn listen_to_signals(&self, stop: &Stop) -> std::io::Result<()> {
         let _inside = self.runtime.enter();
         let mut terminate = signal(SignalKind::terminate())?;
@@ -199,7 +201,7 @@ impl Server {
             state.health.advance(if failure.is_none() { State::Draining } else { State::Failed });
             stop.at_least(Urgency::Drain);
             reloading.abort();
-            // The task ends by itself and has no result.
+            // The task that accepts clients ends by itself and has no result.
             let _ = accepting.await;
             drain(&shared, failure.is_some(), stop).await;
             failure
@@ -210,7 +212,7 @@ impl Server {
             // A job may be blocked in the engine, and dropping the pool would wait for it. So the pool is leaked, and
             // the engine is not closed.
             std::mem::forget(shared);
-            // The query runs on another thread, because the file system may be blocked like the engine.
+            // The volume is checked on another thread, because a call to the file system may block too.
             let queried = Arc::clone(&volume);
             let query = runtime.spawn_blocking(move || queried.refresh());
             let _ = runtime.block_on(async { tokio::time::timeout(FATAL_DRAIN_DEADLINE, query).await });

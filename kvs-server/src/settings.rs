@@ -35,7 +35,7 @@ use tls::tls_settings;
 /// Default of `syncIntervalMs`.
 pub(crate) const DEFAULT_SYNC_INTERVAL_MS: u64 = 1000;
 /// Default of `compactionDeadPercent`. It is higher than the engine's default, because fewer compactions leave more CPU
-/// time for requests. The log doubles before a compaction, like the append-only file of Redis.
+/// time for requests. At 50%, the log doubles in size before a compaction, like the append-only file of Redis.
 const DEFAULT_COMPACTION_DEAD_PERCENT: u8 = 50;
 
 /// The settings of a server.
@@ -59,7 +59,8 @@ pub struct Settings {
     pub sync_interval_ms: u64,
     /// Minimum reclaimable space that starts a compaction, in bytes; `None` is the engine's default.
     pub compaction_threshold_bytes: Option<u64>,
-    /// Minimum reclaimable share of the log that starts a compaction, in percent. Both minimums must be reached.
+    /// Minimum reclaimable share of the log that starts a compaction, in percent. The reclaimable space must also reach
+    /// `compaction_threshold_bytes`.
     pub compaction_dead_percent: u8,
     /// Page cache of sled, in bytes; `None` is the engine's default.
     pub sled_cache_bytes: Option<u64>,
@@ -109,9 +110,9 @@ impl Settings {
                 .unwrap_or(DEFAULT_COMPACTION_DEAD_PERCENT),
             sled_cache_bytes: config.sled_cache_bytes,
             max_value_bytes,
-            // If `store` is set, the server runs in a pod, so unauthenticated clients are allowed by default: the
-            // operator restricts access to the pod's address. The operator does not write this setting, because older
-            // servers refuse unknown settings.
+            // If `store` is set, the server runs in a pod, and the operator restricts access to the pod's address. So
+            // unauthenticated clients are allowed by default. The operator does not write `allowUnauthenticated`,
+            // because older servers refuse unknown settings.
             allow_unauthenticated: config.allow_unauthenticated.unwrap_or(config.store.is_some()),
             store: config.store,
             termination_log: config.termination_log,
@@ -138,7 +139,7 @@ impl Settings {
         } else if self.data_dir.as_ref().is_some_and(|directory| directory.as_os_str().is_empty()) {
             Some("data-dir is empty; set it to a directory".to_owned())
         } else if self.admin_addr == Some(*addr) && addr.port() != 0 {
-            // Port 0 is allowed twice, because it selects two different ports.
+            // Both addresses may have port 0, because each then gets its own free port.
             Some(format!("admin-addr must differ from addr, and both are {addr}"))
         } else if !is_protected && !self.allow_unauthenticated {
             Some(format!(
@@ -148,7 +149,7 @@ impl Settings {
         } else if self.replication.is_some() && self.engine == Some(EngineName::Sled) {
             Some("replication-members needs the engine kvs, not sled".to_owned())
         } else if self.replication.is_some() && *sync != SyncMode::Always {
-            // The member could lose acknowledged votes or log entries in a crash.
+            // With another sync policy, the member could lose acknowledged votes or log entries in a crash.
             Some(format!("replication-members needs sync always, not {sync}"))
         } else {
             None
@@ -348,8 +349,8 @@ mod tests {
         assert_eq!(again.limits, settings.limits);
     }
 
-    /// A reload compares the two configurations as text. A failure to convert a path would disable reloads until a
-    /// restart.
+    /// A reload compares the old and the new configuration as text. If a path could not be converted to text, reloads
+    /// would stop until a restart.
     #[test]
     fn non_utf8_data_directory_can_be_printed() {
         let name = std::ffi::OsStr::from_bytes(b"data-\xff");

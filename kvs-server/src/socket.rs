@@ -22,8 +22,8 @@ pub(crate) fn listen(
     let _inside = runtime.enter();
     let listen = || {
         let socket = if addr.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-        // `SO_REUSEADDR` lets a restarted server bind the address while the system still keeps connections of the
-        // previous process.
+        // `SO_REUSEADDR` lets a restarted server bind the address while connections of the previous process are still
+        // in `TIME_WAIT`.
         socket.set_reuseaddr(true)?;
         socket.bind(addr)?;
         // Accepted connections inherit these options.
@@ -34,7 +34,7 @@ pub(crate) fn listen(
             .with_interval(KEEPALIVE_INTERVAL)
             .with_retries(KEEPALIVE_PROBES);
         SockRef::from(&socket).set_tcp_keepalive(&keepalive)?;
-        // Without this option, the kernel only buffers more, so a failure is ignored.
+        // A failure is harmless: without `TCP_NOTSENT_LOWAT`, the kernel buffers more unsent data.
         let _ = SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES);
         let listener = socket.listen(LISTEN_BACKLOG)?;
         let addr = listener.local_addr()?;
@@ -43,7 +43,7 @@ pub(crate) fn listen(
     listen().map_err(|source| ServerError::Listen { addr, flag, source })
 }
 
-/// Accepts the next client. Retries with increasing delays if that fails.
+/// Accepts the next client. If `accept` fails, retries with increasing delays.
 pub(crate) async fn accept(listener: &TcpListener, metrics: &ListenerMetrics) -> TcpStream {
     let mut retry = ACCEPT_RETRY_FIRST;
     loop {

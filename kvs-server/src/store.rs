@@ -12,7 +12,7 @@ use kvs_engine::{
 
 use crate::error::ServerError;
 
-/// Declares the trait, and implements each method by a call of the engine's method.
+/// Declares the trait `Store`, and implements each method by delegating to the engine.
 macro_rules! store {
     ($(fn $method:ident(&self $(, $argument:ident: $type:ty)*) $(-> $result:ty)?;)+) => {
         /// An engine. Each method works as in [`KvsEngine`].

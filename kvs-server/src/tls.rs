@@ -1,8 +1,10 @@
 //! Performs the TLS handshakes with clients, and reloads the certificate when its files change.
 //!
-//! Invariants: the server supports TLS 1.3 and 1.2, with the cryptography library ring; a certificate and key that
-//! don't match never replace a matching pair; a client that does not use TLS is disconnected without a response; every
-//! handshake has a deadline, and its memory is limited.
+//! Invariants:
+//! * the server supports TLS 1.3 and 1.2, with the cryptography library `ring`;
+//! * a mismatched certificate and key never replace a matching pair;
+//! * a client that does not use TLS is disconnected without a response;
+//! * every handshake has a deadline and a memory limit.
 
 mod bounded;
 mod files;
@@ -31,7 +33,7 @@ pub(crate) struct Tls {
     /// swap the `Arc`.
     config: RwLock<Arc<ServerConfig>>,
     metrics: TlsMetrics,
-    /// Limits the log lines, so that a port scanner can't fill the disk.
+    /// Limits the log lines about failed handshakes, so that a port scanner can't fill the disk.
     failed: LogThrottle,
 }
 
@@ -57,8 +59,9 @@ impl Tls {
         Ok(())
     }
 
-    /// Performs the handshake with a client. Returns `None` if it fails or takes too long, which is counted and logged
-    /// here. A client that disconnects without sending anything is not counted: load balancers check the port this way.
+    /// Performs the handshake with a client. If the handshake fails or times out, counts and logs the failure and
+    /// returns `None`. The exception is a client that disconnects without sending anything. It is not counted, because
+    /// load balancers check the port this way.
     pub(crate) async fn handshake(&self, stream: TcpStream, deadline: Duration) -> Option<SecureStream> {
         let result = tokio::time::timeout(deadline, self.try_handshake(stream)).await;
         let error = match result.unwrap_or_else(|_| Err(io::Error::other("the handshake timed out"))) {

@@ -59,7 +59,8 @@ fn unauthenticated_clients_have_a_small_frame_limit_and_a_deadline() {
     std::fs::write(here.path().join("tokens"), tokens(false)).unwrap();
     let server = Process::start(here.path(), &["--auth-tokens", "tokens", "--limits-auth-deadline-ms", "700"]);
 
-    // A long line is refused before it is complete. After `auth`, it is accepted.
+    // Before `auth`, the server refuses a long line without waiting for its end. After `auth`, the server accepts the
+    // same line.
     let long = format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{}\"}}}}", "v".repeat(UNAUTHENTICATED_FRAME_BYTES));
     let response = Talk::plain(server.addr).ask(&long).unwrap();
     assert!(
@@ -84,7 +85,7 @@ fn unauthenticated_clients_have_a_small_frame_limit_and_a_deadline() {
     assert!(anonymous.line().unwrap().starts_with("-NOAUTH "), "the client gets an error at once");
     drop(anonymous);
 
-    // A client that does not authenticate is disconnected. Others stay connected.
+    // A client that does not authenticate is disconnected. An authenticated client stays connected.
     let began = Instant::now();
     let mut silent = Talk::plain(server.addr);
     assert_eq!(silent.ask(r#"{"ping":{}}"#).unwrap(), r#"{"ok":"pong"}"#);
@@ -185,8 +186,8 @@ fn a_required_client_certificate_grants_access_without_a_token_file() {
 #[test]
 fn a_public_address_needs_authentication_or_allow_unauthenticated() {
     let here = tempdir().unwrap();
-    // If the server wrongly accepted the address, it would run forever. A file in place of the data directory makes the
-    // server exit in that case too.
+    // If the server wrongly accepted the address, it would run forever. To prevent that, a regular file takes the place
+    // of the data directory, so that the start fails either way.
     std::fs::write(here.path().join("kvs"), "no directory").unwrap();
     let (code, _, error) = output(command().current_dir(here.path()).args(["--addr", "0.0.0.0:0"]));
     std::fs::remove_file(here.path().join("kvs")).unwrap();
@@ -296,7 +297,7 @@ fn secrets_do_not_leak_into_logs_responses_or_files() {
     let mut client = Talk::plain(server.addr);
     seen.push(authenticate(&mut client, Protocol::Json, token));
     seen.push(client.ask(&format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{value}\"}}}}")).unwrap());
-    // An error that quotes an invalid request would reveal the secret to readers of the log.
+    // An error that quotes an invalid request would reveal a secret in that request to readers of the log.
     for line in [
         format!("{{\"auth\":{{\"tokn\":\"{token}\"}}}}"),
         format!("{{\"auth\":\"{token}\"}}"),
@@ -310,7 +311,7 @@ fn secrets_do_not_leak_into_logs_responses_or_files() {
     }
     let environment = std::fs::read(format!("/proc/{}/environ", server.pid())).unwrap();
     seen.push(String::from_utf8_lossy(&environment).into_owned());
-    // The server's memory contains the secrets, so core dumps must be disabled by the hard limit.
+    // The server's memory contains secrets, so the server must disable core dumps by lowering the hard limit.
     let limits = std::fs::read_to_string(format!("/proc/{}/limits", server.pid())).unwrap();
     let longest = limits.lines().find_map(|line| line.strip_prefix("Max core file size")).unwrap();
     assert!(matches!(longest.split_whitespace().nth(1), Some("0" | "1")), "{longest}");

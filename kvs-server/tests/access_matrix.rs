@@ -1,6 +1,7 @@
 //! Permissions: every verb with every role, over every transport, in both protocols, in every state of a connection.
 //!
-//! Invariants: the cells are generated, so that none is missing; a cell counts only if its response was checked.
+//! Invariants: the combinations (`Cell`) are generated, so that none is missing; a cell counts as tested only if its
+//! response was checked.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
@@ -57,7 +58,7 @@ enum State {
     Straight,
     /// One authentication attempt has failed after the client got its role.
     AfterFailure,
-    /// The client sent too many failed authentication attempts and the request in one write.
+    /// The client sent too many wrong tokens, followed by the request, all in one write.
     Expelled,
     /// The client had a higher role until the token file changed.
     AfterRevocation,
@@ -233,8 +234,8 @@ impl Servers {
         for directory in &directories {
             std::fs::write(directory.path().join("credentials"), credentials(true)).unwrap();
         }
-        // All cells are connected before the first one is checked, which takes longer than the normal deadline for
-        // authentication.
+        // The test connects all cells before it checks the first one. Connecting takes longer than the default
+        // authentication deadline.
         let patience = ["--limits-auth-deadline-ms", "600000"];
         let common = ["--auth-tokens", "credentials", "--limits-pipeline-requests", requests, patience[0], patience[1]];
         let common = common.map(str::to_owned);
@@ -319,7 +320,7 @@ fn judge(cell: &Cell, response: &str) {
 
 /// Sends the request of each cell on its own connection, because some responses are long.
 fn judge_all(servers: &Servers, mut connections: Vec<(Cell, Talk)>) -> usize {
-    // Send all wrong tokens first, because the server delays each of their responses by half a second.
+    // Send all wrong tokens first, because the server delays its response to each wrong token by half a second.
     for (cell, client) in connections.iter_mut().filter(|(cell, _)| cell.state == State::AfterFailure) {
         client.send(auth(cell.protocol, WRONG));
     }
@@ -335,7 +336,7 @@ fn judge_all(servers: &Servers, mut connections: Vec<(Cell, Talk)>) -> usize {
     connections.len()
 }
 
-/// Sends the request of each cell after too many failed attempts, in one write. Every response must be an error.
+/// For each cell, sends too many wrong tokens and then the request, in one write. Every response must be an error.
 fn judge_expelled(servers: &Servers) -> usize {
     let cells = Cell::all(State::Expelled);
     let mut clients: Vec<(Cell, Talk)> = cells.into_iter().map(|cell| (cell, servers.connect(&cell))).collect();
@@ -402,7 +403,7 @@ fn permissions_hold_for_every_verb_role_transport_and_state() {
         assert_eq!(writer.ask(r#"{"set":{"key":"k","value":"v"}}"#).unwrap(), r#"{"ok":null}"#);
     }
 
-    // Connections with the role `write`, until it is revoked.
+    // These connections have the role `write` until the token file changes.
     let connect = |cell: Cell| (cell, servers.connect(&cell));
     let mut revoked: Vec<(Cell, Talk)> = Cell::all(State::AfterRevocation).into_iter().map(connect).collect();
     for (cell, client) in &mut revoked {

@@ -103,7 +103,7 @@ fn damage_is_reported_and_repaired_into_a_new_directory() {
     let before = contents(&here.path().join("kvs"));
     let (code, out, err) = run(here.path(), &["verify"]);
     assert_eq!((code, err.as_str()), (Some(65), ""));
-    // The two sets are adjacent, so they are one damaged range.
+    // The two damaged `set` records are adjacent, so they form one damaged range.
     let is_place = |line: &&str| line.starts_with("damaged: /") && line.contains("/kvs/00000001.log at byte");
     assert_eq!(out.lines().filter(is_place).count(), 2, "{out}");
     assert!(out.contains("restore a backup"), "{out}");
@@ -246,7 +246,7 @@ fn repair_replace_swaps_in_the_repaired_store() {
     assert!(succeed(here.path(), &["verify"]).starts_with("sound: "));
     assert_eq!(fs::read_to_string(kvs.join("identity.json")).unwrap(), IDENTITY, "the identity is unchanged");
 
-    // Simulates a run that was killed before the second rename. The next run completes the rename.
+    // Simulates a repair that was killed before its second rename. The next repair completes that rename.
     fs::rename(&damaged, here.path().join("kvs.repairing")).unwrap();
     succeed(here.path(), &["repair", "--replace"]);
     assert_eq!(contents(&damaged).len(), before.len());
@@ -291,8 +291,8 @@ fn an_interrupted_restore_starts_over_and_a_completed_one_is_skipped() {
 fn a_fifo_in_place_of_a_file_does_not_block_a_restore() {
     let here = with_store();
     succeed(here.path(), &["backup", "--to", "backup"]);
-    // The restore reads these files in reverse order, so each iteration fails on the newest FIFO. The directory with
-    // the lock file simulates an interrupted restore.
+    // The restore opens these files in the reverse order of the list, so each iteration fails on the FIFO that it has
+    // just created. The directory `data.restoring` simulates an interrupted restore.
     fs::create_dir(here.path().join("data.restoring")).unwrap();
     for name in ["data.restoring/LOCK", "backup.sha256", "backup/BACKUP"] {
         let _ = fs::remove_file(here.path().join(name));

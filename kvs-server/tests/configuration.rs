@@ -196,7 +196,7 @@ fn a_changed_file_is_reloaded_without_a_signal() {
     server.stop();
 }
 
-/// Opening a FIFO blocks until a writer opens it too, which would delay all other reloads.
+/// Opening a FIFO blocks until a writer opens it too. A blocked reload would delay all other reloads.
 #[test]
 fn a_fifo_in_place_of_a_file_does_not_block_reloads() {
     let here = tempdir().unwrap();

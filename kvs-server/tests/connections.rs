@@ -65,7 +65,7 @@ const JSON: Dialect = Dialect {
 
 impl Dialect {
     /// Writes pairs of SET and GET, waits, and then reads until the server closes the connection. Returns the number of
-    /// values and the text after the last of them.
+    /// values received, and the text after the last value.
     fn write_all_then_read(&self, server: &Process, pairs: usize, value: &str, wait: impl FnOnce()) -> (usize, String) {
         let mut stream = TcpStream::connect(server.addr).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -115,7 +115,8 @@ fn a_client_may_pipeline_a_few_large_values_before_it_reads() {
     assert_eq!(read, (14, String::new()));
 }
 
-/// The limit applies only to clients that do not read. A client that reads late and slowly gets backpressure instead.
+/// The memory limit of a pipeline applies only to clients that do not read. A client that reads late and slowly gets
+/// backpressure instead.
 #[test]
 fn a_client_that_writes_faster_than_it_reads_gets_all_responses() {
     const PAIRS: usize = 12_000;

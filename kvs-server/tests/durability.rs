@@ -30,8 +30,8 @@ struct Known {
 
 type Ledger = Mutex<HashMap<String, Known>>;
 
-/// Writes increasing numbers in pipelines until the connection is closed. Records which ones were sent and
-/// acknowledged.
+/// Writes increasing numbers in pipelines until the connection is closed. Records which numbers were sent, and which
+/// were acknowledged.
 fn write_until_closed(addr: SocketAddr, client: u64, next: &AtomicU64, ledger: &Ledger, acknowledged: &AtomicU64) {
     let Ok(stream) = TcpStream::connect(addr) else { return };
     stream.set_read_timeout(Some(PATIENCE)).unwrap();

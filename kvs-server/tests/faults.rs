@@ -257,7 +257,8 @@ fn responses_keep_request_order_when_the_engine_completes_out_of_order() {
         let engine = Switched::holding();
         let server = Embedded::start(engine.clone(), *strategy);
         let mut client = Wire::connect(server.addr);
-        // Even requests are held and completed in reverse order. Odd requests are completed at once.
+        // The engine holds the sets (even ids) and completes them in reverse order. It completes the gets (odd ids) at
+        // once.
         let lines: String = (0..200)
             .map(|id| match id % 2 {
                 0 => format!("{{\"set\":{{\"key\":\"k\",\"value\":\"v\"}},\"id\":{id}}}\n"),

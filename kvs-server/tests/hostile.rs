@@ -97,7 +97,7 @@ fn an_oversized_line_is_refused_with_bounded_memory() {
                 let sender = scope.spawn(move || {
                     let piece = vec![b'x'; 64 * 1024];
                     let mut sent = sending.write(b"{\"get\":{\"key\":\"").unwrap();
-                    // Send up to ten times the limit, or until the server closes the connection.
+                    // Send up to ten times the maximum frame size, or until the server closes the connection.
                     while sent < 10 * DEFAULT_MAX_FRAME_BYTES {
                         match sending.write(&piece) {
                             Ok(count) => sent += count,
@@ -159,7 +159,7 @@ fn long_lines_share_a_memory_limit_and_small_requests_still_pass() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let before = server.resident_bytes();
-    // Each client sends the beginning of a valid line of 6 MB. All of them together would take 240 MB.
+    // Each client sends the beginning of a valid line of 6 MB. Buffering all these lines would take 240 MB.
     let clients: Vec<Wire> = (0..CLIENTS).map(|_| Wire::connect(server.addr)).collect();
     let mut highest = before;
     thread::scope(|scope| {
@@ -323,8 +323,8 @@ fn large_responses_are_bounded(pool: &str) {
     assert_eq!(Wire::connect(server.addr).ask("{\"get\":{\"key\":\"big\"}}").len(), 1_000_009);
 }
 
-/// If small values had to wait too, a few stalled readers with one request each could block nearly all gets of other
-/// clients. Runs with two pool strategies, because they buffer values in different places.
+/// Only large values may wait for memory. Otherwise a few stalled readers with one request each could block nearly all
+/// gets of other clients. Runs with two pool strategies, because the strategies buffer values in different places.
 #[test]
 fn stalled_readers_delay_large_values_but_not_small_ones() {
     // The cases run at the same time, because each one waits for `UNTAKEN_DEADLINE`, which is not a setting.
@@ -376,7 +376,8 @@ fn small_values_pass_stalled_readers(pool: &str) {
     assert!(began.elapsed() < 2 * UNTAKEN_DEADLINE, "{pool}: large values were blocked for {:?}", began.elapsed());
 }
 
-/// If the reservation outlived the large value, a client that continues with small requests would block other clients.
+/// A connection must release its memory reservation after a large value. Otherwise a client that continues with small
+/// requests would block other clients.
 #[test]
 fn large_values_leave_no_reserved_memory_behind() {
     const CLIENTS: usize = 80;
@@ -398,7 +399,8 @@ fn large_values_leave_no_reserved_memory_behind() {
     assert_eq!(server.metric("kvs_in_flight_bytes"), 0.0);
 }
 
-/// GETDEL must not lose a value that it has removed, so the server reserves memory for the response before the removal.
+/// GETDEL must not lose a value that it has removed, so the server reserves memory for the response before it removes
+/// the value.
 #[test]
 fn unread_getdel_responses_share_a_memory_limit_and_lose_no_value() {
     const CLIENTS: usize = 24;
@@ -503,8 +505,8 @@ fn the_kernel_buffers_little_for_a_stalled_reader() {
     assert!(kept < 1024.0 * 1024.0, "the kernel buffers {kept} bytes for the client");
 }
 
-/// The size of the kernel's buffers for the server's side of a connection, in bytes: responses that the client has not
-/// read, and requests that the server has not read. `None` after the server has closed the connection.
+/// The bytes in the kernel's send and receive buffers, on the server's side of a connection. These buffers hold unread
+/// responses and unread requests. Returns `None` after the server has closed the connection.
 fn kernel_buffer_bytes(server: SocketAddr, client: &TcpStream) -> Option<(usize, usize)> {
     let spelled = |addr: SocketAddr| match addr {
         SocketAddr::V4(addr) => format!("{:08X}:{:04X}", u32::from_ne_bytes(addr.ip().octets()), addr.port()),
@@ -539,8 +541,8 @@ fn the_kernel_buffers_little_for_a_fast_client_that_stalls() {
     assert!(unread < 400 * 1024, "{unread} bytes of requests");
 }
 
-/// If the responses stayed in the kernel's buffer, the kernel would retransmit them for minutes, and each reconnect of
-/// the client would use more memory.
+/// If unread responses stayed in the kernel's buffer after a close, the kernel would retransmit them for minutes. Each
+/// reconnect of the client would then use more memory.
 #[test]
 fn unread_responses_are_freed_with_their_connection() {
     let here = tempdir().unwrap();
@@ -633,7 +635,7 @@ fn random_bytes_never_crash_the_server() {
 #[test]
 fn clients_cannot_use_up_the_file_descriptors_of_the_log() {
     let here = tempdir().unwrap();
-    // The shell lowers both the soft and the hard limit, so that the server can't raise its own.
+    // The shell lowers both the soft and the hard limit, so that the server can't raise its limit of open files.
     let program = command();
     let mut shell = Command::new("sh");
     let script = "ulimit -n 64; exec \"$0\" --addr 127.0.0.1:0 --admin-addr 127.0.0.1:0";

@@ -1,4 +1,4 @@
-//! The server's log: each line is JSON, even under adverse conditions, and docs/logs.md describes every field that the
+//! The server's log. Each line is JSON, even under adverse conditions. docs/logs.md describes every field that the
 //! server or the operator can write. Requests are not delayed if the log's reader stalls.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
@@ -101,7 +101,7 @@ fn fields_of_call(text: &str) -> Vec<String> {
     let (mut depth, mut part) = (0_usize, String::new());
     for character in text.chars() {
         match character {
-            // The message begins. Later arguments belong to its placeholders.
+            // This quote begins the message. Later arguments fill its placeholders and are not fields.
             '"' if part.trim().is_empty() => break,
             ')' if depth == 0 => break,
             ',' if depth == 0 => {
@@ -135,7 +135,7 @@ fn fields_of_sources(directory: &Path, found: &mut BTreeSet<String>) {
     }
 }
 
-/// Compares the fields of every log call in these sources with the document, in both directions.
+/// Compares the fields of every log call in these sources with docs/logs.md, in both directions.
 fn compare_with_the_document(program: &str, sources: &[&str], expected: &[&str]) {
     let mut found = BTreeSet::new();
     for directory in sources {
@@ -233,7 +233,8 @@ fn an_unread_log_blocks_neither_clients_nor_the_shutdown() {
     let file = here.path().join("kvs.yaml");
     std::fs::write(&file, "log: {level: info}\n").unwrap();
     let server = Process::start(here.path(), &flags.iter().map(String::as_str).collect::<Vec<_>>());
-    // The error quotes the invalid setting, so one such line fills the pipe, and a few lines fill the server's buffer.
+    // The error quotes the invalid setting, so each error line fills the pipe. A few such lines also fill the server's
+    // log backlog.
     std::fs::write(&file, format!("log: {{level: {}}}\n", "loud".repeat(100_000))).unwrap();
     let leave_log = || {
         let lost = || server.metric("kvs_log_lines_lost_total");

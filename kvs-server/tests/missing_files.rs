@@ -14,7 +14,8 @@ use support::{Process, Wire, until};
 use tempfile::tempdir;
 
 const MISSING_FILES: &str = "kvs_engine_missing_files";
-/// The documented time is "within seconds". The server checks once a second.
+/// The deadline for detecting a missing file. The documentation says "within seconds", and the server checks once a
+/// second.
 const NOTICED_WITHIN: Duration = Duration::from_secs(5);
 
 /// The first segment of a store.
@@ -84,7 +85,7 @@ fn a_missing_file_makes_the_server_unready_but_it_still_serves() {
         drop(client);
         server.signal(Signal::TERM);
         let (status, log) = server.wait();
-        // The shutdown writes a new manifest, so only damage to the manifest is repaired.
+        // The shutdown writes a new manifest, which repairs a damaged manifest. Damage to other files remains.
         let is_whole = name == "MANIFEST";
         assert_eq!(support::reports_clean_shutdown(&log), is_whole, "{name}: {log}");
         assert_eq!(status.code(), Some(if is_whole { 0 } else { 65 }), "{name}: {log}");

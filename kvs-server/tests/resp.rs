@@ -182,8 +182,8 @@ fn a_command_with_more_keys_than_the_pipeline_limit_does_not_stall() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
     let began = Instant::now();
-    // The server responds only after the last key, so it must process the remaining keys without a socket write to wake
-    // the connection.
+    // The server responds only after the last key, so no socket write wakes the connection in between. The server must
+    // still process the keys beyond `MAX_PIPELINE_REQUESTS`.
     for keys in [MAX_PIPELINE_REQUESTS, MAX_PIPELINE_REQUESTS + 1, 2 * MAX_PIPELINE_REQUESTS + 1] {
         for name in ["DEL", "EXISTS"] {
             let reply = client.ask(&[vec![name], vec!["k"; keys]].concat());
@@ -454,7 +454,7 @@ fn inline_ping_is_accepted_and_inline_get_is_refused() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     for ping in ["PING\r\n", "PING\n", "ping\r\n"] {
         let mut client = Client::connect(server.addr);
-        // The first byte alone could also begin POST.
+        // The first byte, `P`, could also begin an HTTP POST request.
         for piece in [1, 100] {
             ping.repeat(3).as_bytes().chunks(piece).for_each(|bytes| client.send(bytes));
             (0..3).for_each(|_| assert_eq!(client.reply(), Some(Reply::Word("PONG".into())), "{ping:?}"));

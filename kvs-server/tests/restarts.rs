@@ -59,8 +59,8 @@ fn write_until(over: &AtomicBool, addr: SocketAddr, client: usize, acknowledged:
     next
 }
 
-/// An address outside the range of ephemeral ports. Otherwise a client that retries while no server is listening could
-/// get this port as its own, and connect to itself.
+/// An address outside the range of ephemeral ports. Inside that range, a retrying client could get the stopped server's
+/// port as its source port, and connect to itself.
 fn quiet_addr() -> SocketAddr {
     let offset = u16::try_from(std::process::id() % 10_000).unwrap();
     let free = (0..10_000).map(|next| SocketAddr::from(([127, 0, 0, 1], 15_000 + (offset + next) % 10_000)));

@@ -200,7 +200,7 @@ fn the_slow_log_is_bounded_and_not_part_of_the_default_info() {
     client.send(lines);
     (0..300).for_each(|_| drop(client.line().unwrap()));
     let log = server.slow_log();
-    // The log has only the latest requests, but all of them are counted.
+    // The slow log keeps only the latest requests, but `total` counts all slow requests.
     let ids = log["requests"].as_array().unwrap().iter().map(|entry| entry["id"].as_u64().unwrap());
     assert!(ids.eq((172..300_u64).rev()), "{log}");
     assert_eq!(log["requests"][0]["number"], log["total"]);

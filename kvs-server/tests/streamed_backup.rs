@@ -21,7 +21,7 @@ use tempfile::tempdir;
 /// Size of each value that a test stores, in bytes.
 const VALUE_BYTES: usize = 100_000;
 
-/// Writes a backup into a directory, like a client. Returns its last part.
+/// Receives a backup and writes it into a directory, like a client. Returns the last part of the backup.
 pub(crate) fn receive(client: &mut Wire, directory: &Path) -> BackupEnd {
     let (mut files, mut bytes, mut checksum) = (0, 0, 0);
     let mut name = None;
@@ -163,8 +163,8 @@ fn requests_after_a_backup_wait_until_it_completes() {
     }
 }
 
-/// Creates a store with this number of 100 kB values. Writes through the engine directly, because memory that a server
-/// allocated for these writes would hide the server's growth during the backup.
+/// Creates a store with this number of 100 kB values. Writes through the engine directly. If a server wrote the values,
+/// the memory that it allocated would hide its growth during the backup.
 fn filled(directory: &Path, values: usize) {
     let options = Options { sync: SyncPolicy::Os, ..Options::default() };
     let store = KvStore::open_with(directory.join("kvs"), options).unwrap();
@@ -252,8 +252,8 @@ fn an_engine_without_backups_suggests_a_scan() {
     let line = Wire::connect(server.addr).ask(r#"{"backup":{},"id":"b"}"#);
     assert_eq!(code_of(&line), "not_supported");
     assert!(line.contains("scan it") && line.ends_with("\"id\":\"b\"}"), "{line}");
-    // An engine without backups must not return `busy`, even for concurrent requests, because clients would retry
-    // forever.
+    // If the engine does not support backups, even concurrent requests must not get `busy`. Clients would retry that
+    // error forever.
     let mut clients: Vec<Wire> = (0..20).map(|_| Wire::connect(server.addr)).collect();
     for _ in 0..5 {
         clients.iter_mut().for_each(|client| client.send("{\"backup\":{}}\n"));

@@ -209,7 +209,7 @@ fn each_unsupported_command_and_script_is_logged_once_with_its_library() {
         let line = format!(r#""command":"{command}","library":"some-library""#);
         assert_eq!(log.matches(&line).count(), 1, "{log}");
     }
-    // The server logs at most 100 of these scripts, so that a client that generates scripts can't flood the log.
+    // The server logs at most 100 unsupported scripts, so that a client that generates scripts can't flood the log.
     let server = Process::start(here.path(), &[]);
     let mut client = Client::connect(server.addr);
     (0..200).for_each(|number| drop(client.ask(&["EVAL", &format!("return {number}"), "0"])));

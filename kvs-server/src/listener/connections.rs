@@ -30,7 +30,7 @@ pub(crate) struct Connections {
 #[derive(Default)]
 struct Open {
     next: u64,
-    /// The connections by number, which is the order in which they were accepted.
+    /// The connections by number. Numbers increase in the order in which the connections were accepted.
     clients: BTreeMap<u64, Entry>,
 }
 
@@ -61,7 +61,8 @@ impl Connections {
     }
 
     /// Closes at most one connection. The first choice is a client that has sent no request within [`SILENT_DEADLINE`].
-    /// The second choice is the client with the longest idle time, if that is at least [`IDLE_WHEN_FULL`].
+    /// The second choice is the longest-idle client without pending requests, if it has been idle for at least
+    /// [`IDLE_WHEN_FULL`].
     pub(super) fn evict_idle(&self, now: Instant) {
         let mut open = self.lock();
         let idle = open.clients.values_mut().filter_map(|entry| {
@@ -114,7 +115,7 @@ impl Connections {
         }
     }
 
-    /// Aborts the connections that are still open, and returns their number.
+    /// Aborts the connections that are still open. Returns how many it aborted.
     pub(crate) fn abort_all(&self) -> usize {
         let open = self.lock();
         open.clients.values().filter_map(|entry| entry.task.as_ref()).for_each(AbortHandle::abort);

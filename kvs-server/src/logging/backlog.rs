@@ -1,11 +1,14 @@
 //! Queues the lines of the server's log until a separate thread writes them to standard error.
 //!
-//! The writer of tracing-appender is not used, because it limits lines instead of bytes, does not mark the gap in the
-//! log, and may drop the last line, which names the cause of an exit.
+//! The writer of tracing-appender is unsuitable: it limits lines instead of bytes, and does not mark gaps in the log.
+//! It may also drop the last line, which names the cause of an exit.
 //!
-//! Invariants: a thread that logs never waits for the reader of the log, and the exit of the program waits only
-//! briefly; lines are complete and in order; memory is limited; dropped lines are counted, and the log shows where they
-//! are missing.
+//! Invariants:
+//! * a thread that logs never waits for the reader of standard error;
+//! * at exit, the program waits only briefly for that reader;
+//! * lines are complete and in order;
+//! * the size of the queue is limited;
+//! * dropped lines are counted, and the log shows where they are missing.
 
 use std::io::{self, Write};
 use std::mem;
@@ -18,8 +21,8 @@ use crate::limits::{LOG_BACKLOG_BYTES, LOG_END_DEADLINE};
 /// The backlog of this process, which has one standard error.
 static BACKLOG: Backlog = Backlog::new();
 
-/// Whether a separate thread writes the log. The first line starts it. If no thread can be started, each thread writes
-/// its own lines.
+/// Whether a separate thread writes the log. Logging the first line starts that thread. If no thread can be started,
+/// each thread writes its own lines.
 static HAS_WRITER: LazyLock<bool> =
     LazyLock::new(|| thread::Builder::new().name("kvs-log".to_owned()).spawn(write_lines).is_ok());
 
@@ -118,8 +121,8 @@ pub(crate) fn lost_lines() -> u64 {
     BACKLOG.lock().lost_total
 }
 
-/// On drop, waits until the log is written, but at most for [`LOG_END_DEADLINE`]. `main` holds it, so that this happens
-/// at every exit, including a panic.
+/// On drop, waits until the log is written, but at most for [`LOG_END_DEADLINE`]. `main` holds this guard, so that the
+/// wait happens at every exit, including a panic.
 pub struct WrittenLog;
 
 impl Drop for WrittenLog {
@@ -132,12 +135,11 @@ fn write_lines() {
     loop {
         let (lines, lost) = BACKLOG.take();
         if lost > 0 {
-            // No line waits now, so this message comes directly after the gap. Its level is `error`, so that no filter
-            // hides the gap.
+            // `take` has emptied the queue, so this message comes directly after the gap. Its level is `error`, so that
+            // no filter hides the gap.
             tracing::error!(lost, "lines are missing here, because the log was not read fast enough");
         }
-        // The lines are written one by one, so that the output of other programs to the same pipe does not split a
-        // line.
+        // The lines are written one by one, so that another program that shares the pipe can't split a line.
         lines.split_inclusive(|byte| *byte == b'\n').for_each(write);
     }
 }

@@ -1,6 +1,6 @@
 //! Lists every metric of the server with its name, kind, unit, labels, buckets, help text and the question that it
-//! answers. The registration, docs/metrics.md, the dashboards and the alert rules are generated from this list or
-//! checked against it.
+//! answers. The server registers its metrics from this list. docs/metrics.md, the dashboards and the alert rules are
+//! generated from the list or checked against it.
 //!
 //! Invariants: every metric passes [`Metric::check`]; a server exports at most 600 series, or 610 if it is a member of
 //! a replicated store.

@@ -1,5 +1,5 @@
-//! Exports the values that the engine, the pool and the connections count themselves. Each scrape registers them
-//! again, so these metrics have no state.
+//! Exports the counters and gauges that the engine, the thread pool and the connections maintain. Each scrape registers
+//! the current values again, so these metrics have no state.
 
 use std::time::Duration;
 
@@ -61,7 +61,8 @@ impl Figures {
         }
     }
 
-    /// Registers the values that only the engine `kvs` reports. With sled, a zero would look like a loss of all data.
+    /// Registers the values that only the engine `kvs` reports. A server with sled omits these metrics, because zeros
+    /// would look like a loss of all data.
     pub(super) fn export_kvs(&self, to: &Builder) {
         let stats = &self.engine;
         to.value(&catalogue::ENGINE_KEYS, stats.keys);

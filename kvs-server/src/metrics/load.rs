@@ -27,8 +27,8 @@ pub(crate) fn load_section(metrics: &Metrics, threads: u32) -> Value {
     })
 }
 
-/// Adds up histograms with the same buckets. Returns the upper bound of each bucket with the number of observations up
-/// to that bound. The last bucket has no upper bound.
+/// Adds up histograms with the same buckets. Returns each bucket's upper bound and cumulative count. The last bucket
+/// has no upper bound.
 fn sum_buckets<'a>(histograms: impl IntoIterator<Item = &'a Histogram>) -> Value {
     let mut buckets: Vec<(f64, u64)> = Vec::new();
     let mut total = 0;

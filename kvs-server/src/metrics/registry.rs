@@ -12,10 +12,11 @@ use prometheus::{
 use super::catalogue::{Kind, Metric};
 
 /// The `expect` message for a registration. Registration can't fail, because the catalogue is constant, and a test
-/// exports all of it.
+/// exports every metric in it.
 const CATALOGUE_IS_VALID: &str = "the catalogue's names are valid, and each is registered once";
 
-/// Fills a registry with metrics. A method with a plural name returns a family, from which labels select one series.
+/// Fills a registry with metrics. A method with a plural name returns a metric family, which has one series for each
+/// combination of label values.
 #[derive(Default)]
 pub(super) struct Builder {
     pub(super) registry: Registry,

@@ -1,4 +1,4 @@
-//! Exports the replication metrics of a member, which are copied from the same state that `/status` shows.
+//! Exports the replication metrics of a member. Their values come from the state that `/status` shows.
 //!
 //! Invariant: a server without replication exports none of these series; a former leader stops exporting the leader's
 //! series.
@@ -25,8 +25,8 @@ pub(super) fn export(to: &Builder, status: &Value) {
     to.values(&catalogue::REPLICATION_MISSING_ENTRIES, &missing);
 }
 
-/// The label of each member: the first part of its host name, which is the name of its pod. If these parts are not
-/// unique, or if the addresses are IP addresses, the labels are the whole addresses.
+/// The label of each member: its pod name, which is the first part of its host name. If the pod names are not unique,
+/// or if the members have IP addresses, the labels are the whole addresses.
 fn names<'a>(addresses: &[&'a str]) -> Vec<&'a str> {
     let first = |address: &&'a str| address.split(['.', ':']).next().unwrap_or_default();
     let is_name = |part: &&str| part.contains(|letter: char| letter.is_ascii_alphabetic()) && !part.starts_with('[');

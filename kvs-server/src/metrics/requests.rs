@@ -1,7 +1,7 @@
 //! Counts requests by operation and outcome, and records their durations.
 //!
-//! Invariants: no metric is looked up by a label's text while a request is served; every series exists from the
-//! first scrape on, so that a rate includes the first request.
+//! Invariants: serving a request never looks up a metric by the text of a label; every series exists from the first
+//! scrape on, so that a rate includes the first request.
 
 use std::time::Duration;
 
@@ -110,11 +110,12 @@ impl RequestMetrics {
     }
 
     /// Records a batch of completed `get` requests. `hits` is the number of requests that found a value, and `took` has
-    /// their durations.
+    /// the durations of all requests in the batch.
     pub(crate) fn gets_completed(&self, hits: u64, took: impl ExactSizeIterator<Item = Duration>) {
         let count = took.len() as u64;
         let metrics = &self.operations[OperationName::Get as usize];
-        // The durations are added up in a local histogram first, because all threads share the histogram.
+        // The durations are added up in a local histogram first, to avoid contention on the histogram that all threads
+        // share.
         let durations = metrics.duration.local();
         took.for_each(|took| durations.observe(took.as_secs_f64()));
         durations.flush();

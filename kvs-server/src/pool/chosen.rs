@@ -55,8 +55,8 @@ impl ChosenPool {
         matches!(self, Self::Inline(_))
     }
 
-    /// Runs a job that may borrow, if the pool [is inline](Self::is_inline) and not shut down. Otherwise the job is
-    /// dropped without running.
+    /// Runs a job that may borrow from the caller. If the pool is not [inline](Self::is_inline) or is shut down, the
+    /// job is dropped without running.
     pub(crate) fn run_here(&self, job: impl FnOnce()) {
         if let Self::Inline(pool) = self {
             // The result is ignored, because the caller can see from the job's effects whether it has run.

@@ -12,7 +12,7 @@ pub struct InlinePool {
 }
 
 impl InlinePool {
-    /// Like [`Pool::spawn`], but the job may borrow, because it has ended when this returns.
+    /// Like [`Pool::spawn`], but the job may borrow from the caller, because the job ends before this call returns.
     pub(super) fn run(&self, job: impl FnOnce()) -> Result<(), Busy> {
         let admitted = self.running.admit()?;
         self.running.run_since(admitted, admitted, job);

@@ -1,8 +1,9 @@
 //! Counts the jobs of a pool, catches their panics, starts its threads, and lets a shutdown wait for all jobs.
 //!
-//! Invariants: an admitted job counts as accepted until it has ended or was revoked; after the pool is closed, the end
-//! of the last job wakes the threads that wait for it. Counting takes no lock, because the pool `inline` counts every
-//! request.
+//! Invariants:
+//! * an admitted job counts as accepted until it has ended or was revoked;
+//! * when the last job of a closed pool ends, the threads that wait in `shutdown` are woken;
+//! * counting takes no lock, because the `inline` pool counts a job for every request.
 
 use std::collections::HashSet;
 use std::io;
@@ -16,9 +17,9 @@ use super::{Busy, MAX_THREADS, PoolError, PoolFigures, PoolOptions};
 
 /// The jobs of one pool.
 pub(super) struct Running {
-    /// Jobs that wait or run.
+    /// Number of jobs that are queued or running.
     accepted: AtomicUsize,
-    /// Jobs that wait.
+    /// Number of queued jobs.
     queued: AtomicUsize,
     closed: AtomicBool,
     /// The pool's own threads. The lock is also held between the check of `accepted` and the wait on `idle`, so that no

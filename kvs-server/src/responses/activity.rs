@@ -1,8 +1,8 @@
 //! Records when a client last sent a request, and how long it has been waiting for a response. The metrics export the
 //! waiting time, and the listener uses the idle time to choose a connection to close.
 //!
-//! Invariant: an update is one atomic write without a lock, so the metrics can read the times of a connection that
-//! hangs in the engine.
+//! Invariant: an update is one atomic write without a lock, so a scrape can read these times even while the connection
+//! is blocked in the engine.
 
 use std::time::{Duration, Instant};
 
@@ -33,12 +33,12 @@ impl ClientActivity {
         self.last_active.set(Some(now));
     }
 
-    /// Whether the client has ever sent a request.
+    /// Whether the client has ever sent a request. Requests of an unauthenticated client do not count.
     pub(crate) fn has_sent_requests(&self) -> bool {
         self.last_active.is_some()
     }
 
-    /// The time since the client was last active, or else since it connected.
+    /// The time since the client was last active. If it was never active, the time since it connected.
     pub(crate) fn idle_time(&self, now: Instant) -> Duration {
         now.saturating_duration_since(self.last_active.get().unwrap_or(self.last_active.created()))
     }

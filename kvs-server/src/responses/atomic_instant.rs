@@ -21,7 +21,7 @@ impl Default for AtomicInstant {
 }
 
 impl AtomicInstant {
-    /// Stores a time. A time before the creation of this value is stored as the time of its creation.
+    /// Stores a time. A time earlier than `created` is stored as `created`.
     pub(super) fn set(&self, time: Option<Instant>) {
         let after_ns = time.map_or(NONE, |time| nanoseconds(time.saturating_duration_since(self.created)));
         self.after_ns.store(after_ns, Ordering::Relaxed);
@@ -41,7 +41,7 @@ impl AtomicInstant {
     }
 }
 
-/// A duration as a number for an atomic variable, which has room for 584 years.
+/// A duration in nanoseconds, for an `AtomicU64`. The range is 584 years.
 pub(super) fn nanoseconds(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }

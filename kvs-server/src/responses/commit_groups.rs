@@ -43,7 +43,7 @@ impl CommitGroups {
         Some(CommitTimes { sync: Duration::from_nanos(self.sync_ns.load(Ordering::Relaxed)), ended })
     }
 
-    /// Wakes a connection when the group is complete, or at once between groups.
+    /// Wakes a connection when the current group is complete. Between groups, wakes the connection at once.
     pub(super) fn wake(&self, waker: Waker) {
         if let Some(held) = &mut *self.held() {
             return held.push(waker);
@@ -63,7 +63,7 @@ impl Observer for CommitGroups {
 
     fn answers(&self) {
         self.ended.set(Some(Instant::now()));
-        // The list may exist already, because another thread may still be completing the previous group.
+        // The list of wakers may exist already, because another thread may still be completing the previous group.
         self.held().get_or_insert_default();
     }
 

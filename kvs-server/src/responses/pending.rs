@@ -1,4 +1,4 @@
-//! Defines `PendingRequest`, a request that was read and has no response yet, with its response format.
+//! Defines `PendingRequest`, a request that was read and has no response yet, and `ResponseFormat`.
 
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -19,7 +19,7 @@ pub(crate) struct PendingRequest {
     pub(crate) received: Instant,
 }
 
-/// Requests that have not begun, in order. Each has its verb, or the error with which it is refused.
+/// Requests that have not begun, in order. Each entry has the request's verb, or an error if the request is refused.
 pub(crate) type WaitingRequests = VecDeque<(PendingRequest, Result<Verb, WireError>)>;
 
 /// The format of the response, which is the protocol of the request.

@@ -10,7 +10,7 @@ use crate::operation::OperationName;
 /// Advice that is appended to the error for a value that is too long.
 pub(crate) const VALUE_LIMIT_ADVICE: &str = "; the server's setting maxValueBytes sets this limit";
 
-/// The parts of a backup, as its thread makes them. An error is always the last part.
+/// Receives the parts of a backup from the backup thread. An error is always the last part.
 pub(crate) type BackupParts = Receiver<Result<BackupPart, WireError>>;
 
 /// The result of one request.
@@ -27,14 +27,14 @@ pub(crate) enum Reply {
 }
 
 impl Reply {
-    /// The size of the values in the reply, in bytes, which counts toward the memory of the connection. The size
-    /// includes scan pages and `info` responses, which can be long. All other replies are short, or are produced only
-    /// as fast as the client reads them.
+    /// The size of the values in the reply, in bytes. This size counts toward the memory of the connection. Scan pages
+    /// and `info` responses count as values, because they can be long. All other replies are short, or are produced
+    /// only as fast as the client reads them.
     pub(crate) fn value_bytes(&self) -> usize {
         match self {
             Self::Engine(Ok(outcome)) => outcome_bytes(outcome),
-            // The vector of entries is counted too, because with short keys it uses several times as much memory as the
-            // keys.
+            // The vector of entries is counted too. If the keys are short, the vector uses several times as much memory
+            // as the keys.
             Self::Direct(Answer::Page(page)) => page.payload_bytes() + size_of_val(&page.entries[..]),
             Self::Direct(Answer::Info(info)) => info.payload_bytes(),
             Self::Engine(Err(_)) | Self::Direct(_) | Self::Backup(_) | Self::Refused(_) => 0,
@@ -47,7 +47,7 @@ impl Reply {
     }
 
     /// Reduces the engine's result to what the operation returns. For example, `exists` and `length` drop the value,
-    /// and an unconditional `set` drops the flag that says whether it was stored.
+    /// and an unconditional `set` drops the flag of `Outcome::Stored`.
     pub(crate) fn without_unused_value(self, operation: OperationName) -> Self {
         match (operation, self) {
             (OperationName::Exists, Self::Engine(Ok(Outcome::Value(value)))) => {

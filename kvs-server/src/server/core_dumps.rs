@@ -13,7 +13,7 @@ pub fn keep_secrets_out_of_core_dumps(settings: &Settings) {
     if settings.auth_tokens.is_none() && settings.tls.is_none() {
         return;
     }
-    // If the hard limit is zero, the process may not raise it, so the limit stays at zero.
+    // A hard limit of 0 stays at 0, because the process may not raise it to `NO_CORE_DUMP`.
     let limit = Some(getrlimit(Resource::Core).maximum.unwrap_or(NO_CORE_DUMP).min(NO_CORE_DUMP));
     if let Err(error) = setrlimit(Resource::Core, Rlimit { current: limit, maximum: limit }) {
         tracing::warn!(%error, "cannot disable core dumps, which would contain secrets");

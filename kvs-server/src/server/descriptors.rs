@@ -1,18 +1,18 @@
 //! Raises the limit of open files to the system's maximum, and determines how many of them clients may use.
 //!
-//! Invariant: clients never use the file descriptors that the log needs, because a log that can't open its next file
-//! refuses writes.
+//! Invariant: clients never use the file descriptors that the engine's log needs. If the engine can't open the next
+//! segment, it refuses writes.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::limits::MAX_CONNECTIONS;
 
 /// File descriptors that the server needs in addition to those of clients: log files, the admin port and the runtime.
-/// Each segment of 8 MiB uses one, so this is enough for a log of about 8 GiB. A larger log needs a higher limit of
-/// open files, which is usually available: Linux allows a service at least half a million.
+/// Each segment of 8 MiB uses one descriptor, so this number is enough for a log of about 8 GiB. A larger log needs a
+/// higher limit of open files, which is usually available: Linux allows a service at least half a million.
 const OTHER_DESCRIPTORS: u64 = 1024;
 
-/// Raises the limit of open files to the hard limit, and warns if that is low.
+/// Raises the limit of open files to the hard limit, and warns if the limit is still low.
 pub fn raise_limit() {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
@@ -25,8 +25,8 @@ pub fn raise_limit() {
     }
 }
 
-/// The number of connections, at most `wanted`, for which enough file descriptors are left. If the limit is low,
-/// clients get at least half of it.
+/// The number of connections, at most `wanted`, for which enough file descriptors are left. Even if the limit of open
+/// files is low, clients may use half of the descriptors.
 pub(crate) fn connections_allowed(wanted: usize) -> usize {
     let allowed = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     connections_within(allowed, wanted)

@@ -66,7 +66,7 @@ pub(super) fn open(
         tracing::warn!(at_s = failure.at_s, error = failure.cause, "the engine of an earlier server failed");
         failure.at_s
     });
-    // The open engine holds the lock on the directory.
+    // Writing the identity is safe here, because the open engine holds the lock on the directory.
     let identity = Some(Identity::establish(path, data_dir.engine, settings.store.as_deref())?);
     Ok((store, Opened { identity, took, last_failure_s, replication }))
 }
@@ -89,8 +89,8 @@ fn open_member(_path: &Path, _options: Options, _settings: &ReplicationSettings)
     Err(ServerError::Configuration("this server was built without replication; leave out its settings".into()))
 }
 
-/// Runs `open` on a separate thread. Returns `None` if the server is asked to stop first: that thread continues, and
-/// the caller must end the process without waiting for it.
+/// Runs `open` on a separate thread. Returns `None` if the server is asked to stop first. The opening thread then
+/// continues, and the caller must end the process without waiting for that thread.
 pub(super) fn unless_stopped<T: Send + 'static>(
     runtime: &Runtime,
     stop: &Stop,

@@ -12,7 +12,7 @@ use crate::error::ServerError;
 use crate::limits::{FATAL_CHECK, FATAL_DRAIN_DEADLINE, RUNTIME_END_DEADLINE};
 use crate::store::Store;
 
-/// Gives connections time to complete pending requests. No client may be accepted meanwhile.
+/// Gives connections time to complete pending requests. The listener must have stopped accepting clients.
 pub(super) async fn drain(shared: &Shared, has_failed: bool, stop: &Stop) {
     let connections = &shared.connections;
     connections.drain();
@@ -33,8 +33,8 @@ pub(super) async fn drain(shared: &Shared, has_failed: bool, stop: &Stop) {
     let _ = tokio::time::timeout(RUNTIME_END_DEADLINE, connections.all_closed()).await;
 }
 
-/// The result with which the server exits. A missing file takes precedence over a failure of the engine, because a
-/// restart could create an empty store.
+/// The result with which the server exits. If a file of the store is missing, that error takes precedence over a
+/// failure of the engine. With files missing, a restart could create an empty store.
 pub(super) fn exit_result(volume: &Volume, engine: Result<(), Error>) -> Result<(), ServerError> {
     let Some(file) = volume.state().missing.into_iter().next() else { return Ok(engine?) };
     if let Err(error) = engine {

@@ -28,7 +28,7 @@ impl Stop {
         });
     }
 
-    /// Raises the urgency of the shutdown to this level, unless it is already higher.
+    /// Raises the urgency of the shutdown to `urgency`. Never lowers it.
     pub(crate) fn at_least(&self, urgency: Urgency) {
         self.urgency.send_modify(|present| *present = urgency.max(*present));
     }

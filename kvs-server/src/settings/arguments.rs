@@ -16,8 +16,8 @@ use super::config::ConfigFile;
 use super::fields::{FIELDS, Field};
 use crate::error::ServerError;
 
-/// The clap argument id, the flag and the environment variable of each setting. They are static, because clap keeps
-/// references to them.
+/// The clap argument id, the flag and the environment variable of each setting. The names are static, because clap
+/// keeps references to them.
 static NAMES: LazyLock<Vec<[String; 3]>> =
     LazyLock::new(|| FIELDS.iter().map(|field| [field.argument(), field.flag(), field.variable()]).collect());
 
@@ -112,7 +112,7 @@ impl Arguments {
     /// [`ServerError::Configuration`] if the file can't be read, or if the file or a value is invalid.
     pub fn settings(&self) -> Result<Settings, ServerError> {
         let in_file = self.read_file()?;
-        // The error names the file if the file alone causes the same error.
+        // If the file causes the same error without flags and environment variables, the error names the file.
         Settings::from_config(self.apply_to(&in_file)).map_err(|error| {
             match (&self.config, Settings::from_config(in_file)) {
                 (Some(file), Err(alone)) if alone.to_string() == error.to_string() => file.error(error),
@@ -138,8 +138,8 @@ impl Arguments {
             put(&mut config, given.field.path, given.value.clone());
         }
         let mut config: ServerConfig = serde_yaml::from_value(config).expect("each value was checked before");
-        // The setting `store` allows unauthenticated clients by default. The environment variable `KVS_STORE` must not
-        // have this effect, because the variable may be meant for `kvs-client`.
+        // If `store` is set, unauthenticated clients are allowed by default. The environment variable `KVS_STORE` must
+        // not have this effect, because the variable may be meant for `kvs-client`.
         if file.store.is_none() && self.given("store").is_some_and(|given| !given.is_flag) {
             config.allow_unauthenticated.get_or_insert(false);
         }

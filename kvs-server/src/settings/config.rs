@@ -16,8 +16,9 @@ use crate::error::ServerError;
 #[derive(Debug, Clone)]
 pub(super) struct ConfigFile {
     pub(super) path: PathBuf,
-    /// The content of a file that can be read only once, such as a pipe; `None` for other files. An error is kept too,
-    /// because the rest of a pipe that was too long could look like a complete file.
+    /// The content of a file that can be read only once, such as a pipe; `None` for other files. A read error is cached
+    /// too. If the content was too long, a second read would return the remainder, which could look like a complete
+    /// file.
     piped: OnceLock<Option<Result<String, String>>>,
 }
 
@@ -31,14 +32,14 @@ impl ConfigFile {
         let text = self.text().map_err(|cause| self.error(cause))?;
         ServerConfig::from_yaml(&text).map_err(|error| {
             let cause = error.to_string().replace('\n', " ");
-            // The parser omits the position if it is the beginning of the file.
+            // The parser's message omits the position if the error is at the beginning of the file.
             let is_at_start = error.location().is_some_and(|place| (place.line(), place.column()) == (1, 1));
             self.error(if is_at_start { cause + " at line 1 column 1" } else { cause })
         })
     }
 
-    /// Finds the setting `terminationLog` without parsing the whole file, so that even a syntax error can be written to
-    /// that log. Recognizes only the form that the operator writes.
+    /// Finds the setting `terminationLog` without parsing the whole file, so that the server can write even a syntax
+    /// error to that log. Recognizes only an unindented line `terminationLog: PATH`, as the operator writes it.
     pub(super) fn termination_log(&self) -> Option<PathBuf> {
         let text = self.text().ok()?;
         let value = text.lines().find_map(|line| line.strip_prefix("terminationLog:"))?;

@@ -31,7 +31,7 @@ pub struct Field {
     pub meaning: &'static str,
     /// Whether SIGHUP applies a new value; otherwise the server needs a restart.
     pub reloads: bool,
-    /// The minimum and maximum of a number. The default is always allowed, even if it is `0`.
+    /// The minimum and maximum of a number. The default is allowed even if it is outside these bounds, such as `0`.
     pub bounds: Option<(u64, u64)>,
 }
 
@@ -238,7 +238,8 @@ pub(super) fn check_bounds(config: &ServerConfig, max_value_bytes: usize) -> Res
         let number = given.get(field.path).filter(|text| *text != field.usual).and_then(|text| text.parse().ok());
         let (Some(number), Some((mut min, max))) = (number, field.bounds) else { continue };
         if field.path == "limits.inFlightBytes" {
-            // The largest request must fit. `maxValueBytes` comes earlier in the list, so it was already checked.
+            // The largest request must fit into `limits.inFlightBytes`. `maxValueBytes` comes earlier in `FIELDS`, so
+            // its bounds were already checked.
             min = Limits::for_values(max_value_bytes).frame_bytes as u64;
         }
         if !(min..=max).contains(&number) {

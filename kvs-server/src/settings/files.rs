@@ -1,7 +1,11 @@
 //! Reads configuration, certificate and token files, and polls them for changes (`WatchedFiles`).
 //!
-//! Invariants: a change is reported only after two polls have seen it, or after SIGHUP, because related files may be
-//! replaced one by one; a refused change is not tried again; files have a size limit; a reload never blocks on a pipe.
+//! Invariants:
+//! * without SIGHUP, a change is reported only after two polls have seen it, because related files may be replaced one
+//!   by one;
+//! * without SIGHUP, a refused change is not retried;
+//! * files have a size limit;
+//! * a reload never blocks on a pipe.
 
 use std::fmt::Display;
 use std::fs::File;
@@ -33,14 +37,14 @@ pub(crate) fn file_error(setting: &str, path: &Path, cause: impl Display) -> Ser
     ServerError::Configuration(format!("{setting} {}: {cause}", path.display()))
 }
 
-/// Reads a configuration file, certificate, key or token file. The buffer is overwritten when it is dropped, because it
-/// may contain a secret.
+/// Reads a configuration file, certificate, key or token file. The buffer is zeroed when it is dropped, because it may
+/// contain a secret.
 ///
 /// # Errors
 /// Fails if the file can't be read or is too long.
 pub(super) fn read_bounded(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
     let file = File::open(path)?;
-    // The buffer has its full size from the beginning, because a growing buffer leaves copies in memory.
+    // The buffer is allocated at its full size, because a reallocation could leave a copy of a secret in memory.
     let length = usize::try_from(file.metadata()?.len().min(MAX_FILE_BYTES)).unwrap_or(0);
     let mut bytes = Zeroizing::new(Vec::<u8>::with_capacity(length + SPARE_BYTES));
     file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
@@ -56,8 +60,8 @@ pub(super) fn read_again(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
     read_bounded(path)
 }
 
-/// The text of a file without its byte order mark, which some editors add. Otherwise the YAML parser would report a
-/// wrong indentation, and a token would begin with the mark.
+/// The text of a file without its byte order mark, which some editors add. With the mark, the YAML parser would report
+/// a wrong indentation, and the first token of a token file would include the mark.
 pub(crate) fn text_of(bytes: &[u8]) -> Result<&str, &'static str> {
     std::str::from_utf8(without_byte_order_mark(bytes)).map_err(|_| "is not UTF-8; save it as UTF-8 text")
 }
@@ -84,8 +88,8 @@ pub(crate) struct WatchedFiles {
 }
 
 impl WatchedFiles {
-    /// Watches files whose current content the caller has read or will read next. If one of them is a pipe, no change
-    /// is reported, because the files can't be read again together.
+    /// Watches files whose current content the caller has read or will read next. If one of the files is a pipe, no
+    /// change is ever reported: a reload reads all the files, and a pipe can be read only once.
     pub(crate) fn new(paths: impl IntoIterator<Item = PathBuf>) -> Self {
         let paths: Vec<PathBuf> = paths.into_iter().collect();
         Self { has_pipe: paths.iter().any(|path| is_pipe(path)), handled: Self::fingerprint(&paths), paths, seen: None }
@@ -174,7 +178,8 @@ mod tests {
         assert_eq!(read_bounded(&file).unwrap().as_slice(), b"..2");
     }
 
-    /// Creates a pipe that contains this text, and returns it with a path like the one that the shell's `<(..)` gives.
+    /// Creates a pipe that contains `text`. Returns the pipe and its path, like the shell's process substitution
+    /// `<(..)`.
     fn pipe(text: Vec<u8>) -> (PipeReader, PathBuf) {
         let (reader, mut writer) = io::pipe().unwrap();
         // The text is written on another thread, because the text can be longer than the pipe's buffer.

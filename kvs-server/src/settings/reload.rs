@@ -1,8 +1,10 @@
 //! Applies changes of settings, certificates and tokens while the server runs, on SIGHUP or when their files change.
 //!
-//! Invariants: a failed reload changes nothing, is logged once, and shows in the metrics until that part is reloaded
-//! successfully; a changed setting that needs a restart is logged and not applied; open connections continue, unless
-//! their token was revoked.
+//! Invariants:
+//! * a failed reload changes nothing and is logged once;
+//! * the metrics show a failure until the failed `Part` is reloaded successfully;
+//! * if a changed setting needs a restart, the change is logged and not applied;
+//! * open connections continue, unless their token was revoked.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -48,7 +50,7 @@ impl Source {
     }
 }
 
-/// Reads a part again and applies it. Returns a description of the result for the log.
+/// Reads a `Part` of the configuration again and applies it. Returns a description of the result for the log.
 type Reload = Box<dyn FnMut(&Shared) -> Result<String, ServerError> + Send>;
 
 /// A part of the configuration: the settings, the certificates or the tokens. One part can fail to reload while the
@@ -59,7 +61,7 @@ struct Part {
     has_failed: bool,
 }
 
-/// Reloads the parts of a running server.
+/// Reloads the settings, certificates and tokens of a running server.
 #[derive(Default)]
 pub(crate) struct Reloader {
     parts: Vec<Part>,
@@ -150,10 +152,12 @@ fn reload_tokens(path: &Path, access: &Access, shared: &Shared) -> Result<String
     Ok(format!("{tokens} tokens and {certificates} certificate names"))
 }
 
-/// Applies the new settings that need no restart, and logs the others. Returns a description of the applied changes.
+/// Applies the changed settings that need no restart, and logs a warning for each other change. Returns a description
+/// of the applied changes.
 fn apply(mut new: Settings, current: &mut Settings, shared: &Shared) -> String {
     logging::set_level(&new.log);
-    // The default of this limit depends on the maximum value size, which needs a restart.
+    // The default of `limits.inFlightBytes` depends on `maxValueBytes`, which only a restart can change. So the default
+    // is computed from the current `maxValueBytes`.
     if new.limits.in_flight_bytes == Limits::for_values(new.max_value_bytes).in_flight_bytes {
         new.limits.in_flight_bytes = Limits::for_values(current.max_value_bytes).in_flight_bytes;
     }
@@ -167,7 +171,7 @@ fn apply(mut new: Settings, current: &mut Settings, shared: &Shared) -> String {
             tracing::warn!("{} changed from {from} to {to}; restart the server to apply it", field.path);
         }
     }
-    // These limits need a restart. A unit test compares the list with `FIELDS`.
+    // Changing these limits needs a restart. A unit test compares the list with `FIELDS`.
     let Limits { connections, frame_bytes, queue_jobs, .. } = current.limits;
     current.limits = Limits { connections, frame_bytes, queue_jobs, ..new.limits };
     current.log.level = new.log.level;

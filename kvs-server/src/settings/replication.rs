@@ -82,7 +82,7 @@ fn host_name() -> String {
     name.split('.').next().unwrap_or_default().to_owned()
 }
 
-/// The address of the member that is named like this machine.
+/// The address of the member whose host name is `machine`.
 fn member_with_host_name(members: &[String], machine: &str) -> Result<String, String> {
     let is_own = |member: &&String| member.strip_prefix(machine).is_some_and(|rest| rest.starts_with(['.', ':']));
     members.iter().find(is_own).cloned().ok_or_else(|| {

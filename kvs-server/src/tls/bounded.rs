@@ -1,6 +1,6 @@
-//! Limits how many bytes TLS may read from a socket without producing data. TLS keeps an incomplete message in memory,
-//! and a client may never complete it. A semaphore for handshakes would not replace this limit, because a client can
-//! send such a message after its handshake.
+//! Limits how many bytes TLS may read from a socket without producing plaintext. TLS keeps an incomplete message in
+//! memory, and a client may never complete it. Limiting the number of concurrent handshakes would not be enough,
+//! because a client can also send an incomplete message after its handshake.
 //!
 //! Invariant: the memory that a client can make TLS use is bounded. Clients that follow the protocol never reach the
 //! limit.
@@ -61,8 +61,8 @@ impl SecureStream {
 impl AsyncRead for SecureStream {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, space: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let filled = space.filled().len();
-        // Reads one TLS record at a time, so that the limit is reset after each record. One call of the TLS stream's
-        // own `poll_read` would read as many records as fit.
+        // Reads one TLS record at a time, so that the read limit is reset after each record. One call of the TLS
+        // stream's own `poll_read` would read as many records as fit.
         while space.remaining() > 0 {
             let data = match Pin::new(&mut self.0).poll_fill_buf(context) {
                 Poll::Ready(Ok(data)) if !data.is_empty() => data,

@@ -16,8 +16,8 @@ use crate::error::ServerError;
 use crate::settings::TlsSettings;
 use crate::settings::files::{file_error, read_file};
 
-/// Reads the files and checks that they match. Also returns the validity of the certificate in the chain that expires
-/// first, because the whole chain is invalid after that.
+/// Reads the files and checks that they match. Also returns the validity period of the certificate that expires first,
+/// because its expiry invalidates the whole chain.
 ///
 /// # Errors
 /// [`ServerError::Configuration`].
@@ -55,8 +55,8 @@ pub(crate) fn load_files(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, O
         other => file_error("tls-cert", cert, other),
     })?;
     if clients.is_some() {
-        // Session resumption is disabled, because a resumed session keeps the certificate of the first handshake, which
-        // would not be checked again.
+        // Session resumption is disabled, because a resumed session would reuse the client certificate of the first
+        // handshake without checking it again.
         config.session_storage = Arc::new(NoServerSessionStorage {});
     }
     Ok((Arc::new(config), validity))

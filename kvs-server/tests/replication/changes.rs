@@ -10,7 +10,7 @@ use crate::clients::{Client, work_during};
 use crate::group::{MEMBERS, Members};
 use crate::support::{Over, Wire, say, until};
 
-/// How many writes are acknowledged with each number of members.
+/// The number of acknowledged writes that the test waits for at each size of the group.
 const WRITES: usize = 500;
 /// The number of writing clients on each member that is not restarted.
 const CLIENTS: usize = 4;

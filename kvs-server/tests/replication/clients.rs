@@ -16,7 +16,7 @@ use crate::history::{Action, Event, is_explained};
 use crate::support::{Over, PATIENCE, say, until};
 
 const CLIENTS: u64 = 12;
-/// The maximum number of operations on one key, which bounds the search of the linearizability checker.
+/// The maximum number of operations on one key. This limit bounds the search of the linearizability checker.
 const OPERATIONS_OF_KEY: u64 = 80;
 /// After this many operations, one client moves to the next member, so that all members always have clients.
 const OPERATIONS_TO_MOVE: u64 = 500;

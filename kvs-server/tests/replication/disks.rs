@@ -14,9 +14,9 @@ use crate::clients::{Client, work_during};
 use crate::group::{MEMBERS, Members};
 use crate::support::{say, until};
 
-/// Enough for everything that the clients write.
+/// The size of a member's disk, in MiB. It is enough for everything that the clients write.
 const DISK_MIB: u64 = 256;
-/// How many writes are acknowledged while a disk is full.
+/// The number of acknowledged writes that the test waits for during a disk fault.
 const WRITES: usize = 2_000;
 
 /// Mounts a new file system, and makes `path` a symbolic link to its data directory.
@@ -76,7 +76,7 @@ fn three_members_stay_linearizable_while_one_loses_power() {
             histories.wait_for_writes(WRITES);
             let victim = (members.leader() + place) % MEMBERS;
             let process = members.take(victim);
-            // Stop the process first: a machine that loses power has no chance to report a disk failure.
+            // Send SIGSTOP first: a machine that loses power has no chance to report a disk failure.
             process.signal(Signal::STOP);
             disks[victim].cut_power().unwrap();
             process.kill();

@@ -12,7 +12,8 @@ use crate::network::Network;
 use crate::support::{Process, until};
 
 pub(crate) const MEMBERS: usize = 3;
-/// A member has caught up if it lacks at most this many entries. The lag is rarely zero, because clients keep writing.
+/// A member counts as caught up if it lags by at most this many entries. The lag is rarely zero, because clients keep
+/// writing.
 const LAG: u64 = 100;
 
 /// A loopback address that no other test uses, so that the ports of a stopped member stay free.

@@ -19,7 +19,7 @@ const LOSSES: [(&str, &[(usize, usize)]); 7] = [
     ("the leader receives nothing from one follower", &[(1, 0)]),
 ];
 const ROUNDS: usize = 2;
-/// How many writes are acknowledged during each partition, and after it.
+/// The number of acknowledged writes that the test waits for during each partition, and again after it.
 const WRITES: usize = 2_000;
 
 #[test]

@@ -36,7 +36,7 @@ impl Ca {
         self.signed(&params)
     }
 
-    /// A certificate for a DNS name that expires at this time, in seconds since 1970.
+    /// A certificate for a DNS name. The certificate expires at `last_s`, in seconds since 1970.
     pub fn ending(&self, name: &str, last_s: u64) -> Identity {
         let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
         params.not_after = rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(last_s);
@@ -49,7 +49,7 @@ impl Ca {
         Identity { certificate: certificate.pem(), key: key.serialize_pem() }
     }
 
-    /// An intermediate CA certificate that is signed by this CA and expires at the end of a year.
+    /// An intermediate CA certificate that is signed by this CA and expires at the end of `last_year`.
     pub fn under(&self, last_year: i32) -> String {
         let mut params = CertificateParams::new(Vec::new()).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

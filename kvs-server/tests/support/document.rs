@@ -57,7 +57,8 @@ pub fn shown_by_others() -> Vec<&'static str> {
     lines.map(|line| line.strip_prefix("< ").unwrap_or_else(|| panic!("not a response: {line}"))).collect()
 }
 
-/// The error codes that occur only after a failure. A test produces and compares each of them.
+/// The error codes that occur only after a failure. For each code, a test produces the error and compares it with
+/// PROTOCOL.md.
 pub const IN_TROUBLE: [ErrorCode; 8] = [
     ErrorCode::Busy,
     ErrorCode::NoSpace,

@@ -38,13 +38,13 @@ pub fn is_full() -> bool {
     }
 }
 
-/// Prints one line of figures. Written directly to standard error, because the test runner hides the output of
+/// Prints one line of figures. Writes directly to standard error, because the test runner hides the output of
 /// successful tests.
 pub fn say(line: &str) {
     let _ = writeln!(std::io::stderr(), "    {line}");
 }
 
-/// Sets a flag when it is dropped, even if the test fails. Otherwise the test's other threads would run forever.
+/// Sets a flag on drop, even if the test fails. Otherwise the test's other threads would run forever.
 pub struct Over<'a>(pub &'a AtomicBool);
 
 impl Drop for Over<'_> {
@@ -95,8 +95,8 @@ pub fn command() -> Command {
     command
 }
 
-/// Runs a command until it exits. Returns exit code, standard output and standard error. Fails the test if it does not
-/// exit.
+/// Runs a command until it exits. Returns exit code, standard output and standard error. Fails the test if the command
+/// does not exit.
 pub fn output(command: &mut Command) -> (Option<i32>, String, String) {
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let pid = Pid::from_child(&child);
@@ -171,8 +171,8 @@ impl Process {
         self.log.lock().unwrap().clone()
     }
 
-    /// Waits until the server has received nothing for a moment, because its clients have sent everything or because
-    /// it has stopped reading.
+    /// Waits until the server has received nothing for a moment. Then either the clients have sent everything, or the
+    /// server has stopped reading.
     pub fn wait_until_input_pauses(&self) {
         let mut before = 0.0;
         until("the server receives nothing more", || {
