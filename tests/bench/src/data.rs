@@ -1,7 +1,7 @@
 //! Generates the same keys and values, in the same order, for every peer.
 //!
 //! Invariants: a key depends only on its index, so that a child process can read keys that another child stored.
-//! Keys are in random byte order. Values are incompressible.
+//! Sorting the keys by index gives a random key order. Values are incompressible.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 pub const KEY_BYTES: usize = 24;
 /// Default size of a value, in bytes.
 pub const VALUE_BYTES: usize = 150;
-/// Size of the pool from which values are sliced. It is large enough that a peer's cache rarely sees the same bytes.
+/// Size of the buffer of random bytes from which values are sliced. The buffer is large enough that a peer's cache
+/// rarely sees the same bytes.
 const POOL_BYTES: usize = 1 << 20;
 /// 64 printable characters that need no escapes in JSON.
 const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";

@@ -32,7 +32,7 @@ pub struct Bench {
 const LOADED_KEYS: u64 = 2_000_000;
 
 impl Bench {
-    /// Creates the working directory. Deletes its previous contents now, and the directory itself on drop.
+    /// Creates the working directory. Deletes any previous contents first. Dropping the `Bench` deletes the directory.
     pub fn new(directory: &Path, scale: Scale) -> Result<Self> {
         if directory.exists() {
             fs::remove_dir_all(directory)?;
@@ -73,7 +73,7 @@ impl Bench {
         Ok((directory, metrics))
     }
 
-    /// A copy of a store with [`loaded_keys`](Self::loaded_keys) text keys whose process was killed.
+    /// A copy of a store whose process was killed. The store has [`loaded_keys`](Self::loaded_keys) text keys.
     pub fn killed(&mut self, peer: Name) -> Result<PathBuf> {
         let original = match self.killed.get(&peer) {
             Some(directory) => directory.clone(),

@@ -1,4 +1,4 @@
-//! Runs one measurement in a child process: the job that the parent sends, and the metrics that the child returns.
+//! Runs one measurement in a child process. The parent sends a `Job`, and the child returns the metrics.
 //!
 //! Invariants: the child exits with its parent, even if the parent is killed. Each child opens one store, so its CPU
 //! time and memory belong to that store.
@@ -86,8 +86,8 @@ impl Job {
         Ok(metrics)
     }
 
-    /// Runs the job in a child process, and kills the child during its writes, shortly after it has reported its
-    /// metrics.
+    /// Runs the job in a child process. Shortly after the child has reported its metrics, kills the child while it is
+    /// still writing.
     pub fn run_and_kill(&self) -> Result<Metrics> {
         let mut child = Running::start(self)?;
         let metrics = child.metrics()?;

@@ -1,5 +1,5 @@
 //! System statistics for a measurement: CPU time, memory, bytes written to the device, load average, and the current
-//! fsync latency.
+//! fsync latency. Reads /proc, and writes a temporary file to measure fsync.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -14,7 +14,7 @@ use nix::sys::resource::{UsageWho, getrusage};
 
 use crate::Result;
 
-/// Bytes that the probe writes before each fsync.
+/// Bytes that the fsync probe writes before each fsync.
 const PROBE_BYTES: usize = 200;
 /// The size of the probe's file, which is filled with zeros in advance.
 const PROBE_FILE_BYTES: usize = 4 << 20;
@@ -96,7 +96,7 @@ pub struct Highest {
 }
 
 impl Highest {
-    /// Starts sampling `sample` at every interval.
+    /// Starts a thread that calls `sample` once per `interval`.
     pub fn watch(interval: Duration, mut sample: impl FnMut() -> u64 + Send + 'static) -> Self {
         let is_over = Arc::new(AtomicBool::new(false));
         let stop = Arc::clone(&is_over);

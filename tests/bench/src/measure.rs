@@ -34,8 +34,8 @@ pub fn quantile(mut values: Vec<u64>, share: f64) -> f64 {
     values[(place as usize).min(values.len() - 1)] as f64
 }
 
-/// Measures the costs that accompany every row: elapsed time, CPU time and bytes written to the device until
-/// [`finish`](Self::finish), and the fsync latency before and after.
+/// Measures the costs that accompany every row: elapsed time, CPU time, and bytes written to the device until
+/// [`finish`](Self::finish). Also probes the fsync latency before and after the measurement.
 pub struct Meter {
     directory: PathBuf,
     probe: Probe,
@@ -59,8 +59,8 @@ impl Meter {
         })
     }
 
-    /// Records `seconds`, `probe_us`, and `cpu_us` and `device_bytes` per operation. Flushes the page cache first, so
-    /// that a store that defers its writes is still charged for them.
+    /// Records `seconds` and `probe_us`, and the per-operation costs `cpu_us` and `device_bytes`. Flushes the page
+    /// cache before it reads the device's counter, so that `device_bytes` includes deferred writes.
     pub fn finish(mut self, operations: u64, metrics: &mut Metrics) -> Result<f64> {
         let seconds = self.start.elapsed().as_secs_f64();
         let cpu_time = machine::cpu_time()?.saturating_sub(self.cpu_time);

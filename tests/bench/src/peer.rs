@@ -12,7 +12,7 @@ use std::path::Path;
 use crate::Result;
 use crate::data::Data;
 
-/// The cache size for stores that have their own cache. All data of two million keys fits into it.
+/// The cache size for stores that have their own cache. Two million keys and their values fit into the cache.
 pub const CACHE_BYTES: u64 = 2 << 30;
 /// Changes in one batch.
 pub const BATCH: usize = 1_000;
@@ -32,7 +32,7 @@ pub trait Peer: Send + Sync {
     fn bulk_load(&self, data: &Data, indexes: Range<u64>) -> Result<()>;
 
     /// Creates a reader for one thread. If the store has read transactions, the reader uses a single transaction for
-    /// all its reads, which is fastest.
+    /// all its reads, because that is the fastest method.
     fn reader(&self) -> Result<Box<dyn Reader + '_>>;
 
     /// Runs a full compaction while other threads read and write. Returns false if the store does not support that.

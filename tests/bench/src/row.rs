@@ -30,9 +30,9 @@ pub enum Better {
 /// A goal for our value.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Goal {
-    /// Our ratio to a peer is at least this.
+    /// Our store is at least this many times better than the named peer.
     Times(&'static str, f64),
-    /// Our ratio to every durable peer is at least this.
+    /// Our store is at least this many times better than every durable peer.
     TimesEvery(f64),
     /// Our value is at most this.
     AtMost(f64),

@@ -1,5 +1,5 @@
-//! Measures the time to open a store with ten million keys, and its memory per key. One load serves all rows: the
-//! loading process is killed, and then the store is opened, closed, and opened again.
+//! Measures the time to open a store with ten million keys, and its memory per key. All rows use the same loaded store.
+//! The benchmark kills the loading process, and then opens, closes and reopens the store.
 
 use std::fs;
 

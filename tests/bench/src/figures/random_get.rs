@@ -26,7 +26,7 @@ pub struct Work {
 }
 
 impl Work {
-    /// Reads everything once, then at random with one thread and with two.
+    /// Reads every key once. Then reads random keys, first with one thread and then with two threads.
     pub fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
         let store = job.peer.open(&job.directory)?;
@@ -65,7 +65,8 @@ fn both<T: Send>(closures: [impl FnOnce() -> Result<T> + Send; 2]) -> Result<[T;
     })
 }
 
-/// Reads a range of keys and checks a sample of the values. Index order is random order for the store.
+/// Reads a range of keys and checks a sample of the values. Consecutive indexes give unrelated keys, so these reads are
+/// random reads for the store.
 fn read_all(store: &dyn Peer, data: &Data, indexes: std::ops::Range<u64>) -> Result<()> {
     let mut reader = store.reader()?;
     let mut key = Vec::new();

@@ -1,8 +1,8 @@
 //! Runs the phases of redb's widely used benchmark: a bulk load, 1,000 durable writes, 100 durable batches of 1,000,
 //! random reads, and the removal of half the keys.
 //!
-//! Keys have 24 random bytes and values 150. This version uses one million keys instead of five million, so that every
-//! store finishes within minutes.
+//! Keys have 24 random bytes, and values have 150 bytes. This version uses one million keys instead of five million, so
+//! that every store finishes within minutes.
 
 use std::fs;
 

@@ -1,5 +1,5 @@
-//! sled 0.34, built without compression. Its `flush` starts writeback but does not flush the device's cache, so an
-//! `fdatasync` of its file follows each `flush`.
+//! sled 0.34, built without compression. Its `flush` starts writeback but does not flush the device's cache, so the
+//! benchmark calls `fdatasync` on sled's file after each `flush`.
 
 use std::fs::File;
 use std::ops::Range;

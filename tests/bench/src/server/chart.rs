@@ -1,4 +1,5 @@
-//! Draws the SVG chart of the pool strategies: for each load, each strategy's rate as a share of the best rate.
+//! Draws the SVG chart of the pool strategies. Each bar shows one strategy's rate as a share of the best rate under the
+//! same load.
 
 use std::fmt::Write as _;
 

@@ -30,7 +30,7 @@ pub struct Bench {
 }
 
 impl Bench {
-    /// Creates the working directory. Deletes its previous contents now, and the directory itself on drop.
+    /// Creates the working directory. Deletes any previous contents first. Dropping the `Bench` deletes the directory.
     pub fn new(directory: &Path, scale: Scale, programs: Programs) -> Result<Self> {
         if directory.exists() {
             fs::remove_dir_all(directory)?;
@@ -121,8 +121,8 @@ pub fn run(figure: &dyn Figure, bench: &mut Bench, peers: &[String]) -> Measured
         let mut turn = contestants.clone();
         turn.rotate_left(round % contestants.len().max(1));
         for name in turn {
-            // Skip a server after its first failure, because its later rounds would be compared with the wrong rounds
-            // of the other servers.
+            // Skip a server after its first failure. Ratios pair the rounds by position, so a missing round would
+            // misalign all later rounds.
             if measured.failures.iter().any(|line| line.starts_with(&format!("{name}: "))) {
                 continue;
             }
@@ -178,7 +178,7 @@ pub fn drive(load: &Load) -> Result<Vec<Outcome>> {
     }
 }
 
-/// A load that runs for `seconds`. It busy-waits, because the generator has its own core.
+/// A load that runs for `seconds`. The load generator busy-waits, because it has its own core.
 pub fn load_of(server: &Running, seconds: f64, groups: Vec<Group>) -> Load {
     let time = std::time::Duration::from_secs_f64(seconds);
     Load { spin: true, ..Load::new(server.addr, server.wire(), time, groups) }

@@ -19,7 +19,8 @@ const READERS: usize = 50;
 const WRITERS: usize = 8;
 const SECONDS: f64 = 3.0;
 
-/// The servers with the fdatasync shim, which only this figure uses. Only one thread accesses them.
+/// The servers that run with the shim, a preloaded library that delays `fdatasync`. Only this figure uses these
+/// servers, from a single thread.
 static SLOW: Mutex<BTreeMap<Contestant, Running>> = Mutex::new(BTreeMap::new());
 
 pub struct ReadersBesideWriters {

@@ -1,8 +1,8 @@
 //! Measures latency and memory growth when a server rewrites its log under load: our compaction against BGREWRITEAOF.
 //!
 //! The load has a fixed rate. Every server may use all cores, so that background work does not compete with the serving
-//! core. The benchmark sends our server no compaction command. Instead, it sets the threshold so that the load triggers
-//! a compaction, and reads the start time from the server's metrics.
+//! core. The benchmark sends our server no compaction command. Instead, the benchmark sets the compaction threshold so
+//! that the load triggers a compaction, and reads the start time from the server's metrics.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,7 +29,7 @@ const BEGINS_AFTER: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The lower bound for the reported growth, in MiB, because a ratio to zero is meaningless.
 const LEAST_GROWTH_MIB: f64 = 1.0;
-/// A threshold that is never reached.
+/// A compaction threshold that is never reached, in bytes.
 const NEVER: u64 = 1 << 40;
 const RECLAIMABLE_BYTES: &str = "kvs_engine_log_bytes{kind=\"dead\"}";
 const RUNS: &str = "kvs_compaction_runs_total{result=\"ok\"}";

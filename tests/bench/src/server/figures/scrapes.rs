@@ -26,8 +26,8 @@ const EVERY: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(2);
 /// Minimum number of timed scrapes.
 const SCRAPES: usize = 1_000;
-/// Maximum number of loads, each [`SECONDS`] long, that run while scrapes are timed. If too few scrapes complete in
-/// that time, their p99 is certainly too high.
+/// Maximum number of loads, each [`SECONDS`] long, that run while scrapes are timed. If fewer than `SCRAPES` scrapes
+/// complete in that time, their p99 latency is certainly too high.
 const MOST_LOADS: usize = 20;
 
 pub struct Scrapes;
