@@ -51,8 +51,8 @@ pub async fn run(client: Client, arguments: SelftestArguments, print: impl Fn(&s
     let delete = || with_timeout(format!("deleting KvsStore {name}"), stores.delete(&name, &parameters));
     let action = format!("creating KvsStore {namespace}/{name}");
     if let Err(error) = with_timeout(action, stores.create(&PostParams::default(), &store)).await {
-        // After a lost response, the store may exist. After a conflict, the name belongs to another store, which must
-        // not be deleted.
+        // If the response was lost, the test store may exist, so delete it. A conflict means that another store has the
+        // name, and that store must not be deleted.
         if !error.is_refusal() && !error.is_conflict() {
             // Ignore an error of the deletion, because the error of the creation is more informative.
             let _ = delete().await;

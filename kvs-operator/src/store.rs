@@ -44,8 +44,8 @@ pub struct StoreReconciler {
     pub settings: Settings,
     /// Reads the existing objects.
     pub observer: Observer,
-    /// The uids of stores whose status the API server stores only in part, because the cluster's CRD is older than the
-    /// operator.
+    /// The uids of stores with an incomplete status. The API server drops status fields if the cluster's CRD is older
+    /// than the operator.
     pub with_partial_status: Mutex<HashSet<String>>,
 }
 
@@ -61,7 +61,7 @@ impl Reconcile<KvsStore> for StoreReconciler {
         if validation.as_ref().is_ok_and(|valid| !valid.is_paused()) {
             record(&self.cluster, store, change_events(&observed, &outcome)).await;
         }
-        // A failure that may be temporary does not appear in the status at once.
+        // If the failure may be temporary, retry before reporting it in the status.
         if let Some(error) = outcome.failure.take_if(|error| !error.is_reportable(failures)) {
             return Err(error);
         }

@@ -83,8 +83,8 @@ async fn the_first_apply_writes_six_objects_and_the_second_writes_nothing() {
     assert_eq!(fixture.server.writes(), [""; 0]);
 }
 
-/// A status that is newer than the observed pods would make the store Ready while its members are still listed as not
-/// ready. The next reconcile would then write the status of a store that looks idle.
+/// If the StatefulSet's status were newer than the observed pods, the store would become Ready with members listed as
+/// not ready. The next reconcile would then write the status again, although the store looks idle.
 #[tokio::test]
 async fn an_apply_keeps_the_stateful_set_status_that_was_read_before_the_pods() {
     for spec in ["{}", "{threadPool: {strategy: rayon}}"] {

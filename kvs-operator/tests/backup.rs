@@ -369,7 +369,7 @@ fn a_manual_backup_that_never_starts_fails_after_a_day() {
     let (is_failed, event) = look(&monday, &nothing, "2026-12-01T02:00:00Z");
     assert!(is_failed && event.reason == "NeverBegan" && event.severity == EventType::Warning, "{event:?}");
     assert!(event.note.contains("StoreMissing") && event.note.contains("KvsStore orders"), "{}", event.note);
-    // A backup also fails if another owner's Job occupies the name of its Job for 24 hours.
+    // A backup also fails if an unrelated Job blocks the backup's Job name for 24 hours.
     let mut other = job(&monday, json!({}));
     other.metadata.owner_references.as_mut().unwrap()[0].uid = "another".into();
     let taken = Observed { job: Some(other), pod_result: None, prerequisites: None };
@@ -429,8 +429,8 @@ fn backups_of_a_lost_store_are_neither_counted_nor_removed() {
     let healthy = schedule::plan(&schedule, &backups, &[], at("2026-11-26T03:00:00Z"));
     assert!(!replaced(&healthy));
 
-    // The store was recreated without its data. Its first backup lists an old backup in `spec.replaces`, but the Job
-    // keeps the old backup, which has a different `storeId`.
+    // The store was recreated without its data. The new store's first backup lists an old backup in `spec.replaces`.
+    // The Job keeps the old backup, because its `storeId` differs.
     backups.push(of_store(of_day(27, "Complete"), "new"));
     let first = &mut backups[2];
     first.spec.replaces = vec!["nightly-202611250200-00000025".into()];

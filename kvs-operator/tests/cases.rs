@@ -1,7 +1,7 @@
 //! Checks the cases of tests/cases against the CRDs. The end-to-end tests run the same cases with a real API server.
 //!
-//! Type errors, unknown values and numbers out of range are checked with the CRD's schema, everything else with its
-//! validation rules.
+//! The CRD's schema detects type errors, unknown values and numbers out of range. The CRD's validation rules detect all
+//! other errors.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;

@@ -1,8 +1,8 @@
 //! Compares the manifests of each object of a store with golden files.
 //!
 //! Each directory of tests/golden is a case: `store.yaml` is the input, the other files are the expected output.
-//! `KVS_FIX=1` rewrites them. If the `template` in a `stateful-set.yaml` changes, the upgrade of the operator restarts
-//! every pod; then add a note to the changelog.
+//! `KVS_FIX=1` rewrites the expected output. If the `template` in a `stateful-set.yaml` changes, add a note to the
+//! changelog, because upgrading the operator will restart every pod.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;

@@ -1,8 +1,8 @@
-//! Tests that an upgrade of the operator restarts no pod: for the stores of tests/fixtures/previous, this version
-//! builds exactly the same pod templates as the previous one.
+//! Tests that an upgrade of the operator restarts no pod. For the stores in tests/fixtures/previous, this version must
+//! build exactly the same pod templates as the previous version.
 //!
-//! A difference restarts every pod of every store at the next upgrade. If it is unavoidable, first add a note to the
-//! changelog, and then update the fixtures (see tests/fixtures/previous/README.md).
+//! A difference restarts every pod of every store at the next upgrade. If a difference is unavoidable, first add a note
+//! to the changelog, and then update the fixtures (see tests/fixtures/previous/README.md).
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;

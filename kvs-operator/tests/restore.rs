@@ -1,5 +1,5 @@
 //! Tests the restore of a new store from a backup: no pod starts without the backup, one pod restores it, and later
-//! pods no longer need it.
+//! pods don't need the backup.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;
@@ -53,7 +53,8 @@ fn restores(spec: &PodSpec) -> bool {
     container
 }
 
-/// A pod with the applied template in this phase. Its first init container exited with this code.
+/// A pod in `phase` that has the applied template. Its first init container exited with `code`, or is still running if
+/// `code` is `None`.
 fn pod(observed: &Observed, phase: &str, code: Option<i32>) -> Pod {
     let template = observed.stateful_set.as_ref().unwrap().spec.clone().unwrap().template;
     let state = code.map_or(json!({"running": {}}), |code| json!({"terminated": {"exitCode": code}}));
@@ -161,7 +162,8 @@ fn removing_the_init_container_restarts_no_pod() {
     assert!(restores(&pod_spec(&done(running()), SPEC)), "a pod runs on this template");
     let starting = vec![pod(&begun(), "Pending", Some(0))];
     assert!(restores(&pod_spec(&done(starting), SPEC)), "the restore is done and the server is about to start");
-    // If no pod has completed the init container, it is removed: a new pod must not depend on the backup's volume.
+    // The operator removes the init container if no pod has completed it, because a new pod must not depend on the
+    // backup's volume.
     for pods in [vec![], vec![pod(&begun(), "Pending", None)]] {
         assert!(!restores(&pod_spec(&done(pods), SPEC)));
     }

@@ -19,13 +19,12 @@ use super::cluster::{Cluster, Namespaced};
 use super::reporter::subject;
 use crate::error::Error;
 
-/// Several changes within this time trigger only one reconcile, because a StatefulSet and its pod often change
-/// together.
+/// Several changes within this time trigger only one reconcile. A StatefulSet and its pod often change together.
 const DEBOUNCE: Duration = Duration::from_millis(20);
 
 /// Reconciles the objects of one kind.
 pub trait Reconcile<K>: Send + Sync + 'static {
-    /// Makes the cluster match the object. `failures` is the number of its consecutive failed reconciles.
+    /// Makes the cluster match the object. `failures` is the number of consecutive failed reconciles of the object.
     ///
     /// # Errors
     /// If the reconcile must be retried soon.
@@ -105,7 +104,7 @@ impl Runner {
 fn log_failure<K: Namespaced>(error: &Error, namespace: &str, name: &str) {
     let (store, kind, object) = subject::<K>(namespace, name);
     if error.is_conflict() {
-        // Another program wrote first. The next reconcile reads its change.
+        // Another program wrote first. The next reconcile reads the changed object.
         tracing::debug!(store, kind, object, %error, "a write conflicted; the object is reconciled again");
     } else {
         tracing::warn!(store, kind, object, %error, "reconcile failed");

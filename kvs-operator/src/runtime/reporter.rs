@@ -1,4 +1,5 @@
-//! Writes the events of an object, and detects whether its status must be written.
+//! Writes the events of an object to the API server and the log, and detects whether the object's status must be
+//! written.
 //!
 //! Invariant: an event that can't be written is dropped. It does not cause another reconcile.
 
@@ -22,7 +23,7 @@ pub struct Event {
     pub severity: EventType,
     /// The reason, as a code for programs.
     pub reason: String,
-    /// The message. An event contains its first 1,024 bytes.
+    /// The message. The Kubernetes event contains only the first 1,024 bytes.
     pub note: String,
 }
 

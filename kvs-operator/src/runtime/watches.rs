@@ -1,9 +1,9 @@
 //! Watches the API server, to fill the caches of the custom resources and to trigger reconciles. This module never
 //! writes to the API server.
 //!
-//! Invariants: each watch has its own back-off. No error of a watch enters a controller's queue, because that would
-//! pause all other watches. A watch that restarts triggers a reconcile of every owner, because objects may have been
-//! deleted in the meantime.
+//! Invariants: each watch has its own back-off. Watch errors never enter a controller's queue, because an error there
+//! would pause all other watches. A watch that restarts triggers a reconcile of every owner, because objects may have
+//! been deleted in the meantime.
 
 use std::sync::Arc;
 
@@ -20,7 +20,8 @@ use crate::names;
 use crate::telemetry::metrics::Metrics;
 
 /// The number of objects in one page of a list. Pages are small because each response includes `managedFields`, which
-/// take 80 MiB for 500 objects. That is more than all caches together, because the caches drop these fields.
+/// take 80 MiB for 500 objects. The caches drop `managedFields`, so such a page would need more memory than all caches
+/// together.
 const PAGE: u32 = 50;
 
 /// Creates the watches.
@@ -34,8 +35,11 @@ pub struct Watches {
 }
 
 impl Watches {
-    /// Watches a custom resource of the operator. Returns its cache, whether the initial list is complete, and the
-    /// stream that triggers reconciles. An object that this version can't parse is logged and ignored.
+    /// Watches a custom resource of the operator. An object that this version of the operator can't parse is logged and
+    /// ignored. Returns:
+    /// * the cache of the objects;
+    /// * a receiver that reports whether the initial list is complete;
+    /// * the stream that triggers reconciles.
     pub fn objects<K: Namespaced>(
         &self,
     ) -> (Store<K>, watch::Receiver<Option<bool>>, impl Stream<Item = watcher::Result<K>> + Send + 'static) {
@@ -57,10 +61,11 @@ impl Watches {
     }
 
     /// Watches a kind of managed resource. The stream yields the owners of each object that is created, changed or
-    /// deleted. The owner is found by its owner reference and by these labels, because a user may have removed one of
-    /// them. `owners` is the cache of all owners.
+    /// deleted. Both the object's owner references and its `labels` identify an owner, because a user may have removed
+    /// either. `owners` is the cache of all owners.
     ///
-    /// The cluster may lack this kind. The receiver reports whether the kind exists, once that is known.
+    /// The cluster may lack this kind. The returned receiver reports whether the kind exists. Its value is `None` until
+    /// the API server has responded.
     pub fn owners_of<O: Namespaced>(
         &self,
         kind: &ApiResource,
@@ -100,8 +105,8 @@ impl Watches {
     {
         let (metrics, kind) = (Arc::clone(&self.metrics), kind.to_owned());
         metrics.expect_watch(&kind);
-        // kube emits the event Init before each attempt to list. Hold that event back until the API server has
-        // responded, because it would otherwise reset the back-off.
+        // kube emits the event Init before each attempt to list. Delay Init until the API server has responded.
+        // Otherwise each failed attempt would reset the back-off.
         let mut has_begun = false;
         let events = events.flat_map(move |event| {
             let is_init = matches!(event, Ok(watcher::Event::Init));
@@ -129,7 +134,7 @@ fn owners_in<O: Namespaced>(object: &impl ResourceExt, labels: &[&str]) -> Vec<O
     names.into_iter().map(|name| ObjectRef::new(name).within(&namespace)).collect()
 }
 
-/// Unwraps the object of an event; `None` if this version can't parse it.
+/// Unwraps the object of an event; `None` if this version of the operator can't parse the object.
 fn readable<K>(event: watcher::Event<DeserializeGuard<K>>) -> Option<watcher::Event<K>> {
     use watcher::Event::{Apply, Delete, Init, InitApply, InitDone};
     let read = |DeserializeGuard(object): DeserializeGuard<K>| {
@@ -164,8 +169,8 @@ fn code(error: &watcher::Error) -> Option<u16> {
     }
 }
 
-/// Counts and logs an error of a watch, with advice. An expired resource version and a missing optional CRD, such as
-/// PodMonitor, are normal and are logged at debug level.
+/// Counts and logs an error of a watch, with advice. Two errors are normal and are logged at debug level: an expired
+/// resource version, and a missing optional CRD such as PodMonitor.
 fn report(metrics: &Metrics, kind: &str, error: &watcher::Error) {
     let code = code(error);
     let is_own = kind.starts_with("Kvs");

@@ -1,10 +1,11 @@
-//! Makes the objects of a store match their manifests. This module decides which objects are written and in which
-//! order; `apply/object.rs` writes each one.
+//! Writes to the API server to make the objects of a store match their manifests. This module decides which objects are
+//! written and in which order; `apply/object.rs` writes each one.
 //!
 //! Invariants:
 //! * An object that does not belong to the store is never changed.
-//! * Pods are created and replaced only if their Secrets are usable. The configuration changes only if the API server
-//!   accepts the corresponding pod template, because a pod reads the configuration whenever it starts.
+//! * Pods are created and replaced only if their Secrets are usable.
+//! * The configuration changes only if the API server accepts the corresponding pod template. Otherwise a restarted pod
+//!   would read the new configuration with the old template.
 
 mod field_managers;
 mod object;
@@ -110,7 +111,7 @@ impl Applier<'_> {
         Ok(())
     }
 
-    /// Writes a manifest if its object differs from it, and records the change.
+    /// Writes a manifest if the live object differs from the manifest, and records the change.
     async fn apply_object(&mut self, manifest: &Manifest, mut live: Option<DynamicObject>) -> Result<(), Error> {
         let (kind, name, objects) = (manifest.kind, manifest.name.clone(), self.objects(manifest.kind));
         let mut change = object::needed_change(&objects, manifest, live.as_ref()).await?;
@@ -121,8 +122,8 @@ impl Applier<'_> {
         }
         self.outcome.changes.extend(change.map(|how| Change::Object { kind, name, how }));
         if let Some(set) = live.filter(|_| kind == ManagedKind::StatefulSet) {
-            // Keep the status that was read before the pods. With a newer status, the store could become Ready while
-            // its observed pods are not ready.
+            // Keep the StatefulSet status that the reconcile read before it read the pods. With a newer status, the
+            // store could become Ready while its observed pods are not ready.
             let before = self.observed.stateful_set.take().filter(|before| before.uid() == set.uid());
             let status = before.and_then(|before| before.status);
             self.observed.stateful_set = set.try_parse().ok().map(|set| StatefulSet { status, ..set });
@@ -209,8 +210,8 @@ fn is_tolerable(kind: ManagedKind, error: &Error) -> bool {
     error.is_refusal() && matches!(kind, ManagedKind::Service | ManagedKind::PodMonitor)
 }
 
-/// The owner of an object; `None` if it belongs to the store. An object without a controller belongs to the store if it
-/// has the store's labels or the annotation of an earlier apply.
+/// The owner of an object; `None` if it belongs to the store. If an object has no controller, the store's labels or the
+/// annotation of an earlier apply mark it as the store's.
 fn other_owner(store: &ValidStore, live: &DynamicObject) -> Option<Owner> {
     match live.owner_references().iter().find(|owner| owner.controller == Some(true)) {
         Some(owner) if owner.uid == store.owner.uid => None,

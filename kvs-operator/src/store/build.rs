@@ -1,9 +1,12 @@
 //! Builds the manifests of a store's objects.
 //!
-//! Invariants: this module is pure. From the live objects, it copies only the immutable claim template and three values
-//! whose change would restart the pods: the configuration hash, the server image and the restart time. A manifest sets
-//! each default that the store depends on explicitly, because an apply reverts manual changes only in fields that the
-//! manifest sets.
+//! Invariants:
+//! * This module is pure.
+//! * It copies four values from the live objects. The claim template is copied because it is immutable. The
+//!   configuration hash, the server image and the restart time are copied because a change would restart the pods.
+//! * While the rollout of a replicated store is paused, it also copies the whole pod template.
+//! * If the store depends on a default value, the manifest sets that value explicitly. An apply reverts manual changes
+//!   only in fields that the manifest sets.
 
 mod addons;
 mod config_hash;
@@ -105,8 +108,8 @@ impl Manifest {
         Self { kind, name, body }
     }
 
-    /// Adds the annotation that `kubectl rollout restart` set on the live pod template. If an apply removed it, the
-    /// pods would restart. The annotation is not part of the manifest's hash.
+    /// Copies the annotation of `kubectl rollout restart` from the live pod template. If an apply removed the
+    /// annotation, the pods would restart. The annotation is not part of the manifest's hash.
     pub fn keep_restart(&mut self, live: &DynamicObject) {
         if let Some(restarted_at) = live.data["spec"]["template"]["metadata"]["annotations"].get(RESTARTED_AT) {
             self.body["spec"]["template"]["metadata"]["annotations"][RESTARTED_AT] = restarted_at.clone();
@@ -157,7 +160,7 @@ fn service_account(store: &ValidStore) -> ServiceAccount {
     }
 }
 
-/// The ConfigMap with the server's configuration file, and with a key that marks a founded group.
+/// The ConfigMap with the server's configuration file, and with `FOUNDED_KEY` once the members have formed their group.
 fn config_map(store: &ValidStore) -> ConfigMap {
     let founded = store.is_founded.then(|| (FOUNDED_KEY.to_owned(), "true".to_owned()));
     ConfigMap {

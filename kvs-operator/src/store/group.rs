@@ -1,5 +1,5 @@
-//! Parses and evaluates the report on the Raft group that each member of a replicated store serves at `/status`. This
-//! module performs no I/O.
+//! Parses and evaluates reports on the Raft group. Each member of a replicated store serves such a report at `/status`.
+//! This module performs no I/O.
 
 use kube::ResourceExt;
 use serde::Deserialize;
@@ -60,8 +60,8 @@ impl Group {
     /// Whether the group has a leader, and every member responds, is a voter and has caught up.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        // Check that every member responds. A pod on a lost node stays ready for a while, and it does not lag if the
-        // store receives no writes.
+        // Check that every member responds. Readiness and lag don't prove this: a pod on a lost node stays ready for a
+        // while, and has no lag while the store receives no writes.
         let all_respond = self.spare_members >= Some(self.members.len().saturating_sub(1) / 2);
         self.leader.is_some() && all_respond && self.members.iter().all(GroupMember::has_caught_up)
     }
@@ -81,8 +81,8 @@ impl Group {
     }
 }
 
-/// The number of pods of a group, from the annotation on the StatefulSet or on the first member's PVC. Both annotations
-/// stay while the store is hibernated. The annotation on the PVC also outlives the store.
+/// The number of pods of a group, from the annotation `names::MEMBERS` on the StatefulSet or on the first member's PVC.
+/// Both annotations stay while the store is hibernated. The annotation on the PVC also outlives the store.
 pub(super) fn recorded_pods<K: ResourceExt>(object: &K) -> Option<u8> {
     object.annotations().get(names::MEMBERS)?.parse().ok()
 }

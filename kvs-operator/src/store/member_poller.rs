@@ -5,8 +5,8 @@
 //! * A poll is a GET of `/status` at the pod's address, and sends no credentials.
 //! * The duration and size of a response and the number of concurrent polls are limited.
 //! * A missing response never marks a volume as full.
-//! * Several consecutive responses must agree before a volume changes between full and not full. Otherwise a store near
-//!   its limit would get a new status at each poll.
+//! * Several consecutive responses must agree before a volume changes between full and not full. Otherwise a store with
+//!   an almost full volume would get a new status at each poll.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -124,16 +124,18 @@ pub struct MemberPoller {
 }
 
 impl MemberPoller {
-    /// Creates a poller. The stream triggers the reconcile of a store when a member reports a change: a volume is full
-    /// or has space again, or the group has another leader or other members.
+    /// Creates a poller. The returned receiver triggers the reconcile of a store when a member reports one of these
+    /// changes:
+    /// * a volume is full, or has space again;
+    /// * the leader or the membership of the group has changed.
     #[must_use]
     pub fn new() -> (Self, mpsc::Receiver<ObjectRef<KvsStore>>) {
         let (wake, woken) = mpsc::channel(WAKE_QUEUE);
         (Self { members: Mutex::default(), wake, has_warned: AtomicBool::new(false) }, woken)
     }
 
-    /// Returns the reports of a store's members. Pods that have just become ready and pods of a replicated store are
-    /// polled immediately.
+    /// Returns the reports of a store's members. This call first polls the pods that have just become ready, and the
+    /// pods of a replicated store.
     pub async fn reports(&self, store: &KvsStore, pods: &[Pod]) -> Reports {
         let store = ObjectRef::from_obj(store);
         let known = self.members().get(&store).cloned().unwrap_or_default();
@@ -149,7 +151,7 @@ impl MemberPoller {
             }
             match self.poll(&store, &member).await {
                 Some(status) => {
-                    // For a known member, only `update_volume` changes this value.
+                    // For a member that was polled before, only `update_volume` changes `is_full`.
                     member.is_full = if is_new { status.read_only } else { member.is_full };
                     member.update_group(status.replication);
                 }
@@ -256,7 +258,7 @@ async fn status(address: SocketAddr, store: &str) -> Result<ServerStatus, Failed
     let body = tokio::select! {
         biased;
         body = &mut exchange => body?,
-        // The connection has ended, but its data must still be read.
+        // The connection has closed, but `exchange` must still read the buffered response.
         _ = connection => exchange.await?,
     };
     let status: ServerStatus = serde_json::from_slice(&body)?;

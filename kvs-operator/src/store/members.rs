@@ -1,6 +1,7 @@
 //! Decides the number of pods and of group members while a store is scaled.
 //!
-//! The servers change the membership of their group themselves, when their command has a new list of members.
+//! The operator puts the list of members on the servers' command line. When the list changes, the servers change the
+//! membership of their group themselves.
 //! Invariants:
 //! * Each pod's template determines whether the pod joins the group or runs alone. A new pod therefore never serves its
 //!   own empty store while the group exists.
@@ -55,7 +56,7 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
     // While a rollout is paused, new pods get the old template.
     let is_held = live.is_some() && store.spec.update.rollout == RolloutMode::Paused;
     let (members, group) = match (live, live.and_then(listed), noted) {
-        // The PVCs of a deleted store still contain its group, so start with all of its members.
+        // The PVCs of a deleted store still hold the state of its Raft group, so start all members of that group.
         (None, _, Some(noted)) => (noted, Some(noted)),
         (Some(live), Some(listed), _) => {
             // All members of a hibernated store must start before they can change their group.
@@ -64,7 +65,8 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
             let is_done = observed.reports.group.as_ref().is_some_and(|found| found.is_within(&store.name, group));
             (if is_done { group } else { noted.unwrap_or(listed).max(group) }, Some(group))
         }
-        // One member restores the backup, and the others get the data from it.
+        // Start with one member. During a restore, that member restores the backup, and the others later replicate its
+        // data.
         _ if is_held || is_restoring(observed) || former_claims(&store.name, observed).next().is_some() => (1, None),
         _ => (store.members, store.group),
     };

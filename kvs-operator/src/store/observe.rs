@@ -1,7 +1,7 @@
 //! Reads the existing objects of a store at the start of a reconcile. This module never writes to the API server.
 //!
-//! Invariant: all objects are read from the API server, not from a cache, so that no reconcile acts on a state from
-//! before the last write.
+//! Invariant: all objects are read from the API server, not from a cache, so that a reconcile always sees the
+//! operator's last write.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Validates the overrides in `spec.podTemplate`, and merges them into the pod template.
 //!
 //! Invariants: overrides can't change fields that the operator sets, so they can't break a server. Unknown fields are
-//! an error, because ignoring them would hide a typing error.
+//! an error, because ignoring them would hide a typo.
 
 use k8s_openapi::api::core::v1::{Container, ContainerPort, PodSpec, PodTemplateSpec, VolumeMount};
 use kube::api::ObjectMeta;
@@ -176,7 +176,8 @@ fn is_own_port(port: &ContainerPort) -> bool {
         || port.name.as_deref().is_some_and(|name| names.contains(&name))
 }
 
-/// Whether a mount of the server's container uses one of the operator's volumes, or overlaps with one of its paths.
+/// Whether a mount of the server's container uses one of the operator's volumes, or overlaps with one of the operator's
+/// mount paths.
 fn is_own_mount(mount: &VolumeMount) -> bool {
     let path = format!("{}/", mount.mount_path.trim_end_matches('/'));
     let covers = |own: &str| format!("{own}/").starts_with(&path) || path.starts_with(&format!("{own}/"));
@@ -185,7 +186,8 @@ fn is_own_mount(mount: &VolumeMount) -> bool {
 }
 
 /// Merges a value into another as the CRD documents it: maps are merged, lists with keys are merged by key, and other
-/// lists are replaced. `DeepMerge` of k8s-openapi has other rules: for example, it replaces `nodeSelector`.
+/// lists are replaced. `DeepMerge` of k8s-openapi is not used, because its rules differ: for example, it replaces
+/// `nodeSelector`.
 fn merge(into: &mut Value, from: Value, name: &str) {
     let keys = list_keys(name);
     match (into, from) {

@@ -27,14 +27,14 @@ fn outdated(observed: &Observed) -> Vec<&Pod> {
     observed.pods.iter().filter(|pod| pod.labels().get(REVISION) != Some(revision)).collect()
 }
 
-/// Whether the server of a pod has started. It may still wait for its group.
+/// Whether the server of a pod has started. The server may still be waiting for its group.
 fn has_started(pod: &Pod) -> bool {
     let mut containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
     containers.any(|container| container.name == SERVER_CONTAINER && container.started == Some(true))
 }
 
 /// The pod to delete, so that Kubernetes creates it with the new template; `None` if no pod may be deleted at present.
-/// If the store has one pod, Kubernetes replaces it.
+/// For a store with one pod, the result is always `None`, because Kubernetes replaces that pod itself.
 #[must_use]
 pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'a Pod> {
     let update = store.spec.update;
@@ -63,11 +63,12 @@ pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'
         |pod: &Pod| (staying..store.members).any(|ordinal| pod.name_any() == names::member(&store.name, ordinal));
     let is_quiet = |pod: &Pod| match role(pod) {
         Some(_) => has_started(pod) && (is_ready(pod) || leaves(pod)),
-        // If a scale-up added a pod that was never scheduled, that pod must not block scaling back down.
+        // A scale-up may have added a pod that was never scheduled. That pod must not block scaling back down.
         None => has_started(pod) || leaves(pod),
     };
     let may_stop = match &observed.reports.group {
-        // The first member has the data and is not in a group yet. The others wait for it.
+        // No group exists yet. Only the first member is ready and has the data, and the other members wait for it to
+        // restart.
         None => observed.pods.iter().filter(|pod| is_ready(pod)).count() == 1,
         Some(group) => group.is_complete(),
     };

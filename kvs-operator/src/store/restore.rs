@@ -4,8 +4,8 @@
 //! Invariants:
 //! * A store with `spec.bootstrap` never gets a pod that would start without the backup.
 //! * The status records a completed restore. From then on, neither the KvsBackup nor its volume is needed.
-//! * The init container is removed with the next change of the pod template, or when no pod runs. So its removal never
-//!   restarts a pod.
+//! * Removing the init container never causes a restart. The operator removes it with the next change of the pod
+//!   template, or when no pod runs.
 //! * A restore that has started continues even if the KvsBackup is deleted or recreated.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -23,7 +23,7 @@ use crate::pod_layout::{
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
 
-/// The reason for a store whose backup is not complete yet.
+/// The condition reason while the backup to restore is not complete yet.
 pub const WAITING_FOR_BACKUP: &str = "WaitingForBackup";
 
 /// The initial data of a store.
@@ -142,8 +142,8 @@ impl BootstrapSource {
         self.problem()
     }
 
-    /// Adds the init container that restores the backup. After the restore, the container stays in the template for as
-    /// long as its removal would restart a pod.
+    /// Adds the init container that restores the backup. After the restore, the container stays in the template until
+    /// removing it causes no extra restart.
     pub fn add_to(&self, store: &ValidStore, set: &mut StatefulSet, live: Option<&StatefulSet>, pods: &[Pod]) {
         let (Self::Backup(source) | Self::Restored(source)) = self else { return };
         let Some(spec) = &mut set.spec else { return };
@@ -193,12 +193,13 @@ fn is_in_use(source: &Restored, template: &PodTemplateSpec, live: Option<&Statef
         phase == Some("Running") && pod.spec.as_ref().and_then(restore_container).is_some()
     };
     let live = live.and_then(|live| live.spec.as_ref()).map(|live| json!(live.template));
-    // Between the end of the init container and the start of the server, the pod is not running yet.
+    // Also check `has_restored`: after the init container exits, the pod is not Running until the server starts.
     live.is_some_and(|live| covers(&live, &json!(template)))
         && pods.iter().any(|pod| is_running(pod) || has_restored(pod, source))
 }
 
-/// Whether a live value matches the wanted one. The API server adds defaults and removes empty fields.
+/// Whether a live value matches the wanted one. The comparison ignores defaults that the API server added, and empty
+/// fields that it removed.
 fn covers(live: &Value, wanted: &Value) -> bool {
     match (live, wanted) {
         (Value::Object(live), Value::Object(wanted)) => wanted.iter().all(|(name, wanted)| match live.get(name) {
@@ -215,7 +216,7 @@ fn covers(live: &Value, wanted: &Value) -> bool {
 /// Whether the init container of a pod has restored this backup.
 fn has_restored(pod: &Pod, source: &Restored) -> bool {
     let command = pod.spec.as_ref().and_then(restore_container).and_then(|container| container.command.as_ref());
-    // Comparing the directory is not enough, because it may now contain another backup.
+    // Comparing the directory is not enough, because another backup may have replaced the directory's content.
     let id = if source.sha256.is_empty() { directory(source) } else { source.sha256.clone() };
     let is_of_source = command.is_some_and(|command| command.contains(&id));
     let mut statuses = pod.status.iter().flat_map(|status| status.init_container_statuses.iter().flatten());
@@ -235,8 +236,8 @@ fn directory(source: &Restored) -> String {
     format!("{BACKUP_MOUNT}/{}", source.path)
 }
 
-/// Adds the init container and the backup's volume. It is the first init container, so that no other one sees partially
-/// restored data.
+/// Adds the init container and the backup's volume. The container runs first, so that no other init container sees
+/// partially restored data.
 fn add_container(template: &mut PodTemplateSpec, store: &ValidStore, source: &Restored) {
     let Some(spec) = &mut template.spec else { return };
     let (from, name) = (directory(source), format!("{}/{}", store.namespace, store.name));

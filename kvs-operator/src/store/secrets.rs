@@ -27,7 +27,7 @@ use crate::pod_layout::{CA_KEY, CERTIFICATE_KEY, PEERS_KEY, PRIVATE_KEY_KEY};
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
 
-/// The reason for a Secret that cert-manager has not created yet.
+/// The condition reason while cert-manager has not created the Secret yet.
 pub const CERTIFICATE_PENDING: &str = "CertificatePending";
 
 /// A certificate should be renewed when it expires in less than this many seconds (two weeks).
@@ -51,7 +51,7 @@ pub struct Certificate {
     pub not_after: Timestamp,
     /// Whether it contains the DNS name that kvs-client and clients in other namespaces use.
     pub names_service: bool,
-    /// Whether the Secret contains the CA with which kvs-client --store verifies the certificate.
+    /// Whether the Secret contains the CA that `kvs-client --store` needs to verify the certificate.
     pub has_authorities: bool,
 }
 
@@ -124,8 +124,8 @@ impl Secrets {
     }
 }
 
-/// Creates the Secret with which the members of a store authenticate, if it does not exist yet. An administrator may
-/// change it.
+/// Creates the Secret with which the members of a store authenticate, if it does not exist yet. An existing Secret is
+/// never overwritten, so an administrator may change it.
 ///
 /// # Errors
 /// When the API server refuses the Secret or does not respond.

@@ -1,7 +1,7 @@
 //! Builds the status of a store, and the events for its changes.
 //!
-//! Invariants: [`report`] is pure. The status changes only if something happens. Conditions are derived from the
-//! observed objects, never from the text of the previous status.
+//! Invariants: [`report`] is pure. The status changes only if the state of the store changes. Conditions are derived
+//! from the observed objects, never from the text of the previous status.
 
 mod certificate;
 mod changes;
@@ -111,7 +111,7 @@ fn conditions<'a>(
     let StatusInput { store, validation, observed, outcome, is_crd_outdated, now } = *input;
     let (valid, is_former_leaving) = (validation.ok(), outcome.waits_for_former_store());
     let causes = own.pods.iter().filter_map(|pod| explain(pod, claim_of(pod, &own.claims)));
-    // A pod that only waits must not hide the fault of another pod.
+    // Prefer the fault of a failing pod to the reason of a pod that is only waiting.
     let cause = causes.min_by_key(|cause| cause.effect == Effect::Waits);
     let fault = fault(input, own, cause.as_ref());
     let accepted = accepted(validation, outcome);
@@ -155,8 +155,8 @@ fn conditions<'a>(
         conditions.set(ConditionType::TlsReady.as_str(), tls_ready);
     }
     // When Ready becomes False, it gets an event only if no other event reports the cause. A node may report a server's
-    // exit some time after the pod became unready. In that case the message of Ready changes later, and this change
-    // gets an event too.
+    // exit some time after the pod became unready. The message of Ready then changes later, and the new message gets an
+    // event too.
     let needs_event = conditions.events.is_empty() && !progress.has_event && !is_ready;
     let has_exit = cause.is_some_and(|cause| cause.pod_failure == Some(PodFailure::ServerExit))
         && progress.stage == Stage::Starting;
@@ -292,7 +292,8 @@ fn storage_status(store: &KvsStore, observed: &Observed) -> StorageStatus {
     }
 }
 
-/// The members that have a pod or a PVC. `count` excludes removed members, whose PVCs still exist.
+/// The members that have a pod or a PVC. Only the first `count` members are listed, because the PVCs of removed members
+/// still exist.
 fn members(store: &KvsStore, count: u8, observed: &Observed) -> Vec<Member> {
     let name = store.name_any();
     let member = |ordinal: u8| {

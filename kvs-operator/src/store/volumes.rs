@@ -1,9 +1,11 @@
 //! Computes the patches that change the size, the owner and the annotations of a store's PVCs. `apply.rs` sends the
 //! patches.
 //!
-//! Invariants: a PVC only grows, and only after it has a volume, because the API server rejects an earlier change.
-//! Kubernetes deletes a PVC with its store if the StatefulSet owns the PVC. Kubernetes updates this owner reference
-//! only while the member has a pod, so the operator updates it for a hibernated store. Other owner references are kept.
+//! Invariants:
+//! * A PVC never shrinks. It grows only after it is bound, because the API server rejects the resize of an unbound PVC.
+//! * If the StatefulSet owns a PVC, Kubernetes deletes the PVC with the store. Kubernetes updates this owner reference
+//!   only while the member has a pod, so the operator updates it for a hibernated store.
+//! * Other owner references are kept.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -48,7 +50,7 @@ impl VolumeExpansion {
 }
 
 /// The merge patch that records the number of pods on the first member's PVC. A later store that adopts the PVC reads
-/// it.
+/// this number.
 #[must_use]
 pub fn members_patch(store: &ValidStore, claim: &PersistentVolumeClaim) -> Option<Value> {
     let members = store.group.map(|_| store.members.to_string())?;
@@ -57,7 +59,8 @@ pub fn members_patch(store: &ValidStore, claim: &PersistentVolumeClaim) -> Optio
         .then(|| json!({"metadata": {"annotations": {names::MEMBERS: members}}}))
 }
 
-/// The merge patch that sets or removes the owner reference of a PVC as the spec requires, while its member has no pod.
+/// The merge patch that sets or removes the owner reference of a PVC, as the spec requires. Returns `None` while the
+/// PVC's member has a pod.
 #[must_use]
 pub fn owner_patch(
     store: &ValidStore,
@@ -76,7 +79,8 @@ pub fn owner_patch(
     if is_owned {
         owners.retain(|owner| owner.uid != set.uid);
     } else if store.is_running() || owners.iter().any(|owner| owner.controller == Some(true)) {
-        // Kubernetes sets the reference when the pod starts. It never does so if the PVC has another controller.
+        // For a running store, Kubernetes sets the reference when the pod starts. Like Kubernetes, the operator never
+        // sets it on a PVC that has another controller.
         return None;
     } else {
         owners.push(set);

@@ -13,7 +13,7 @@ use crate::backup::cron::parse_schedule;
 use crate::backup::former;
 use crate::crd::{KvsBackup, KvsBackupSchedule};
 
-/// The number of backups for each value of the label `state`. The help of the metric explains the values.
+/// The number of backups for each value of the label `state`. The metric's help text explains the values.
 #[must_use]
 pub fn count_backups(backups: &[Arc<KvsBackup>]) -> [(&'static str, usize); 5] {
     let with = |condition| backups.iter().map(AsRef::as_ref).filter(|backup| backup.has(condition)).collect::<Vec<_>>();

@@ -1,8 +1,8 @@
 //! Serves /livez, /readyz and /metrics over HTTP/1.1 on the operator's admin port.
 //!
 //! Invariants: /livez succeeds even if the API server is down, because a restart would not help. The operator is ready
-//! once every watch has been synchronized, so that it can work or take over at once. The number and duration of
-//! connections are limited.
+//! once every watch has been synchronized, so that a ready replica can reconcile as soon as it is the leader. The
+//! number and duration of connections are limited.
 
 use std::future::ready;
 use std::sync::Arc;

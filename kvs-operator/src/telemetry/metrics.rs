@@ -1,7 +1,7 @@
 //! Registers the operator's Prometheus metrics, updates them, and renders them for a scrape.
 //!
-//! Invariants: no metric has a series for each store, except for a limited number of unavailable stores. Each write to
-//! the API server is counted. The registered metrics are those of the [`catalogue`].
+//! Invariants: only unavailable stores get their own series, and at most `MOST_NAMED` of them. Each write to the API
+//! server is counted. The registered metrics are those of the [`catalogue`].
 
 pub mod catalogue;
 
@@ -28,8 +28,8 @@ use crate::error::Error;
 const REASONS: [&str; 9] =
     ["timeout", "unreachable", "forbidden", "notFound", "conflict", "invalid", "throttled", "server", "other"];
 
-/// The label values of a placeholder series. While all stores are available, the metric has only this series, with the
-/// value 0. Prometheus treats an empty label as missing.
+/// The label values of a placeholder series. While all stores are available, `store_not_ready` has only this series,
+/// with the value 0. Prometheus treats an empty label as missing.
 const NO_STORE: [&str; 2] = ["", ""];
 
 /// The operator's metrics.
@@ -43,13 +43,13 @@ pub struct Metrics {
     /// The number of stores by state, updated for each scrape.
     stores: IntGaugeVec,
     store_not_ready: IntGaugeVec,
-    /// Counts the stores; set when their watch starts. Each scrape holds the lock, and performs no I/O meanwhile.
+    /// Counts the stores; set when the watch of the stores starts. A scrape performs no I/O while it holds the lock.
     store_collector: OnceLock<Mutex<StoreCollector>>,
     backups: IntGaugeVec,
     schedules: IntGaugeVec,
     /// The caches of backups and schedules, which each scrape counts.
     backup_caches: OnceLock<(Store<KvsBackup>, Store<KvsBackupSchedule>)>,
-    /// The number of errors of the watches, which are retried.
+    /// The number of watch errors. A watch is retried after each error.
     watch_errors: IntCounterVec,
     /// 1 while this process holds the Lease, otherwise 0. The sum over all replicas is 1.
     pub leader: IntGauge,

@@ -1,5 +1,5 @@
-//! Counts the stores by state, for the metrics. The operator must do this, because a store without a running pod
-//! exports no metrics.
+//! Counts the stores by state, for the metrics. The operator must export these counts, because a store exports no
+//! metrics while it has no running pod.
 //!
 //! Invariants: each store is counted once. A store that a user has paused or hibernated does not count as a problem.
 //! Each unavailable store has its own series with the duration of its outage, so that many short outages do not look
@@ -71,7 +71,7 @@ pub struct StoreCollector {
     not_ready: HashMap<[String; 3], Timestamp>,
 }
 
-/// The maximum number of unavailable stores with their own series: those with the longest outages.
+/// The maximum number of unavailable stores that get their own series. The longest outages have priority.
 pub const MOST_NAMED: usize = 20;
 
 /// The result of a count.
@@ -102,9 +102,11 @@ impl StoreCollector {
             let (namespace, name) = (store.namespace().unwrap_or_default(), store.name_any());
             let key = [namespace.clone(), name.clone(), store.uid().unwrap_or_default()];
             let seen = self.not_ready.get(&key).copied().unwrap_or(now);
-            // The outage starts at the later of two times. The first is the last transition of Available, which covers
-            // a store that recovered between two scrapes. The second is the first scrape that found the store
-            // unavailable, which excludes the time that it was hibernated.
+            // The outage starts at the later of two times:
+            // * The last transition of Available. This handles a store that recovered and failed again between two
+            //   scrapes.
+            // * The first scrape that found the store unavailable. This excludes any time that the store was
+            //   hibernated.
             let available = find_condition(store.conditions(), ConditionType::Available);
             let since = available.map_or(seen, |available| available.last_transition_time.0.max(seen));
             // If the clock was set back, the duration is 0.

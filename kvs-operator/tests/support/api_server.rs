@@ -75,14 +75,14 @@ impl ApiServer {
         self.requests.swap(0, Ordering::Relaxed)
     }
 
-    /// The writes since the last call of this function, without dry runs, as `VERB OBJECT`.
+    /// The writes since the last call of this function, as `VERB OBJECT`. Dry runs are omitted.
     pub(crate) fn writes(&self) -> Vec<String> {
         let calls = std::mem::take(&mut *self.calls.lock().unwrap());
         let writes = calls.into_iter().filter(|call| call.verb != "dry run");
         writes.map(|call| format!("{} {}", call.verb, call.object)).collect()
     }
 
-    /// The calls since the last call of this function.
+    /// Returns the recorded API calls, and clears the record.
     pub(crate) fn calls(&self) -> Vec<Call> {
         std::mem::take(&mut *self.calls.lock().unwrap())
     }

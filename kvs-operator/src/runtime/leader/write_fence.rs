@@ -2,8 +2,8 @@
 //! reconcilers.
 //!
 //! Invariants: every write of a reconciler goes through the fence. A process that was suspended for a minute therefore
-//! writes nothing when it resumes, even before it detects the new leader. When the deadline passes, a write in progress
-//! is cancelled. Reads are never blocked.
+//! writes nothing when it resumes, even before it detects the new leader. When the `WriteDeadline` passes, a write in
+//! progress is cancelled. Reads are never blocked.
 
 use std::pin::{Pin, pin};
 use std::sync::{Arc, PoisonError, RwLock};

@@ -1,7 +1,8 @@
 //! Takes over the fields that `kubectl edit` or `kubectl patch` set on an object. Server-side apply alone can't revert
-//! such a change if it affects the key of a list entry: after a user changed a port, the apply would add a second port.
+//! an edit to the key of a list entry. For example, after a user changed a port number, the apply would add a second
+//! port.
 //!
-//! Invariant: fields that another field manager set by server-side apply, and the status, keep their manager.
+//! Invariant: the operator never takes over the status, or fields that another field manager set by server-side apply.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{FieldsV1, ManagedFieldsEntry};
 use kube::ResourceExt;
@@ -14,7 +15,7 @@ use crate::runtime::cluster::Objects;
 
 /// Makes the operator the field manager of all fields that others set with an update, such as `kubectl edit`. The next
 /// apply then removes each of these fields that is not in the manifest. Metadata is excluded, because a rollout restart
-/// sets an annotation there. Returns the updated object, or `None` if there was no such field.
+/// sets an annotation there. Returns the updated object, or `None` if there was no field to take over.
 pub(super) async fn take_over(
     objects: &Objects<DynamicObject>,
     live: &DynamicObject,

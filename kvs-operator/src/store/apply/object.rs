@@ -1,15 +1,17 @@
 //! Makes one object match its manifest, by server-side apply.
 //!
-//! If the manifest is unchanged, a dry run comes first, because the operator must detect a manual edit without a write:
-//! a paused store only lists the edit, a repair must first take over the edited fields, and an idle operator sends no
-//! write.
+//! If the manifest is unchanged, the operator uses a dry run to detect manual edits. It avoids a real write for three
+//! reasons:
+//! * For a paused store, the operator only reports the edit.
+//! * Before it reverts an edit, the operator must take over the edited fields.
+//! * An idle operator must send no writes.
 //!
 //! Invariants:
-//! * Fields that another field manager set by server-side apply are kept. A change made with `kubectl edit` or `kubectl
-//!   patch` is reverted in two cases: it affects a field of the manifest, or it makes the API server reject the
-//!   manifest.
-//! * The write that reverts such a change fails if the object has changed again after the operator read it. Otherwise,
-//!   if a user changed a port in the meantime, the apply could add a second port instead of reverting the change.
+//! * Fields that another field manager set by server-side apply are kept.
+//! * The operator reverts a manual edit (`kubectl edit` or `kubectl patch`) in two cases: the edit affects a field of
+//!   the manifest, or it makes the API server reject the manifest.
+//! * The write that reverts a manual edit fails if the object has changed again after the operator read it. Otherwise,
+//!   if a user changed a port in the meantime, the apply could add a second port instead of reverting the edit.
 
 use kube::ResourceExt;
 use kube::api::DynamicObject;

@@ -12,9 +12,9 @@ use crate::store::volumes::VolumeExpansion;
 pub struct Outcome {
     /// The changes.
     pub changes: Vec<Change>,
-    /// Names that are taken by other objects.
+    /// Objects that have the name of a managed resource but do not belong to the store.
     pub conflicts: Vec<NameConflict>,
-    /// The error that stopped the apply, or the first error with which the API server rejected an object.
+    /// The error that stopped the apply. If the apply continued, this is the API server's first rejection of an object.
     pub failure: Option<Error>,
     /// The reason why a volume can't be expanded.
     pub growth_failure: Option<Error>,

@@ -28,8 +28,8 @@ pub(super) fn disruption_budget(store: &ValidStore) -> Option<PodDisruptionBudge
     })
 }
 
-/// The Certificate for cert-manager, if the store names an issuer. It contains every DNS name of the store and its
-/// members inside the cluster, so that it does not change when members are added.
+/// The Certificate for cert-manager, if the store names an issuer. The Certificate covers every in-cluster DNS name of
+/// the store and its members, so adding members does not change it.
 pub(super) fn certificate(store: &ValidStore, kinds: KnownKinds) -> Option<Value> {
     let ServerTls { secret, is_mutual, issuer } = store.tls.as_ref().filter(|_| kinds.certificates)?;
     let issuer = issuer.as_ref()?;
@@ -58,9 +58,9 @@ pub(super) fn certificate(store: &ValidStore, kinds: KnownKinds) -> Option<Value
     }))
 }
 
-/// Configures which pods Prometheus scrapes, and the labels of their series. The alerts and dashboards of
-/// deploy/monitoring need each of these labels. Without the Prometheus operator, deploy/monitoring/prometheus.yaml sets
-/// the same ones.
+/// Builds the PodMonitor, which selects the pods that Prometheus scrapes and labels their series. The alerts and
+/// dashboards of deploy/monitoring need each of these labels. Without the Prometheus operator,
+/// deploy/monitoring/prometheus.yaml sets the same labels.
 pub(super) fn pod_monitor(store: &ValidStore, kinds: KnownKinds) -> Option<Value> {
     let monitoring = &store.spec.monitoring;
     if monitoring.pod_monitor == PodMonitorMode::Disabled || !kinds.pod_monitors {
@@ -68,8 +68,7 @@ pub(super) fn pod_monitor(store: &ValidStore, kinds: KnownKinds) -> Option<Value
     }
     let mut metadata = store.metadata(store.name.clone());
     let mut labels = monitoring.labels.clone().unwrap_or_default();
-    // The operator's labels come last so that users can't override them, because the operator finds its objects by
-    // them.
+    // The operator finds its objects by its own labels. Add these labels last, so that users can't override them.
     labels.extend(names::labels(&store.name));
     metadata.labels = Some(labels);
     Some(json!({

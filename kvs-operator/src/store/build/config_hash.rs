@@ -2,8 +2,8 @@
 //! change restarts the pods.
 //!
 //! Invariants: every version of the operator computes the same hash for the same text; otherwise an upgrade would
-//! restart every pod. Settings that the server can reload don't cause a restart. The log level is the only reloadable
-//! setting. If only the log level changes, the pods keep their current hash.
+//! restart every pod. If only the log level changes, the pods keep their current hash and don't restart, because the
+//! server reloads the log level.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kvs_protocol::config::{LogConfig, ServerConfig};

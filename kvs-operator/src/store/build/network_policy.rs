@@ -1,8 +1,8 @@
 //! Builds the NetworkPolicy, which restricts access to the ports of the members.
 //!
 //! Invariants: only members can reach the peer port. Every pod can reach the admin port, because Prometheus may run
-//! anywhere, and the port exposes no keys or values. Outgoing traffic is not restricted. Connections through `kubectl
-//! port-forward` or kvs-client --store come from the node itself, to which no policy applies.
+//! anywhere, and the port exposes no keys or values. Outgoing traffic is not restricted. No policy applies to
+//! connections through `kubectl port-forward` or `kvs-client --store`, because they come from the node itself.
 
 use k8s_openapi::api::networking::v1::{
     IPBlock, NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort, NetworkPolicySpec,
@@ -32,8 +32,8 @@ pub(super) fn build(store: &ValidStore) -> Option<NetworkPolicy> {
     })
 }
 
-/// The clients that can reach the client port; `None` means all. A Service of type NodePort or LoadBalancer is meant
-/// for external clients, whose addresses depend on the cloud provider.
+/// The clients that can reach the client port; `None` means all. By default, a Service of type NodePort or LoadBalancer
+/// admits all clients, because the addresses of external clients depend on the cloud provider.
 fn clients(store: &ValidStore) -> Option<Vec<NetworkPolicyPeer>> {
     let listed = store.spec.network_policy.clients.as_deref().unwrap_or_default();
     if !listed.is_empty() {

@@ -70,8 +70,8 @@ fn container(store: &ValidStore) -> Container {
             port(ADMIN_PORT_NAME, ADMIN_PORT),
         ]),
         startup_probe: Some(probe("/livez", 1, STARTUP_FAILURES)),
-        // Probe every two seconds, and fail after two errors. A member that lost its disk then leaves the Service
-        // quickly, and rejoins it soon after it recovers.
+        // Probe every two seconds, and fail after two errors. With these values, a member leaves the Service soon after
+        // its disk fails, and returns soon after the disk recovers.
         readiness_probe: Some(probe("/readyz", 2, 2)),
         // Tolerate a minute without a response, because a restart would add load to a slow disk.
         liveness_probe: Some(probe("/livez", 10, 6)),
@@ -87,12 +87,13 @@ fn command(store: &ValidStore) -> Vec<String> {
     let mut command = vec![SERVER_BINARY.to_owned(), "--config".to_owned(), format!("{CONFIG_MOUNT}/{CONFIG_FILE}")];
     if let Some(count) = store.group {
         command.extend([MEMBERS_FLAG.to_owned(), members::addresses(store, count)]);
-        // Kubernetes expands the variable to the pod's name. The host name can't be used, because a pod on the host
+        // Kubernetes expands `$(MEMBER_NAME)` to the pod's name. The host name can't be used, because a pod on the host
         // network has the host name of its node.
         let own = members::address(store, &format!("$({NAME_VARIABLE})"));
         command.extend(["--replication-self".to_owned(), own]);
         command.extend(["--replication-secret-file".to_owned(), format!("{PEERS_MOUNT}/{PEERS_KEY}")]);
-        // A group requires an fsync of each write. After scaling down to one member, the spec may name a weaker policy.
+        // A Raft group requires an fsync of each write. The flag overrides the configuration, because the spec may name
+        // a weaker sync policy after the store is scaled down to one member.
         command.extend(["--sync", "always"].map(str::to_owned));
     }
     command
@@ -156,8 +157,8 @@ fn probe(path: &str, period_seconds: i32, failure_threshold: i32) -> Probe {
     }
 }
 
-/// Builds the pod's volumes. Each is mounted as a whole directory, because Kubernetes updates a changed Secret only in
-/// directory mounts.
+/// Builds the pod's volumes. Each volume is mounted as a whole directory, because Kubernetes updates a changed Secret
+/// only in directory mounts.
 fn volumes(store: &ValidStore) -> Vec<Volume> {
     let mut volumes = vec![config_volume(store)];
     volumes.extend(store.secret_volumes(&[CERTIFICATE_KEY, PRIVATE_KEY_KEY], &[CA_KEY]));
@@ -179,8 +180,8 @@ fn config_volume(store: &ValidStore) -> Volume {
 }
 
 /// Spreads the members across nodes, so that the failure of a node affects only one member. A single member needs no
-/// constraint. A user's constraint with the same topology key and the same whenUnsatisfiable replaces the default one,
-/// because a pod can't have both.
+/// constraint. A pod can't have two constraints with the same `topologyKey` and `whenUnsatisfiable`, so a user's
+/// matching constraint replaces the default.
 fn spread(store: &ValidStore) -> Option<Vec<TopologySpreadConstraint>> {
     let scheduling = &store.spec.scheduling;
     let when_unsatisfiable = match scheduling.spread {

@@ -1,8 +1,10 @@
-//! Chooses the server image of a store without `spec.image`, so that an upgrade of the operator restarts no pod.
+//! Chooses the server image for stores that don't set `spec.image`. The goal is that an upgrade of the operator
+//! restarts no pod.
 //!
-//! Invariants: such a store keeps the image of its pods until they restart for another reason. Then it gets the
-//! operator's default image. A change of the StatefulSet's annotation [`names::TEMPLATE_HASH`] indicates such a
-//! restart. A StatefulSet of version 0.1.0 has no such annotation, and keeps its image at the first apply.
+//! Invariants: such a store keeps the image of its pods until they restart for another reason. At that restart, the
+//! store gets the operator's default image. A change of the StatefulSet's annotation [`names::TEMPLATE_HASH`] indicates
+//! such a restart. A StatefulSet created by operator version 0.1.0 lacks the annotation, and keeps its image at the
+//! first apply.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 
@@ -17,7 +19,8 @@ use crate::store::validate::ValidStore;
 /// The annotation of a pod template with the time of the last `kubectl rollout restart`.
 pub(super) const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
-/// Builds the StatefulSet with the image of the existing pods, or with that of `store` if the pods restart anyway.
+/// Builds the StatefulSet with the image of the existing pods. If the pods restart anyway, it uses `store.image`
+/// instead.
 pub(super) fn choose(
     store: &ValidStore,
     observed: &Observed,
@@ -43,8 +46,10 @@ pub fn server_image(set: &StatefulSet) -> Option<&str> {
     containers.iter().find(|container| container.name == SERVER_CONTAINER)?.image.as_deref()
 }
 
-/// The image of the existing pods; `None` if `spec.image` names one, if the store has no pods, or if a node can't pull
-/// the image.
+/// The image of the existing pods. Returns `None` in these cases:
+/// * `spec.image` is set;
+/// * the StatefulSet is missing or has zero replicas;
+/// * a node can't pull the image.
 fn image_to_keep<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'a str> {
     let live = observed.stateful_set.as_ref()?;
     let is_hibernated = live.spec.as_ref()?.replicas == Some(0);
@@ -55,7 +60,8 @@ fn image_to_keep<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'a s
     if store.spec.image.is_some() || is_hibernated || is_missing { None } else { server_image(live) }
 }
 
-/// A hash of everything that restarts the pods. It contains `spec.image`, so that its removal changes the hash.
+/// A hash of everything that restarts the pods. The hash covers `spec.image`, so that removing this field changes the
+/// hash.
 fn template_hash(store: &ValidStore, set: &StatefulSet, live: Option<&StatefulSet>) -> String {
     let template = set.spec.as_ref().map(|spec| &spec.template);
     let restarted_at = live

@@ -1,7 +1,7 @@
 //! Builds the StatefulSet, which gives each member a stable name and its own volume.
 //!
-//! Invariant: the claim template is copied from the live StatefulSet, because it is immutable. So a new PVC of an old
-//! StatefulSet has the old size, and `volumes.rs` expands it.
+//! Invariant: the claim template is immutable, so it is copied from the live StatefulSet. A PVC that is created later
+//! therefore starts with the original size, and `volumes.rs` expands it.
 
 use k8s_openapi::api::apps::v1::{
     RollingUpdateStatefulSetStrategy, StatefulSet, StatefulSetOrdinals,
@@ -19,7 +19,7 @@ use crate::names;
 use crate::pod_layout::DATA_VOLUME;
 use crate::store::validate::ValidStore;
 
-/// The number of template revisions that Kubernetes keeps, which is its default.
+/// The number of template revisions that Kubernetes keeps. The value is the Kubernetes default.
 const REVISION_HISTORY_LIMIT: i32 = 10;
 
 pub(super) fn build(store: &ValidStore, config_hash: &str, live: Option<&StatefulSet>) -> StatefulSet {
@@ -60,8 +60,8 @@ fn template(store: &ValidStore, config_hash: &str, live: Option<&StatefulSet>) -
     kept.unwrap_or_else(|| pod_template::build(store, config_hash))
 }
 
-/// With one member, Kubernetes performs the rollout. With more, the operator deletes the pods itself, followers first
-/// and the leader last, because Kubernetes has no information about their roles.
+/// With one member, Kubernetes performs the rollout. With several members, the operator deletes the pods itself:
+/// followers first, and the leader last. Kubernetes can't do this, because it has no information about the roles.
 ///
 /// To pause the rollout of a single member, the operator sets the StatefulSet's partition above the pod's ordinal. The
 /// pod then keeps the old template even if it is recreated. With `OnDelete`, a recreated pod would get the new
@@ -80,7 +80,7 @@ fn update_strategy(store: &ValidStore) -> StatefulSetUpdateStrategy {
 }
 
 /// The claim template for the members' PVCs. Its labels select the PVCs for the operator's watch. Like the rest of the
-/// template, they are immutable.
+/// template, the labels are immutable.
 fn claim_template(store: &ValidStore, live: Option<&StatefulSet>) -> PersistentVolumeClaim {
     let live = live.and_then(|live| live.spec.as_ref()?.volume_claim_templates.as_ref()?.first()?.spec.as_ref());
     let live_size = live.and_then(|spec| spec.resources.as_ref()?.requests.as_ref()?.get("storage").cloned());

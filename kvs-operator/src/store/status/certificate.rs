@@ -11,7 +11,7 @@ use crate::runtime::condition::ConditionValue;
 use crate::store::secrets::{Certificate, Secrets, Validity};
 use crate::store::validate::{ServerTls, ValidStore};
 
-/// The problem of a certificate that the server can load but that is outside of its validity.
+/// The problem to report if the server can load a certificate, but the certificate is expired or not valid yet.
 pub(super) fn problem(store: &ValidStore, certificate: &Certificate, now: Timestamp) -> Option<Problem> {
     let ServerTls { secret, issuer, .. } = store.tls.as_ref()?;
     let advice = match issuer {
@@ -34,7 +34,7 @@ pub(super) fn condition(store: &ValidStore, secrets: &Secrets, now: Timestamp) -
     let secret = &store.tls.as_ref()?.secret;
     let certificate = match secrets.certificate.as_ref()? {
         Ok(certificate) => certificate,
-        // The operator lacks the permission to read the Secret. The servers don't need it.
+        // The operator lacks the permission to read the Secret. The servers work without that permission.
         Err(problem) if problem.effect == Effect::Degrades => {
             return Some(ConditionValue::unknown(problem.reason, problem.message.clone()));
         }

@@ -84,7 +84,7 @@ pub(super) fn decide(
 }
 
 /// The activity of the members, ignoring any problems. `held` contains the pending changes of a paused store, and
-/// `cause` the reason why a member is not ready.
+/// `cause` is the reason why a member is not ready.
 pub(super) fn of_members(
     store: &KvsStore,
     observed: &Observed,

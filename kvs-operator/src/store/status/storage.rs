@@ -45,8 +45,8 @@ pub(super) fn resized(size: &str, claims: &[PersistentVolumeClaim], failure: Opt
     (ConditionValue::yes("AsRequested", message).with_event(Trigger::Flipped, event), false)
 }
 
-/// The driver's message if the volume has grown but its node must still expand the file system. Some nodes do this only
-/// when the pod starts.
+/// The storage driver's message if the volume has grown but its node must still expand the file system. Some nodes
+/// expand the file system only when the pod starts.
 fn waits_for_node(claim: &PersistentVolumeClaim) -> Option<&str> {
     let conditions = claim.status.as_ref()?.conditions.as_ref()?;
     let pending = conditions.iter().find(|condition| condition.type_ == "FileSystemResizePending")?;

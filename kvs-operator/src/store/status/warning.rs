@@ -41,8 +41,8 @@ pub(super) fn find(
     }
 }
 
-/// Detects a Service that clients outside of the cluster can reach without authentication. `loadBalancerSourceRanges`
-/// does not suppress the warning, because it does not authenticate clients.
+/// Warns if clients outside the cluster can reach the Service without authentication. `loadBalancerSourceRanges` does
+/// not suppress the warning, because it does not authenticate clients.
 fn open_to_network(store: &ValidStore) -> Option<(&'static str, String)> {
     let is_authenticated = store.token_secret.is_some() || store.tls.as_ref().is_some_and(|tls| tls.is_mutual);
     let service_type = store.spec.service.service_type;

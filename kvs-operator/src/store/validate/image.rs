@@ -8,7 +8,7 @@ pub(super) fn warning(image: &str) -> Option<String> {
         .then(|| format!("image {image} names no version, so each start of a pod may run a different version"))
 }
 
-/// Whether an image has neither a digest nor a tag other than `latest`.
+/// Whether an image is unpinned: it has no digest, and its tag is missing or `latest`.
 fn is_floating(image: &str) -> bool {
     !image.contains('@') && matches!(image_tag(image), None | Some("latest"))
 }
@@ -21,8 +21,8 @@ pub fn image_tag(image: &str) -> Option<&str> {
     last.split_once(':').map(|(_, tag)| tag)
 }
 
-/// The API server's default pull policy for this image. It is set explicitly, so that the live pod template contains no
-/// field that the operator did not set.
+/// The API server's default pull policy for this image. The operator sets the policy explicitly, so that the API server
+/// adds no field to the pod template.
 pub(super) fn default_pull_policy(image: &str) -> ImagePullPolicy {
     if is_floating(image) { ImagePullPolicy::Always } else { ImagePullPolicy::IfNotPresent }
 }

@@ -30,7 +30,7 @@ pub struct ValidStore {
     pub members: u8,
     /// The number of members that replicate the data; `None` if the store never had more than one.
     pub group: Option<u8>,
-    /// Whether the members have formed their group. If so, they must never found a new, empty one.
+    /// Whether the members have formed their group. If so, they must never create a new, empty group.
     pub is_founded: bool,
     /// The server's image: `spec.image` or the operator's default. The existing pods may have an older one.
     pub image: String,
@@ -114,8 +114,8 @@ impl ValidStore {
         }
     }
 
-    /// The volumes for the store's token and TLS Secret. The pod needs `tls_keys` of the TLS Secret, and with mutual
-    /// TLS also `mutual_keys`.
+    /// The volumes for the store's token and TLS Secret. `tls_keys` are the keys of the TLS Secret that the pod always
+    /// needs. `mutual_keys` are added with mutual TLS.
     #[must_use]
     pub fn secret_volumes(&self, tls_keys: &[&str], mutual_keys: &[&str]) -> Vec<Volume> {
         let token = self.token_secret.as_ref();

@@ -1,8 +1,8 @@
 //! Declares the name, type and help text of each metric of the operator. The registration, docs/metrics.md, the
 //! dashboards and the alert rules are generated from this list or checked against it.
 //!
-//! Invariants: all metrics pass [`Metric::check`]. No metric has a series for each store, except for a limited number
-//! of unavailable stores.
+//! Invariants: all metrics pass [`Metric::check`]. Only unavailable stores get their own series, and at most
+//! `MOST_NAMED` of them.
 
 use kvs_protocol::metric::Unit::{Count, Flag, Info, Seconds};
 use kvs_protocol::metric::{Kind, Metric, Unit};
@@ -18,7 +18,8 @@ const fn metric(
     Metric { name, kind, unit, labels, help, question }
 }
 
-/// The buckets for reconciles: 1 ms to 16 s, which is slightly more than the time limit of one API call.
+/// The buckets for the duration of reconciles: 1 ms to 16 s. The last bound is slightly above the time limit of one API
+/// call.
 const DURATION: Kind = Kind::Histogram { first: 0.001, factor: 4.0, count: 8 };
 
 /// Declares a constant for each metric, and the list `ALL` of these constants.
@@ -26,8 +27,8 @@ macro_rules! catalogue {
     ($($name:ident = $metric:expr;)+) => {
         $(pub(crate) const $name: Metric = $metric;)+
 
-        /// All metrics in the order of the documentation, except for `process_*`, which describe the process and come
-        /// from the operating system.
+        /// All metrics in the order of the documentation, except for the `process_*` metrics, whose values come from
+        /// the operating system.
         pub const ALL: &[Metric] = &[$($name),+];
     };
 }

@@ -11,7 +11,7 @@ impl Clock {
         self.0 + Duration::from_millis(milliseconds)
     }
 
-    /// The time of day on a clock that is off by this number of seconds.
+    /// The time of day on a clock that is off by `skew_seconds`.
     fn day(milliseconds: u64, skew_seconds: i64) -> MicroTime {
         let microseconds = i64::try_from(milliseconds).unwrap() * 1000 + (1_800_000_000 + skew_seconds) * 1_000_000;
         MicroTime(Timestamp::from_microsecond(microseconds).unwrap())
@@ -103,7 +103,7 @@ struct World {
     random: Random,
     server: Server,
     candidates: Vec<Candidate>,
-    /// Calls that timed out for their sender, but that the API server still executes.
+    /// Calls that the API server still executes after their sender has timed out.
     stray: Vec<(u64, Call)>,
     now: u64,
     faults: bool,
@@ -322,7 +322,7 @@ fn a_leader_whose_lease_was_deleted_or_taken_stops_at_once() {
         if taken {
             leader(&mut server, clock);
             server.lease.as_mut().unwrap().spec.as_mut().unwrap().holder_identity = Some("two".into());
-            // The Lease has another version than the one that the first leader knows.
+            // The Lease's resource version differs from the version that the first leader last saw.
             server.lease.as_mut().unwrap().metadata.resource_version = Some("77".into());
             assert!(matches!(turn(&mut server, &mut one, clock, 2000).1, Response::Conflict));
         }
