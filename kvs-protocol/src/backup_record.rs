@@ -1,8 +1,8 @@
 //! Defines the checksum file of a completed backup, and the report for the program that started the backup.
 //!
-//! `kvs-client backup` writes both, `kvs-server restore` checks the checksums, and the operator reads the report from
-//! the pod's termination message. The checksum file has the format of `sha256sum`, so an administrator can check it
-//! with standard tools:
+//! `kvs-client backup` writes the checksum file and the report. `kvs-server restore` verifies the checksums. The
+//! operator reads the report from the pod's termination message. The checksum file has the format of `sha256sum`, so an
+//! administrator can check it with standard tools:
 //!
 //! ```text
 //! 3b7c..64 hexadecimal digits..  monday/00000001.log
@@ -74,7 +74,7 @@ pub struct BackupReport {
     pub bytes: u64,
     /// The backup contains every write up to this sequence.
     pub last_sequence: u64,
-    /// The SHA-256 of the checksum file, which covers the whole backup.
+    /// The SHA-256 of the checksum file. This one hash therefore covers every file of the backup.
     pub sha256: String,
 }
 

@@ -1,5 +1,5 @@
-//! Reads the validity period of an X.509 certificate, because no linked library exposes it. The server exports the
-//! period as a metric, and the operator reports it in a condition.
+//! Reads the validity period of an X.509 certificate, because none of the project's dependencies exposes the period.
+//! The server exports the period as a metric, and the operator reports it in a condition.
 //!
 //! Invariants: no input causes a panic. A certificate that can't be parsed yields `None`, and the only effect is a
 //! missing metric.

@@ -14,15 +14,14 @@ use crate::limits::HIGHEST_MAX_FRAME_BYTES;
 use crate::request::{Change, Request, Token, Verb};
 use crate::response::{Answer, Response, WireError};
 
-/// Size of the encoded requests that a pipeline collects before it writes them, in bytes. One system call then sends
-/// many small requests.
+/// Size of a pipeline's write buffer, in bytes. One system call then sends many small requests.
 const WRITE_BUFFER_BYTES: usize = 64 * 1024;
 
 /// Why a call returned no result.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// The server refused the request and returned the reason. The connection stays open, unless the error code closes
-    /// it.
+    /// The server refused the request and returned the reason. The connection stays open, unless
+    /// `ErrorCode::closes_connection` is true for the code.
     #[error(transparent)]
     Refused(#[from] WireError),
     /// Reading or writing failed. The server may or may not have applied the request.
@@ -56,7 +55,7 @@ impl From<FrameTooLarge> for ClientError {
     }
 }
 
-/// Sends requests. If a call is cancelled, the next call continues at the same byte.
+/// Sends requests. If a call is cancelled, the next call resumes at the first unwritten byte.
 #[derive(Debug)]
 pub struct RequestSender<W> {
     writer: W,
@@ -91,8 +90,8 @@ impl<W: AsyncWrite + Unpin> RequestSender<W> {
         self.writer.flush().await
     }
 
-    /// Sends a request while no other one is pending, and waits for its response. If sending fails, the server may
-    /// already have sent the reason before it closed the connection, so the response is still read.
+    /// Sends a request and waits for its response. No other request may be pending. The response is read even if
+    /// sending fails, because the server may have sent an error before it closed the connection.
     ///
     /// # Errors
     /// Can return any [`ClientError`] except `Refused` and `Broken`.

@@ -58,16 +58,16 @@ pub struct ServerConfig {
     /// Maximum size of a value in bytes, up to 64 MiB; default 1 MiB.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_value_bytes: Option<u64>,
-    /// `namespace/name` of the store that this server belongs to. It is saved in the data directory, and a server
+    /// `namespace/name` of the store that this server belongs to. The server saves this name in the data directory, and
     /// refuses to start with the data directory of another store.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub store: Option<String>,
-    /// File to which the server writes one line with the cause before it exits with an error, such as
-    /// `/dev/termination-log`.
+    /// File for the termination message, such as `/dev/termination-log`. Before the server exits with an error, it
+    /// writes the cause there in one line.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub termination_log: Option<PathBuf>,
-    /// Allow clients without authentication on addresses other than loopback; by default only if [`store`](Self::store)
-    /// is set.
+    /// Whether unauthenticated clients are allowed on addresses other than loopback. By default they are allowed only
+    /// if [`store`](Self::store) is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub allow_unauthenticated: Option<bool>,
     /// File of tokens and their roles. If it is set, clients must authenticate.
@@ -161,14 +161,16 @@ pub struct LimitsConfig {
     /// Maximum size of the keys and values in a connection's pending requests, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pipeline_bytes: Option<u64>,
-    /// Maximum size of a connection's unread responses, in bytes. Above this size, its further requests wait.
+    /// Maximum size of a connection's unread responses, in bytes. Above this size, the connection's further requests
+    /// wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub output_bytes: Option<u64>,
     /// Memory for large requests and responses of all connections, in bytes. The default has room for two frames with a
-    /// value of `maxValueBytes`. One connection can hold a quarter of it in unread responses.
+    /// value of `maxValueBytes`. One connection can hold a quarter of this memory in unread responses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub in_flight_bytes: Option<u64>,
-    /// Maximum number of jobs that wait for a worker of the pool. Beyond it, requests fail with the error `busy`.
+    /// Maximum number of jobs that wait for a worker of the pool. When the queue is full, requests fail with the error
+    /// `busy`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub queue_jobs: Option<u64>,
     /// Maximum time between the first and the last byte of a request, in milliseconds.

@@ -57,7 +57,7 @@ pub enum TlsError {
     /// Certificate and key don't match, or TLS does not support their type.
     #[error("certificate and key can't be used: {0}")]
     Unusable(#[from] rustls::Error),
-    /// The text is not valid as the name of a server.
+    /// The server name is not a valid DNS name or IP address.
     #[error("'{0}' is not a valid server name; use a DNS name or an IP address")]
     Name(String),
 }
@@ -168,7 +168,7 @@ impl ConnectOptions {
 pub enum Stream<S> {
     /// Plain TCP, or another stream of the caller.
     Plain(S),
-    /// TLS over that stream.
+    /// TLS over the caller's stream.
     Tls(Box<TlsStream<S>>),
 }
 

@@ -1,7 +1,9 @@
 //! Defines the error codes that a response can contain.
 //!
-//! Invariants: programs use the code and never the message; a published code keeps its meaning; a client reads an
-//! unknown code of a newer server as [`ErrorCode::Other`] and still gets the message.
+//! Invariants:
+//! * Programs use the code, never the message.
+//! * A published code keeps its meaning.
+//! * If a newer server sends an unknown code, the client reads it as [`ErrorCode::Other`] and still gets the message.
 
 use crate::words::words;
 
@@ -10,7 +12,7 @@ words! {
     ErrorCode {
         /// The key to remove does not exist.
         KeyNotFound => "key_not_found",
-        /// The value of the key is not a number, or the sum is out of range.
+        /// The value of the key is not a number, or the result of an addition is out of range.
         WrongValue => "wrong_value",
         /// The line is JSON but not a request: a field is missing, unknown, given twice or of the wrong type.
         InvalidRequest => "invalid_request",
@@ -22,7 +24,7 @@ words! {
         Forbidden => "forbidden",
         /// The engine of this server does not support the request. The message names an alternative.
         NotSupported => "not_supported",
-        /// A frame, key, value or batch is over a limit, which the message names.
+        /// A frame, key, value or batch exceeds a limit. The message names the limit.
         TooLarge => "too_large",
         /// The server is overloaded, or too many bytes are in flight. The same request can succeed later.
         Busy => "busy",

@@ -1,8 +1,8 @@
 //! `FrameBuffer`: splits a stream of bytes into lines of limited length.
 //!
-//! Invariants: a line longer than the limit is never stored, and each byte is searched for a line end only once. The
-//! buffer starts small and doubles while a line needs more space. It shrinks after a long line is consumed, even if
-//! more bytes follow that line.
+//! Invariants: a line longer than `limit_bytes` is never stored, and each byte is searched for a line end only once.
+//! The buffer starts small and doubles while a line needs more space. The buffer shrinks after a long line is consumed,
+//! even if more bytes follow that line.
 
 use std::io;
 
@@ -89,7 +89,7 @@ impl FrameBuffer {
     }
 
     /// Overwrites the consumed bytes, because they may contain a secret. Also overwrites the unused end of the buffer,
-    /// which can hold stale copies after bytes were moved to the front.
+    /// because moving bytes to the front leaves stale copies there.
     pub fn wipe_taken(&mut self) {
         self.bytes[..self.start].fill(0);
         self.bytes[self.end..].fill(0);
@@ -115,13 +115,13 @@ impl FrameBuffer {
         if pending < kept {
             return kept;
         }
-        // Grow to at most the limit plus two bytes. One extra byte detects a line that is too long, and the other is
-        // for the line end.
+        // Grow to at most `limit_bytes + 2`. One extra byte detects a line that is too long, and the other is for the
+        // line end.
         (kept * 2).min(self.limit_bytes.saturating_add(2).max(INITIAL_BUFFER_BYTES)).max(pending + 1)
     }
 
-    /// The size to which the buffer shrinks. It shrinks only if it is larger than `max_bytes` and less than a quarter
-    /// full. A buffer that has doubled for an incomplete line is at least a quarter full, so it keeps its size.
+    /// The size to which the buffer shrinks. The buffer shrinks only if it is larger than `max_bytes` and less than a
+    /// quarter full. A buffer that has doubled for an incomplete line is at least a quarter full, so it keeps its size.
     fn kept_bytes(&self, max_bytes: usize) -> usize {
         let pending = self.end - self.start;
         if self.bytes.len() > max_bytes && pending < self.bytes.len() / 4 {

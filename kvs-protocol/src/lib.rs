@@ -4,10 +4,10 @@
 //! * [`names`]: the names of options in flags, YAML files, the custom resource and log lines.
 //! * [`config`]: the server's configuration file, which the operator writes and the server reads.
 //! * [`Request`] and [`Response`]: one line of JSON each; [`ErrorCode`] has the errors for programs.
-//! * [`BatchInput`]: the changes that the programs read from their standard input.
+//! * [`BatchInput`]: a batch of changes that a command reads from standard input.
 //! * [`resp`]: the same requests and responses in the protocol of Redis.
 //! * [`certificate`]: the validity of a certificate.
-//! * [`metric`]: the description of an exported metric; server and operator have a catalogue each.
+//! * [`metric`]: the description of an exported metric; the server and the operator each have a catalogue.
 //! * [`termination`]: the line that a server writes before it exits with an error.
 //! * [`backup_record`]: the checksums and the report of a completed backup.
 //! * [`version`]: the version of a program and its commit.
@@ -15,7 +15,8 @@
 //! * [`Client`]: requests and responses over any stream. With the feature `tls`, `ConnectOptions` performs the TLS
 //!   handshake and authenticates first.
 //!
-//! PROTOCOL.md at the top of the repository has examples of everything, which are tested against the server.
+//! PROTOCOL.md at the top of the repository has examples of the whole protocol. Tests run these examples against the
+//! server.
 
 #![forbid(unsafe_code)]
 

@@ -1,7 +1,7 @@
 //! Defines the size limits of the protocol. The maximum length of a line is computed from the longest key and value.
 //!
 //! Invariants: a request with a key and a value within their limits always fits into a line, even if every character is
-//! escaped. This crate does not depend on the engine, so a server test checks that both have the same limits.
+//! escaped. This crate does not depend on the engine, so a server test checks that the engine has the same limits.
 
 /// The longest key, in bytes.
 pub const MAX_KEY_BYTES: usize = 64 * 1024;
@@ -15,8 +15,8 @@ pub const MAX_BATCH_CHANGES: usize = 10_000;
 /// Maximum number of keys in the commands between MULTI and EXEC. The limit is high, because client libraries send bulk
 /// loads as transactions.
 pub const MAX_TRANSACTION_KEYS: usize = 100_000;
-/// Maximum size of the commands between MULTI and EXEC, in bytes. If the limit for a single command is higher, that
-/// limit applies instead.
+/// Maximum size of the commands between MULTI and EXEC, in bytes. With a limit of `frame` bytes for a single command,
+/// the effective limit is `max(frame, min(3 * frame, MAX_TRANSACTION_BYTES))`.
 pub const MAX_TRANSACTION_BYTES: usize = 16 * 1024 * 1024;
 /// Maximum number of entries in one page of a scan.
 pub const MAX_PAGE_ENTRIES: u32 = 10_000;
@@ -32,8 +32,8 @@ const ESCAPE_GROWTH: usize = 6;
 /// Room for verb, field names, punctuation and id of a request or response, in bytes.
 const ENVELOPE_BYTES: usize = 1024;
 
-/// The longest line with a key and a value of these sizes, in bytes without its line end, even if every character is
-/// escaped.
+/// The maximum length of a line with a key and a value of these sizes, in bytes without the line end. The result
+/// assumes that every character is escaped.
 #[must_use]
 pub const fn max_frame_bytes(key_bytes: usize, value_bytes: usize) -> usize {
     (key_bytes + value_bytes) * ESCAPE_GROWTH + ENVELOPE_BYTES

@@ -2,8 +2,10 @@
 //! catalogue of these descriptions. The registration, documentation, dashboards and alert rules are generated from the
 //! catalogues or checked against them.
 //!
-//! Invariants: a name ends with its base unit, then `_total` for counters; labels have fixed sets of values; each
-//! metric answers a question of an administrator.
+//! Invariants:
+//! * A name ends with its base unit. A counter's name has `_total` after the unit.
+//! * Each label has a fixed set of values.
+//! * Each metric answers a question of an administrator.
 
 /// The kind of a metric.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -18,7 +20,7 @@ pub enum Kind {
         first: f64,
         /// Ratio of the upper bounds of two successive buckets.
         factor: f64,
-        /// Number of buckets, without the last one, which has no upper bound.
+        /// Number of buckets, not counting the `+Inf` bucket.
         count: usize,
     },
 }
@@ -84,7 +86,7 @@ pub struct Metric {
 }
 
 impl Metric {
-    /// Checks the invariants.
+    /// Checks the metric against the invariants of this module.
     ///
     /// # Errors
     /// The metric and the rule that it breaks.

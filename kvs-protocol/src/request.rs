@@ -1,8 +1,8 @@
 //! Defines the requests that a client sends. In JSON, a request is one line, such as
 //! `{"set":{"key":"k","value":"v"},"id":7}`.
 //!
-//! There is one parser: `decode` reads the outer object, `body` the object of the verb, and `options` the values in it.
-//! `fast_path` skips the parser for a plain `get` or `set`.
+//! The parser has three modules. `decode` reads the outer object, `body` reads the verb's arguments, and `options`
+//! reads the values of options. `fast_path` bypasses the parser for a plain `get` or `set`.
 //!
 //! Invariant: each request has one verb, and only one encoding.
 
@@ -44,7 +44,7 @@ impl Request {
     ///
     /// # Errors
     /// The error response, with the request's id if the id could be read. The code is `InvalidRequest`, `TooLarge`,
-    /// `UnknownVerb` or `Malformed`. After `Malformed`, the caller must close the connection and add that fact to the
+    /// `UnknownVerb` or `Malformed`. After `Malformed`, the caller must close the connection, and say so in the error
     /// message.
     pub fn decode(line: &[u8]) -> Result<Self, Response> {
         match fast_path::decode(line) {

@@ -2,12 +2,12 @@
 //! the same in RESP2 and RESP3. Responses use RESP2 unless the client sends `HELLO 3`.
 //!
 //! [`Decoder`] splits the received bytes into commands and words. It converts a command to one request, or to several
-//! if the command has many keys. Each request comes with a [`Reply`], which specifies the format of its response, and
-//! [`Replies`] encodes that response.
+//! if the command has many keys. Each request comes with a [`Reply`] that specifies the format of the response.
+//! [`Replies`] encodes the response in that format.
 //!
 //! Invariants:
-//! * a command is decoded only when it is complete, and each byte is read a limited number of times, however the bytes
-//!   arrive;
+//! * a command is decoded only when it is complete, and each byte is read a bounded number of times, however the
+//!   network splits the input;
 //! * a command needs no memory beyond its bytes, and every length is checked against a limit before it is used;
 //! * after the first byte that is not valid RESP, nothing more is read.
 //!

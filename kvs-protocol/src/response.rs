@@ -1,9 +1,11 @@
 //! Encodes and decodes the server's responses. Each response is one line of JSON: `{"ok":"v"}`, `{"ok64":".."}` or
 //! `{"error":{"code":..,"message":..}}`.
 //!
-//! Invariants: responses come in the order of the requests; a response has exactly one of `ok`, `ok64` and `error`;
-//! only `backup` has more than one response; an `id` is repeated unchanged. Clients ignore unknown fields, so that
-//! servers can add some.
+//! Invariants:
+//! * Responses come in the order of the requests. Only `backup` has more than one response.
+//! * A response has exactly one of `ok`, `ok64` and `error`.
+//! * A response repeats the request's `id` unchanged.
+//! * Clients ignore unknown fields, so that newer servers can add fields.
 
 mod backup;
 mod info;
@@ -176,7 +178,8 @@ impl TryFrom<Fields> for Response {
 struct ObjectFields {
     entries: Option<Vec<Entry>>,
     cursor: Option<String>,
-    // The three fields of a backup part accept any JSON type here, because a page must ignore fields of these names.
+    // `file`, `data64` and `end` belong to a backup part. They accept any JSON type, because a page that contains such
+    // a field must still be decoded.
     file: Option<Value>,
     data64: Option<Value>,
     end: Option<Value>,

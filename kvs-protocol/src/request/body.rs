@@ -25,7 +25,7 @@ pub(crate) fn decode_set(line: &[u8]) -> Result<Verb, String> {
     visit_line(line, Body(VerbName::Set)).map_err(|error| cause_of(&error))
 }
 
-/// Reads the object after this verb. `batch` has an array instead.
+/// Reads the object with the arguments of this verb. `batch` has an array instead.
 #[derive(Clone, Copy)]
 pub(super) struct Body(pub(super) VerbName);
 

@@ -1,14 +1,13 @@
-//! Decodes the outer object of a request, which holds the verb and the id, and the changes of a batch.
+//! Decodes the outer object of a request, which holds the verb and the id. Also decodes the changes of a batch.
 //!
 //! Invariants:
 //! * unknown, missing and repeated fields are refused, also next to an `id`;
-//! * decoding is one pass into types, without a tree of JSON values, so its memory is limited by the length of the
-//!   line;
+//! * decoding takes one pass and builds no tree of JSON values, so the length of the line bounds the memory use;
 //! * an error quotes only a short part of the input, so the response to a long invalid line is short;
 //! * a line that is not a JSON object is [`ErrorCode::Malformed`] and ends the connection. Otherwise a web page could
 //!   send requests by posting lines of JSON;
-//! * a valid JSON object that is not a valid request fails without closing the connection, even if it contains a number
-//!   or a string that no Rust type can represent.
+//! * an invalid request that is a valid JSON object leaves the connection open. This holds even if the object contains
+//!   a number or a string that no Rust type can represent.
 
 use std::fmt;
 
@@ -44,7 +43,7 @@ pub(super) fn parse(line: &[u8]) -> Result<(Verb, Option<RequestId>), Response> 
     Err(Response { body: Err(WireError { code, message }), id })
 }
 
-// This block is apart from its type, because the parser depends on the type.
+// This block is here instead of in `verb.rs`, so that `verb.rs` does not depend on the parser.
 impl Change {
     /// Decodes a single change on a line, in the format of a batch.
     ///
@@ -65,8 +64,8 @@ impl Change {
         Some(match verb {
             Verb::Set { key, value } => Self::Set { key, value },
             Verb::Remove { key } => Self::Remove { key },
-            // A plain set is `Verb::Set`. A `SetIf` without a condition, or with `old`, comes from the field `old`,
-            // which batches do not allow.
+            // Batches don't allow the field `old`. A `SetIf` with `Condition::Always` had that field too, because a
+            // plain set is decoded as `Verb::Set`.
             Verb::SetIf { key, value, condition, old: false } if condition != Condition::Always => {
                 let action = Action::Set { value, expiry: Expiry::Never };
                 Self::Update(Box::new(Update { key, condition: condition.into(), action }))
@@ -131,7 +130,7 @@ struct Envelope {
     id: Option<RequestId>,
     /// The first name that is neither a verb nor `id`.
     unknown: Option<String>,
-    /// The number of changes in the batch, including those beyond the limit, which `verb` does not store.
+    /// The total number of changes in the batch. `verb` stores at most `MAX_BATCH_CHANGES` of them.
     changes: usize,
 }
 
@@ -185,8 +184,8 @@ impl<'de> Visitor<'de> for EnvelopeVisitor {
     }
 }
 
-/// Reads the array after `batch`, and returns the changes and their number. Changes beyond the limit are counted but
-/// not stored.
+/// Reads the array after `batch`, and returns the changes and their number. Changes beyond `MAX_BATCH_CHANGES` are
+/// counted but not stored.
 struct Changes;
 
 impl<'de> Visitor<'de> for Changes {

@@ -1,15 +1,15 @@
 //! Decodes the `get` and `set` requests of most clients without the JSON parser. This fast path accepts one exact
 //! format, with strings that need no escapes.
 //!
-//! On 2 cores of x86-64, a `get` takes 50 ns instead of 200 ns, and a `set` of 150 bytes 110 ns instead of 300 ns.
+//! On 2 cores of x86-64, a `get` takes 50 ns instead of 200 ns, and a 150-byte `set` takes 110 ns instead of 300 ns.
 //!
-//! Invariant: the JSON parser decodes each of these lines to the same request. All other lines are left to the JSON
-//! parser.
+//! Invariant: if the fast path accepts a line, the JSON parser would decode it to the same request. All other lines are
+//! left to the JSON parser.
 
 use super::Verb;
 use crate::text::is_plain;
 
-/// Decodes a line of this format; `None` for any other line.
+/// Decodes a line in the fast path's format; `None` for any other line.
 pub(super) fn decode(line: &[u8]) -> Option<Verb> {
     let verb = line.strip_prefix(b"{\"")?.strip_suffix(b"\"}}")?;
     if let Some(key) = verb.strip_prefix(b"get\":{\"key\":\"") {

@@ -47,8 +47,8 @@ impl<'de> Visitor<'de> for If {
     }
 }
 
-/// Reads a timestamp or duration in milliseconds, where null means that the key never expires. The first field is the
-/// name of the JSON field. The second field converts the number to an [`Expiry`].
+/// Reads a timestamp or duration in milliseconds, where null means that the key never expires. `.0` is the name of the
+/// JSON field, and `.1` converts the number to an [`Expiry`].
 pub(super) struct Time(pub(super) &'static str, pub(super) fn(u64) -> Expiry);
 
 impl Visitor<'_> for Time {

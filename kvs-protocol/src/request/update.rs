@@ -7,7 +7,7 @@ use super::name::VerbName;
 pub struct Update {
     /// The key.
     pub key: Vec<u8>,
-    /// The expected state of the key. If the key differs, the response is `false`.
+    /// The expected state of the key. If the key is in another state, the response is `false`.
     pub condition: Expected,
     /// The change to apply.
     pub action: Action,
@@ -117,8 +117,8 @@ pub enum Expiry {
     Later(u64),
 }
 
-/// The condition under which [`Action::Expire`] changes the current expiry of a key. In comparisons, a key that never
-/// expires has the latest expiry.
+/// The condition under which [`Action::Expire`] changes the current expiry of a key. In comparisons, "never" counts as
+/// later than any time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ExpiryCondition {
     /// The expiry is always changed.

@@ -92,8 +92,8 @@ pub enum Verb {
         conditions: Vec<(Vec<u8>, Expected)>,
         /// The verbs to run. In an `EXEC`, a script is a nested transaction.
         verbs: Vec<Verb>,
-        /// True for `EXEC`, which requires that the connection's watched keys are unchanged, and continues after a verb
-        /// fails. False for a script, which stops at the first error.
+        /// True for `EXEC`, false for a script. `EXEC` runs only if the connection's watched keys are unchanged, and it
+        /// continues after a verb fails. A script stops at the first error.
         watched: bool,
     },
     /// Watches keys for the next transaction of the connection. Only RESP has this.

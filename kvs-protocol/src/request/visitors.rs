@@ -6,8 +6,8 @@ use crate::text::StrVisitor;
 
 /// Maximum number of characters of an unknown name that an error quotes.
 const QUOTED_CHARACTERS: usize = 32;
-/// Describes an unexpected string without quoting it. serde's own error would quote the string, which can be a whole
-/// line. Visitors are therefore called through `deserialize_any`, and refuse strings with this description.
+/// Describes an unexpected string without quoting it. serde's own error would quote the string, which can be as long as
+/// the whole line. Visitors are therefore called through `deserialize_any`, and refuse strings with this description.
 pub(super) const STRING: Unexpected<'static> = Unexpected::Other("string");
 
 /// The beginning of a name that a client sent, escaped.

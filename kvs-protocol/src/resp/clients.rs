@@ -67,8 +67,8 @@ impl Client {
         self.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Describes the connection in the format of Redis, with `command` as its last command. Older libraries need every
-    /// numeric field, so fields that this server does not track have fixed values.
+    /// Describes the connection in the format of Redis, with `command` as its last command. Older client libraries need
+    /// every numeric field, so untracked fields get fixed values.
     pub(super) fn describe(&self, command: &str) -> String {
         let (id, age) = (self.number, self.began.elapsed().as_secs());
         let (addr, laddr) = self.addresses.map(|(client, server)| (client.to_string(), server.to_string())).unzip();
@@ -85,7 +85,8 @@ impl Client {
     /// `NULL`.
     pub(super) fn describe_all(&self, command: &str) -> String {
         let Some(all) = self.all.upgrade() else { return self.describe(command) };
-        // Dropping the last reference to a client locks the list, so the lock must be released first.
+        // Release the lock before dropping any client. Dropping the last reference to a client locks the list, which
+        // would deadlock.
         let clients: Vec<Arc<Self>> = all.lock().values().filter_map(Weak::upgrade).collect();
         let describe = |client: Arc<Self>| client.describe(if client.number == self.number { command } else { "NULL" });
         clients.into_iter().map(describe).collect()

@@ -1,4 +1,5 @@
-//! Converts the times in RESP commands, which are in seconds or milliseconds, and either relative or since 1970.
+//! Converts the times in RESP commands. A time is in seconds or milliseconds, and is either a duration or a Unix
+//! timestamp.
 
 use crate::request::Expiry;
 use crate::response::TimeLeft;

@@ -80,7 +80,7 @@ pub struct CommandInfo {
 }
 
 /// Maximum number of words in a command that does not take a list of keys. The limit exists because other clients wait
-/// while the words are processed.
+/// while the server parses the words.
 const MAX_OPTIONS: i64 = 1024;
 
 const SECONDS: Clock = Clock::SECONDS;
@@ -184,8 +184,8 @@ impl CommandInfo {
         COMMANDS.iter().find(|command| name.eq_ignore_ascii_case(command.name.as_bytes()))
     }
 
-    /// The command's group in Redis. `COMMAND DOCS` must return it, because the `help` of redis-cli assumes that it
-    /// exists.
+    /// The command's group in Redis. `COMMAND DOCS` must return it, because the `help` of redis-cli assumes that every
+    /// command has a group.
     pub(super) const fn group(&self) -> &'static str {
         match self.kind {
             Kind::Get | Kind::Set | Kind::GetDel | Kind::MGet | Kind::MSet | Kind::StrLen | Kind::SetEx(_) => "string",

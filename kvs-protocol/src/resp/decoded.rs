@@ -14,7 +14,7 @@ pub(super) const QUOTED_BYTES: usize = 64;
 /// The action for the caller of a [`Decoder`](super::Decoder).
 #[derive(Debug, PartialEq, Eq)]
 pub enum What {
-    /// A command without words, which needs no response.
+    /// An empty command, which needs no response.
     Nothing,
     /// Run this request, and encode the response in this format.
     Ask(Verb, Reply),
@@ -59,7 +59,7 @@ pub(super) struct PerKey {
     each: Each,
     /// The position of the next key in the command.
     at: usize,
-    /// The number of keys that are not taken yet.
+    /// The number of keys that `next_request` has not returned yet.
     pub(super) left: usize,
     total: usize,
 }

@@ -1,7 +1,8 @@
 //! `Decoder`: decodes requests from the bytes of one connection.
 //!
 //! Invariants: a command with many keys becomes one request for each key. The caller takes one request at a time, so
-//! its limits for pending requests apply. The bytes of the command stay in the buffer until its last key is taken.
+//! the caller's limits on pending requests also apply within a command. The bytes of the command stay in the buffer
+//! until its last key is taken.
 
 use std::sync::Arc;
 
@@ -27,7 +28,7 @@ pub struct Decoder {
 /// The next step for the caller.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Step {
-    /// How many bytes the caller must remove now.
+    /// The number of bytes that the caller must remove from its input buffer.
     pub taken_bytes: usize,
     /// The action for the caller.
     pub what: What,
@@ -46,8 +47,8 @@ impl Decoder {
         Self { scanner: Scanner::default(), per_key: None, transaction: None, client }
     }
 
-    /// The next request; `None` if more bytes must arrive. `bytes` are the received bytes that are not removed yet. A
-    /// command has at most `limit_bytes`, and a transaction three times as many, up to
+    /// The next request; `None` if more bytes must arrive. `bytes` is the unconsumed input. `limit_bytes` is the
+    /// maximum size of a command. For the maximum size of a transaction, see
     /// [`MAX_TRANSACTION_BYTES`](crate::limits::MAX_TRANSACTION_BYTES).
     ///
     /// # Errors

@@ -4,8 +4,8 @@ use super::scripts::NO_SCRIPT;
 use crate::error_code::ErrorCode;
 use crate::response::WireError;
 
-/// The message for `forbidden`, which occurs only if a read-only client sends a write command. It replaces the JSON
-/// message, which would name a verb such as `take` instead of the command GETDEL.
+/// The message for `forbidden`, which occurs only if a read-only client sends a write command. The JSON message is not
+/// used, because it would name the verb (such as `take`) instead of the command (GETDEL).
 pub(super) const NO_PERMISSION: &str =
     "the role `read` does not permit this command; use a token with the role `write`";
 
@@ -44,7 +44,7 @@ pub(super) fn write_error(out: &mut Vec<u8>, WireError { code, message }: &WireE
     write_error_line(out, word, message);
 }
 
-/// Writes `-WORD message` in one line. Redis clients evaluate the word.
+/// Writes `-WORD message` in one line. Redis clients identify the error by `WORD`.
 pub(super) fn write_error_line(out: &mut Vec<u8>, word: &str, message: &str) {
     out.push(b'-');
     out.extend_from_slice(word.as_bytes());

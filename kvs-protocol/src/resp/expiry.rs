@@ -10,7 +10,7 @@ use super::reply::Reply;
 use crate::request::{Action, Condition, Expected, Expiry, ExpiryCondition, Verb};
 use crate::response::WireError;
 
-/// The reply 1 if the expiry was changed, else 0.
+/// Replies with 1 if the expiry was changed, and 0 otherwise.
 pub(super) const CHANGED: Reply = Reply::Tally { is_last: true };
 
 /// `SET key value [NX | XX] [GET] [EX seconds | PX ms | EXAT time | PXAT time | KEEPTTL]`.

@@ -5,14 +5,16 @@
 //! | count | `*`, digits, CR LF | [`MAX_ARGUMENTS`]; zero and negative numbers are an empty command |
 //! | each word | `$`, digits, CR LF, that many bytes, CR LF | the whole command must fit into the maximum frame size |
 //!
-//! Only a few inline commands (lines of plain text) are accepted. `redis-cli --pipe` sends an empty line after its
-//! input. `redis-benchmark` and load balancers send `PING` as a health check. Load balancers also send `INFO
-//! replication`, to find the server that accepts writes, and `QUIT`.
+//! Only these inline commands (lines of plain text) are accepted:
+//! * an empty line, which `redis-cli --pipe` sends after its input;
+//! * `PING`, which `redis-benchmark` and load balancers send as a health check;
+//! * `INFO replication`, which load balancers send to find the server that accepts writes;
+//! * `QUIT`, which load balancers also send.
 //!
-//! Invariants: a complete word is not read again until the command is complete.
+//! Invariant: while a command is incomplete, the scanner never reads a complete word again.
 
-/// Maximum number of words in a command, as in Redis. The frame size limits their bytes, and words need no memory of
-/// their own.
+/// Maximum number of words in a command, as in Redis. The high limit is safe: the frame size bounds the total bytes,
+/// and a word needs no additional memory.
 pub const MAX_ARGUMENTS: usize = 1024 * 1024;
 /// The accepted lines of plain text, in upper or lower case, each with the equivalent command.
 const TEXT_LINES: [(&[u8], &[u8]); 8] = [

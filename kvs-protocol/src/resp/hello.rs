@@ -52,7 +52,7 @@ pub(super) fn client(connection: u64, mut words: Words<'_>) -> DecodeResult {
     match (lower(subcommand).as_str(), words.left()) {
         ("id", 0) => local(Reply::Raw(format!(":{connection}\r\n").into())),
         ("info", 0) => local(Reply::Client),
-        // Runs as `info`, because the list needs the same permission.
+        // Runs as the verb `info`, so that `CLIENT LIST` needs the same permission as `INFO`.
         ("list", 0) => ask(Verb::Info { section: Some("clients".into()) }, Reply::Clients),
         ("getname", 0) => local(Reply::Name),
         ("setname", 1) => local(Reply::Named(checked_name(words.word())?)),

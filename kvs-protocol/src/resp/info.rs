@@ -22,8 +22,8 @@ pub(super) fn info_text(info: &Info, sections: &[String]) -> String {
     for (name, fields) in info.sections.iter().filter(|(name, _)| wants(name)) {
         text += &format!("# {}\r\n", title(name));
         if name == "server" {
-            // Report the Redis version whose commands are most similar, because clients choose their commands by this
-            // version.
+            // Report the Redis version whose commands are most similar, because clients use the version to decide which
+            // commands to send.
             text += "redis_version:7.0.0\r\nredis_mode:standalone\r\n";
             let seconds = fields.get("uptimeSeconds").and_then(serde_json::Value::as_u64).unwrap_or(0);
             let days = seconds / (24 * 60 * 60);

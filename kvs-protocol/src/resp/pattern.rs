@@ -2,10 +2,10 @@
 //! `\` before a literal character.
 //!
 //! Invariants: matching is not recursive, so no pattern can exhaust the stack. [`Pattern::matches`] takes at most
-//! (length of the text) × (length of the pattern) steps, and needs no preparation. [`Matcher`] builds a table first and
-//! then takes one step per byte. It is used for pages of keys, because other clients wait for the same thread.
+//! `text length * pattern length` steps, and needs no preparation. [`Matcher`] builds a table first and then takes one
+//! step per byte. Pages of keys use `Matcher`, because slow matching would delay other clients on the same thread.
 
-/// Maximum length of a pattern, in bytes. It is short, because it is matched against many keys.
+/// Maximum length of a pattern, in bytes. The limit is low, because a pattern is matched against many keys.
 pub const MAX_PATTERN_BYTES: usize = 128;
 
 /// A parsed pattern.
@@ -111,7 +111,7 @@ impl Pattern {
     #[must_use]
     pub fn matches(&self, text: &[u8]) -> bool {
         let (mut element, mut position) = (0, 0);
-        // The position of the last `*`, and the position in the text up to which it matches so far.
+        // The position of the last `*` in the pattern, and the end of the text that this `*` matches so far.
         let mut star: Option<(usize, usize)> = None;
         while position < text.len() {
             match self.elements.get(element) {

@@ -25,8 +25,8 @@ pub struct Replies {
     tally: u64,
     /// The error of a failed request that belongs to the current command.
     failed: Option<WireError>,
-    /// Whether the client lacked the permission for the first element of the current array. A single error then
-    /// replaces the array.
+    /// Whether the first element of the current array failed with a permission error. A single error then replaces the
+    /// array.
     is_refused: bool,
 }
 

@@ -33,7 +33,7 @@ pub enum Reply {
     Page {
         /// The pattern of the keys to return; `None` for all keys.
         pattern: Option<Pattern>,
-        /// Whether any key can match.
+        /// False if the page must show no keys, because `SCAN` asked for a type other than `string`.
         shows: bool,
     },
     /// Sections of text.
@@ -51,7 +51,7 @@ pub enum Reply {
     Either(&'static str, &'static str),
     /// The length of the value, or nil.
     Size,
-    /// The bytes of the value from the first position to the last one. Negative positions count from the end.
+    /// The bytes of the value between two positions, inclusive. Negative positions count from the end.
     Range(i64, i64),
     /// The time at which a key expires: -1 if it never expires, -2 if the key is missing.
     Expiry(Clock),

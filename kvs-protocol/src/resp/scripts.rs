@@ -27,7 +27,8 @@ use crate::response::WireError;
 const UNKNOWN: &str = "this server runs no Lua and does not know this script; use MULTI with WATCH, or SET with NX and PX for a lock; \
                        docs/redis-compatibility.md lists the libraries whose scripts work";
 
-/// The longest token of a script that locks several keys, in bytes. The token is copied twice for each key.
+/// Maximum length of the lock token in a script that locks several keys, in bytes. The limit bounds memory, because the
+/// token is copied twice for each key.
 const MAX_SHARED_TOKEN_BYTES: usize = 256;
 
 /// `EVAL script numkeys [key ...] [arg ...]`.
@@ -145,7 +146,7 @@ fn requests(script: Script, keys: &[&[u8]], mut args: Words<'_>) -> DecodeResult
         Script::Hit { restarts, resets_persistent } => {
             let restarts = restarts && args.word() == b"1";
             let condition = if restarts { ExpiryCondition::Always } else { ExpiryCondition::Missing };
-            // A time in the past removes the key.
+            // Remove a counter that has no expiry, by setting an expiry in the past.
             let remove = resets_persistent.then(|| expire(Expiry::At(0), ExpiryCondition::Missing));
             pair(remove.into_iter().chain([add(1), expire(duration(&mut args, 1)?, condition), time_left()]).collect())
         }
@@ -185,7 +186,7 @@ fn multi_lock_requests(script: Script, keys: &[&[u8]], mut args: Words<'_>) -> D
 mod tests {
     use super::*;
 
-    /// Without the limit, a command of 6 MB could allocate gigabytes for the copies of its token.
+    /// Without `MAX_SHARED_TOKEN_BYTES`, a command of 6 MB could allocate gigabytes for the copies of its token.
     #[test]
     fn multi_key_lock_scripts_refuse_long_tokens() {
         let script = include_str!("scripts/node-redlock-lock-4.2.0.lua");

@@ -1,6 +1,6 @@
 //! Queues the commands between MULTI and EXEC, and converts them to one transaction.
 //!
-//! Invariants: the queue has at most [`MAX_TRANSACTION_KEYS`] requests, and a limited number of bytes; after a refused
+//! Invariants: the queue has at most [`MAX_TRANSACTION_KEYS`] requests, and a limited number of bytes. After a refused
 //! command, EXEC runs nothing. As in Redis, a command with an invalid argument is queued, and EXEC returns its error.
 
 use std::iter;
@@ -44,7 +44,8 @@ impl Queue {
         *self = Self { is_broken: true, ..Self::default() };
     }
 
-    /// Queues a command of this many bytes, if a transaction may contain it. Returns the action for the command.
+    /// Queues a command of size `bytes`, if the command is allowed in a transaction. Returns the action for the
+    /// command.
     pub(super) fn add(&mut self, what: What, bytes: usize, frame_bytes: usize) -> What {
         let what = match what {
             // This error does not abort the transaction.

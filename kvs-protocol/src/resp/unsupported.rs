@@ -1,5 +1,5 @@
 //! Lists the Redis commands that this server does not support, each with an alternative that the error suggests. The
-//! server also logs such a command, so that an administrator can plan a migration.
+//! server also logs the unsupported commands that it receives, so that an administrator can plan a migration.
 
 /// Maximum number of characters of a script in the log.
 const SCRIPT_CHARACTERS: usize = 100;

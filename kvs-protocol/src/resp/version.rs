@@ -1,7 +1,7 @@
 //! Writes null, maps and sets in the protocol version of a connection, because RESP2 and RESP3 encode them differently.
 //!
-//! Invariants: replies about the connection are first encoded in RESP3, which has all types of RESP2. They are
-//! converted when they are sent, because an earlier `HELLO` in the pipeline may still change the version.
+//! Invariants: replies about the connection are first encoded in RESP3, which has all types of RESP2. Conversion to
+//! RESP2 happens only when a reply is sent, because an earlier `HELLO` in the pipeline may still change the version.
 
 use super::write::write_array;
 

@@ -17,7 +17,7 @@ pub(super) enum Script {
     TryRelease,
     /// Like `Renew`, but returns nil instead of 0.
     TryRenew,
-    /// Stores a lock if the key is missing, or renews it; returns nil if another token has it.
+    /// Stores a lock if the key is missing, or renews it; returns nil if the lock has another token.
     TryLock,
     /// Stores a lock if the key is missing.
     Lock,
@@ -34,7 +34,8 @@ pub(super) enum Script {
         /// Whether a counter without an expiry is reset to one.
         resets_persistent: bool,
     },
-    /// Adds to a counter that expires some seconds after its first change; returns the sum and the time to live.
+    /// Adds to a counter, which expires a given number of seconds after it is created; returns the sum and the time to
+    /// live.
     Consume,
     /// Returns a counter and its time to live.
     Hits,
@@ -46,8 +47,8 @@ pub(super) enum Script {
     AddToPresent,
 }
 
-/// The recognized scripts. Each variant of a text that a library sends has its own row, even if only white space or
-/// quotes differ. `EVALSHA` then works without a previous `SCRIPT LOAD`.
+/// The recognized scripts. Each text that a library sends has its own row, even if two texts differ only in white space
+/// or quotes. The SHA-1 of each text is thus known, so `EVALSHA` works without `SCRIPT LOAD`.
 pub(super) const KNOWN: &[(&str, Script)] = &[
     (include_str!("redis-py-release.lua"), Script::Release),
     (include_str!("redlock-py-release.lua"), Script::Release),

@@ -61,7 +61,7 @@ fn sha1(text: &[u8]) -> String {
 mod tests {
     use super::*;
 
-    // A single test, because the cache is global: a separate test of the limit would evict these texts.
+    // A single test, because the cache is global: a separate test of `MAX_LOADED` would evict this test's scripts.
     #[test]
     fn reformatted_scripts_are_recognized_and_the_cache_is_bounded() {
         for (text, script) in [
